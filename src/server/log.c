@@ -25,6 +25,8 @@ static const char *const level_names[] = { "error", "warn", "info", "debug" };
 static enum log_format format_now = LOG_TEXT;
 static enum log_level level_now = LOG_INFO;
 static _Atomic(struct log_site *) sites_listed; /* those that ever kept lines back; none ever leaves */
+static atomic_bool is_ending;
+static _Thread_local bool has_last_word;
 
 void log_setup(enum log_format format, enum log_level level)
 {
@@ -35,6 +37,12 @@ void log_setup(enum log_format format, enum log_level level)
 bool log_wants(enum log_level level)
 {
     return level <= level_now;
+}
+
+void log_take_last_word(void)
+{
+    has_last_word = true;
+    atomic_store(&is_ending, true);
 }
 
 /* Line */
@@ -177,13 +185,17 @@ static size_t write_some(int fd, const char *text, size_t len)
 }
 
 /* False: the disk is full, or whoever reads the log is behind, and all who wait for this thread would wait for him. He
- * gets a moment, but not at each line. */
+ * gets a moment, but not at each line. Or another thread has the last word. */
 static bool line_write(const struct line *l)
 {
     static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER; /* or another line takes the room that was seen */
     static bool is_behind, is_cut;
     const int errno_before = errno;
     (void)pthread_mutex_lock(&turn); /* cannot fail */
+    if (atomic_load(&is_ending) && !has_last_word) {
+        (void)pthread_mutex_unlock(&turn);
+        return false;
+    }
     const int terminal = terminal_open();
     struct pollfd reader = { .fd = terminal >= 0 ? terminal : STDERR_FILENO, .events = POLLOUT };
     bool has_room = poll(&reader, 1, is_behind ? 0 : READER_MS) > 0;

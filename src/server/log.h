@@ -87,4 +87,8 @@ static inline struct log_field log_number(const char *key, int64_t number)
 /* One line for each site that has kept lines back and is quiet by now. Call it every few seconds, and at the end. */
 void log_tell_suppressed(void);
 
+/* This thread is about to say why the process ends. From now on other threads' lines are kept back, so that the reason
+ * is where an operator looks for it: in the last line. */
+void log_take_last_word(void);
+
 #endif

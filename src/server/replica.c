@@ -81,6 +81,7 @@ struct replica {
 
 static _Noreturn void replica_die(const char *what, enum err err)
 {
+    log_take_last_word();
     log_line(LOG_ERROR, "this node ends: %s: %s", what, err_text(err));
     _exit(1); /* what was not answered yet never is; what was answered is in the journal */
 }

@@ -133,12 +133,19 @@ static _Noreturn void exit_undone(int status)
     _exit(status);
 }
 
+static _Noreturn void serve_die(const char *why)
+{
+    log_tell_suppressed();
+    log_take_last_word();
+    log_line(LOG_ERROR, "%s", why);
+    _exit(1);
+}
+
 static void on_deadline(uv_timer_t *timer)
 {
     struct serve *s = timer->data;
     if (s->phase == SERVE_ENDING) exit_undone(s->status); /* all is durable; a name's lookup hangs */
-    log_line(LOG_ERROR, "not everything could be made durable in time");
-    exit_undone(1);
+    serve_die("not everything could be made durable in time");
 }
 
 static void deadline_set(struct serve *s, uint64_t ms)
@@ -529,8 +536,7 @@ static void run(struct serve *s)
         log_line(LOG_ERROR, "cannot start: %s", err_text(ERR_NOMEM));
         handles_close(s);
     } else if (start(s) != ERR_OK) {
-        log_line(LOG_ERROR, "cannot start: no more threads or file descriptors");
-        exit_undone(1);
+        serve_die("cannot start: no more threads or file descriptors");
     } else {
         s->status = 0;
     }

@@ -85,8 +85,7 @@ class Rig:
 
     def assert_ended_well(self) -> None:
         assert self.node.wait_end(1) == 1, self.node.log_tail(5)
-        last = self.node.log_lines()[-1]
-        assert last.level == "error", last
+        assert self.node.log_lines()[-1].level == "error", self.node.log_tail(5)
 
 
 class Phase(NamedTuple):

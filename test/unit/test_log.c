@@ -306,6 +306,26 @@ static void test_a_terminal_that_shows_nothing_keeps_nobody_waiting(void **state
     assert_int_equal(strncmp(kept + 1, "20", 2), 0);
 }
 
+static void *says_why_it_ends(void *context)
+{
+    log_take_last_word();
+    log_line(LOG_ERROR, "this node ends");
+    return context;
+}
+
+static void test_nothing_follows_the_last_word(void **state)
+{
+    (void)state;
+    pthread_t dying;
+    log_setup(LOG_TEXT, LOG_INFO);
+    catch_begin();
+    assert_int_equal(pthread_create(&dying, NULL, says_why_it_ends, NULL), 0);
+    assert_int_equal(pthread_join(dying, NULL), 0);
+    log_line(LOG_INFO, "listening");
+    log_tell_suppressed();
+    assert_string_equal(catch_end() + strlen(TIME_TEXT), " error this node ends\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -322,6 +342,7 @@ int main(void)
         cmocka_unit_test(test_closed_standard_error_is_no_trouble),
         cmocka_unit_test(test_a_log_that_nobody_reads_keeps_nobody_waiting),
         cmocka_unit_test(test_a_terminal_that_shows_nothing_keeps_nobody_waiting),
+        cmocka_unit_test(test_nothing_follows_the_last_word), /* the log is silent behind it */
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
