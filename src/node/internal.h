@@ -58,7 +58,7 @@
 struct node {
     char name[ADDRESS_BYTES_MAX], cluster[CLUSTER_BYTES_MAX + 1];
     uint32_t heartbeat_ms;
-    bool durability_sync, tidies, started, failed, fenced, ready, stopping, stopped;
+    bool durability_sync, is_diskless, tidies, started, failed, fenced, ready, stopping, stopped;
     bool identity_recovered, journal_full, caught_up;
     uint64_t fence_ms;                      /* until then clients are put off, or not (fork.c, fence) */
     uint32_t restored;                      /* the replica that a backup was of, while it is the own one, */

@@ -32,6 +32,7 @@ static void take_options(struct node *n, const struct node_options *o)
     memcpy(n->cluster, o->cluster, strlen(o->cluster));
     n->heartbeat_ms = o->heartbeat_ms;
     n->durability_sync = o->durability_sync;
+    n->is_diskless = o->is_diskless;
     n->tidies = o->tidies;
     n->snapshot_bytes = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
     n->nonce = o->nonce;

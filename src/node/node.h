@@ -31,6 +31,7 @@ struct node_options {
     uint32_t seeds_count;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
     bool durability_sync;
+    bool is_diskless;        /* its journal ends with the process */
     bool tidies;             /* what resets leave behind goes (tidy.h), where all members do so */
     uint32_t shards;         /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */

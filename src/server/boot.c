@@ -76,6 +76,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .backoff_ms_min = s->backoff_ms_min,
         .backoff_ms_max = s->backoff_ms_max,
         .durability_sync = s->durability_sync,
+        .is_diskless = s->data_dir_none,
         .tidies = s->reclaims,
         .shards = shards_for(s->workers),
         .hash_seed = entropy_u64(),

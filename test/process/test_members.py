@@ -240,6 +240,24 @@ def test_writes_are_refused_while_leaving_and_taken_when_it_fails(cluster):
     assert node.stop() == 0
 
 
+def test_what_is_on_a_disk_is_not_left_to_a_node_without_one(cluster):
+    durable = cluster.new(*QUICK).start()
+    diskless = cluster.new(*QUICK, "--data-dir", "none", peers=[durable]).start()
+    durable.increment(100)
+    wait_counts([durable, diskless], 100)
+    refused = quipu("leave", node=durable)
+    assert refused.returncode == 1 and b"on its disk" in refused.stderr, refused
+    assert durable.increment(1) == 101
+
+
+def test_nodes_without_disks_leave_to_each_other(cluster):
+    leaver, other = cluster.start(2, *QUICK, "--data-dir", "none")
+    leaver.increment(100)
+    leaver.may_be_dead = True
+    assert quipu("leave", node=leaver).returncode == 0
+    assert other.count() == 100
+
+
 def test_whoever_hangs_up_while_a_node_leaves_does_no_harm(cluster):
     node = cluster.new(*QUICK).start()
     node.increment(1)
