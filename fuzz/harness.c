@@ -19,7 +19,7 @@ static uint8_t *fence_new(void)
     uint8_t *map = mmap(NULL, FENCE_BYTES + (size_t)sysconf(_SC_PAGESIZE), PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     REQUIRE(map != MAP_FAILED);
-    REQUIRE(munmap(map + FENCE_BYTES, (size_t)sysconf(_SC_PAGESIZE)) == 0);
+    REQUIRE(mprotect(map + FENCE_BYTES, (size_t)sysconf(_SC_PAGESIZE), PROT_NONE) == 0); /* a hole could be filled */
     return map + FENCE_BYTES;
 }
 

@@ -38,10 +38,10 @@ static inline struct fenced fenced_copy(struct bytes bytes)
     size_t used = (bytes.len / page + 1) * page;
     uint8_t *map = mmap(NULL, used + page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     assert_true(map != MAP_FAILED);
-    assert_int_equal(munmap(map + used, page), 0);
+    assert_int_equal(mprotect(map + used, page, PROT_NONE), 0); /* a hole could be filled */
     uint8_t *start = map + used - bytes.len;
     if (bytes.len > 0) memcpy(start, bytes.ptr, bytes.len);
-    return (struct fenced){ bytes_of(start, bytes.len), map, used };
+    return (struct fenced){ bytes_of(start, bytes.len), map, used + page };
 }
 
 static inline void fenced_release(struct fenced *f)
