@@ -59,6 +59,7 @@ struct want {
     uint64_t from, nonce; /* the boot that wrote seq `from` */
 };
 #define WANT_BYTES 32u
+#define WANT_NO_MORE UINT64_MAX /* as `from`: what was asked for is not needed any longer */
 void want_put(struct buffer *out, const struct want *want);
 MUST_USE enum err wants_read(struct bytes body, struct reader *ret_items);
 bool want_next(struct reader *items, struct want *ret_want);

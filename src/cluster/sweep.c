@@ -98,6 +98,13 @@ const struct sweep_want *sweep_current(const struct sweep *s)
     return &s->gathered[s->current].want;
 }
 
+bool sweep_skip(struct sweep *s)
+{
+    REQUIRE(s->current < s->count);
+    gathered_release(&s->gathered[s->current++]);
+    return s->current == s->count;
+}
+
 /* The walk */
 
 static int by_seq(const void *a, const void *b)
@@ -251,10 +258,8 @@ enum err sweep_write_delta(struct sweep *s, uint32_t bytes_goal, struct buffer *
     if (!is_cut || g->runs_count == 0 || next_seq(&g->runs[0]) > boot_end) to = boot_end;
     block_end(&writer, to);
     g->want.from = to;
-    bool is_last = to == g->want.to;
-    if (is_last) gathered_release(g);
-    s->current += is_last;
+    const bool done = to == g->want.to && sweep_skip(s);
     enum err err = buffer_end(out);
-    if (err == ERR_OK) *ret_done = s->current == s->count;
+    if (err == ERR_OK) *ret_done = done;
     return err;
 }

@@ -42,5 +42,7 @@ bool sweep_is_pending(const struct sweep *s, uint32_t replica);
 MUST_USE enum err sweep_walk(struct sweep *s, uint32_t cells_max, bool *ret_walked);
 /* Writes the next DELTA block to out, of about bytes_goal; *ret_done is true if it was the last of all. */
 MUST_USE enum err sweep_write_delta(struct sweep *s, uint32_t bytes_goal, struct buffer *out, bool *ret_done);
+/* The rest of the one that goes out now does not. True if that was the last of all. */
+bool sweep_skip(struct sweep *s);
 
 #endif

@@ -12,19 +12,28 @@
 #define MEND_AGAIN_MS 5000u
 #define MEND_LATE_MS 30000u /* a slow link may have much else to carry */
 
+static void send_want(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from, uint64_t nonce)
+{
+    struct buffer body = { 0 };
+    want_put(&body, &(struct want){ *replicas_id(n->replicas, replica), from, nonce });
+    node_send_body(n, l, FRAME_WANT, &body);
+}
+
 void chase_want(struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
     bool again = n->now_ms - sync->want_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
     if (sync->want_accepted == sync->accepted && sync->want_ms > 0 && !again) return;
-    struct buffer body = { 0 };
-    const struct trail *trail = replicas_trail(n->replicas, replica);
-    struct want want = { *replicas_id(n->replicas, replica), sync->accepted, trail_nonce_at(trail, sync->accepted) };
-    want_put(&body, &want);
-    node_send_body(n, l, FRAME_WANT, &body);
+    send_want(n, l, replica, sync->accepted, trail_nonce_at(replicas_trail(n->replicas, replica), sync->accepted));
     sync->want_ms = n->now_ms;
     sync->want_accepted = sync->accepted;
+}
+
+void chase_withdraw(struct node *n, struct peer_link *l, uint32_t replica)
+{
+    const struct replica_sync *sync = &n->syncs[replica];
+    if (sync->mending != l->id && sync->behind == 0) send_want(n, l, replica, WANT_NO_MORE, 0);
 }
 
 void chase_heard(struct node *n, uint32_t replica, uint64_t claimed)
@@ -77,10 +86,7 @@ static void mend(struct node *n, uint32_t replica)
         if (claim.nonce != known->nonce) continue;
         fork_pledge(n, replica, 0, claim.firm); /* it may have been said before so much was known here */
         if (claim.print == print) continue;
-        struct buffer body = { 0 };
-        struct want want = { .replica = *replicas_id(n->replicas, replica) };
-        want_put(&body, &want);
-        node_send_body(n, l, FRAME_WANT, &body);
+        send_want(n, l, replica, 0, 0);
         sync->mending = l->id;
         sync->mend_ms = n->now_ms + MEND_LATE_MS;
         return;

@@ -204,7 +204,10 @@ static bool block_is_taken(struct node *n, struct peer_link *l, const struct inc
     if (n->journal_full) return false;         /* it is asked for again when there is room */
     if (n->stopping) return false;             /* or there would be no end to what is to be written */
     if (n->syncs[item->replica].split_due || n->syncs[item->replica].is_elsewhere) return false;
-    if (head->to > accepted && is_owners_to_send(n, l, item->replica)) return false;
+    if (is_owners_to_send(n, l, item->replica)) {
+        chase_withdraw(n, l, item->replica);
+        if (head->to > accepted) return false;
+    }
     if (head->from > accepted) chase_want(n, l, item->replica);
     if (head->from > accepted) return false;
     if (head->to <= accepted && !chase_mends(n, l, item)) return false;
@@ -311,7 +314,11 @@ void gossip_wants(struct node *n, struct peer_link *l, struct bytes body)
     while (want_next(&items, &want)) {
         if (want_is_options(&want)) tidy_options(n, l, want.from);
         uint32_t replica = replicas_find(n->replicas, &want.replica);
-        if (replica != REPLICA_NONE && fork_want_fits(n, l, &want, replica)) lanes_serve(n, l, replica, want.from);
+        if (replica == REPLICA_NONE) continue;
+        if (want.from == WANT_NO_MORE)
+            lanes_withdraw(n, l, replica);
+        else if (fork_want_fits(n, l, &want, replica))
+            lanes_serve(n, l, replica, want.from);
     }
 }
 

@@ -22,6 +22,8 @@ void gossip_settle(struct node *n, const struct incoming *item);
 /* What a peer says of the replica has changed. */
 void chase_heard(struct node *n, uint32_t replica, uint64_t claimed);
 void chase_want(struct node *n, struct peer_link *l, uint32_t replica);
+/* The peer sends a replica that its owner has come to send: it is told to stop, unless older entries are awaited. */
+void chase_withdraw(struct node *n, struct peer_link *l, uint32_t replica);
 /* Whether an older block is taken in, since it was asked for; then the rest of it is waited for. */
 bool chase_mends(struct node *n, const struct peer_link *l, const struct incoming *item);
 void chase_mended(struct node *n, uint32_t replica, uint64_t print_before);

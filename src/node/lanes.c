@@ -111,6 +111,25 @@ void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t
         add_serving(n, l, replica, from);
 }
 
+static void sweep_end(struct peer_link *l)
+{
+    sweep_free(l->sweep);
+    l->sweep = NULL;
+    l->sweep_more = false;
+}
+
+/* The peer gets no more of another's replica that is going out to it, and is told of no end. */
+void lanes_withdraw(struct node *n, struct peer_link *l, uint32_t replica)
+{
+    if (replica == n->own) return;
+    if (l->sweep && sweep_current(l->sweep)->replica == replica && sweep_skip(l->sweep)) sweep_end(l);
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < l->serving_count; i++) {
+        if (l->serving[i].replica != replica) l->serving[kept++] = l->serving[i];
+    }
+    l->serving_count = kept;
+}
+
 /* A DELTA from recent places; *cursor moves to how far it goes. NULL if the node has failed. */
 static struct shared *delta_frame(struct node *n, uint32_t replica, uint64_t *cursor)
 {
@@ -215,9 +234,7 @@ static void sweep_send(struct node *n, struct peer_link *l)
         if (want->from == want->to && want->replica != n->own) add_serving(n, l, want->replica, want->to);
     }
     if (had_own && !sweep_is_pending(l->sweep, n->own)) l->cursor = l->sweep_own_to;
-    if (!done) return;
-    sweep_free(l->sweep);
-    l->sweep = NULL;
+    if (done) sweep_end(l);
 }
 
 static void pump_sweep(struct node *n, struct peer_link *l)

@@ -254,6 +254,37 @@ static void test_a_repeated_request_moves_where_it_is_served_from(void **state)
     stage_free(s);
 }
 
+/* From recent places, and by a sweep. */
+static void test_a_request_can_be_withdrawn_and_made_again(void **state)
+{
+    (void)state;
+    const uint64_t sizes[] = { 30000, 2 * RECENT_PEER_MAX };
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        struct stage *s = stage_new();
+        struct lone_link *slow = enemy(s);
+        struct follower f;
+        follow(&f, slow, peer_id(OWNER), sizes[i]);
+        owner_says(s, 1, sizes[i]);
+        slow->deaf = true;
+        assert_ok(say_want(&s->w, slow, &(struct want){ .replica = f.replica }, 1));
+        assert_ok(lone_run_ms(&s->w, 100));
+        follower_reads(&f);
+        const uint64_t known = f.known;
+        assert_in_range(known, 1, sizes[i] - 1);
+        assert_ok(say_want(&s->w, slow, &(struct want){ .replica = f.replica, .from = WANT_NO_MORE }, 1));
+        slow->deaf = false;
+        assert_ok(lone_run_ms(&s->w, 100));
+        follower_reads(&f);
+        assert_int_equal(f.known, known);
+        assert_ok(say_want(&s->w, slow, &(struct want){ .replica = f.replica, .from = known }, 1));
+        assert_ok(lone_run_ms(&s->w, 500));
+        follower_reads(&f);
+        expect_all(&f, 1, sizes[i]);
+        follower_release(&f);
+        stage_free(s);
+    }
+}
+
 /* A million increments while a peer sleeps: its place is no longer among the recent ones, and nothing is lost to it. */
 static void test_who_sleeps_through_a_million_increments_is_swept(void **state)
 {
@@ -306,6 +337,7 @@ int main(void)
         cmocka_unit_test(test_one_request_may_name_many_replicas),
         cmocka_unit_test(test_who_reads_too_slowly_for_recent_places_is_swept),
         cmocka_unit_test(test_a_repeated_request_moves_where_it_is_served_from),
+        cmocka_unit_test(test_a_request_can_be_withdrawn_and_made_again),
         cmocka_unit_test(test_who_sleeps_through_a_million_increments_is_swept),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
