@@ -75,3 +75,13 @@ uint64_t cell_doubt_ms(const struct keyspace *k)
 {
     return keyspace_view(k).later_ms;
 }
+
+bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor, void *context)
+{
+    const cell_ref cell = cell_of(k, name);
+    if (cell == 0) return false;
+    struct walk walk = { (uint32_t)(cell >> 32), (uint32_t)cell - 1 };
+    const bool more = keyspace_walk(k, &walk, 1, visitor, context);
+    (void)more; /* one cell is all that was asked for */
+    return true;
+}

@@ -6,6 +6,8 @@
 #include "count/keyspace.h"
 
 cell_ref cell_of(const struct keyspace *k, struct bytes name); /* 0: it has none */
+/* Shows the visitor that one counter. False: it has no cell. */
+bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor, void *context);
 /* Its shares, those of a full one with what is pending; none of a compact one. Good until the next call. */
 uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct share **ret_shares);
 /* What an entry says beyond its net, as a number that is the same on every node. Not which boots a base was split for:

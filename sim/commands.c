@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What clients do beside increments and reads: half of the runs have none of it, and all their checks; the others have
+/* What clients do beside increments and reads: two runs in five have none of it, and all their checks; the others have
  * some of it, at rates of their own. */
 #include "sim/run.h"
 
@@ -98,13 +98,15 @@ static struct change change_of(struct run *r, uint32_t node, enum command comman
 }
 
 /* What a node resets before it knows the others may meet what those have forgotten. */
-static bool have_all_met(struct sim *s)
+static bool have_all_met(const struct run *r)
 {
+    struct sim *s = r->sim;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (!sim_is_up(s, i)) continue;
         const struct view *view = sim_view(s, i);
         uint32_t members = 0;
-        for (uint32_t m = 0; m < view->members_count; m++) members += view->members[m].state != MEMBER_LEFT;
+        for (uint32_t m = 0; m < view->members_count; m++)
+            members += view->members[m].state != MEMBER_LEFT || r->resets_beside_struck_off;
         view_drop(view);
         if (members < s->options.nodes) return false; /* itself among them */
     }
@@ -126,7 +128,7 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
 {
     struct sim *s = r->sim;
     enum command command = COMMAND_DRAIN;
-    if (!s->options.commands || (s->options.tidies && !have_all_met(s))) return false;
+    if (!s->options.commands || (s->options.tidies && !have_all_met(r))) return false;
     while (command < COMMAND_COUNT && (r->command_every[command] == 0 || run_draw(r, r->command_every[command]) > 0))
         command++;
     if (command == COMMAND_COUNT || !oracle_may_end(s, bytes_of_text(name))) return false;
@@ -153,10 +155,10 @@ static void count_cell(void *context, const struct visit *visit)
 static bool is_empty(struct sim *s)
 {
     uint32_t cells = 0;
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
+    for (uint32_t i = 0; i < s->options.nodes && cells == 0; i++) {
         struct walk walk = { 0 };
         if (!sim_is_up(s, i)) return false;
-        while (keyspace_walk(node_keyspace(sim_node(s, i)), &walk, 1024, count_cell, &cells)) continue;
+        while (cells == 0 && keyspace_walk(node_keyspace(sim_node(s, i)), &walk, 4, count_cell, &cells)) continue;
     }
     return cells == 0;
 }
@@ -219,6 +221,7 @@ void commands_end(struct run *r)
     for (uint32_t i = 0; i < s->options.nodes && !has_ended; i++) {
         for (uint32_t c = 0; c < s->registry.fates_count; c++) oracle_explain(s, i, c);
     }
-    if (!has_ended) oracle_fail(s, 0, "REST_EQUAL", "something is left of deleted counters");
+    s->tally->checks[CHECK_NOTHING_LEFT]++;
+    if (!has_ended) oracle_fail(s, 0, "NOTHING_LEFT", "something is left of deleted counters");
     if (old < s->options.nodes && s->options.nodes > 1) bring_old_back(r, old);
 }

@@ -132,8 +132,7 @@ struct clearing {
 static void visit_clear(void *context, const struct visit *visit)
 {
     struct clearing *c = context;
-    if (registry_counter(&c->look->s->registry, visit->name) == c->counter)
-        parts_find(c->look, c->counter, visit, &c->parts);
+    parts_find(c->look, c->counter, visit, &c->parts);
 }
 
 /* False: it says as much already. */
@@ -173,11 +172,11 @@ static struct cleared *cleared_fit(struct deeds *d)
 void deeds_clear(struct sim *s, uint32_t node, uint32_t counter, bool all)
 {
     struct look l;
-    struct walk walk = { 0 };
+    const struct fate *f = &s->registry.fates[counter];
     if (!s->follows || s->damaged) return;
     look_begin(&l, s, node);
     struct clearing c = { .look = &l, .counter = counter };
-    while (keyspace_walk(node_keyspace(sim_node(s, node)), &walk, 1024, visit_clear, &c)) continue;
+    cell_visit(node_keyspace(sim_node(s, node)), bytes_of(f->name, f->name_len), visit_clear, &c);
     REQUIRE(c.parts.count > 0);
     const struct part *parts = c.parts.items, *own = &parts[c.parts.count - 1]; /* what the present boot wrote */
     struct cleared *cleared = cleared_new(&s->deeds, own->cleared, c.parts.count);
@@ -252,11 +251,7 @@ void deeds_take_over(struct sim *s, uint32_t node)
     for (uint32_t c = 0; c < page->pending_cap && c < s->registry.fates_count; c++) {
         const struct fate *f = &s->registry.fates[c];
         const bool is_pending = page->pending[c].changed || page->pending[c].written;
-        const cell_ref cell = is_pending ? cell_of(k, bytes_of(f->name, f->name_len)) : 0;
-        struct walk walk = { (uint32_t)(cell >> 32), (uint32_t)cell - 1 };
-        if (cell == 0) continue;
-        const bool more = keyspace_walk(k, &walk, 1, visit_take_over, &l); /* that is the one */
-        (void)more;
+        if (is_pending) cell_visit(k, bytes_of(f->name, f->name_len), visit_take_over, &l);
     }
     look_end(&l);
 }

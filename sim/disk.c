@@ -3,6 +3,7 @@
 
 #include "base/random.h"
 #include "sim/disk_file.h"
+#include "sim/report.h"
 
 #include <stdlib.h>
 
@@ -23,6 +24,7 @@ struct disk {
     uint64_t operations, fail_at, cut_at;
     enum err fail_err;
     bool fail_sync, misdirect, has_no_power, is_frozen;
+    struct tally *tally; /* or NULL */
 };
 
 struct storage_file {
@@ -74,6 +76,11 @@ static bool is_off(const struct disk *d)
     return d->has_no_power || d->is_frozen;
 }
 
+static void struck(const struct disk *d, enum fault fault)
+{
+    if (d->tally) d->tally->faults[fault]++;
+}
+
 /* What becomes of the operation that is now asked for. With FATE_HALF the caller does any part of it. */
 static enum fate disk_next(struct disk *d, enum err *ret_err)
 {
@@ -84,11 +91,13 @@ static enum fate disk_next(struct disk *d, enum err *ret_err)
     }
     d->operations++;
     if (d->operations == d->cut_at) {
+        struck(d, FAULT_POWER_IN_DISK);
         d->has_no_power = true;
         *ret_err = ERR_IO;
         return FATE_HALF;
     }
     if (d->operations == d->fail_at) {
+        struck(d, d->fail_err == ERR_FULL ? FAULT_DISK_FULL : FAULT_WRITE_SHORT);
         *ret_err = d->fail_err;
         return d->fail_err == ERR_FULL ? FATE_REFUSED : FATE_HALF;
     }
@@ -102,7 +111,9 @@ static bool disk_tosses(struct disk *d)
 
 static bool has_room(const struct disk *d, uint64_t bytes_more)
 {
-    return d->capacity_bytes == 0 || disk_used(d) + bytes_more <= d->capacity_bytes;
+    const bool fits = d->capacity_bytes == 0 || disk_used(d) + bytes_more <= d->capacity_bytes;
+    if (!fits) struck(d, FAULT_DISK_FULL);
+    return fits;
 }
 
 static struct storage_file *file_new(struct disk *d, struct disk_file *node)
@@ -162,6 +173,7 @@ static enum err disk_read(struct storage_file *file, uint64_t offset, uint8_t *i
 /* A whole sector's distance off, inside a file that is there. */
 static void astray(struct disk *d, struct disk_file **node, uint64_t *offset, size_t len)
 {
+    struck(d, FAULT_MISDIRECT);
     d->misdirect = false;
     struct disk_file *to = d->names[random_below(&d->random, d->names_count)].node;
     uint64_t room = to->cache.len > len ? (to->cache.len - len) / DISK_SECTOR_BYTES : 0;
@@ -193,6 +205,7 @@ static enum err disk_sync(struct storage_file *file)
     enum fate fate = disk_next(d, &err);
     if (fate == FATE_REFUSED) return err;
     if (fate == FATE_DONE && d->fail_sync) {
+        struck(d, FAULT_SYNC_FAILS);
         d->fail_sync = false;
         err = ERR_IO;
     }
@@ -305,6 +318,11 @@ void disk_misdirect(struct disk *d)
 void disk_set_capacity(struct disk *d, uint64_t capacity_bytes)
 {
     d->capacity_bytes = capacity_bytes;
+}
+
+void disk_count_faults(struct disk *d, struct tally *tally)
+{
+    d->tally = tally;
 }
 
 void disk_calm(struct disk *d)

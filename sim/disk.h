@@ -18,6 +18,7 @@
 #define DISK_SECTOR_BYTES 512u
 
 struct disk;
+struct tally;
 
 struct disk *disk_new(uint64_t seed, uint64_t capacity_bytes); /* capacity 0: no limit */
 void disk_free(struct disk *d);                                /* open handles must be closed before */
@@ -36,7 +37,8 @@ void disk_fail_sync(struct disk *d);
 void disk_misdirect(struct disk *d);
 void disk_set_capacity(struct disk *d, uint64_t capacity_bytes);
 
-void disk_calm(struct disk *d); /* no fault is to come, and there is room */
+void disk_count_faults(struct disk *d, struct tally *tally); /* from now on, when they strike; it is borrowed */
+void disk_calm(struct disk *d);                              /* no fault is to come, and there is room */
 
 /* --- Ends of a process --- */
 /* From now on everything is ERR_IO, until disk_kill or disk_restart: what a process does while it ends is not done. */

@@ -301,6 +301,7 @@ static bool strike_disk(struct run *r, enum fault fault)
     uint32_t node = any_up(r);
     if (node == UINT32_MAX || (is_damage(fault) && s->damaged && r->damaged_once)) return false;
     struct disk *disk = sim_disk(s, node);
+    disk_count_faults(disk, s->tally);
     if (fault == FAULT_POWER_IN_DISK) disk_cut_at(disk, 1 + run_draw(r, 30));
     if (fault == FAULT_SYNC_FAILS) disk_fail_sync(disk);
     if (fault == FAULT_WRITE_SHORT) disk_fail_at(disk, 1 + run_draw(r, 20), ERR_IO);
@@ -320,7 +321,7 @@ static bool strike_disk(struct run *r, enum fault fault)
         sim_lose_disk(s, node);
         sim_plan_at(s, 1 + run_draw(r, 5000), PLAN_START, node);
     }
-    return true;
+    return fault == FAULT_DISK_LOST; /* the disk counts the others, if they come to strike */
 }
 
 static bool strike_clock(struct run *r, enum fault fault)

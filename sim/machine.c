@@ -44,6 +44,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .backoff_ms_min = SIM_BACKOFF_MS_MIN,
                                     .backoff_ms_max = s->options.backoff_ms_max,
                                     .durability_sync = !s->options.async,
+                                    .is_diskless = m->is_diskless,
                                     .tidies = s->options.tidies,
                                     .shards = SIM_SHARDS,
                                     .snapshot_bytes = s->options.snapshot_bytes,

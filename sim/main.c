@@ -64,7 +64,8 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
 static void run_and_repeat(const struct sim_arguments *a, struct place *p, const struct scenario *scenario)
 {
     uint64_t trace = live(a, p->seed, scenario, &p->tally);
-    if (a->trace || a->count == 1) printf("seed %" PRIu64 " trace %016" PRIx64 "\n", p->seed, trace);
+    if (a->trace || (a->count == 1 && a->minutes == 0))
+        printf("seed %" PRIu64 " trace %016" PRIx64 "\n", p->seed, trace);
     if (p->seed % REPEAT_EVERY != 0) return;
     p->again.last.count = 0;
     if (live(a, p->seed, scenario, &p->again) != trace) {
@@ -101,7 +102,7 @@ static void work(const struct sim_arguments *a, uint32_t job)
             run_scenario(a, p, only);
             continue;
         }
-        run_and_repeat(a, p, NULL);
+        if (!a->small || run_is_small(p->seed)) run_and_repeat(a, p, NULL);
         if (!a->no_scenarios && p->seed % SCENARIO_EVERY == 0)
             run_scenario(a, p, (uint32_t)(p->seed / SCENARIO_EVERY % scenarios_count()));
     }
@@ -109,8 +110,7 @@ static void work(const struct sim_arguments *a, uint32_t job)
     const bool does_all = !is_one && !a->no_scenarios && (a->count >= TABLE_COMPLETE_AT || a->minutes > 0);
     for (uint32_t i = job; does_all && i < scenarios_count(); i += a->jobs) run_scenario(a, p, i);
     p->seed = 0;
-    fflush(stdout);
-    _exit(0);
+    exit(0); /* in order: a build for coverage writes its counts then */
 }
 
 /* --- the parent --- */
@@ -139,13 +139,17 @@ static void say_how_to_repeat(const struct sim_arguments *a, uint32_t job)
 static bool all_end_well(const struct sim_arguments *a, pid_t *children)
 {
     bool good = true;
-    for (uint32_t left = a->jobs; left > 0; left--) {
+    for (uint32_t left = a->jobs; left > 0;) {
         int status;
         pid_t pid = wait(&status);
+        REQUIRE(pid > 0);
         uint32_t job = job_of(children, a->jobs, pid);
-        if (job == a->jobs) continue;
+        if (job == a->jobs) continue; /* a child of whoever was this process before */
+        left--;
         children[job] = 0;
         if (WIFEXITED(status) && WEXITSTATUS(status) == 0) continue;
+        if (good && WIFSIGNALED(status) && WTERMSIG(status) != SIGABRT)
+            fprintf(stderr, "sim: no check failed, but a signal came: %s\n", strsignal(WTERMSIG(status)));
         if (good) say_how_to_repeat(a, job);
         good = false;
         for (uint32_t i = 0; i < a->jobs; i++) {
@@ -159,8 +163,9 @@ static bool run_all(const struct sim_arguments *a, struct tally *total)
 {
     size_t bytes = a->jobs * sizeof *places;
     places = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    pid_t *children = calloc(a->jobs, sizeof *children);
-    REQUIRE(places != MAP_FAILED && children);
+    pid_t children[JOBS_MAX] = { 0 };
+    REQUIRE(places != MAP_FAILED);
+    REQUIRE(signal(SIGCHLD, SIG_DFL) != SIG_ERR); /* if it is ignored, nobody learns how they ended */
     fflush(stdout);
     for (uint32_t i = 0; i < a->jobs; i++) {
         children[i] = fork();
@@ -169,32 +174,36 @@ static bool run_all(const struct sim_arguments *a, struct tally *total)
     }
     bool good = all_end_well(a, children);
     for (uint32_t i = 0; i < a->jobs; i++) tally_add(total, &places[i].tally);
-    free(children);
     return good;
 }
 
-static void write_summary(FILE *to, const struct sim_arguments *a, const struct tally *t)
+static void write_summary(FILE *to, const struct sim_arguments *a, const struct tally *t, bool good)
 {
     uint64_t scenarios = 0;
     for (uint32_t i = 0; i < scenarios_count(); i++) scenarios += t->scenarios[i];
     fprintf(to,
             "%s: %" PRIu64 " %s from %" PRIu64 ", %" PRIu64 " simulated node-seconds, %.0f CPU seconds, %" PRIu64
-            " steps, %" PRIu64 " increments, %" PRIu64 " other commands, longest agreement %.1f s\n",
+            " steps, %" PRIu64 " increments, %" PRIu64 " other commands, longest agreement %.1f s%s\n",
             a->commit, a->scenario ? scenarios : t->runs, a->scenario ? "times that scenario" : "seeds", a->first,
             t->node_ms / 1000, cpu_seconds(RUSAGE_CHILDREN) - cpu_before, t->events, t->increments, t->commands,
-            (double)t->converged_ms_max / 1000);
+            (double)t->converged_ms_max / 1000, good ? "" : "; FAILED");
+}
+
+static void print_speed(const struct sim_arguments *a, bool unchecked)
+{
+    struct tally tally = { 0 };
+    const double before = cpu_seconds(RUSAGE_SELF);
+    run_speed(a->first, a->length_s ? a->length_s : 100, unchecked, &tally);
+    const double cpu = cpu_seconds(RUSAGE_SELF) - before, seconds = (double)tally.node_ms / 1000;
+    printf("%s: %.0f simulated node-seconds in %.2f CPU seconds: %.0f a second; %.0f steps, %.0f increments each\n",
+           unchecked ? "no checks" : "all checks", seconds, cpu, seconds / cpu, (double)tally.events / seconds,
+           (double)tally.increments / seconds);
 }
 
 static int speed(const struct sim_arguments *a)
 {
-    struct tally tally = { 0 };
-    double before = cpu_seconds(RUSAGE_SELF);
-    run_speed(a->first, a->length_s ? a->length_s : 100, &tally);
-    double cpu = cpu_seconds(RUSAGE_SELF) - before;
-    printf(
-        "%.0f simulated node-seconds in %.2f CPU seconds: %.0f a second; %.0f steps, %.0f increments a node-second\n",
-        (double)tally.node_ms / 1000, cpu, (double)tally.node_ms / 1000 / cpu,
-        (double)tally.events * 1000 / (double)tally.node_ms, (double)tally.increments * 1000 / (double)tally.node_ms);
+    print_speed(a, false);
+    print_speed(a, true);
     return 0;
 }
 
@@ -214,26 +223,29 @@ static uint64_t fresh_seed(void)
     return seed % 1000000000 + 1000000;
 }
 
-static int finish(const struct sim_arguments *a, const struct tally *total, bool good)
+/* Prints the table. False if something never occurred that such a range must have. */
+static bool is_complete(const struct sim_arguments *a, const struct tally *total)
 {
-    if (!good) return 1;
-    uint32_t missing = 0;
     /* A fault that is in every run keeps others out. */
-    bool complete =
-        total->runs >= TABLE_COMPLETE_AT && a->nodes == 0 && a->length_s == 0 && a->with_count == 0 && !a->no_scenarios;
-    if (total->runs > 1) missing = tally_print(total);
-    write_summary(stdout, a, total);
-    if (a->log) {
-        FILE *log = fopen(a->log, "a");
-        if (!log) {
-            perror(a->log);
-            return 1;
-        }
-        write_summary(log, a, total);
-        fclose(log);
+    const bool is_narrowed = a->nodes || a->length_s || a->with_count || a->no_scenarios || a->small;
+    if (a->scenario) return true;
+    if (total->runs == 0) {
+        fputs("FAILED: no seed ran\n", stderr);
+        return false;
     }
-    if (complete && missing > 0) fprintf(stderr, "FAILED: %u things never occurred\n", missing);
-    return complete && missing > 0;
+    const uint32_t missing = total->runs > 1 ? tally_print(total) : 0;
+    if (missing == 0 || is_narrowed || total->runs < TABLE_COMPLETE_AT) return true;
+    fprintf(stderr, "FAILED: %u things never occurred\n", missing);
+    return false;
+}
+
+static bool append_to_log(const struct sim_arguments *a, const struct tally *total, bool good)
+{
+    FILE *log = fopen(a->log, "a");
+    if (log) write_summary(log, a, total, good);
+    if (log && fclose(log) == 0) return true;
+    perror(a->log);
+    return false;
 }
 
 int main(int argc, char **argv)
@@ -252,6 +264,8 @@ int main(int argc, char **argv)
     fflush(stdout);
     if (a.speed) return speed(&a);
     struct tally total = { 0 };
-    bool good = run_all(&a, &total);
-    return finish(&a, &total, good);
+    const bool good = run_all(&a, &total) && is_complete(&a, &total);
+    if (good) write_summary(stdout, &a, &total, good);
+    const bool is_logged = !a.log || append_to_log(&a, &total, good);
+    return good && is_logged ? 0 : 1;
 }

@@ -2,8 +2,10 @@
 #include "sim/options.h"
 
 #include "sim/faults.h"
+#include "sim/run.h"
 #include "sim/scenarios.h"
 
+#include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,22 +13,39 @@
 #include <unistd.h>
 
 static const struct option names[] = {
-    { "seed", required_argument, NULL, 's' },    { "seeds", required_argument, NULL, 'r' },
-    { "minutes", required_argument, NULL, 'm' }, { "nodes", required_argument, NULL, 'n' },
-    { "length", required_argument, NULL, 'l' },  { "scenario", required_argument, NULL, 'c' },
-    { "no-scenarios", no_argument, NULL, 'N' },  { "list", no_argument, NULL, 'L' },
-    { "trace", no_argument, NULL, 't' },         { "jobs", required_argument, NULL, 'j' },
-    { "speed", no_argument, NULL, 'p' },         { "with", required_argument, NULL, 'w' },
-    { "always", required_argument, NULL, 'a' },  { "commit", required_argument, NULL, 'C' },
-    { "log", required_argument, NULL, 'o' },     { NULL, 0, NULL, 0 },
+    { "seed", required_argument, NULL, 's' },
+    { "seeds", required_argument, NULL, 'r' },
+    { "minutes", required_argument, NULL, 'm' },
+    { "nodes", required_argument, NULL, 'n' },
+    { "length", required_argument, NULL, 'l' },
+    { "scenario", required_argument, NULL, 'c' },
+    { "no-scenarios", no_argument, NULL, 'N' },
+    { "list", no_argument, NULL, 'L' },
+    { "trace", no_argument, NULL, 't' },
+    { "jobs", required_argument, NULL, 'j' },
+    { "speed", no_argument, NULL, 'p' },
+    { "with", required_argument, NULL, 'w' },
+    { "always", required_argument, NULL, 'a' },
+    { "commit", required_argument, NULL, 'C' },
+    { "log", required_argument, NULL, 'o' },
+    { "small", no_argument, NULL, 'S' },
+    { NULL, 0, NULL, 0 },
 };
 
 static bool number(const char *text, uint64_t *ret)
 {
     char *end;
     if (*text < '0' || *text > '9') return false;
+    errno = 0;
     *ret = strtoull(text, &end, 10);
-    return *end == '\0';
+    return *end == '\0' && errno == 0;
+}
+
+static bool minutes(const char *text, double *ret)
+{
+    char *end;
+    *ret = strtod(text, &end);
+    return *end == '\0' && *ret >= 0.01 && *ret <= 1e6;
 }
 
 static bool small(const char *text, uint32_t *ret)
@@ -54,18 +73,17 @@ static bool take(struct sim_arguments *a, int option)
 {
     switch (option) {
     case 's':
-        return number(optarg, &a->first) && a->first > 0;
+        return a->first == 0 && number(optarg, &a->first) && a->first > 0;
     case 'r':
-        return range(optarg, a);
+        return a->first == 0 && range(optarg, a);
     case 'm':
-        a->minutes = strtod(optarg, NULL);
-        return a->minutes > 0;
+        return minutes(optarg, &a->minutes);
     case 'n':
-        return small(optarg, &a->nodes);
+        return small(optarg, &a->nodes) && a->nodes <= RUN_NODES_MAX;
     case 'l':
         return small(optarg, &a->length_s);
     case 'j':
-        return small(optarg, &a->jobs) && a->jobs <= 1024;
+        return small(optarg, &a->jobs) && a->jobs <= JOBS_MAX;
     case 'c':
         a->scenario = optarg;
         return scenario_find(optarg, &(uint32_t){ 0 }) != NULL;
@@ -84,6 +102,9 @@ static bool take(struct sim_arguments *a, int option)
     case 'N':
         a->no_scenarios = true;
         return true;
+    case 'S':
+        a->small = true;
+        return true;
     case 'L':
         a->list = true;
         return true;
@@ -98,19 +119,47 @@ static bool take(struct sim_arguments *a, int option)
     }
 }
 
+/* Why these would test less than they say, or something else; NULL: they fit together. */
+static const char *objection(const struct sim_arguments *a)
+{
+    if (a->minutes > 0 && a->count > 1) return "--minutes goes on from one --seed, and takes no range";
+    if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || a->small))
+        return "--speed takes --seed and --length alone";
+    if (!a->scenario) return NULL;
+    if (!scenario_find(a->scenario, &(uint32_t){ 0 })->run) return "that scenario waits for its feature";
+    if (a->nodes || a->length_s || a->small || a->no_scenarios)
+        return "--scenario takes none of --nodes, --length, --small and --no-scenarios";
+    return NULL;
+}
+
+static bool usage(void)
+{
+    fprintf(stderr,
+            "usage: quipu-sim [--seed N | --seeds A..B] [--minutes M] [--nodes 1..%u] [--length SECONDS] [--jobs N]\n"
+            "                 [--scenario NAME | --no-scenarios] [--small] [--list] [--trace] [--speed]\n"
+            "                 [--with FAULT] [--always FAULT] [--commit TEXT] [--log FILE]\n"
+            "Seeds begin at 1; --list names the scenarios, sim/report.h the faults.\n",
+            RUN_NODES_MAX);
+    return false;
+}
+
 bool arguments_read(struct sim_arguments *a, int argc, char **argv)
 {
-    int option;
+    int option, index = 0;
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
+    if (cores > JOBS_MAX) cores = JOBS_MAX;
     *a = (struct sim_arguments){ .count = 1, .jobs = cores > 0 ? (uint32_t)cores : 1, .commit = "unknown" };
-    while ((option = getopt_long(argc, argv, "", names, NULL)) != -1) {
+    while ((option = getopt_long(argc, argv, "", names, &index)) != -1) {
         if (take(a, option)) continue;
-        fputs("usage: quipu-sim [--seed N | --seeds A..B | --minutes M] [--nodes N] [--length SECONDS] [--jobs N]\n"
-              "                 [--scenario NAME | --no-scenarios] [--list] [--trace] [--speed]\n"
-              "                 [--with FAULT] [--always FAULT] [--commit TEXT] [--log FILE]\n",
-              stderr);
-        return false;
+        if (option != '?') fprintf(stderr, "sim: cannot take --%s %s\n", names[index].name, optarg);
+        return usage();
     }
+    if (optind < argc) {
+        fprintf(stderr, "sim: %s belongs to no option\n", argv[optind]);
+        return usage();
+    }
+    const char *why = objection(a);
+    if (why) fprintf(stderr, "sim: %s\n", why);
     if (a->minutes == 0 && a->jobs > a->count) a->jobs = (uint32_t)a->count;
-    return true;
+    return !why;
 }

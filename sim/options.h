@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #define WITH_MAX 8u
+#define JOBS_MAX 1024
 
 struct sim_arguments {
     uint64_t first, count; /* seeds; first 0: a fresh one */
@@ -19,6 +20,7 @@ struct sim_arguments {
     } with[WITH_MAX];
     uint32_t with_count;
     bool no_scenarios; /* random runs alone */
+    bool small;        /* of those, only such with few counters */
     bool list, trace, speed;
 };
 

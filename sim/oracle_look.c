@@ -174,16 +174,10 @@ void oracle_see(struct sim *s, uint32_t node, uint32_t counter)
     ledger_fit_counter(&m->ledger, counter);
     const struct fate *f = &s->registry.fates[counter];
     const struct bytes name = bytes_of(f->name, f->name_len);
-    const cell_ref cell = cell_of(node_keyspace(m->node), name);
-    sim_tell_clock(s, node);
-    if (cell == 0) {
-        look_at(s, node, counter, &(struct visit){ .name = name });
-        return;
-    }
-    struct walk walk = { (uint32_t)(cell >> 32), (uint32_t)cell - 1 };
     struct looking x = { .s = s, .node = node, .counter = counter };
-    bool more = keyspace_walk(node_keyspace(m->node), &walk, 1, visit_one, &x);
-    (void)more; /* one cell is all that was asked for */
+    sim_tell_clock(s, node);
+    if (!cell_visit(node_keyspace(m->node), name, visit_one, &x))
+        look_at(s, node, counter, &(struct visit){ .name = name });
 }
 
 /* --- a whole node --- */

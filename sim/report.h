@@ -37,6 +37,7 @@
     X(READ_GROWS, "7: a grow-only counter shown is never shown smaller")                                               \
     X(IDS_BOUNDED, "8: replica ids are bounded")                                                                       \
     X(MEMORY_BOUNDED, "8: memory for peers is bounded")                                                                \
+    X(NOTHING_LEFT, "8: when all is deleted nothing is left of any counter")                                           \
     X(CONTROL_CONSTANT, "8: control traffic at rest is constant")                                                      \
     X(CONVERGED, "liveness: healed nodes agree in bounded time")                                                       \
     X(MEMBERS_TRUE, "... also on who is there, and who has what of it on disk")                                        \

@@ -15,6 +15,7 @@
 #define APART_MS_MAX 60000u
 #define STOPPED_AFTER_MS 2000u
 #define HOT_COUNTERS 3u
+#define SMALL_COUNTERS_MAX 20u
 #define BUSY_MS_MAX 8000u
 #define FIRM_MS_MAX 60000u /* after that boots are firm, and what resets left behind goes */
 #define REST_WINDOW_MS 10000u
@@ -34,9 +35,11 @@ uint32_t run_draw(struct run *r, uint32_t below)
 
 /* --- drawing a run --- */
 
+/* The first that is drawn of a seed. */
 static void draw_clients(struct run *r)
 {
     static const uint32_t counters[] = { 1, 3, 20, 100, 1000 };
+    random_init(&r->random, r->options.seed * 7919 + 1);
     r->counters = counters[run_draw(r, 5)];
     r->op_every_ms = 10u << run_draw(r, 6);
     r->read_percent = run_draw(r, 50);
@@ -474,10 +477,16 @@ static void live(struct run *r)
     run_agree(r, "all are healed");
 }
 
+bool run_is_small(uint64_t seed)
+{
+    struct run r = { .options.seed = seed };
+    draw_clients(&r);
+    return r.counters <= SMALL_COUNTERS_MAX;
+}
+
 void run_seed(const struct run_options *options)
 {
     struct run r = { .options = *options, .held_before = mem_held() };
-    random_init(&r.random, options->seed * 7919 + 1);
     draw_clients(&r);
     draw_world(&r);
     faults_draw(&r);
@@ -507,12 +516,16 @@ void run_seed(const struct run_options *options)
 
 /* With snapshots, as in any other run: a journal that only grows would measure how fast the machine hands out memory.
  */
-void run_speed(uint64_t seed, uint32_t seconds, struct tally *tally)
+void run_speed(uint64_t seed, uint32_t seconds, bool unchecked, struct tally *tally)
 {
     struct run r = { .options = { .seed = seed, .tally = tally }, .counters = 1000, .op_every_ms = 10, .delta_max = 9 };
     random_init(&r.random, seed);
-    r.sim = sim_new(&(struct sim_options){
-        .nodes = 5, .seed = seed, .latency_ms_max = 2, .sync_ms_max = 8, .snapshot_bytes = 1u << 20 });
+    r.sim = sim_new(&(struct sim_options){ .nodes = 5,
+                                           .seed = seed,
+                                           .latency_ms_max = 2,
+                                           .sync_ms_max = 8,
+                                           .snapshot_bytes = 1u << 20,
+                                           .unchecked = unchecked });
     r.sim->tally = tally;
     sim_plan(r.sim, planned, &r);
     sim_start_all(r.sim);

@@ -11,6 +11,10 @@
 
 struct run;
 
+#define RUN_NODES_MAX                                                                                                  \
+    20u /* at the start: with those that come and the disks that are lost, all that oracles follow                     \
+         */
+
 /* Within so many simulated milliseconds healed nodes agree. A dial may be under way to an address that does not answer
  * (peer timeout), then the longest wait with its jitter, and again, since both sides may have closed a link for the
  * other's; on a clock that is a tenth slow. Then gossip: it asks an owner that does not push in the third of its rounds
@@ -54,6 +58,7 @@ struct run {
     uint32_t command_every[COMMAND_COUNT]; /* of a client's changes one in so many is that; 0: none in this run */
     uint64_t held_before;                  /* memory, by whoever else runs in this process */
     bool grow_only, damages, quiet;        /* quiet: no more clients, no more faults */
+    bool resets_beside_struck_off;         /* else commands pause while a node that tidies has struck somebody off */
     bool calm;                             /* no more faults */
     uint32_t hot_percent;                  /* of what clients do is about the first few counters */
     bool damaged_once;                     /* at most; then it is known exactly what may be gone */
@@ -61,8 +66,11 @@ struct run {
 
 /* Ends the process with an explanation when a check fails. */
 void run_seed(const struct run_options *options);
-/* The same load without faults, for the figure of speed: five nodes, 100 increments a second each, 1,000 counters. */
-void run_speed(uint64_t seed, uint32_t seconds, struct tally *tally);
+/* Its run has few counters. The others, two in five, take most of the time. */
+bool run_is_small(uint64_t seed);
+/* The same load without faults, for the figure of speed: five nodes, 100 increments a second each, 1,000 counters.
+ * Unchecked it is the floor: what the cores need, with their network and disks. */
+void run_speed(uint64_t seed, uint32_t seconds, bool unchecked, struct tally *tally);
 
 uint32_t run_draw(struct run *r, uint32_t below);
 void run_agree(struct run *r, const char *who); /* within bounded time; then all is checked */

@@ -15,7 +15,8 @@ void story_expect(struct sim *s, bool holds, const char *what); /* else the run 
 void story_settle(struct sim *s, uint64_t limit_ms);
 void story_add(struct sim *s, uint32_t node, const char *name, int64_t delta);
 void story_add_many(struct sim *s, uint32_t node, const char *prefix, uint32_t count);
-bool story_all_met(struct sim *s); /* every running node hears every other */
+bool story_all_met(struct sim *s);                    /* every running node hears every other */
+uint32_t story_writers(struct sim *s, uint32_t node); /* the replicas of which it knows an entry */
 void story_delete(struct sim *s, uint32_t node, const char *name);
 bool story_is_dropped(struct sim *s); /* nothing is left of `k` on the first two nodes */
 
@@ -48,11 +49,14 @@ void story_lone_backups(uint64_t seed, struct tally *tally);
 void story_absence_under_resets(uint64_t seed, struct tally *tally);
 void story_crash_after_word_on_resets(uint64_t seed, struct tally *tally);
 void story_name_used_again(uint64_t seed, struct tally *tally);
+void story_name_used_after_it_was_dropped(uint64_t seed, struct tally *tally);
+void story_resets_beside_the_struck_off(uint64_t seed, struct tally *tally);
 
 /* stories_late.c: what was written anew while it was sent */
 void story_counted_while_a_node_returns(uint64_t seed, struct tally *tally);
 void story_deleted_under_load(uint64_t seed, struct tally *tally);
 void story_leaves_with_more_of_the_dead(uint64_t seed, struct tally *tally);
+void story_leaves_beside_a_diskless_one(uint64_t seed, struct tally *tally);
 void story_owner_away(uint64_t seed, struct tally *tally);
 void story_two_return(uint64_t seed, struct tally *tally);
 
@@ -69,6 +73,7 @@ void story_wild_clocks(uint64_t seed, struct tally *tally);
 void story_long_absence(uint64_t seed, struct tally *tally);
 void story_many_restarts(uint64_t seed, struct tally *tally);
 void story_many_restarts_beside_a_dead_one(uint64_t seed, struct tally *tally);
+void story_many_new_disks(uint64_t seed, struct tally *tally);
 void story_heal_is_cheap(uint64_t seed, struct tally *tally);
 void story_all_peers_refuse(uint64_t seed, struct tally *tally);
 void story_limits_meet(uint64_t seed, struct tally *tally);

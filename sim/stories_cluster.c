@@ -133,6 +133,15 @@ void story_bulk_and_heartbeats(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
+static void add_long_names(struct sim *s, uint32_t node, uint32_t count, int name_bytes)
+{
+    char name[1024];
+    for (uint32_t i = 0; i < count; i++) {
+        snprintf(name, sizeof name, "%0*u", name_bytes, i);
+        story_add(s, node, name, 1);
+    }
+}
+
 /* SIM-10b: while a member is away no boot becomes firm, so of each counter the versions are kept that stood when one
  * began, and the member needs them all: any of these boots may be split off. That is as much as it would have been sent
  * had it been there, once, and takes a slow link as long as that takes. */
@@ -144,11 +153,7 @@ void story_restarts_on_a_slow_link(uint64_t seed, struct tally *tally)
     story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
     sim_kill(s, 1);
     for (uint32_t i = 0; i < LIVES; i++) {
-        for (uint32_t k = 0; k < COUNTERS; k++) {
-            char name[NAME_BYTES + 1];
-            snprintf(name, sizeof name, "%0*u", NAME_BYTES, k);
-            story_add(s, 0, name, 1);
-        }
+        add_long_names(s, 0, COUNTERS, NAME_BYTES);
         sim_run_ms(s, 1000);
         if (i + 1 == LIVES) break; /* the last one has written: it is not firm before the member has all of it */
         sim_kill(s, 0);
@@ -163,12 +168,20 @@ void story_restarts_on_a_slow_link(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
+static void expect_no_false_death(void *context, uint64_t now_ms, uint32_t node, const struct notice *notice)
+{
+    (void)now_ms;
+    if (notice->kind == NOTICE_PEER_DOWN && strcmp(notice->node, "n4:1") != 0)
+        oracle_fail(context, node, "STORY", "%s is thought dead, and never stood still", notice->node);
+}
+
 /* SIM-11: a process that stood still has heard nobody, and a link that is cut one way looks dead to one end only. None
  * of that may be held against third nodes. */
 void story_paused_blames_nobody(uint64_t seed, struct tally *tally)
 {
     struct sim *s = story_begin(&(struct sim_options){ .nodes = 5, .seed = seed }, tally);
     story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
+    sim_listen(s, expect_no_false_death, s);
     sim_cut(s, 3, 2);
     for (uint32_t i = 0; i < 20; i++) {
         sim_pause(s, 4);
@@ -185,8 +198,7 @@ void story_paused_blames_nobody(uint64_t seed, struct tally *tally)
         }
         view_drop(view);
     }
-    uint32_t about_third = sim_notices(s, 0, NOTICE_PEER_DOWN) + sim_notices(s, 1, NOTICE_PEER_DOWN);
-    story_expect(s, about_third <= 2 * 20, "only the one that stood still was thought dead");
+    story_expect(s, sim_notices(s, 0, NOTICE_PEER_DOWN) > 0, "the one that stood still was thought dead");
     story_end(s);
 }
 
@@ -212,7 +224,7 @@ void story_mass_restart(uint64_t seed, struct tally *tally)
         sim_start(s, order[i]);
         sim_run_ms(s, sim_random(s, 2400));
     }
-    story_expect(s, sim_run_until(s, story_all_met, 40000), "all know all again, without an operator");
+    story_expect(s, sim_run_until(s, story_all_met, 30000), "all know all again, without an operator");
     story_end(s);
 }
 
@@ -246,12 +258,30 @@ static void shape_wild_clocks(struct run *r)
     r->every_ms[FAULT_START] = 500;
 }
 
+/* How long four nodes take in all to agree on each of a hundred increments. */
+static uint64_t agreeing_ms(struct sim *s, int64_t off_ms)
+{
+    const uint64_t began = sim_now_ms(s);
+    for (uint32_t i = 0; i < 100; i++) {
+        const uint32_t jumper = sim_random(s, 3);
+        sim_wall_offset(s, jumper, ((int64_t)sim_random(s, 2) - 1) * off_ms);
+        story_add(s, i % 4, "k", 1);
+        story_settle(s, 5000);
+    }
+    return sim_now_ms(s) - began;
+}
+
 /* SIM-14: wall clocks are ten years off and jump, monotonic ones run fast and slow: the wall clock orders nothing here,
  * so nothing may change. */
 void story_wild_clocks(uint64_t seed, struct tally *tally)
 {
     run_seed(
         &(struct run_options){ .seed = seed, .nodes = 4, .length_s = 30, .tally = tally, .shape = shape_wild_clocks });
+    struct sim *s = story_begin(&(struct sim_options){ .nodes = 4, .seed = seed, .latency_ms_max = 20 }, tally);
+    story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
+    const uint64_t right_ms = agreeing_ms(s, 0);
+    story_expect(s, agreeing_ms(s, 10 * YEAR_MS) <= 2 * right_ms, "they agree about as fast as with right clocks");
+    story_end(s);
 }
 
 /* SIM-17: one of five is off for a hundred hours, under load that comes in bursts. What the others keep for it does not
@@ -276,6 +306,12 @@ void story_long_absence(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
+static void await_end(struct sim *s, uint32_t node, uint32_t limit_ms)
+{
+    for (uint32_t ms = 0; ms < limit_ms && sim_is_up(s, node); ms += 10) sim_run_ms(s, 10);
+    story_expect(s, !sim_is_up(s, node), "it stops");
+}
+
 static void restart_often(uint64_t seed, struct tally *tally, bool beside_a_dead_one)
 {
     struct sim *s = story_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .snapshot_bytes = 20000 }, tally);
@@ -286,8 +322,7 @@ static void restart_often(uint64_t seed, struct tally *tally, bool beside_a_dead
     for (uint32_t i = 0; i < 1000; i++) {
         story_add(s, 1, "k", 1);
         sim_stop(s, 1);
-        for (uint32_t ms = 0; ms < 3000 && sim_is_up(s, 1); ms += 10) sim_run_ms(s, 10);
-        story_expect(s, !sim_is_up(s, 1), "it stops");
+        await_end(s, 1, 3000);
         sim_start(s, 1);
         sim_run_ms(s, sim_random(s, 300));
     }
@@ -298,8 +333,7 @@ static void restart_often(uint64_t seed, struct tally *tally, bool beside_a_dead
     story_end(s);
 }
 
-/* SIM-19: a thousand restarts in order, on the same disk: replica ids do not grow. (With a new disk each time they do:
- * what a lost disk had counted stays, under its id.) */
+/* SIM-19: a thousand restarts in order, on the same disk: replica ids do not grow. */
 void story_many_restarts(uint64_t seed, struct tally *tally)
 {
     restart_often(seed, tally, false);
@@ -311,25 +345,64 @@ void story_many_restarts_beside_a_dead_one(uint64_t seed, struct tally *tally)
     restart_often(seed, tally, true);
 }
 
-/* SIM-20: after a heal each side fetches what it misses about once, not from everybody who has it. */
+/* SIM-19c: each deployment leaves, and begins on an empty disk. What it had counted stays, under an id of its own. */
+void story_many_new_disks(uint64_t seed, struct tally *tally)
+{
+    enum { LIVES = 1000 };
+    struct sim *s = story_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .unchecked = true }, tally);
+    for (uint32_t i = 0; i < LIVES; i++) {
+        story_add(s, 1, "k", 1);
+        sim_run_ms(s, sim_random(s, 300));
+        sim_leave(s, 1);
+        await_end(s, 1, 10000);
+        sim_lose_disk(s, 1);
+        sim_start(s, 1);
+    }
+    story_settle(s, 60000);
+    story_expect(s, sim_value(s, 1, "k") == LIVES, "the total is exact");
+    story_expect(s, story_writers(s, 1) == LIVES, "there is one replica id for each disk");
+    story_end(s);
+}
+
+static uint64_t received_by(struct sim *s, uint32_t node)
+{
+    return stats_get(&sim_machine(s, node)->stats, STAT_peer_bytes_in);
+}
+
+/* SIM-20: after a heal each side fetches what it misses about once, not from everybody who has it. Links come
+ * back one by one, so another may be in the middle of sending a replica when its owner begins to. */
 void story_heal_is_cheap(uint64_t seed, struct tally *tally)
 {
-    enum { NODES = 6, COUNTERS = 2000, NAME_BYTES = 24 };
-    struct sim *s = story_begin(&(struct sim_options){ .nodes = NODES, .seed = seed }, tally);
+    enum { NODES = 6, COUNTERS = 2000, NAME_BYTES = 1000 };
+    struct sim *s = story_begin(
+        &(struct sim_options){ .nodes = NODES, .seed = seed, .backoff_ms_max = 1000, .link_bytes_per_ms = 400 }, tally);
     story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
     for (uint32_t a = 0; a < 3; a++) {
         for (uint32_t b = 3; b < NODES; b++) sim_cut_both(s, a, b);
     }
     sim_run_ms(s, 10000);
-    for (uint32_t i = 0; i < NODES; i++) story_add_many(s, i, "a-name-of-twenty-byt-", COUNTERS);
+    for (uint32_t i = 0; i < NODES; i++) add_long_names(s, i, COUNTERS, NAME_BYTES);
+    sim_run_ms(s, 10000);
+    for (uint32_t i = 0; i < NODES; i += 2) { /* these have no recent places then, and serve by sweeps */
+        sim_kill(s, i);
+        sim_start(s, i);
+    }
     sim_run_ms(s, 20000);
-    uint64_t before = sent_by_all(s);
-    uint64_t began = sim_now_ms(s);
+    uint64_t before[NODES];
+    for (uint32_t i = 0; i < NODES; i++) before[i] = received_by(s, i);
+    const uint64_t missing = sim_bytes_to_fill(s, 0); /* either side has as much */
+    const uint64_t began = sim_now_ms(s);
+    sim_mend(s, 0, 3);
+    sim_mend(s, 3, 0);
+    sim_run_ms(s, 4000 + sim_random(s, 6000));
     sim_mend_all(s);
     story_settle(s, RUN_AGREE_MS);
-    uint64_t heartbeats = (sim_now_ms(s) - began) / 1000 * NODES * NODES * 200;
-    uint64_t missing = (uint64_t)NODES * 3 * COUNTERS * (NAME_BYTES + 6);
-    story_expect(s, sent_by_all(s) - before < missing * 13 / 10 + heartbeats, "what is missing is sent once");
+    sim_run_ms(s, 10000); /* what nobody needs any more may still be coming */
+    const uint64_t heartbeats = (sim_now_ms(s) - began) / 1000 * NODES * 200;
+    for (uint32_t i = 0; i < NODES; i++) {
+        const uint64_t bytes = received_by(s, i) - before[i];
+        story_expect(s, bytes > missing / 2 && bytes < missing * 13 / 10 + heartbeats, "each gets what it misses once");
+    }
     story_end(s);
 }
 
@@ -343,8 +416,9 @@ void story_all_peers_refuse(uint64_t seed, struct tally *tally)
     for (uint32_t i = 1; i < 5; i++) sim_kill(s, i);
     sim_run_ms(s, 120000);
     const struct machine *m = sim_machine(s, 0);
-    uint64_t appended = m->appended, dials = stats_get(&m->stats, STAT_peer_connects);
+    uint64_t appended = m->appended, dials = stats_get(&m->stats, STAT_peer_connects), steps = tally->events;
     sim_run_ms(s, 3600000);
+    story_expect(s, tally->events - steps < 10 * 3600, "it takes a few steps a second, of some microseconds each");
     story_expect(s, m->appended == appended, "nothing is written to the journal");
     dials = stats_get(&m->stats, STAT_peer_connects) - dials;
     story_expect(s, dials <= 4 * 3600 / 20 && dials >= 4 * 3600 / 40, "each peer is tried every half a minute");

@@ -112,6 +112,32 @@ void story_leaves_with_more_of_the_dead(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
+/* SIM-7d: a peer without a disk confirms all that it gets, and has nothing after its next start. */
+void story_leaves_beside_a_diskless_one(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = story_begin(&(struct sim_options){ .nodes = 2, .seed = seed }, tally);
+    const uint32_t diskless = sim_add_node(s);
+    sim_machine(s, diskless)->is_diskless = true;
+    sim_start(s, diskless);
+    story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
+    sim_kill(s, 1);
+    story_add(s, 0, "k", 100);
+    story_settle(s, 10000);
+    sim_leave(s, 0);
+    sim_run_ms(s, 20000);
+    story_expect(s, sim_is_up(s, 0), "it stays while the only other disk is away");
+    sim_start(s, 1);
+    sim_leave(s, 0);
+    sim_run_ms(s, 20000);
+    story_expect(s, !sim_is_up(s, 0), "it leaves once that is back");
+    sim_kill(s, diskless);
+    sim_lose_disk(s, diskless);
+    sim_power_cut(s, 1);
+    sim_start(s, 1);
+    story_expect(s, sim_value(s, 1, "k") == 100, "what was on a disk still is");
+    story_end(s);
+}
+
 /* Until n1 has got some thousand counters. */
 static void fill_a_part(struct sim *s)
 {

@@ -35,6 +35,7 @@ void story_resets_in_partitions(uint64_t seed, struct tally *tally)
 static void shape_tidy(struct run *r)
 {
     r->every_ms[FAULT_DISK_OLD] = r->every_ms[FAULT_DISK_COPIED] = 0;
+    r->every_ms[FAULT_BIT_FLIP] = r->every_ms[FAULT_SECTOR_ZERO] = r->every_ms[FAULT_MISDIRECT] = 0;
     r->damages = false;
     for (uint32_t i = COMMAND_DRAIN; i < COMMAND_EXPIRE; i++) r->command_every[i] = 8;
     r->command_every[COMMAND_FLUSHALL] = 200;
@@ -43,12 +44,26 @@ static void shape_tidy(struct run *r)
     commands_tidy(r);
 }
 
-/* SIM-8b: the same, and worse, while nodes let go what resets leave behind. The oracle looks only at the end: all
- * agree.
- */
+/* SIM-8b: the same, and worse, while nodes let go what resets leave behind. */
 void story_tidy(uint64_t seed, struct tally *tally)
 {
     run_seed(&(struct run_options){ .seed = seed, .nodes = 4, .length_s = 40, .tally = tally, .shape = shape_tidy });
+}
+
+static void shape_struck_off(struct run *r)
+{
+    shape_tidy(r);
+    r->every_ms[FAULT_FORGET] = 2000;
+    r->every_ms[FAULT_KILL] = 4000;
+    r->counters = 3;
+    r->resets_beside_struck_off = true;
+}
+
+/* SIM-8j: resets go on while members are struck off, so nodes let go of what those still hold when they return. */
+void story_resets_beside_the_struck_off(uint64_t seed, struct tally *tally)
+{
+    run_seed(
+        &(struct run_options){ .seed = seed, .nodes = 4, .length_s = 40, .tally = tally, .shape = shape_struck_off });
 }
 
 void story_delete(struct sim *s, uint32_t node, const char *name)
@@ -92,6 +107,27 @@ bool story_is_dropped(struct sim *s)
 {
     return cell_of(node_keyspace(sim_node(s, 0)), bytes_of_text("k")) == 0 &&
            cell_of(node_keyspace(sim_node(s, 1)), bytes_of_text("k")) == 0;
+}
+
+/* SIM-24b: the same where nothing is left to say that the name was ever deleted. */
+void story_name_used_after_it_was_dropped(uint64_t seed, struct tally *tally)
+{
+    struct sim *s =
+        story_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .commands = true, .tidies = true }, tally);
+    story_add(s, 0, "k", 5);
+    story_add(s, 1, "k", 50);
+    story_settle(s, 30000);
+    sim_kill(s, 2);
+    sim_run_ms(s, 10000);
+    sim_forget(s, 0, "n2:1");
+    story_delete(s, 0, "k");
+    story_expect(s, sim_run_until(s, story_is_dropped, 200000), "the others have dropped the counter");
+    story_add(s, 1, "k", 100);
+    sim_start(s, 2);
+    story_add(s, 2, "k", 2);
+    story_settle(s, RUN_AGREE_MS);
+    story_expect(s, sim_value(s, 2, "k") == 102, "the old copy brings nothing back");
+    story_end(s);
 }
 
 /* A node deletes a counter, and is struck off before those who stay have heard of it; perhaps one that is struck off as

@@ -61,6 +61,14 @@ bool story_all_met(struct sim *s)
     return true;
 }
 
+uint32_t story_writers(struct sim *s, uint32_t node)
+{
+    const struct replicas *replicas = node_replicas(sim_node(s, node));
+    uint32_t count = 0;
+    for (uint32_t i = 1; i < replicas_count(replicas); i++) count += replicas_known(replicas, i)->known > 0;
+    return count;
+}
+
 /* SIM-1a: a counter that is written to during every sync has no version that stays in the map until it is durable, if
  * versions are given at the update. Then the hottest counters are those that do not replicate. */
 void story_hot_counter(uint64_t seed, struct tally *tally)
@@ -71,7 +79,8 @@ void story_hot_counter(uint64_t seed, struct tally *tally)
     for (int64_t ms = 1; ms <= 60000; ms++) {
         story_add(s, 0, "hot", 1);
         sim_run_ms(s, 1);
-        if (ms > 200) story_expect(s, sim_value(s, 1, "hot") >= ms - 150, "the peer is a few syncs behind");
+        if (ms > 200)
+            story_expect(s, sim_value(s, 1, "hot") >= ms - 3 * 20, "the peer is less than three syncs behind");
     }
     story_settle(s, 2000);
     story_end(s);
@@ -403,8 +412,10 @@ static void go_back(uint64_t seed, struct tally *tally, bool others_meet_first)
     }
     sim_mend_all(s);
     story_settle(s, RUN_AGREE_MS);
-    for (uint32_t i = 0; i < 3; i++)
+    for (uint32_t i = 0; i < 3; i++) {
         story_expect(s, sim_value(s, i, "a") + sim_value(s, i, "b") == 170, "all that was answered counts once");
+        story_expect(s, story_writers(s, i) == 2, "it stands under exactly two replica ids");
+    }
     story_end(s);
 }
 

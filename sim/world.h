@@ -36,7 +36,7 @@ struct clock {
 enum blow { BLOW_NONE, BLOW_KILL, BLOW_POWER };
 
 struct machine {
-    bool up, paused, disk_held, stopped_for_good;
+    bool up, paused, disk_held, is_diskless, stopped_for_good;
     bool has_left;     /* it was told that it is not needed any more */
     bool has_holes;    /* in its journal, when it started: until the next start there may be another id for each
                         * replica (salvage.c, witness_block) */
