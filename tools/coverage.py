@@ -33,7 +33,7 @@ LINES_MIN, BRANCHES_MIN, PARSER_LINES_MIN = 95.0, 90.0, 95.0
 CORE = ("src/base/", "src/count/", "src/journal/", "src/cluster/", "src/node/")
 REQUIRE_HOME = "src/base/err.h"
 SIMULATOR = BUILD / "sim" / "quipu-sim"
-SEEDS, SEEDS_AT_ONCE, SIMULATOR_CPU_S = 40, 5, 60.0
+SEEDS = "1..200"  # from so many on every scenario runs as well
 
 PARSERS = {
     "src/access/proof.c": ["proof"],
@@ -94,18 +94,9 @@ def run_corpora() -> None:
         run([str(BUILD / "fuzz" / f"fuzz_{name}"), str(ROOT / "fuzz" / "corpus" / name)], f"fuzz-{name}.profraw")
 
 
-def cpu_s() -> float:
-    """Of all programs that were run so far."""
-    return os.times().children_user + os.times().children_system
-
-
-def run_simulator() -> str:
-    """Seeds in small ranges, so that each can end by itself before the time is up."""
-    done, began = 0, cpu_s()
-    while done < SEEDS and cpu_s() - began < SIMULATOR_CPU_S:
-        run([str(SIMULATOR), "--seeds", f"{done + 1}..{done + SEEDS_AT_ONCE}"], f"sim-{done}.profraw")
-        done += SEEDS_AT_ONCE
-    return f"simulator: seeds 1..{done}"
+def run_simulator() -> None:
+    """%m: its processes add their counts up in one file."""
+    run([str(SIMULATOR), "--seeds", SEEDS, "--small"], "sim-%m.profraw")
 
 
 # --- Reading what llvm has counted
@@ -258,7 +249,7 @@ def print_parsers(exceptions: list[Excused], missing: bool) -> tuple[bool, list[
         errors += apply_exceptions(coverage, [e for e in exceptions if e.path == path and e.in_parser])
         covered, total = counts(coverage.lines.get(path, {}))
         print(f"{path:<32} {', '.join(names):<18} {covered:>6}/{total:<6} {percent(covered, total):>7.2f}")
-        good = good and percent(covered, total) >= PARSER_LINES_MIN
+        good = good and total > 0 and percent(covered, total) >= PARSER_LINES_MIN
         if missing:
             print_missing(Coverage({path: coverage.lines[path]}, {}), [path])
     return good, errors
@@ -273,7 +264,7 @@ def main(arguments: list[str]) -> int:
         path.unlink()
     run_unit_tests()
     run_corpora()
-    print(run_simulator())
+    run_simulator()
     coverage = read_coverage(sorted(PROFILES.glob("*.profraw")), programs())
     errors += apply_exceptions(coverage, [e for e in exceptions if not e.in_parser])
     good = print_core(coverage)

@@ -137,6 +137,9 @@ def main(arguments: list[str]) -> int:
     if not 1 <= len(arguments) <= 2 or arguments[0] not in [*names(), "all"]:
         print(f"{__doc__}\nNAME is one of: {' '.join(names())}", file=sys.stderr)
         return 2
+    if len(arguments) == 2 and not re.fullmatch(r"[1-9][0-9]*", arguments[1]):
+        print(f"fuzz: SECONDS is a whole number from 1 on, not {arguments[1]}", file=sys.stderr)
+        return 2
     seconds = int(arguments[1]) if len(arguments) == 2 else 60
     if arguments[0] == "all":
         return fuzz_all(seconds)

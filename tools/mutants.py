@@ -2,19 +2,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Mutants: does the simulator notice small mistakes? Each one of tools/mutant_list.py is built into the core of a
 simulator of its own, which then runs random seeds, from five starting seeds, until a check fails or the CPU time is
-used up. No scenario takes part, and the product's sources hold nothing of this: one file is patched on the side.
+used up. Once three starts have caught it the median of the five is within the time, and the others are left out. No
+scenario takes part, and the product's sources hold nothing of this: one file is patched on the side.
 
     tools/mutants.py [NAME...] [--quick] [--jobs N] [--cpu SECONDS] [--starts N] [--first SEED] [--with FAULT]...
     tools/mutants.py --check       only whether each mistake's place is where the list says; builds nothing
 
 The build folder of the flavour `mutants` must be up to date; `./dev mutants` sees to it. Afterwards the simulator
-without any mistake runs the same seeds, and must find nothing.
+without any mistake runs the seeds that failed, and must find nothing.
 """
 import argparse
 import os
 import re
 import shlex
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -28,6 +28,7 @@ ROOT = Path(__file__).resolve().parent.parent
 STARTS = (1_000_000_000, 2_000_000_000, 3_000_000_000, 4_000_000_000, 5_000_000_000)
 SEEDS_MOST = 100_000_000  # of one start: more than anybody runs
 CPU_SECONDS = 60.0
+CONTROL_CPU_SECONDS = 600.0  # of one seed, to its end
 CORE_OBJECTS = "sim/libcore_forced.a.p/"
 PROGRAM = "sim/quipu-sim"
 
@@ -42,7 +43,7 @@ class Outcome(NamedTuple):
     check: Optional[str]  # what failed; None: nothing did
     seed: int             # at which it failed, or the last one
     cpu: float            # seconds
-    text: str             # of the failed check; or how the program ended
+    text: str             # of the failed check; or how the program ended; empty if all seeds passed
 
 
 class Failure(Exception):
@@ -77,8 +78,7 @@ def chosen(names: list[str], quick: bool) -> list[Mutant]:
     for name in names:
         if name not in known:
             raise Failure(f"no mutant {name}; there are: {' '.join(known)}")
-    some = [known[name] for name in names] if names else list(MUTANTS)
-    return [m for m in some if m.quick or not quick]
+    return [known[name] for name in names] or [m for m in MUTANTS if m.quick or not quick]
 
 
 # --- Building: the compiler's and the linker's command lines are those of the build folder
@@ -124,7 +124,7 @@ class Build:
 
 # --- Running
 
-def outcome_of(errors: str, cpu: float, limit: float) -> Outcome:
+def outcome_of(status: int, errors: str, cpu: float, limit: float) -> Outcome:
     last = LAST_SEED.search(errors)
     seed = int(last.group(1)) if last else 0
     if found := FAILED_CHECK.search(errors):
@@ -133,19 +133,22 @@ def outcome_of(errors: str, cpu: float, limit: float) -> Outcome:
         return Outcome("REQUIRE", seed, cpu, f"{found.group(2)} ({found.group(1)})")
     if found := FAILED_REPEAT.search(errors):
         return Outcome("REPEATED", seed, cpu, "two runs of one seed differ")
-    return Outcome(None, seed, cpu, "" if cpu >= limit * 0.9 else "it died without a word of why")
+    if status == 0:
+        return Outcome(None, seed, cpu, "")
+    return Outcome(None, seed, cpu, "its time was over" if cpu >= limit * 0.9 else "it died without a word of why")
 
 
 def shape_of(mutant: Mutant) -> list[str]:
     """What its runs have in common."""
-    shape = [word for fault in mutant.always for word in ("--always", fault)]
+    shape = [] if mutant.large else ["--small"]
+    shape += [word for fault in mutant.always for word in ("--always", fault)]
     return shape + (["--nodes", str(mutant.nodes)] if mutant.nodes > 0 else [])
 
 
-def run_from(program: Path, first: int, limit: float, faults: list[str], shape: list[str]) -> Outcome:
-    """Seeds from the first on, in one process, until something fails or its CPU time is over."""
+def run_from(program: Path, first: int, last: int, limit: float, faults: list[str], shape: list[str]) -> Outcome:
+    """These seeds in one process, unless something fails or its CPU time is over."""
     words = ["/bin/sh", "-c", 'ulimit -t "$1" && shift && exec "$@"', "sh", str(max(1, round(limit))), str(program),
-             "--seeds", f"{first}..{first + SEEDS_MOST}", "--jobs", "1", "--no-scenarios"]
+             "--seeds", f"{first}..{last}", "--jobs", "1", "--no-scenarios"]
     words += [word for fault in faults for word in ("--with", fault)]
     words += shape
     with subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, errors="replace") as p:
@@ -154,27 +157,21 @@ def run_from(program: Path, first: int, limit: float, faults: list[str], shape: 
         p.returncode = os.waitstatus_to_exitcode(status)
     if p.returncode == 2:
         raise Failure(f"{program} does not take its arguments\n{errors}")
-    return outcome_of(errors, usage.ru_utime + usage.ru_stime, limit)
+    return outcome_of(p.returncode, errors, usage.ru_utime + usage.ru_stime, limit)
 
 
-def tell(mutant: Mutant, outcomes: list[Outcome], limit: float) -> bool:
+def tell(mutant: Mutant, outcomes: list[Outcome], majority: int) -> bool:
     """True if it was caught: in the median within its time."""
-    caught = [o for o in outcomes if o.check]
-    median = statistics.median(o.cpu if o.check else limit for o in outcomes)
-    good = len(caught) * 2 > len(outcomes)
-    print(f"{mutant.name:<28} {'caught' if good else 'SURVIVES':<8} {len(caught)} of {len(outcomes)}, "
-          f"median {median:5.1f} s   {mutant.rule}")
+    times = [o.cpu for o in outcomes if o.check]
+    good = len(times) >= majority
+    verdict = f"caught, median at most {max(times):4.1f} s" if good else "SURVIVES"
+    print(f"{mutant.name:<28} {verdict:<29}   {mutant.rule}")
+    print(f"    runs: {' '.join(shape_of(mutant)) or 'all'}")
     for o in outcomes:
-        how = f"{o.check}: {o.text}" if o.check else o.text or "nothing was found"
+        how = f"{o.check}: {o.text}" if o.check else o.text
         print(f"    seed {o.seed:<12} {o.cpu:5.1f} s  {how[:140]}")
     sys.stdout.flush()
     return good
-
-
-class Reach(NamedTuple):
-    """What a run without a mistake has to cover: the seeds that some mutant needed, and about how long that takes."""
-    farthest: int
-    cpu: float
 
 
 class Hunt:
@@ -182,44 +179,42 @@ class Hunt:
 
     def __init__(self, build: Build, starts: tuple[int, ...], limit: float, faults: list[str]) -> None:
         self.build, self.starts, self.limit, self.faults = build, starts, limit, faults
-        self.reaches: dict[tuple[tuple[str, ...], int], Reach] = {}  # by shape and start
+        self.majority = len(starts) // 2 + 1
+        self.telling: set[tuple[int, tuple[str, ...]]] = set()  # the seeds that caught one, each with its shape
 
     def examine(self, mutant: Mutant, work: Path) -> list[Outcome]:
-        """Nothing, if it does not build."""
+        """Of as many starts as decide about the median. Nothing, if it does not build."""
         try:
             program = self.build.mutate(mutant, work)
         except Failure as failure:
             print(f"mutants: {failure}", file=sys.stderr)
             return []
-        outcomes = [run_from(program, start, self.limit, self.faults, shape_of(mutant)) for start in self.starts]
+        outcomes = []
+        for start in self.starts:
+            outcomes.append(run_from(program, start, start + SEEDS_MOST, self.limit, self.faults, shape_of(mutant)))
+            caught = sum(o.check is not None for o in outcomes)
+            if self.majority in (caught, len(outcomes) - caught):
+                break
         program.unlink()
         return outcomes
-
-    def note(self, mutant: Mutant, outcomes: list[Outcome]) -> None:
-        for start, o in zip(self.starts, outcomes):
-            key = tuple(shape_of(mutant)), start
-            before = self.reaches.get(key, Reach(start, 1.0))
-            self.reaches[key] = Reach(max(before.farthest, o.seed if o.check else start), max(before.cpu, o.cpu))
 
     def all_caught(self, mutants: list[Mutant], pool: Executor, work: Path) -> int:
         caught = 0
         for mutant, outcomes in zip(mutants, pool.map(lambda m: self.examine(m, work), mutants)):
-            self.note(mutant, outcomes)
-            caught += bool(outcomes) and tell(mutant, outcomes, self.limit)
+            self.telling |= {(o.seed, tuple(shape_of(mutant))) for o in outcomes if o.check}
+            caught += bool(outcomes) and tell(mutant, outcomes, self.majority)
         return caught
 
     def control(self, pool: Executor) -> bool:
-        """The simulator as it is, on the same seeds."""
-        def run(item: tuple[tuple[tuple[str, ...], int], Reach]) -> Outcome:
-            (shape, start), reach = item
-            limit = reach.cpu * 2 + 2  # the machine may be busier now
-            return run_from(self.build.folder.resolve() / PROGRAM, start, limit, self.faults, list(shape))
-        good = True
-        for ((shape, _), reach), o in zip(self.reaches.items(), pool.map(run, self.reaches.items())):
-            if o.check or o.seed <= reach.farthest:
-                print(f"no mistake: seed {o.seed} {' '.join(shape)}: {o.check or 'ended early'}: {o.text}")
-                good = False
-        return good
+        """The simulator as it is, on each seed that caught a mutant: it was the mistake that made it fail."""
+        def passes(item: tuple[int, tuple[str, ...]]) -> bool:
+            seed, shape = item
+            program = self.build.folder.resolve() / PROGRAM
+            o = run_from(program, seed, seed, CONTROL_CPU_SECONDS, self.faults, list(shape))
+            if o.text:
+                print(f"no mistake: seed {seed} {' '.join(shape)}: {o.check or 'ended early'}: {o.text}")
+            return not o.text
+        return all(list(pool.map(passes, sorted(self.telling))))
 
 
 def hunt(options: argparse.Namespace) -> bool:
