@@ -1,0 +1,55 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The simulator from outside: a seed repeats itself, and status 0 means that all has run which was asked for."""
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+SIMULATOR = ROOT / "build" / "sim" / "sim" / "quipu-sim"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def built():
+    subprocess.run([ROOT / "dev", "sim", "--list"], check=True, stdout=subprocess.DEVNULL)
+
+
+def simulate(*arguments, before=":"):
+    """`before` is done by the shell that becomes the simulator."""
+    return subprocess.run(["/bin/bash", "-c", f'{before}\nexec "$@"', "bash", SIMULATOR, *arguments], text=True,
+                          capture_output=True, timeout=120, check=False)
+
+
+def trace_of(seed: int) -> str:
+    run = simulate("--seed", str(seed), "--length", "2", "--commit", "abc")
+    assert run.returncode == 0 and run.stdout.startswith(f"seeds {seed}..{seed}, commit abc\n"), run
+    return re.search(r"trace (\w{16})", run.stdout)[1]
+
+
+def test_a_seed_repeats_itself():
+    assert trace_of(1) == trace_of(1) != trace_of(2)
+
+
+@pytest.mark.parametrize("arguments, named", [
+    ("323", "323"),
+    ("--minutes 4h", "4h"),
+    ("--seed 99999999999999999999", "--seed"),
+    ("--seeds 1..3 --seed 7", "--seed 7"),
+    ("--seeds 1..500 --minutes 1", "no range"),
+    ("--nodes 70", "--nodes 70"),
+    ("--scenario SIM-25", "waits"),
+    ("--scenario SIM-3 --nodes 9", "--nodes"),
+    ("--speed --nodes 9", "--speed"),
+])
+def test_what_would_test_something_else_is_refused(arguments, named):
+    run = simulate(*arguments.split())
+    assert run.returncode == 2 and named in run.stderr.splitlines()[0], run
+
+
+@pytest.mark.parametrize("inherited", ["head -c 100M /dev/zero >/dev/null &", "trap '' CHLD"])
+def test_a_range_that_is_cut_short_fails_and_the_log_says_so(tmp_path, inherited):
+    log = tmp_path / "log"
+    run = simulate("--seeds", "1..100000", "--jobs", "1", "--log", log, before=f"ulimit -t 1; {inherited}")
+    assert run.returncode == 1 and "a signal came" in run.stderr, run
+    assert log.read_text().endswith("; FAILED\n")
