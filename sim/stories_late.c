@@ -127,9 +127,12 @@ void story_leaves_beside_a_diskless_one(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 20000);
     story_expect(s, sim_is_up(s, 0), "it stays while the only other disk is away");
     sim_start(s, 1);
-    sim_leave(s, 0);
-    sim_run_ms(s, 20000);
-    story_expect(s, !sim_is_up(s, 0), "it leaves once that is back");
+    for (uint32_t ms = 0; ms < 3000; ms++) {
+        if (ms == 2000) sim_leave(s, 0);
+        story_add(s, diskless, "busy", 1);
+        sim_run_ms(s, 1);
+    }
+    story_expect(s, !sim_is_up(s, 0), "it leaves once that is back, however busy the third is");
     sim_kill(s, diskless);
     sim_lose_disk(s, diskless);
     sim_power_cut(s, 1);

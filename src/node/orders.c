@@ -114,16 +114,16 @@ static bool has_its_own(const struct node *n, const struct peer_link *l, uint32_
 
 /* Some linked peer has this much of the replica on its disk, and stays: it knows that this node leaves, and has not
  * said the same. Two that leave at once would else each leave all to the other. A peer's memory will do only for what
- * is in memory here, too. */
+ * it has counted itself, or what is in memory here, too. */
 static bool is_held_elsewhere(const struct node *n, uint32_t replica, uint64_t seq)
 {
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING || !l->digest.heard_whole) continue;
         if (l->options & OPTION_LEAVING || l->answered_us < n->orders.leave_us) continue;
-        if (l->options & OPTION_DISKLESS && !n->is_diskless) continue;
         struct claim claim = digest_claim(&l->digest, replica);
         if (has_its_own(n, l, replica)) return true;
+        if (l->options & OPTION_DISKLESS && !n->is_diskless) continue;
         if (claim_fits(&claim) && claim.durable >= seq && is_alike(n, l, replica)) return true;
     }
     return false;
