@@ -7,6 +7,8 @@
 #define PLAN_RESUME 1000u
 #define PLAN_START 1001u
 #define PLAN_ROOM 1002u
+#define PLAN_FADED 1003u
+#define PLAN_LAST_WORDS 1004u
 
 static bool is_sure[FAULT_COUNT]; /* in every run */
 
@@ -77,13 +79,14 @@ static void draw_one_kind(struct run *r)
 void faults_draw(struct run *r)
 {
     for (uint32_t i = 0; i < FAULT_COUNT; i++) {
-        uint32_t percent = is_sure[i] ? 100 : is_asked[i] ? 50 : makes_fork(i) || is_damage(i) ? 8 : 35;
+        const bool is_rare = makes_fork(i) || is_damage(i) || i == FAULT_REMOVE_IN_DELTA;
+        uint32_t percent = is_sure[i] ? 100 : is_asked[i] ? 50 : is_rare ? 8 : 35;
         if (run_draw(r, 100) >= percent) continue;
         r->every_ms[i] = 500u << run_draw(r, 7);
     }
     draw_one_kind(r);
     for (uint32_t i = 0; i < FAULT_COUNT; i++) r->damages |= is_damage(i) && r->every_ms[i] > 0;
-    if (r->damages) r->every_ms[FAULT_REMOVE] = 0;
+    if (r->damages) r->every_ms[FAULT_REMOVE] = r->every_ms[FAULT_REMOVE_IN_DELTA] = 0;
     r->damaged_once = run_draw(r, 2) == 0;
     if (r->damages &&
         r->damaged_once) { /* and nothing else can take what was answered: it must be there, to the last */
@@ -146,13 +149,6 @@ static uint32_t next_down(struct run *r, uint32_t node)
     return UINT32_MAX;
 }
 
-static uint32_t nodes_left(struct run *r)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < nodes_of(r); i++) count += !machine_of(r, i)->stopped_for_good;
-    return count;
-}
-
 static bool start(struct run *r, uint32_t node)
 {
     struct machine *m = machine_of(r, node);
@@ -209,6 +205,37 @@ static bool crash_all(struct run *r)
     return true;
 }
 
+static void isolate(struct run *r, uint32_t node)
+{
+    for (uint32_t i = 0; i < nodes_of(r); i++) {
+        if (i == node) continue;
+        sim_break_links(r->sim, node, i);
+        sim_cut_both(r->sim, node, i);
+    }
+}
+
+/* The next node stops hearing this one, and a while later all do. So each lacks another part of what it counts. */
+static void fade(struct run *r, uint32_t node)
+{
+    if (sim_nodes_left(r->sim) <= 2) return;
+    const uint32_t faded_ms = 1 + run_draw(r, 300);
+    isolate(r, (node + 1) % nodes_of(r));
+    run_burst(r, node);
+    sim_plan_at(r->sim, faded_ms, PLAN_FADED, node);
+    sim_plan_at(r->sim, faded_ms + 1 + run_draw(r, 300), PLAN_LAST_WORDS, node);
+}
+
+/* Who lacks most gets the first part of it, and nobody ever the rest. */
+static void last_words(struct run *r, uint32_t node)
+{
+    const uint32_t next = (node + 1) % nodes_of(r);
+    if (!sim_is_up(r->sim, node)) return;
+    sim_mend(r->sim, node, next);
+    sim_mend(r->sim, next, node);
+    r->one_in[FORCE_FRAME_CUT] = 2;
+    machine_of(r, node)->blow = BLOW_IN_DELTA;
+}
+
 static bool strike_life(struct run *r, enum fault fault)
 {
     struct sim *s = r->sim;
@@ -239,14 +266,10 @@ static bool strike_life(struct run *r, enum fault fault)
         sim_pause(s, node);
         sim_plan_at(s, 100 + run_draw(r, 20000), PLAN_RESUME, node);
     }
-    if (fault == FAULT_REMOVE) {
-        if (nodes_left(r) <= 2) return false;
-        sim_kill(s, node);
-        machine_of(r, node)->stopped_for_good = true;
-        deeds_shrink(s, node, NULL);
-    }
-    /* These two are counted where they fall. */
-    return fault != FAULT_KILL_IN_STEP && fault != FAULT_POWER_IN_STEP;
+    if (fault == FAULT_REMOVE) return sim_remove(s, node);
+    if (fault == FAULT_REMOVE_IN_DELTA) fade(r, node);
+    /* These are counted where they fall. */
+    return fault != FAULT_KILL_IN_STEP && fault != FAULT_POWER_IN_STEP && fault != FAULT_REMOVE_IN_DELTA;
 }
 
 /* Anywhere in any file, written or not. */
@@ -303,6 +326,7 @@ static bool strike_disk(struct run *r, enum fault fault)
     struct disk *disk = sim_disk(s, node);
     disk_count_faults(disk, s->tally);
     if (fault == FAULT_POWER_IN_DISK) disk_cut_at(disk, 1 + run_draw(r, 30));
+    if (fault == FAULT_SYNC_STALLS) machine_of(r, node)->stalls = true;
     if (fault == FAULT_SYNC_FAILS) disk_fail_sync(disk);
     if (fault == FAULT_WRITE_SHORT) disk_fail_at(disk, 1 + run_draw(r, 20), ERR_IO);
     if (fault == FAULT_DISK_OLD || fault == FAULT_DISK_COPIED) return strike_fork(r, fault, node);
@@ -321,7 +345,7 @@ static bool strike_disk(struct run *r, enum fault fault)
         sim_lose_disk(s, node);
         sim_plan_at(s, 1 + run_draw(r, 5000), PLAN_START, node);
     }
-    return fault == FAULT_DISK_LOST; /* the disk counts the others, if they come to strike */
+    return fault == FAULT_DISK_LOST; /* the others are counted if they come to strike */
 }
 
 static bool strike_clock(struct run *r, enum fault fault)
@@ -359,6 +383,7 @@ static bool strike(struct run *r, enum fault fault)
     case FAULT_PAUSE:
     case FAULT_STOP:
     case FAULT_REMOVE:
+    case FAULT_REMOVE_IN_DELTA:
     case FAULT_FORGET:
     case FAULT_LEAVE:
     case FAULT_ADD:
@@ -368,6 +393,7 @@ static bool strike(struct run *r, enum fault fault)
     case FAULT_DISK_OLD:
     case FAULT_DISK_COPIED:
     case FAULT_DISK_FULL:
+    case FAULT_SYNC_STALLS:
     case FAULT_SYNC_FAILS:
     case FAULT_WRITE_SHORT:
     case FAULT_BIT_FLIP:
@@ -399,6 +425,11 @@ void fault_strikes(struct run *r, uint32_t what, uint32_t node)
         sim_resume(r->sim, node);
     } else if (what == PLAN_START) {
         start(r, node);
+    } else if (what == PLAN_FADED) {
+        isolate(r, node);
+        run_burst(r, node);
+    } else if (what == PLAN_LAST_WORDS) {
+        last_words(r, node);
     } else if (what == PLAN_ROOM) {
         disk_set_capacity(sim_disk(r->sim, node), 0);
         r->sim->tally->faults[FAULT_DISK_ROOM]++;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How a process and a machine begin, stand still, end and come back, and what is cut between them. */
+#include "sim/faults.h"
 #include "sim/world.h"
 
 #include <stdlib.h>
@@ -66,6 +67,22 @@ void sim_kill(struct sim *s, uint32_t node)
     }
     sim_end(s, node, END_KILL);
     disk_kill(sim_machine(s, node)->disk);
+}
+
+uint32_t sim_nodes_left(const struct sim *s)
+{
+    uint32_t left = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) left += !sim_machine(s, i)->stopped_for_good;
+    return left;
+}
+
+bool sim_remove(struct sim *s, uint32_t node)
+{
+    if (sim_nodes_left(s) <= 2) return false;
+    sim_kill(s, node);
+    sim_machine(s, node)->stopped_for_good = true;
+    deeds_shrink(s, node, NULL);
+    return true;
 }
 
 void sim_power_cut(struct sim *s, uint32_t node)

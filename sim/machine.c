@@ -9,6 +9,7 @@
 
 #define FULL_RETRY_MS 500u
 #define HELD_AGAIN_MS 5u
+#define STALL_MS_MAX 5000u
 #define JOURNAL_TOLD_BYTES 1024u
 
 static void schedule_for(struct sim *s, uint32_t node, enum happening_kind kind, uint32_t delay_ms)
@@ -265,7 +266,9 @@ static void sync_begin(struct sim *s, uint32_t node)
         return;
     }
     m->sync_scheduled = true;
-    schedule_for(s, node, HAPPEN_SYNC, sim_random(s, s->options.sync_ms_max));
+    schedule_for(s, node, HAPPEN_SYNC, sim_random(s, m->stalls ? STALL_MS_MAX : s->options.sync_ms_max));
+    s->tally->faults[FAULT_SYNC_STALLS] += m->stalls;
+    m->stalls = false;
 }
 
 static void write_done(struct sim *s, uint32_t node)

@@ -232,13 +232,14 @@ void oracle_append(struct sim *s, uint32_t node, const struct action *action)
                     (unsigned long long)a->number, l->changed_count);
     l->append_last = a->number;
     a->own_to = s->registry.lines[l->own].count;
-    l->own_to[a->number % OWN_TO_RING] = a->own_to;
+    l->own_to = sim_grow(l->own_to, &l->own_to_cap, (uint32_t)a->number, sizeof *l->own_to);
+    l->own_to[a->number] = a->own_to;
 }
 
 void oracle_in_file(struct sim *s, uint32_t node, uint64_t append)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    if (append > 0 && !s->options.unchecked) s->registry.lines[l->own].written = l->own_to[append % OWN_TO_RING];
+    if (append > 0 && !s->options.unchecked) s->registry.lines[l->own].written = l->own_to[append];
 }
 
 void oracle_on_disk(struct sim *s, uint32_t node, uint64_t append)
@@ -246,7 +247,7 @@ void oracle_on_disk(struct sim *s, uint32_t node, uint64_t append)
     const struct ledger *l = &sim_machine(s, node)->ledger;
     deeds_on_disk(s, node, append);
     if (append == 0 || s->options.unchecked) return;
-    s->registry.lines[l->own].synced = l->own_to[append % OWN_TO_RING];
+    s->registry.lines[l->own].synced = l->own_to[append];
     pledges_on_disk(s, node, append);
 }
 
@@ -422,6 +423,7 @@ void ledger_release(struct ledger *l)
     }
     for (uint32_t i = 0; l->held && i < l->lines_cap; i++) free(l->held[i]);
     free(l->appends);
+    free(l->own_to);
     free(l->held);
     free(l->held_caps);
     free(l->claimed);

@@ -49,8 +49,6 @@ struct append_facts {
 
 enum end { END_NONE, END_KILL, END_POWER, END_LOST, END_OLD, END_COPIED };
 
-#define OWN_TO_RING 256u
-
 /* What a node knows of one replica's share of a counter. */
 struct version {
     uint64_t seq;  /* the newest entry that was in its journal's file, also if it was dropped since */
@@ -60,8 +58,8 @@ struct version {
 struct ledger {
     uint32_t own; /* line; 0 before the first start */
     enum end ended;
-    uint64_t own_before;          /* seq recovered at the start */
-    uint64_t own_to[OWN_TO_RING]; /* by append: own entries up to this seq are in it or before */
+    uint64_t *own_to; /* by append of this life: own entries up to this seq are in it or before */
+    uint32_t own_to_cap;
     uint64_t append_last;
     uint64_t boot_append;         /* the append that holds this boot's record */
     struct append_facts *appends; /* not synced yet, oldest first */

@@ -40,9 +40,9 @@ void oracle_acked(struct sim *s, uint32_t node, uint64_t commit, const struct ac
     const struct ledger *l = &m->ledger;
     /* A disk that was lost or put back had it when it said so. */
     const bool is_followed = s->disks_lost + s->disks_old + s->disks_copied == 0 && !s->damaged;
-    if (s->options.unchecked || !is_followed || l->append_last - commit >= OWN_TO_RING - 1) return;
-    const uint64_t seq = l->own_to[commit % OWN_TO_RING];
-    const uint64_t before = commit > 1 ? l->own_to[(commit - 1) % OWN_TO_RING] : seq;
+    if (s->options.unchecked || !is_followed || commit > l->append_last) return;
+    const uint64_t seq = l->own_to[commit];
+    const uint64_t before = commit > 1 ? l->own_to[commit - 1] : seq;
     uint32_t have = 0;
     for (uint32_t i = 0; i < s->options.nodes; i++) have += i != node && has_entries(s, i, l->own, before, seq);
     s->tally->checks[CHECK_ACKED]++;

@@ -292,8 +292,8 @@ static void settle_own_line(struct sim *s, uint32_t node, bool killed)
                     (unsigned long long)recovered, (unsigned long long)safe, (unsigned long long)line->count);
     line->count = line->written = line->synced = recovered;
     line->owner = node;
-    l->own_before = recovered;
-    for (uint32_t i = 0; i < OWN_TO_RING; i++) l->own_to[i] = recovered;
+    l->own_to = sim_grow(l->own_to, &l->own_to_cap, 0, sizeof *l->own_to);
+    l->own_to[0] = recovered;
 }
 
 /* What no claim covers nobody could ask this node for, and if its owner is dead others lack it for good. */

@@ -81,6 +81,7 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
     X(PAUSE, "a process stands still")                                                                                 \
     X(STOP, "a process ends in order")                                                                                 \
     X(REMOVE, "a node is gone for good")                                                                               \
+    X(REMOVE_IN_DELTA, "... after its links have failed one by one, in the middle of telling what was missed")         \
     X(FORGET, "a node that is down is forgotten, for good or until it returns")                                        \
     X(LEAVE, "a node leaves in good order, and may come back")                                                         \
     X(ADD, "a node is added")                                                                                          \
@@ -89,6 +90,7 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
     X(DISK_COPIED, "a second node starts on a copied disk")                                                            \
     X(DISK_FULL, "a disk is full")                                                                                     \
     X(DISK_ROOM, "a full disk has room again")                                                                         \
+    X(SYNC_STALLS, "an fsync takes seconds")                                                                           \
     X(SYNC_FAILS, "an fsync fails, and the cache still shows the data")                                                \
     X(WRITE_SHORT, "a disk operation fails half done")                                                                 \
     X(BIT_FLIP, "a bit on a disk flips")                                                                               \

@@ -117,11 +117,11 @@ static void client_changes(struct run *r, uint32_t node, const char *name)
 }
 
 /* More than a commit takes at a stretch. (The node may fall in the middle of it.) */
-static void client_bursts(struct run *r, uint32_t node)
+void run_burst(struct run *r, uint32_t node)
 {
     char name[320];
     uint32_t count = 1 + run_draw(r, r->counters);
-    for (uint32_t i = 0; i < count && sim_is_up(r->sim, node); i++) {
+    for (uint32_t i = 0; i < count && sim_is_up(r->sim, node) && !sim_machine(r->sim, node)->paused; i++) {
         client_name(r, i, name);
         client_changes(r, node, name);
     }
@@ -131,7 +131,7 @@ static void client_acts(struct run *r, uint32_t node)
 {
     char name[320];
     if (r->burst_one_in > 0 && run_draw(r, r->burst_one_in) == 0) {
-        client_bursts(r, node);
+        run_burst(r, node);
         return;
     }
     const bool is_hot = r->counters > HOT_COUNTERS && r->hot_percent > 0 && run_draw(r, 100) < r->hot_percent;
@@ -259,6 +259,7 @@ static void heal(struct run *r)
             continue;
         }
         m->blow = BLOW_NONE;
+        m->stalls = false;
         disk_calm(m->disk);
         sim_resume(s, i);
         if (is_stopping(s, i) || disk_is_dark(m->disk)) sim_kill(s, i); /* it would be gone in a moment */

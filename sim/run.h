@@ -73,6 +73,7 @@ bool run_is_small(uint64_t seed);
 void run_speed(uint64_t seed, uint32_t seconds, bool unchecked, struct tally *tally);
 
 uint32_t run_draw(struct run *r, uint32_t below);
+void run_burst(struct run *r, uint32_t node);   /* a client changes a row of counters there, if the node runs */
 void run_agree(struct run *r, const char *who); /* within bounded time; then all is checked */
 /* commands.c. Draws whether there are commands, and which; those of runs without stay as they are. */
 void commands_draw(struct run *r);

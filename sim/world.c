@@ -2,6 +2,11 @@
 /* The world: events to the cores, their actions carried out, time. */
 #include "sim/world.h"
 
+#include "cluster/frame.h"
+#include "count/block.h"
+#include "count/replicas.h"
+#include "sim/faults.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -142,10 +147,30 @@ static void carry_out_one(struct sim *s, uint32_t node, struct action *a)
     }
 }
 
+/* It sends a block that leaves superseded entries out, and ends before what superseded them may have come. */
+static bool sends_part_of_delta(const struct machine *m, const struct action *a)
+{
+    struct frame frame;
+    struct block_reader reader;
+    size_t len;
+    if (a->kind != ACTION_SEND) return false;
+    REQUIRE(frame_read(bytes_of(a->as.link.bytes->ptr, a->as.link.bytes->len), &frame, &len) == ERR_OK);
+    if (frame.kind != FRAME_BLOCK) return false;
+    REQUIRE(block_open(&reader, frame.body) == ERR_OK);
+    const struct replicas *replicas = node_replicas(m->node);
+    const struct block_head *head = &reader.head;
+    return head->count < head->to - head->from &&
+           head->to < replicas_known(replicas, replicas_find(replicas, &head->replica))->known;
+}
+
 /* A blow that was planned falls between two actions. */
-static void blow_falls(struct sim *s, uint32_t node)
+static void blow_falls(struct sim *s, uint32_t node, const struct action *last)
 {
     struct machine *m = sim_machine(s, node);
+    if (m->blow == BLOW_IN_DELTA) {
+        if (sends_part_of_delta(m, last) && sim_remove(s, node)) s->tally->faults[FAULT_REMOVE_IN_DELTA]++;
+        return;
+    }
     if (m->blow == BLOW_NONE || m->blow_after-- > 0) return;
     enum blow blow = m->blow;
     m->blow = BLOW_NONE;
@@ -163,7 +188,7 @@ void sim_carry_out(struct sim *s, uint32_t node)
     s->frame_checked = NULL;
     for (uint32_t i = 0; i < s->actions.count && m->life == life; i++) {
         carry_out_one(s, node, &s->actions.items[i]);
-        if (m->life == life) blow_falls(s, node);
+        if (m->life == life) blow_falls(s, node, &s->actions.items[i]);
     }
     actions_clear(&s->actions);
 }

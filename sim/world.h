@@ -33,7 +33,7 @@ struct clock {
 };
 
 /* What happens to a machine in the middle of a step. */
-enum blow { BLOW_NONE, BLOW_KILL, BLOW_POWER };
+enum blow { BLOW_NONE, BLOW_KILL, BLOW_POWER, BLOW_IN_DELTA };
 
 struct machine {
     bool up, paused, disk_held, is_diskless, stopped_for_good;
@@ -60,8 +60,8 @@ struct machine {
     bool write_scheduled, sync_scheduled, retry_scheduled;
     struct journal_sync sync; /* beside later writes: machine.c, sync_begin */
     uint64_t sync_append;
-    bool is_syncing, is_sync_early;
-    bool full_told; /* to the node, of its journal */
+    bool is_syncing, is_sync_early, stalls; /* stalls: the next one */
+    bool full_told;                         /* to the node, of its journal */
     uint64_t journal_told;
     uint64_t wake_ms; /* simulated time */
     struct clock clock;

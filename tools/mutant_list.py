@@ -228,7 +228,8 @@ MUTANTS = (
         "\"none\" stays while somebody may write what it has to beat",
         "src/count/tidy.c",
         "    bool is_last = shares[which].entry.seq <= spread->settled, ",
-        "    bool is_last = true, "),
+        "    bool is_last = true, ",
+        nodes=2),
     Mutant(
         "none_waits_for_its_like",
         "of a counter that several nodes counted under one deadline nothing is left",
@@ -293,7 +294,8 @@ MUTANTS = (
         "a commit takes the whole dirty list, however long it is",
         "src/count/keyspace_commit.c",
         "    while (err == ERR_OK && more) err = shard_encode_slice(k, s, taking, &more);\n",
-        "    if (err == ERR_OK && more) err = shard_encode_slice(k, s, taking, &more);\n"),
+        "    if (err == ERR_OK && more) err = shard_encode_slice(k, s, taking, &more);\n",
+        large=True),
     Mutant(
         "sync_counts_for_all",
         "a sync makes durable what was written before it began, not what was written meanwhile",
@@ -409,8 +411,9 @@ MUTANTS = (
         "src/node/chase.c",
         "        if (claim.print == print) continue;\n",
         "        if (claim.print <= print) continue;\n",
-        always=("REMOVE", "DISK_LOST", "START"),
-        nodes=5),
+        always=("REMOVE_IN_DELTA",),
+        nodes=3,
+        large=True),
 
     # --- Journal
 
@@ -585,7 +588,9 @@ MUTANTS = (
         "a node leaves when peers have its entries on disk, not when they have heard of them",
         "src/node/orders.c",
         "(claim_fits(&claim) && claim.durable >= seq && is_alike(n, l, replica))",
-        "(claim_fits(&claim) && claim.known >= seq && is_alike(n, l, replica))"),
+        "(claim_fits(&claim) && claim.known >= seq && is_alike(n, l, replica))",
+        always=("LEAVE", "SYNC_STALLS"),
+        nodes=2),
     Mutant(
         "paused_node_judges",
         "a node that stood still judges nobody before it has listened for a whole timeout",
