@@ -39,6 +39,9 @@ void mem_free(void *memory)
     free(memory);
 }
 
+/* No request is made to fail here, so there is nothing to note. */
+void mem_forgive(void) {}
+
 uint64_t mesh_memory_bytes(void)
 {
     return held;

@@ -100,6 +100,16 @@ static void take_block(struct played *p, struct bytes body)
     if (reader.head.to > p->heard) p->heard = reader.head.to;
 }
 
+static void take_wants(uint32_t node, struct bytes body)
+{
+    struct reader items;
+    struct want want;
+    REQUIRE(wants_read(body, &items) == ERR_OK);
+    while (want_next(&items, &want)) {
+        if (!want_is_options(&want)) fprintf(stderr, "n%u is asked for what it does not have\n", node);
+    }
+}
+
 void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct shared *bytes)
 {
     struct played *p = m->spots[node].played;
@@ -122,7 +132,7 @@ void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct sh
         take_block(p, frame.body);
         break;
     case FRAME_WANT:
-        fprintf(stderr, "n%u is asked for what it does not have\n", node);
+        take_wants(node, frame.body);
         break;
     case FRAME_REFUSE:
     case FRAME_PONG:

@@ -53,3 +53,9 @@ def test_a_range_that_is_cut_short_fails_and_the_log_says_so(tmp_path, inherited
     run = simulate("--seeds", "1..100000", "--jobs", "1", "--log", log, before=f"ulimit -t 1; {inherited}")
     assert run.returncode == 1 and "a signal came" in run.stderr, run
     assert log.read_text().endswith("; FAILED\n")
+
+
+def test_small_clusters_are_measured_with_real_and_with_played_nodes():
+    run = subprocess.run([ROOT / "dev", "scale", "3", "--one", "3"], text=True, capture_output=True, check=False)
+    assert run.returncode == 0 and "is asked for" not in run.stderr, run.stderr
+    assert "| 3 | 3 |" in run.stdout and "| 3 | 1 |" in run.stdout
