@@ -373,7 +373,7 @@ def test_bb4_memory_stays_flat_while_a_peer_is_frozen(cluster):
                    90, "all have what they need")
         frozen.freeze()
         before = [node.memory_bytes() for node in others]
-        received = others[2].metric("quipu_peer_bytes_in_total")
+        received_before = others[2].metric("quipu_peer_bytes_in_total")
         growth = [0] * len(others)
 
         def stays_flat() -> bool:
@@ -381,16 +381,17 @@ def test_bb4_memory_stays_flat_while_a_peer_is_frozen(cluster):
                 growth[number] = max(growth[number], node.memory_bytes() - before[number])
             return max(growth) < BB4_GROWTH_MAX * SLOW
         always(stays_flat, BB4_FROZEN_S, f"growth below {BB4_GROWTH_MAX // MIB} MiB")
-        received = others[2].metric("quipu_peer_bytes_in_total") - received
+        # A third node that reads gets this from the two that count: half of it is what each would have kept.
+        received = lambda: others[2].metric("quipu_peer_bytes_in_total") - received_before
+        eventually(lambda: not stays_flat() or received() / 2 > 2 * BB4_GROWTH_MAX, 180, "a queue would show by now")
+        assert stays_flat(), growth
         assert frozen.id in others[0].peers(), "the link was given up, which proves nothing"
     finally:
         frozen.thaw()
         over.set()
         for loader in loaders:
             loader.join(30 * SLOW)
-    print(f"{received / MIB:.0f} MiB went to a peer that reads; grown by {[grown // 1024 for grown in growth]} KiB")
-    # A third node that reads got this from the two that count: half of it is what each would have kept.
-    assert received / 2 > 2 * BB4_GROWTH_MAX, f"only {received} bytes: a queue would not have been seen"
+    print(f"{received() / MIB:.0f} MiB went to a peer that reads; grown by {[grown // 1024 for grown in growth]} KiB")
     wait_counts(nodes, sum(done), 20, names[17])
     wait_digests(nodes)
 
