@@ -168,7 +168,9 @@ static uint32_t first_sure(const struct sight *v, uint32_t line)
 static bool is_dropped(const struct sight *v, uint32_t line, const struct reset *last)
 {
     const struct line_entry *entry = v->of[line].entry;
-    if (!entry || entry->assigned > 0 || entry->resets == 0) return false;
+    if (!entry || entry->assigned >= last->assigned.stamp.time || entry->resets == 0) return false;
+    /* Once it was beaten and has gone, an earlier deadline that ends may leave its "none" there. */
+    if (entry->assigned > 0 && !is_beaten(v, last->assigned.stamp)) return false;
     return v->of[line].past->resets[entry->resets - 1].assigned.stamp.time == last->assigned.stamp.time;
 }
 
