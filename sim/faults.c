@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/faults.h"
 
+#include "sim/lives.h"
 #include "sim/world.h"
 
 #define YEAR_MS INT64_C(31557600000)
@@ -205,13 +206,13 @@ static bool crash_all(struct run *r)
     return true;
 }
 
-static void isolate(struct run *r, uint32_t node)
+/* Its links end as well, so nothing waits in them to arrive later. */
+static void unplug(struct run *r, uint32_t node)
 {
     for (uint32_t i = 0; i < nodes_of(r); i++) {
-        if (i == node) continue;
-        sim_break_links(r->sim, node, i);
-        sim_cut_both(r->sim, node, i);
+        if (i != node) sim_break_links(r->sim, node, i);
     }
+    sim_isolate(r->sim, node);
 }
 
 /* The next node stops hearing this one, and a while later all do. So each lacks another part of what it counts. */
@@ -219,7 +220,7 @@ static void fade(struct run *r, uint32_t node)
 {
     if (sim_nodes_left(r->sim) <= 2) return;
     const uint32_t faded_ms = 1 + run_draw(r, 300);
-    isolate(r, (node + 1) % nodes_of(r));
+    unplug(r, (node + 1) % nodes_of(r));
     run_burst(r, node);
     sim_plan_at(r->sim, faded_ms, PLAN_FADED, node);
     sim_plan_at(r->sim, faded_ms + 1 + run_draw(r, 300), PLAN_LAST_WORDS, node);
@@ -426,7 +427,7 @@ void fault_strikes(struct run *r, uint32_t what, uint32_t node)
     } else if (what == PLAN_START) {
         start(r, node);
     } else if (what == PLAN_FADED) {
-        isolate(r, node);
+        unplug(r, node);
         run_burst(r, node);
     } else if (what == PLAN_LAST_WORDS) {
         last_words(r, node);

@@ -21,8 +21,4 @@ void forces_draw(struct run *r);
 void forces_begin(struct run *r);
 void forces_end(void);
 
-/* lives.c */
-bool sim_remove(struct sim *s, uint32_t node); /* for good; false: no more than two are left, and it stays */
-uint32_t sim_nodes_left(const struct sim *s);  /* that are not gone for good */
-
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How a process and a machine begin, stand still, end and come back, and what is cut between them. */
-#include "sim/faults.h"
+#include "sim/lives.h"
+
 #include "sim/world.h"
 
 #include <stdlib.h>
@@ -198,6 +199,13 @@ void sim_cut_both(struct sim *s, uint32_t a, uint32_t b)
 {
     sim_cut(s, a, b);
     sim_cut(s, b, a);
+}
+
+void sim_isolate(struct sim *s, uint32_t node)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (i != node) sim_cut_both(s, node, i);
+    }
 }
 
 void sim_mend(struct sim *s, uint32_t from, uint32_t to)

@@ -2,6 +2,7 @@
 #include "sim/run.h"
 
 #include "sim/faults.h"
+#include "sim/lives.h"
 #include "sim/world.h"
 
 #include <stdio.h>
@@ -224,13 +225,6 @@ static void introduce(struct run *r)
     free(crowd);
 }
 
-static void cut_off(struct sim *s, uint32_t node)
-{
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (i != node) sim_cut_both(s, node, i);
-    }
-}
-
 static void mend_between(struct sim *s)
 {
     for (uint32_t a = 0; a < s->options.nodes; a++) {
@@ -255,7 +249,7 @@ static void heal(struct run *r)
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         struct machine *m = sim_machine(s, i);
         if (m->outside) {
-            cut_off(s, i);
+            sim_isolate(s, i);
             continue;
         }
         m->blow = BLOW_NONE;

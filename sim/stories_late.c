@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stories of what comes late: a delta leaves out what was written anew beyond its end, so who knows all up to some seq
  * need not have all that was written there. */
+#include "sim/lives.h"
 #include "sim/stories.h"
 #include "sim/world.h"
 
@@ -150,13 +151,6 @@ static void fill_a_part(struct sim *s)
     }
 }
 
-static void isolate(struct sim *s, uint32_t node)
-{
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (i != node) sim_cut_both(s, node, i);
-    }
-}
-
 /* SIM-8h: two were struck off. The first is back, and still being told, when the owner is gone for good. */
 void story_two_return(uint64_t seed, struct tally *tally)
 {
@@ -164,10 +158,10 @@ void story_two_return(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 10000);
     story_add(s, 0, "k", 5);
     sim_run_ms(s, 60000);
-    isolate(s, 1);
+    sim_isolate(s, 1);
     story_add(s, 0, "c", 1000);
     sim_run_ms(s, 5000);
-    isolate(s, 2);
+    sim_isolate(s, 2);
     sim_run_ms(s, 10000);
     sim_forget(s, 0, "n1:1");
     sim_forget(s, 0, "n2:1");
@@ -198,7 +192,7 @@ void story_owner_away(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 10000);
     story_add(s, 0, "k", 5);
     sim_run_ms(s, 60000);
-    isolate(s, 2);
+    sim_isolate(s, 2);
     sim_run_ms(s, 10000);
     sim_forget(s, 0, "n2:1");
     story_delete(s, 0, "k");

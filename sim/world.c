@@ -5,7 +5,7 @@
 #include "cluster/frame.h"
 #include "count/block.h"
 #include "count/replicas.h"
-#include "sim/faults.h"
+#include "sim/lives.h"
 
 #include <stdarg.h>
 #include <stdio.h>
