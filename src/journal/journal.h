@@ -116,9 +116,9 @@ bool journal_reads(const char *name);
 /* --- Snapshots: fuzzy, written in slices while others go on ---
  * journal_rotate: what is appended from now on goes to a new segment, whose number is returned. When all that was
  * appended before is in the keyspace, snapshot_begin may start the walk: the snapshot stands before that segment.
- * snapshot_finish syncs it, gives it its name, and removes what it replaces. What was written while the walk went on
- * may be in it, so that has to be synced before (journal_sync, whose failure is the journal's): else a power cut could
- * keep entries of a block and lose the block that claims them. */
+ * snapshot_finish syncs it and gives it its name; snapshot_free removes what it replaces. What was written while the
+ * walk went on may be in it, so that has to be synced before (journal_sync, whose failure is the journal's): else a
+ * power cut could keep entries of a block and lose the block that claims them. */
 MUST_USE enum err journal_rotate(struct journal *j, uint64_t *ret_segment);
 
 struct keyspace;
@@ -136,12 +136,14 @@ struct snapshot_options {
 MUST_USE enum err snapshot_begin(const struct snapshot_options *options, struct snapshot **ret_snapshot);
 /* A record of the caller's, before the first step: identity, vector, members. */
 MUST_USE enum err snapshot_append(struct snapshot *s, uint8_t kind, struct bytes record);
-/* Walks cells_max cells further. ERR_FULL: the snapshot is given up, nothing else is harmed. ERR_IO: the same; the
- * journal itself is still sound, since a snapshot replaces nothing before it is finished. */
-MUST_USE enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done);
 MUST_USE enum err snapshot_finish(struct snapshot *s);
-/* The file being written: after the last step a sync of it on another thread leaves snapshot_finish little to sync. */
-struct storage_file *snapshot_file(struct snapshot *s);
 void snapshot_free(struct snapshot *s); /* removes an unfinished file; NULL is fine */
+/* What takes long may be done by another thread, while the journal's own goes on and leaves the snapshot alone. A step
+ * walks cells_max cells further. After an error of step or sync the snapshot is given up; the journal is still sound.
+ * Syncing and removing here are optional, and leave snapshot_finish and snapshot_free little to do. */
+MUST_USE enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done);
+uint64_t snapshot_unsynced_bytes(const struct snapshot *s);
+MUST_USE enum err snapshot_sync(struct snapshot *s);
+bool snapshot_remove_next(struct snapshot *s); /* a file that it has replaced; false: not to be called again */
 
 #endif

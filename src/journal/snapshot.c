@@ -19,7 +19,12 @@ struct snapshot {
     uint64_t first_block; /* of the segment */
     struct buffer pending;
     uint64_t bytes, blocks; /* written */
+    uint64_t synced_bytes;
     bool is_walked, is_finished;
+    struct {
+        uint64_t snapshot, segment; /* 0: none; the first */
+        uint32_t segments;
+    } replaced;
 };
 
 static const struct segment_info *find_segment(const struct journal *j, uint64_t number)
@@ -133,7 +138,7 @@ static enum err write_footer(struct snapshot *s)
 {
     enum err err = segment_append(&s->pending, SEGMENT_KIND_FOOTER, bytes_of(NULL, 0));
     if (err == ERR_OK) err = write_pending(s);
-    return err == ERR_OK ? s->options.journal->storage.ops->sync(s->file) : err;
+    return err == ERR_OK ? snapshot_sync(s) : err;
 }
 
 static enum err give_name(struct snapshot *s)
@@ -144,9 +149,16 @@ static enum err give_name(struct snapshot *s)
     return storage->ops->rename(storage->disk, NAME_SNAPSHOT_NEW, name);
 }
 
-struct storage_file *snapshot_file(struct snapshot *s)
+uint64_t snapshot_unsynced_bytes(const struct snapshot *s)
 {
-    return s->file;
+    return s->bytes - s->synced_bytes;
+}
+
+enum err snapshot_sync(struct snapshot *s)
+{
+    enum err err = s->options.journal->storage.ops->sync(s->file);
+    if (err == ERR_OK) s->synced_bytes = s->bytes;
+    return err;
 }
 
 static enum err rename_aside(const struct journal *j, const char *prefix, const char *prefix_aside, uint64_t number)
@@ -186,9 +198,23 @@ enum err snapshot_finish(struct snapshot *s)
     j->snapshot_replaced = j->snapshot;
     j->snapshot = s->place.number;
     j->snapshot_bytes = s->bytes;
-    err = remove_replaced(j);
-    (void)err; /* it stands, whatever became of the files that it replaces; they go before the next one begins */
+    s->replaced.snapshot = j->snapshot_replaced;
+    s->replaced.segment = j->segments[0].number;
+    while (j->segments[s->replaced.segments].number < j->snapshot) s->replaced.segments++;
     return ERR_OK;
+}
+
+/* Does what it can: snapshot_free finds out what is gone, and what is not. */
+bool snapshot_remove_next(struct snapshot *s)
+{
+    REQUIRE(s->is_finished);
+    const struct journal *j = s->options.journal; /* for its storage alone */
+    const uint64_t snapshot = s->replaced.snapshot;
+    s->replaced.snapshot = 0;
+    if (snapshot > 0) return remove_numbered(j, NAME_SNAPSHOT, snapshot) == ERR_OK;
+    if (s->replaced.segments == 0) return false;
+    s->replaced.segments--;
+    return remove_numbered(j, NAME_SEGMENT, s->replaced.segment++) == ERR_OK;
 }
 
 void snapshot_free(struct snapshot *s)
@@ -199,6 +225,8 @@ void snapshot_free(struct snapshot *s)
         j->storage.ops->close(s->file);
         if (!s->is_finished) storage_discard(&j->storage, NAME_SNAPSHOT_NEW);
     }
+    const enum err err = s->is_finished ? remove_replaced(j) : ERR_OK;
+    (void)err; /* it stands, whatever became of the files that it replaces; they go before the next one begins */
     j->snapshot_under_way = false;
     collector_free(s->collector);
     buffer_release(&s->pending);

@@ -2,7 +2,7 @@
 /* storage: one directory of files, as the journal needs it. Two implementations: the file system (server/files.c), and
  * the simulator's disk, which can lose, tear and damage.
  *
- * Calls block and come from one thread at a time, except that sync may run beside write on the same file.
+ * Calls block. Those about one file or name come from one thread at a time, except that sync may run beside write.
  * Names are plain file names. Promises that recovery leans on:
  *  (1) What was written before a sync that returned OK is on disk. What was not synced may be there or not, in any
  *      part.

@@ -9,14 +9,16 @@
 
 #include <limits.h>
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 #include <uv.h>
 
 #define SYNC_PERIOD_MS 10
 #define SYNC_SLOW_NS 50000000 /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
-#define SLICE_CELLS 1024
-#define SLICE_PERIOD_NS 5000000 /* of a snapshot, while appends keep coming */
+#define SLICE_CELLS 4096 /* of a snapshot: half a millisecond */
+#define REST_NS_MAX 50000000
+#define SNAPSHOT_UNSYNCED_BYTES_MAX (2u << 20) /* a sync of the journal may have to wait for so much */
 
 struct keeper {
     struct keeper_options options;
@@ -27,9 +29,8 @@ struct keeper {
     bool is_started;
 
     uv_mutex_t lock;
-    struct jobs given;     /* under the lock */
-    bool is_quit_asked;    /* under the lock */
-    atomic_bool has_given; /* a hint, for the snapshot to step aside */
+    struct jobs given;  /* under the lock */
+    bool is_quit_asked; /* under the lock */
 
     /* The rest belongs to whoever has the turn: the journal thread in each of its callbacks, or who writes here.
      * Handles are touched by the journal thread only. */
@@ -39,18 +40,16 @@ struct keeper {
     bool is_stuck;     /* there was no room to write it */
     struct keeper_progress progress;
     uv_timer_t sync_timer, retry_timer;
-    uv_idle_t idle; /* active while there is a snapshot */
     uv_work_t sync_work;
     struct journal_sync sync; /* while is_syncing: read by the pool's thread */
     enum err sync_result;
     uint64_t sync_append, sync_began_ns, sync_ended_ns;
     bool is_syncing, is_quitting, has_synced;
-    bool is_sync_due; /* the journal thread will look what is to be synced */
-    struct snapshot *snapshot;
-    uv_work_t snapshot_work; /* while is_snapshot_syncing: the pool's thread syncs the snapshot's file */
-    enum err snapshot_sync_result;
-    bool is_snapshot_syncing;
-    uint64_t slice_ended_ns;
+    bool is_sync_due;          /* the journal thread will look what is to be synced */
+    struct snapshot *snapshot; /* the pool's, but for the moments between its stages */
+    uv_work_t snapshot_work;
+    enum err snapshot_result;
+    atomic_bool is_snapshot_called_off;
     bool was_all_durable;
 
     /* Written by the journal thread, read by all. */
@@ -210,55 +209,71 @@ static void snapshot_end(struct keeper *k, enum err result)
 {
     snapshot_free(k->snapshot);
     k->snapshot = NULL;
-    (void)uv_idle_stop(&k->idle); /* always 0 */
     k->progress.has_snapshot_ended = true;
     k->progress.snapshot_result = result;
     tell(k);
 }
 
-static void in_pool_snapshot_sync(uv_work_t *work)
+/* A snapshot takes half of a core and of the disk at most: after each piece of work it rests for as long. Returns when
+ * the next piece begins. */
+static uint64_t snapshot_rest(const struct keeper *k, uint64_t began_ns)
 {
-    struct keeper *k = work->data;
-    k->snapshot_sync_result = k->options.storage.ops->sync(snapshot_file(k->snapshot));
+    const uint64_t worked_ns = uv_hrtime() - began_ns;
+    const struct timespec rest = { .tv_nsec = (long)(worked_ns < REST_NS_MAX ? worked_ns : REST_NS_MAX) };
+    if (!atomic_load(&k->is_snapshot_called_off)) (void)nanosleep(&rest, NULL); /* a signal may cut it short */
+    return uv_hrtime();
 }
 
-static void after_snapshot_sync(uv_work_t *work, int status)
+static void in_pool_remove(uv_work_t *work)
+{
+    const struct keeper *k = work->data;
+    for (uint64_t began_ns = uv_hrtime(); snapshot_remove_next(k->snapshot);) began_ns = snapshot_rest(k, began_ns);
+}
+
+static void after_remove(uv_work_t *work, int status)
 {
     struct keeper *k = work->data;
     REQUIRE(status == 0);
     uv_mutex_lock(&k->turn);
-    k->is_snapshot_syncing = false;
-    enum err err = k->snapshot_sync_result;
-    enum err journal_err = err == ERR_OK ? journal_sync(k->journal) : ERR_OK;
-    if (journal_err != ERR_OK) keeper_die(k, "fdatasync", journal_err);
-    if (err == ERR_OK) err = snapshot_finish(k->snapshot);
-    snapshot_end(k, err);
+    snapshot_end(k, ERR_OK);
     quit_if_done(k);
     uv_mutex_unlock(&k->turn);
 }
 
-/* Most of the file reaches the disk while appends go on; snapshot_finish, for which they wait, has little left to sync.
- */
-static void snapshot_sync_beside(struct keeper *k)
+/* All of it reaches the disk bit by bit while appends go on; snapshot_finish, for which they wait, has little to do. */
+static void in_pool_walk(uv_work_t *work)
 {
-    (void)uv_idle_stop(&k->idle); /* always 0 */
-    k->is_snapshot_syncing = true;
-    REQUIRE(uv_queue_work(&k->loop, &k->snapshot_work, in_pool_snapshot_sync, after_snapshot_sync) == 0);
+    struct keeper *k = work->data;
+    enum err err = ERR_OK;
+    uint64_t began_ns = uv_hrtime();
+    for (bool is_walked = false; !is_walked && err == ERR_OK;) {
+        err =
+            atomic_load(&k->is_snapshot_called_off) ? ERR_CLOSED : snapshot_step(k->snapshot, SLICE_CELLS, &is_walked);
+        const bool is_due = is_walked || snapshot_unsynced_bytes(k->snapshot) >= SNAPSHOT_UNSYNCED_BYTES_MAX;
+        if (err == ERR_OK && is_due) err = snapshot_sync(k->snapshot);
+        if (!is_walked) began_ns = snapshot_rest(k, began_ns);
+    }
+    k->snapshot_result = err;
 }
 
-static void on_idle(uv_idle_t *idle)
+static void after_walk(uv_work_t *work, int status)
 {
-    struct keeper *k = idle->data;
-    bool has_company = atomic_load_explicit(&k->has_given, memory_order_relaxed);
-    if (has_company && uv_hrtime() - k->slice_ended_ns < SLICE_PERIOD_NS) return;
+    struct keeper *k = work->data;
+    REQUIRE(status == 0);
     uv_mutex_lock(&k->turn);
-    bool is_complete = false;
-    enum err err = snapshot_step(k->snapshot, SLICE_CELLS, &is_complete);
-    k->slice_ended_ns = uv_hrtime();
-    if (err != ERR_OK)
+    enum err err = k->snapshot_result;
+    enum err journal_err = err == ERR_OK ? journal_sync(k->journal) : ERR_OK;
+    if (journal_err != ERR_OK) keeper_die(k, "fdatasync", journal_err);
+    if (err == ERR_OK) err = snapshot_finish(k->snapshot);
+    if (err == ERR_OK) {
+        REQUIRE(uv_queue_work(&k->loop, &k->snapshot_work, in_pool_remove, after_remove) == 0);
+    } else if (k->is_quitting) { /* which is no failure to tell of */
+        snapshot_free(k->snapshot);
+        k->snapshot = NULL;
+    } else {
         snapshot_end(k, err);
-    else if (is_complete)
-        snapshot_sync_beside(k);
+    }
+    quit_if_done(k);
     uv_mutex_unlock(&k->turn);
 }
 
@@ -276,7 +291,7 @@ static enum err snapshot_start(struct keeper *k, const struct job *job)
         const struct record *r = &job->records[i];
         err = snapshot_append(k->snapshot, r->kind, bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip));
     }
-    if (err == ERR_OK) REQUIRE(uv_idle_start(&k->idle, on_idle) == 0);
+    if (err == ERR_OK) REQUIRE(uv_queue_work(&k->loop, &k->snapshot_work, in_pool_walk, after_walk) == 0);
     return err;
 }
 
@@ -338,7 +353,6 @@ static void on_async(uv_async_t *async)
     struct keeper *k = async->data;
     uv_mutex_lock(&k->turn);
     uv_mutex_lock(&k->lock);
-    atomic_store_explicit(&k->has_given, false, memory_order_relaxed);
     enum err err = jobs_move(&k->jobs, &k->given);
     bool asked_to_quit = k->is_quit_asked;
     uv_mutex_unlock(&k->lock);
@@ -346,6 +360,7 @@ static void on_async(uv_async_t *async)
     do_jobs(k);
     if (!k->options.durability_sync) sync_beside(k); /* others may have written here */
     if (asked_to_quit) k->is_quitting = true;
+    if (asked_to_quit) atomic_store(&k->is_snapshot_called_off, true);
     quit_if_done(k);
     uv_mutex_unlock(&k->turn);
 }
@@ -368,14 +383,11 @@ static void handles_close(struct keeper *k)
     uv_close((uv_handle_t *)&k->async, NULL);
     uv_close((uv_handle_t *)&k->sync_timer, NULL);
     uv_close((uv_handle_t *)&k->retry_timer, NULL);
-    uv_close((uv_handle_t *)&k->idle, NULL);
 }
 
 static void quit_if_done(struct keeper *k)
 {
-    if (!k->is_quitting || k->is_syncing || k->is_snapshot_syncing || uv_is_closing((uv_handle_t *)&k->async)) return;
-    snapshot_free(k->snapshot);
-    k->snapshot = NULL;
+    if (!k->is_quitting || k->is_syncing || k->snapshot || uv_is_closing((uv_handle_t *)&k->async)) return;
     sync_now(k);
     k->was_all_durable = k->progress.synced == k->appended && jobs_is_empty(&k->jobs);
     handles_close(k);
@@ -396,11 +408,9 @@ static enum err loop_init(struct keeper *k)
     }
     REQUIRE(uv_timer_init(&k->loop, &k->sync_timer) == 0);
     REQUIRE(uv_timer_init(&k->loop, &k->retry_timer) == 0);
-    REQUIRE(uv_idle_init(&k->loop, &k->idle) == 0);
     k->async.data = k;
     k->sync_timer.data = k;
     k->retry_timer.data = k;
-    k->idle.data = k;
     k->sync_work.data = k;
     k->snapshot_work.data = k;
     return ERR_OK;
@@ -456,7 +466,6 @@ enum err keeper_give(struct keeper *k, struct action *action)
 {
     uv_mutex_lock(&k->lock);
     enum err err = jobs_add(&k->given, action);
-    atomic_store_explicit(&k->has_given, true, memory_order_relaxed);
     uv_mutex_unlock(&k->lock);
     if (err == ERR_OK) uv_async_send(&k->async);
     return err;

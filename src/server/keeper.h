@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keeper: the journal, the snapshot under way, and a thread for both. Whoever steps the node gives it jobs, in order,
- * and hears of progress; the gate lets replies out as soon as it may, before anybody else is told.
+/* keeper: the journal, its thread, and the snapshot under way. Whoever steps the node gives it jobs, in order, and
+ * hears of progress; the gate lets replies out as soon as it may, before anybody else is told.
  *
  *   jobs: append, append, rotate, snapshot ...  ->  [ write -> sync ]  ->  gate, progress
  *
@@ -8,9 +8,11 @@
  *  (2) `sync`: each write is synced at once, and only then raises the gate. `async`: the write raises the gate; the
  *      sync runs in libuv's pool beside later writes, at once if none began in the last 10 ms, else when they are over.
  *      Or whoever gives an append writes it, in its own thread, if this one has nothing to do: a write to the page
- * cache takes less than to wake somebody for it. (3) A full disk stops nothing but the write: what is appended is kept
- * and tried again every 500 ms. (4) A failed write or sync ends the process on the spot, with nothing more answered by
- * anybody. */
+ *      cache takes less than to wake somebody for it.
+ *  (3) A full disk stops nothing but the write: what is appended is kept and tried again every 500 ms.
+ *  (4) A failed write or sync ends the process on the spot, with nothing more answered by anybody.
+ *  (5) A snapshot is walked, written and synced in libuv's pool, and what it replaces is removed there. Appends wait
+ *      only while its file is made and while that gets its name. */
 #ifndef QUIPU_SERVER_KEEPER_H
 #define QUIPU_SERVER_KEEPER_H
 

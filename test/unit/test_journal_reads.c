@@ -171,7 +171,7 @@ static void test_a_snapshot_is_larger_than_the_window_it_is_read_through(void **
     for (uint8_t i = 0; i < LARGE_RECORDS; i++) assert_ok(snapshot_append(snapshot, 5, large_record(i)));
     bool done = false;
     while (!done) assert_ok(snapshot_step(snapshot, 8, &done));
-    assert_ok(disk_storage(w.disk).ops->sync(snapshot_file(snapshot))); /* as another thread does */
+    assert_ok(snapshot_sync(snapshot)); /* as another thread does */
     assert_ok(journal_sync(w.journal));
     assert_ok(snapshot_finish(snapshot));
     snapshot_free(snapshot);
