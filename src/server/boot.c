@@ -12,7 +12,7 @@
 #include <string.h>
 #include <uv.h>
 
-#define SHARDS_PER_WORKER 64
+#define SHARDS_PER_WORKER 16
 #define SHARDS_MAX 4096
 
 static enum err open_directory(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])

@@ -378,6 +378,7 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     }
     stats_add(c->set->options.service.stats, STAT_bytes_in, (uint64_t)got);
     if (c->phase != PHASE_OPEN) return; /* lingering */
+    moderation_note(&c->set->moderation, &c->heard);
     const struct bytes came = bytes_of(buf->base, (size_t)got);
     if (c->protocol == PROTOCOL_UNKNOWN && speaks_tls(c, came) && !connection_begin_tls(c)) return;
     if (c->tls) {
@@ -387,8 +388,10 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         if (is_own) c->in.len += (size_t)got;
         connection_hear(c, is_own ? connection_rest_of_input(c) : came, (size_t)got);
     }
-    if (c->set->options.has_users) secret_wipe(c->set->read_buffer, (size_t)got); /* there may be a password in it */
+    struct connections *set = c->set;
+    if (set->options.has_users) secret_wipe(set->read_buffer, (size_t)got); /* there may be a password in it */
     if (c->phase != PHASE_CLOSED) connection_go_on(c);
+    if (set->fed_bytes >= FED_BYTES_MUCH && set->options.fed_much) set->options.fed_much(set->options.fed_context);
 }
 
 static void set_reading(struct connection *c)

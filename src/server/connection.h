@@ -15,6 +15,7 @@
 #include "node/service.h"
 #include "resp/session.h"
 #include "server/gate.h"
+#include "server/moderation.h"
 #include "server/outbox.h"
 #include "server/serving.h"
 #include "server/tls_door.h"
@@ -31,6 +32,7 @@
 #define UNREAD_BYTES_RESUME (4u << 20)
 #define PATIENCE_MS 10000 /* for the first bytes, a request head, a client that reads nothing */
 #define LINGER_MS 2000
+#define FED_BYTES_MUCH (32u << 10) /* a thousand commands, whose counters fit into the cache of a core */
 
 /* Of the whole process. */
 struct traffic {
@@ -59,6 +61,8 @@ struct connections_options {
     const struct gate *gate;
     struct gate_waiter *waiter;
     struct traffic *traffic;
+    void (*fed_much)(void *context); /* after a read, when fed_bytes has reached FED_BYTES_MUCH; may let replies out */
+    void *fed_context;
     connections_peer *peer;
     void *peer_context;
 };
@@ -81,6 +85,7 @@ struct connections {
     bool fed;           /* a session was fed since the worker last looked, */
     uint64_t fed_bytes; /* with so much */
     bool answered;      /* and got a reply that need not wait for the gate */
+    struct moderation moderation;
     uint64_t swept_ms;
 };
 

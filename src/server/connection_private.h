@@ -49,6 +49,7 @@ struct connection {
     uint64_t head_since_ms, body_since_ms, stalled_since_ms; /* 0: not so */
     uint64_t stranger_since_ms, stranger_bytes;              /* has not logged in since; what he has said; 0: not so */
     uint64_t gone_since_ms; /* nothing more comes from it, and its session waits; 0: not so */
+    uint64_t heard;         /* for moderation_note */
     struct peer_info peer;
 };
 

@@ -19,7 +19,8 @@
 #define FINISH_SWEEP_MS 20
 #define VALUES_PERIOD_MS 50 /* INTERFACE: at most one event for a counter in that time */
 #define VALUES_ALIVE_MS 15000
-#define COMMIT_HERE_BYTES (16u << 10) /* some hundred commands */
+#define COMMIT_HERE_BYTES (256u << 10) /* of commands: more would keep the others waiting for milliseconds */
+#define AWAIT_BYTES_MAX (16u << 10)    /* of commands in a turn: who sends more has more on its way */
 #define SYNC_QUICK_US 1000u
 #define STAND_US_MAX 1000u
 
@@ -53,6 +54,7 @@ struct worker {
     struct herald *values, *events; /* as in struct service */
     uint64_t speak_ms;              /* when they are due */
     uint64_t noted;                 /* the last change in the feed that this thread has told others of */
+    uint64_t turn_bytes;            /* fed in this turn of the loop, and committed */
     struct arrival *arrivals;       /* changes places with the inbox's */
     uint32_t arrivals_cap;
     struct random random;
@@ -147,14 +149,19 @@ static void await_sync(struct worker *w, uint64_t wanted)
     gate_stand(w->options.gate, w->options.waiter, wanted, STAND_US_MAX * 1000);
 }
 
-/* What was fed in this turn of the loop is committed here if that is less work than to wake somebody for it; then its
+/* What was fed is committed here, where its counters are still in the cache and nobody has to be woken; then its
  * replies leave at once. */
-static void commit_fed(struct worker *w)
+static void commit_fed(struct worker *w, bool is_turn_over)
 {
     struct connections *set = &w->connections;
-    const bool is_small = set->fed_bytes <= COMMIT_HERE_BYTES, has_answered = set->answered;
-    set->fed = set->answered = false;
+    const bool is_small = set->fed_bytes <= COMMIT_HERE_BYTES;
+    w->turn_bytes += set->fed_bytes;
     set->fed_bytes = 0;
+    const bool may_stand = is_turn_over && !set->answered && w->turn_bytes <= AWAIT_BYTES_MAX;
+    if (is_turn_over) {
+        set->fed = set->answered = false;
+        w->turn_bytes = 0;
+    }
     if (!keyspace_is_dirty(w->options.keyspace)) return;
     if (!is_small) {
         w->options.dirty(w->options.dirty_context);
@@ -162,8 +169,22 @@ static void commit_fed(struct worker *w)
     }
     const uint64_t wanted = gate_look_away(w->options.waiter);
     w->options.commit(w->options.dirty_context);
-    if (!has_answered) await_sync(w, wanted);
+    if (may_stand) await_sync(w, wanted);
     if (!gate_wait_anew(w->options.gate, w->options.waiter, wanted)) connections_pass_gate(set);
+}
+
+/* The first clients of a long turn get their replies, and go on, while the last ones are still to be served. */
+static void on_fed_much(void *context)
+{
+    commit_fed(context, false);
+}
+
+/* Never while replies wait: they would wait for the pause as well. */
+static void moderate(struct worker *w)
+{
+    if (!moderation_pauses(&w->connections.moderation, clock_us()) || w->connections.waiting) return;
+    const struct timespec pause = { .tv_nsec = MODERATION_PAUSE_US * 1000 };
+    (void)nanosleep(&pause, NULL); /* cut short by a signal it is as good */
 }
 
 /* Before the loop sleeps. (A check handle would not do: callbacks of writes feed too, and may run between the check and
@@ -173,11 +194,14 @@ static void on_prepare(uv_prepare_t *prepare)
     struct worker *w = prepare->data;
     const struct feed *feed = keyspace_feed(w->options.keyspace);
     const bool was_fed = w->connections.fed;
-    while (w->connections.fed) commit_fed(w);
+    while (w->connections.fed) commit_fed(w, true);
     arm_heralds(w);
-    if (!was_fed || !feed_is_on(feed) || feed_last(feed) == w->noted) return;
-    w->noted = feed_last(feed); /* what is read may turn out to have ended */
-    w->options.changed(w->options.changed_context);
+    if (!was_fed) return;
+    if (feed_is_on(feed) && feed_last(feed) != w->noted) {
+        w->noted = feed_last(feed); /* what is read may turn out to have ended */
+        w->options.changed(w->options.changed_context);
+    }
+    moderate(w);
 }
 
 static void take_arrivals(struct worker *w, uint32_t count)
@@ -270,6 +294,8 @@ static enum err connections_open(struct worker *w)
         .gate = o->gate,
         .waiter = o->waiter,
         .traffic = o->traffic,
+        .fed_much = on_fed_much,
+        .fed_context = w,
         .peer = o->peer,
         .peer_context = o->peer_context,
     };
