@@ -50,6 +50,7 @@ static bool may_be_touched(const struct frame *frame)
     case FRAME_WANT:
         return !has_options(frame->body);
     case FRAME_BLOCK:
+    case FRAME_LZ4:
     case FRAME_DIGEST:
     case FRAME_MEMBERS:
     case FRAME_ASK:

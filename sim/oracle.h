@@ -130,6 +130,8 @@ void oracle_entry_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t 
 void oracle_nonce_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t nonce, uint64_t seq);
 
 /* oracle_frames.c: what a node says to others */
+struct frame;
+struct frame oracle_frame_expanded(struct sim *s, struct frame frame); /* good until the next call */
 void oracle_frame(struct sim *s, uint32_t node, struct bytes frame);
 
 /* oracle_look.c: what a node holds and shows */

@@ -52,6 +52,14 @@ static const char *frame_name(enum frame_kind kind)
     return names[kind];
 }
 
+struct frame oracle_frame_expanded(struct sim *s, struct frame frame)
+{
+    if (frame.kind != FRAME_LZ4) return frame;
+    buffer_clear(&s->expanded);
+    REQUIRE(frame_expand(frame.body, &s->expanded) == ERR_OK);
+    return (struct frame){ FRAME_BLOCK, buffer_view(&s->expanded) };
+}
+
 void oracle_frame(struct sim *s, uint32_t node, struct bytes bytes)
 {
     struct frame frame;
@@ -59,6 +67,7 @@ void oracle_frame(struct sim *s, uint32_t node, struct bytes bytes)
     if (!s->follows && s->options.unchecked) return;
     if (frame_read(bytes, &frame, &len) != ERR_OK || len != bytes.len)
         oracle_fail(s, node, "SENT_DURABLE", "what was sent is not a frame");
+    frame = oracle_frame_expanded(s, frame);
     if (frame.kind == FRAME_BLOCK) deeds_block(s, node, frame.body);
     if (s->options.unchecked) return;
     if (frame.kind != FRAME_BLOCK) sim_moment(s, node, frame_name(frame.kind), frame.body.len, 0);

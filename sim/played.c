@@ -134,6 +134,7 @@ void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct sh
     case FRAME_WANT:
         take_wants(node, frame.body);
         break;
+    case FRAME_LZ4: /* it does not say that it takes them */
     case FRAME_REFUSE:
     case FRAME_PONG:
     case FRAME_DIGEST:

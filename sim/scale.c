@@ -63,7 +63,7 @@ static struct totals totals_now(const struct bench *b)
         t.sent += sum(spot->sent);
         t.received += sum(spot->received);
         t.digests += spot->received[FRAME_DIGEST];
-        t.blocks += spot->received[FRAME_BLOCK];
+        t.blocks += spot->received[FRAME_BLOCK] + spot->received[FRAME_LZ4];
     }
     return t;
 }

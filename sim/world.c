@@ -148,13 +148,14 @@ static void carry_out_one(struct sim *s, uint32_t node, struct action *a)
 }
 
 /* It sends a block that leaves superseded entries out, and ends before what superseded them may have come. */
-static bool sends_part_of_delta(const struct machine *m, const struct action *a)
+static bool sends_part_of_delta(struct sim *s, const struct machine *m, const struct action *a)
 {
     struct frame frame;
     struct block_reader reader;
     size_t len;
     if (a->kind != ACTION_SEND) return false;
     REQUIRE(frame_read(bytes_of(a->as.link.bytes->ptr, a->as.link.bytes->len), &frame, &len) == ERR_OK);
+    frame = oracle_frame_expanded(s, frame);
     if (frame.kind != FRAME_BLOCK) return false;
     REQUIRE(block_open(&reader, frame.body) == ERR_OK);
     const struct replicas *replicas = node_replicas(m->node);
@@ -168,7 +169,7 @@ static void blow_falls(struct sim *s, uint32_t node, const struct action *last)
 {
     struct machine *m = sim_machine(s, node);
     if (m->blow == BLOW_IN_DELTA) {
-        if (sends_part_of_delta(m, last) && sim_remove(s, node)) s->tally->faults[FAULT_REMOVE_IN_DELTA]++;
+        if (sends_part_of_delta(s, m, last) && sim_remove(s, node)) s->tally->faults[FAULT_REMOVE_IN_DELTA]++;
         return;
     }
     if (m->blow == BLOW_NONE || m->blow_after-- > 0) return;
@@ -421,6 +422,7 @@ void sim_free(struct sim *s)
     registry_release(&s->registry);
     deeds_release(&s->deeds);
     actions_release(&s->actions);
+    buffer_release(&s->expanded);
     schedule_release(&s->schedule);
     free(s->machines);
     free(s);

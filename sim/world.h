@@ -111,6 +111,7 @@ struct sim {
     bool lossy;          /* answered increments may be lost by right: a disk was, or power under `async` */
     uint32_t audit_next;
     const struct shared *frame_checked; /* in this step: the same one goes to several peers */
+    struct buffer expanded;             /* by oracle_frame_expanded */
     struct tally *tally, tally_own;
     sim_listener *listener;
     void *listener_context;
@@ -136,10 +137,8 @@ void sim_tell_clock(struct sim *s, uint32_t node);    /* to its keyspace, as eve
 uint32_t sim_random(struct sim *s, uint32_t up_to);
 uint64_t sim_node_ms(const struct sim *s, uint32_t node);
 void sim_moment(struct sim *s, uint32_t node, const char *what, uint64_t a, uint64_t b);
-
 /* lives.c */
 void sim_end(struct sim *s, uint32_t node, enum end how);
-
 /* machine.c */
 MUST_USE enum err machine_start(struct sim *s, uint32_t node);
 void machine_end(struct sim *s, uint32_t node);

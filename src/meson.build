@@ -78,6 +78,7 @@ node_sources = files(
   'node/commit.c',
   'node/deadlines.c',
   'node/fork.c',
+  'node/fresh.c',
   'node/gossip.c',
   'node/heartbeat.c',
   'node/skew.c',
@@ -234,6 +235,7 @@ cli_sources = files(
 root = include_directories('.', '..')
 
 xxhash = dependency('libxxhash')
+lz4 = dependency('liblz4')
 jansson = dependency('jansson')
 libuv = dependency('libuv')
 gnutls = dependency('gnutls')
@@ -262,7 +264,7 @@ base = static_library('base', base_sources, include_directories: root, dependenc
 count = static_library('count', count_sources, include_directories: root, dependencies: xxhash, link_with: base)
 journal = static_library('journal', journal_sources, include_directories: root, dependencies: xxhash,
   link_with: count)
-cluster = static_library('cluster', cluster_sources, include_directories: root, dependencies: xxhash,
+cluster = static_library('cluster', cluster_sources, include_directories: root, dependencies: [xxhash, lz4],
   link_with: journal)
 node = static_library('node', node_sources, include_directories: root, dependencies: xxhash, link_with: cluster)
 crypt = meson.get_compiler('c').find_library('crypt') # yescrypt; it comes with libc6-dev

@@ -41,6 +41,25 @@ MUTANTS = (
         "    *ret_is_new = seq > before;\n",
         "    *ret_is_new = seq != before;\n"),
     Mutant(
+        "short_way_takes_any_entry",
+        "the short way of a plain entry is for newer ones alone",
+        "src/count/keyspace_join.c",
+        "    if (entry->seq <= old.seq || __builtin",
+        "    if (entry->seq == old.seq || __builtin"),
+    Mutant(
+        "short_way_forgets_older_versions",
+        "the short way of a commit is not for an entry that stood when a loose boot began",
+        "src/count/keyspace_commit.c",
+        "(own.seq > 0 && own.seq <= taking->stood)",
+        "(own.seq > 0 && own.seq < taking->stood)",
+        always=FORKS),
+    Mutant(
+        "supersedes_a_neighbour",
+        "only the place of an entry that was written anew is passed over",
+        "src/cluster/recent.c",
+        "    if (place->seq == seq) place->cell = CELL_REF_NONE;\n",
+        "    if (back > 0) place_at(r, r->count - (uint32_t)back)->cell = CELL_REF_NONE;\n    (void)place;\n"),
+    Mutant(
         "stale_sum",
         "what a full counter shows is the sum of its shares, also after a peer's entry",
         "src/count/keyspace_shard.c",
@@ -274,8 +293,8 @@ MUTANTS = (
         "reply_waits_for_last_commit",
         "a reply waits for the commit that takes the change, not for the one before it",
         "src/count/keyspace.c",
-        "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };\n",
-        "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number - 1 };\n"),
+        "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };\n    return true;",
+        "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number - 1 };\n    return true;"),
     Mutant(
         "read_waits_for_nothing",
         "a read that shows what is pending waits like a write",
@@ -377,22 +396,21 @@ MUTANTS = (
         "sweep_claims_beyond_the_cut",
         "a sweep's delta that is cut claims what it holds",
         "src/cluster/sweep.c",
-        "    if (!is_cut || g->runs_count == 0 || next_seq(&g->runs[0]) > boot_end) to = boot_end;\n",
+        "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n",
         "    to = boot_end;\n"),
     Mutant(
         "sweep_claims_what_came_later",
         "a sweep claims what was there when its walk began",
         "src/cluster/sweep.c",
-        "    if (!is_cut || g->runs_count == 0 || next_seq(&g->runs[0]) > boot_end) to = boot_end;\n",
-        "    if (!is_cut || g->runs_count == 0 || next_seq(&g->runs[0]) > boot_end) to = boot_end;\n"
+        "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n",
+        "    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;\n"
         "    if (g->runs_count == 0) to = g->want.to = replicas_known(s->replicas, g->want.replica)->known;\n"),
     Mutant(
         "sweep_in_order_of_the_walk",
         "a sweep sends in order of seq",
         "src/cluster/sweep.c",
-        "    if (g->runs_count > 0) run_sort(&g->runs[g->runs_count - 1]); "
-        "/* the others were sorted when they were full */\n",
-        ""),
+        "    if (g->runs_count > 0) run_sort(&g->runs[g->runs_count - 1], s->spare);",
+        "    (void)s;"),
     Mutant(
         "relay_claims_the_accepted",
         "a node passes on, and claims, what is known to it, not what waits for its journal",
@@ -463,7 +481,7 @@ MUTANTS = (
         "snapshot_is_not_synced",
         "a snapshot is synced before it gets its name",
         "src/journal/snapshot.c",
-        "    return err == ERR_OK ? s->options.journal->storage.ops->sync(s->file) : err;\n",
+        "    return err == ERR_OK ? snapshot_sync(s) : err;\n",
         "    return err;\n"),
     Mutant(
         "snapshot_before_all_is_in",

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #define BUFFER_BYTES_MIN 256
-#define VARINT_BYTES_MAX 19 /* 128 bits in groups of 7 */
+#define WIDE_BYTES_MAX 19 /* 128 bits in groups of 7 */
 
 void id128_hex(const struct id128 *id, char ret_text[33])
 {
@@ -184,7 +184,7 @@ void buffer_u64(struct buffer *b, uint64_t value)
 
 static void buffer_varint_wide(struct buffer *b, uint128 value)
 {
-    uint8_t *room = reserve(b, VARINT_BYTES_MAX);
+    uint8_t *room = reserve(b, WIDE_BYTES_MAX);
     if (!room) return;
     size_t len = 0;
     for (; value >= 0x80; value >>= 7) room[len++] = (uint8_t)(value | 0x80);

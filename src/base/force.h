@@ -14,7 +14,8 @@
     X(SERVE_BY_SWEEP, "a request is served by a sweep")                                                                \
     X(SWEEP_SLOW, "a sweep walks one cell at a time")                                                                  \
     X(INCOMING_FULL, "links are not read: too much waits for the journal")                                             \
-    X(FRESH_STALE, "the ready frame of the newest commit is not used")                                                 \
+    X(COMMIT_AS_IT_IS, "the frame of a small commit is sent, and not merged with the next")                            \
+    X(FRESH_STALE, "a frame that is ready is not used")                                                                \
     X(DIGEST_SINGLE, "one replica is told of instead of all")                                                          \
     X(SPILL, "a counter becomes a full one, or stays it")                                                              \
     X(TABLE_GROWS, "a table grows early")                                                                              \

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cluster/frame.h"
 
+#include <lz4.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+
+#define LENGTH_BYTES 4u
 
 static bool kind_is_known(uint8_t kind)
 {
@@ -62,4 +65,35 @@ struct shared *frame_new(enum frame_kind kind, struct bytes body)
     if (body.len > 0) memcpy(s->ptr + FRAME_HEAD_BYTES, body.ptr, body.len);
     frame_seal(s->ptr, kind, body);
     return s;
+}
+
+struct shared *frame_compress(struct shared *frame)
+{
+    const struct bytes block = bytes_of(frame->ptr + FRAME_HEAD_BYTES, frame->len - FRAME_HEAD_BYTES);
+    if (block.len < FRAME_LZ4_BYTES_MIN || block.len > FRAME_LZ4_BYTES_MAX) return shared_hold(frame);
+    struct buffer body = { 0 };
+    buffer_u32(&body, (uint32_t)block.len);
+    const size_t most = block.len - LENGTH_BYTES - 1;
+    uint8_t *room = buffer_reserve(&body, most);
+    struct shared *compressed = NULL;
+    if (room) {
+        const int len = LZ4_compress_default((const char *)block.ptr, (char *)room, (int)block.len, (int)most);
+        compressed = len > 0 ? frame_new(FRAME_LZ4, bytes_of(body.ptr, body.len + (size_t)len)) : shared_hold(frame);
+    }
+    buffer_release(&body);
+    return compressed;
+}
+
+enum err frame_expand(struct bytes body, struct buffer *out)
+{
+    struct reader r;
+    reader_init(&r, body);
+    const uint32_t len = reader_u32(&r);
+    if (len < FRAME_LZ4_BYTES_MIN || len > FRAME_LZ4_BYTES_MAX || body.len >= len) return ERR_CORRUPT;
+    uint8_t *room = buffer_reserve(out, len);
+    if (!room) return ERR_NOMEM;
+    const int got = LZ4_decompress_safe((const char *)r.ptr, (char *)room, (int)reader_left(&r), (int)len);
+    if (got != (int)len) return ERR_CORRUPT;
+    out->len += len;
+    return ERR_OK;
 }

@@ -5,7 +5,7 @@
  *
  * The check is the low 24 bits of the XXH3-64 of the five bytes before it: a damaged length is found at once, and not
  * when that many bytes have come. A frame that is damaged, too long or of an unknown kind ends the link: nothing behind
- * it can be trusted. New kinds need a feature bit in HELLO. */
+ * it can be trusted. A new kind goes only to peers that say they know it (message.h, options). */
 #ifndef QUIPU_CLUSTER_FRAME_H
 #define QUIPU_CLUSTER_FRAME_H
 
@@ -35,7 +35,8 @@
     X(LEAVE, 13)   /* I stop now and am no member any more */                                                          \
     X(CUT, 14)     /* how far I knew your entries before I wrote mine; to peers with OPTION_TIDY, as what follows */   \
     X(FLOORS, 15)  /* up to where I have dropped entries */                                                            \
-    X(SPREAD, 16)  /* up to where everybody has my entries */
+    X(SPREAD, 16)  /* up to where everybody has my entries */                                                          \
+    X(LZ4, 17)     /* a block, compressed; to peers with OPTION_LZ4 */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };
@@ -52,5 +53,14 @@ MUST_USE enum err frame_read(struct bytes input, struct frame *ret_frame, size_t
 void frame_seal(uint8_t head[FRAME_HEAD_BYTES], enum frame_kind kind, struct bytes body);
 /* A whole frame around a copy of body; NULL without memory. */
 MUST_USE struct shared *frame_new(enum frame_kind kind, struct bytes body);
+
+/* FRAME_LZ4 is the length of a block, u32, and that in LZ4's block format. Shorter blocks gain nothing by it; longer
+ * ones are refused, so that few bytes cannot ask for much. */
+#define FRAME_LZ4_BYTES_MIN 512u
+#define FRAME_LZ4_BYTES_MAX (64u << 10)
+/* A FRAME_BLOCK as FRAME_LZ4; where that saves nothing, one more hold on the same. NULL without memory. */
+MUST_USE struct shared *frame_compress(struct shared *frame);
+/* Appends the block that the body of a FRAME_LZ4 stands for. ERR_CORRUPT: end the link. ERR_NOMEM. */
+MUST_USE enum err frame_expand(struct bytes body, struct buffer *out);
 
 #endif

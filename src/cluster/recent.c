@@ -9,6 +9,7 @@
 
 #define CAP_MIN 64u
 #define PLACES_AHEAD 32u
+#define SUPERSEDE_BACK_MAX (1u << 16) /* places further back have been sent, and are no longer in the cache */
 
 void recent_init(struct recent *r, uint32_t cap_max, uint64_t floor)
 {
@@ -75,6 +76,14 @@ void recent_raise(struct recent *r, uint64_t top)
     if (top > r->top) r->top = top;
 }
 
+void recent_supersede(struct recent *r, uint64_t seq)
+{
+    const uint64_t back = r->top - seq;
+    if (seq == 0 || seq > r->top || back >= r->count || back >= SUPERSEDE_BACK_MAX) return;
+    struct recent_place *place = place_at(r, r->count - 1 - (uint32_t)back);
+    if (place->seq == seq) place->cell = CELL_REF_NONE;
+}
+
 /* Index of the first place with a seq above from. */
 static uint32_t first_above(const struct recent *r, uint64_t from)
 {
@@ -89,12 +98,24 @@ static uint32_t first_above(const struct recent *r, uint64_t from)
     return low;
 }
 
+uint32_t recent_count_live(const struct recent *r, uint64_t from, uint64_t to)
+{
+    uint32_t live = 0;
+    for (uint32_t i = first_above(r, from); i < r->count && place_at(r, i)->seq <= to; i++)
+        live += place_at(r, i)->cell != CELL_REF_NONE;
+    return live;
+}
+
 /* Side by side, since each waits for memory. */
 static void places_prefetch(const struct recent *r, const struct keyspace *k, uint32_t first)
 {
     const uint32_t end = r->count - first < PLACES_AHEAD ? r->count : first + PLACES_AHEAD;
-    for (uint32_t i = first; i < end; i++) keyspace_prefetch_at(k, place_at(r, i)->cell, false);
-    for (uint32_t i = first; i < end; i++) keyspace_prefetch_at(k, place_at(r, i)->cell, true);
+    cell_ref cells[PLACES_AHEAD];
+    uint32_t count = 0;
+    for (uint32_t i = first; i < end; i++) {
+        if (place_at(r, i)->cell != CELL_REF_NONE) cells[count++] = place_at(r, i)->cell;
+    }
+    keyspace_prefetch_cells(k, cells, count);
 }
 
 enum err recent_write_delta(const struct recent *r, const struct recent_request *request, struct buffer *out,
@@ -119,6 +140,7 @@ enum err recent_write_delta(const struct recent *r, const struct recent_request 
         const struct recent_place *place = place_at(r, i);
         if ((i - first) % PLACES_AHEAD == 0) places_prefetch(r, request->keyspace, i);
         if (place->seq > to) break;
+        if (place->cell == CELL_REF_NONE) continue;
         keyspace_put_entry(request->keyspace, place->cell, request->replica, place->seq, &writer);
         if (out->len - start >= request->bytes_goal && i + 1 < r->count) {
             to = place->seq;

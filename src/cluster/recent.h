@@ -31,6 +31,11 @@ void recent_release(struct recent *r);
 void recent_forget(struct recent *r, uint64_t floor);
 /* seq above all before. Without memory the oldest place is forgotten instead. */
 void recent_add(struct recent *r, uint64_t seq, cell_ref cell);
+/* The entry of this seq is no more, so that nobody need look for it. A hint, which takes no search: it works where
+ * every seq since has its place, as those of the own replica have. 0 is fine. */
+void recent_supersede(struct recent *r, uint64_t seq);
+/* Places in (from, to] that no such hint was about. */
+uint32_t recent_count_live(const struct recent *r, uint64_t from, uint64_t to);
 /* Every live entry up to top was added. */
 void recent_raise(struct recent *r, uint64_t top);
 

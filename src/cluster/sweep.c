@@ -6,8 +6,7 @@
 #include "count/keyspace_replica.h"
 #include "count/replicas.h"
 
-#include <stdlib.h>
-
+#define PLACES_AHEAD 16u
 #define RUN_PLACES 4096u /* sorted in well under a millisecond */
 
 struct place {
@@ -19,6 +18,7 @@ struct place {
 struct run {
     struct place *places;
     uint32_t count, next;
+    uint64_t next_seq; /* of that place, while runs are merged: so the heap is compared without a look at them */
 };
 
 /* The runs of one wanted replica. While they are merged they are a heap by the seq that comes next. */
@@ -39,6 +39,7 @@ struct sweep {
     uint32_t count;
     uint16_t *index; /* by replica: one above its place in gathered; 0: not wanted */
     uint32_t index_count;
+    struct place spare[RUN_PLACES]; /* for sorting */
     struct gathered gathered[];
 };
 
@@ -107,15 +108,53 @@ bool sweep_skip(struct sweep *s)
 
 /* The walk */
 
-static int by_seq(const void *a, const void *b)
+/* Where the places that rise from `from` on end. */
+static uint32_t rise_end(const struct place *places, uint32_t from, uint32_t count)
 {
-    uint64_t left = ((const struct place *)a)->seq, right = ((const struct place *)b)->seq;
-    return left < right ? -1 : left > right;
+    uint32_t end = from < count ? from + 1 : count;
+    while (end < count && places[end - 1].seq <= places[end].seq) end++;
+    return end;
 }
 
-static void run_sort(struct run *r)
+/* Merges neighbouring rises. Returns how many there are then, at most. */
+static uint32_t rises_merge(const struct place *from, struct place *to, uint32_t count)
 {
-    qsort(r->places, r->count, sizeof *r->places, by_seq);
+    uint32_t rises = 0;
+    for (uint32_t left = 0; left < count; rises++) {
+        const uint32_t middle = rise_end(from, left, count), end = rise_end(from, middle, count);
+        uint32_t right = middle;
+        while (left < middle && right < end) *to++ = from[right].seq < from[left].seq ? from[right++] : from[left++];
+        while (left < middle) *to++ = from[left++];
+        while (right < end) *to++ = from[right++];
+        left = end;
+    }
+    return rises;
+}
+
+static void falls_turn(struct place *places, uint32_t count)
+{
+    for (uint32_t from = 0, end = 1; from < count; from = end++) {
+        while (end < count && places[end - 1].seq > places[end].seq) end++;
+        for (uint32_t left = from, right = end - 1; left < right; left++, right--) {
+            const struct place moved = places[left];
+            places[left] = places[right];
+            places[right] = moved;
+        }
+    }
+}
+
+/* A natural merge sort (Knuth, 5.2.4). Counters that were written once are met commit by commit, each backwards. */
+static void run_sort(struct run *r, struct place *spare)
+{
+    struct place *from = r->places, *to = spare;
+    falls_turn(from, r->count);
+    for (bool is_sorted = rise_end(from, 0, r->count) == r->count; !is_sorted;) {
+        struct place *merged = to;
+        is_sorted = rises_merge(from, to, r->count) == 1;
+        to = from;
+        from = merged;
+    }
+    if (from != r->places) memcpy(r->places, from, r->count * sizeof *from);
 }
 
 static enum err run_add(struct gathered *g)
@@ -133,12 +172,12 @@ static enum err run_add(struct gathered *g)
     return ERR_OK;
 }
 
-static enum err gather(struct gathered *g, uint64_t seq, cell_ref cell)
+static enum err gather(struct sweep *s, struct gathered *g, uint64_t seq, cell_ref cell)
 {
     if (seq <= g->want.from || seq > g->want.to) return ERR_OK;
     struct run *last = g->runs_count > 0 ? &g->runs[g->runs_count - 1] : NULL;
     if (!last || last->count == RUN_PLACES) {
-        if (last) run_sort(last);
+        if (last) run_sort(last, s->spare);
         enum err err = run_add(g);
         if (err != ERR_OK) return err;
         last = &g->runs[g->runs_count - 1];
@@ -167,9 +206,9 @@ static void visit_counter(void *context, const struct visit *visit)
         struct entry older[BLOCK_OLDER_MAX];
         const uint32_t older_count = visit_older(visit, share, older);
         if (is_gone_elsewhere(s, &s->gathered[at - 1].want, share, older_count)) continue;
-        s->err = gather(&s->gathered[at - 1], share->entry.seq, visit->cell);
+        s->err = gather(s, &s->gathered[at - 1], share->entry.seq, visit->cell);
         for (uint32_t k = 0; k < older_count && s->err == ERR_OK; k++)
-            s->err = gather(&s->gathered[at - 1], older[k].seq, visit->cell);
+            s->err = gather(s, &s->gathered[at - 1], older[k].seq, visit->cell);
     }
 }
 
@@ -182,17 +221,12 @@ enum err sweep_walk(struct sweep *s, uint32_t cells_max, bool *ret_walked)
 
 /* The merge */
 
-static uint64_t next_seq(const struct run *r)
-{
-    return r->places[r->next].seq;
-}
-
 static void sift_down(struct gathered *g, uint32_t at)
 {
     for (;;) {
         uint32_t least = at;
         for (uint32_t child = 2 * at + 1; child <= 2 * at + 2 && child < g->runs_count; child++) {
-            if (next_seq(&g->runs[child]) < next_seq(&g->runs[least])) least = child;
+            if (g->runs[child].next_seq < g->runs[least].next_seq) least = child;
         }
         if (least == at) return;
         struct run moved = g->runs[at];
@@ -202,9 +236,10 @@ static void sift_down(struct gathered *g, uint32_t at)
     }
 }
 
-static void merge_begin(struct gathered *g)
+static void merge_begin(struct sweep *s, struct gathered *g)
 {
-    if (g->runs_count > 0) run_sort(&g->runs[g->runs_count - 1]); /* the others were sorted when they were full */
+    if (g->runs_count > 0) run_sort(&g->runs[g->runs_count - 1], s->spare); /* the others were when they were full */
+    for (uint32_t i = 0; i < g->runs_count; i++) g->runs[i].next_seq = g->runs[i].places[0].seq;
     for (uint32_t i = g->runs_count / 2; i-- > 0;) sift_down(g, i);
     g->is_merging = true;
 }
@@ -217,9 +252,20 @@ static struct place merge_next(struct gathered *g)
     if (first->next == first->count) {
         mem_free(first->places);
         *first = g->runs[--g->runs_count];
+    } else {
+        first->next_seq = first->places[first->next].seq;
     }
     if (g->runs_count > 0) sift_down(g, 0);
     return place;
+}
+
+/* The cells of its next places, side by side. They may be due only after those of many other runs. */
+static void run_prefetch(const struct sweep *s, const struct run *r)
+{
+    cell_ref cells[PLACES_AHEAD];
+    const uint32_t count = r->count - r->next < PLACES_AHEAD ? r->count - r->next : PLACES_AHEAD;
+    for (uint32_t i = 0; i < count; i++) cells[i] = r->places[r->next + i].cell;
+    keyspace_prefetch_cells(s->keyspace, cells, count);
 }
 
 /* Its from is how far the last one went. */
@@ -239,7 +285,7 @@ enum err sweep_write_delta(struct sweep *s, uint32_t bytes_goal, struct buffer *
 {
     REQUIRE(s->is_walked && s->current < s->count);
     struct gathered *g = &s->gathered[s->current];
-    if (!g->is_merging) merge_begin(g);
+    if (!g->is_merging) merge_begin(s, g);
     struct block_head head = delta_head(s, &g->want);
     struct block_writer writer;
     size_t start = out->len;
@@ -248,14 +294,15 @@ enum err sweep_write_delta(struct sweep *s, uint32_t bytes_goal, struct buffer *
     if (boot_end > g->want.to) boot_end = g->want.to;
     uint64_t to = head.from;
     bool is_cut = false;
-    while (!is_cut && g->runs_count > 0 && next_seq(&g->runs[0]) <= boot_end) {
+    while (!is_cut && g->runs_count > 0 && g->runs[0].next_seq <= boot_end) {
+        if (g->runs[0].next % PLACES_AHEAD == 0) run_prefetch(s, &g->runs[0]);
         struct place place = merge_next(g);
         /* Two of one seq are of two histories that nobody could tell apart, or a peer's lie. */
         if (place.seq > to) keyspace_put_entry(s->keyspace, place.cell, g->want.replica, place.seq, &writer);
         to = place.seq;
         is_cut = out->len - start >= bytes_goal;
     }
-    if (!is_cut || g->runs_count == 0 || next_seq(&g->runs[0]) > boot_end) to = boot_end;
+    if (!is_cut || g->runs_count == 0 || g->runs[0].next_seq > boot_end) to = boot_end;
     block_end(&writer, to);
     g->want.from = to;
     const bool done = to == g->want.to && sweep_skip(s);

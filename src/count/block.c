@@ -6,10 +6,12 @@
  *      any other has.
  *  (3) The reader refuses whatever the writer would have written otherwise.
  * Reading has two steps: parse checks all of an entry and keeps views; build takes in ids and asks for memory, which
- * damaged bytes therefore never do. */
+ * damaged bytes therefore never do. A plain entry (entry.h) takes a short way in both directions. */
 #include "count/block.h"
 
 #include "base/alloc.h"
+#include "base/short.h"
+#include "base/varint.h"
 #include "count/replicas.h"
 
 #include <stdlib.h>
@@ -238,13 +240,18 @@ static void require_version_sound(const struct entry *entry)
     require_list_sound(&entry->extras->later);
 }
 
-static void require_put_sound(const struct block_writer *w, struct bytes name, const struct entry *entry,
-                              const struct entry *older, uint32_t count)
+static inline void require_place_sound(const struct block_writer *w, struct bytes name, uint64_t seq)
 {
     REQUIRE(name.len > 0);
     REQUIRE(name.len <= NAME_BYTES_MAX);
     REQUIRE(w->count < UINT32_MAX);
-    REQUIRE(entry->seq > (w->head.kind == BLOCK_DELTA ? w->seq_last : w->head.from));
+    REQUIRE(seq > (w->head.kind == BLOCK_DELTA ? w->seq_last : w->head.from));
+}
+
+static void require_put_sound(const struct block_writer *w, struct bytes name, const struct entry *entry,
+                              const struct entry *older, uint32_t count)
+{
+    require_place_sound(w, name, entry->seq);
     require_version_sound(entry);
     REQUIRE(count <= BLOCK_OLDER_MAX);
     for (uint32_t i = 0; i < count; i++) {
@@ -265,8 +272,33 @@ static void put_version(struct block_writer *w, const struct replicas *replicas,
     if (parts) put_extras(w, replicas, entry, parts);
 }
 
-void block_put_older(struct block_writer *w, const struct replicas *replicas, struct bytes name,
-                     const struct entry *entry, const struct entry *older, uint32_t count)
+static void count_put(struct block_writer *w, uint64_t seq)
+{
+    w->seq_last = seq;
+    if (seq > w->seq_max) w->seq_max = seq;
+    w->count++;
+}
+
+static bool step_is_narrow(const struct block_writer *w, uint64_t seq)
+{
+    return net_is_narrow((int128)seq - w->seq_last);
+}
+
+void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, int64_t net)
+{
+    require_place_sound(w, name, seq);
+    REQUIRE(step_is_narrow(w, seq));
+    uint8_t *const room = buffer_reserve(w->out, name.len + 3 * VARINT_BYTES_MAX);
+    if (!room) return;
+    uint8_t *to = varint_put(room, zigzag((int64_t)(seq - w->seq_last)));
+    to = short_copy(varint_put(to, name.len), name.ptr, name.len);
+    *to++ = 0; /* flags */
+    w->out->len += (size_t)(varint_put(to, zigzag(net)) - room);
+    count_put(w, seq);
+}
+
+static void put_any(struct block_writer *w, const struct replicas *replicas, struct bytes name,
+                    const struct entry *entry, const struct entry *older, uint32_t count)
 {
     require_put_sound(w, name, entry, older, count);
     size_t bytes = block_put_bytes(name, entry);
@@ -280,9 +312,16 @@ void block_put_older(struct block_writer *w, const struct replicas *replicas, st
         buffer_varint(w->out, (i > 0 ? older[i - 1].seq : entry->seq) - older[i].seq);
         put_version(w, replicas, &older[i], 0);
     }
-    w->seq_last = entry->seq;
-    if (entry->seq > w->seq_max) w->seq_max = entry->seq;
-    w->count++;
+    count_put(w, entry->seq);
+}
+
+void block_put_older(struct block_writer *w, const struct replicas *replicas, struct bytes name,
+                     const struct entry *entry, const struct entry *older, uint32_t count)
+{
+    if (count == 0 && entry_is_plain(entry) && step_is_narrow(w, entry->seq))
+        block_put_plain(w, name, entry->seq, (int64_t)entry->net);
+    else
+        put_any(w, replicas, name, entry, older, count);
 }
 
 void block_put(struct block_writer *w, const struct replicas *replicas, struct bytes name, const struct entry *entry)
@@ -495,6 +534,33 @@ enum err block_open(struct block_reader *r, struct bytes block)
     return ERR_OK;
 }
 
+/* False: there is none, or it is not plain, or not sound. Nothing was read then, and parse_entry has the last word. */
+static inline bool read_plain(struct block_reader *r, struct bytes *ret_name, struct entry *ret_entry)
+{
+    const uint8_t *at = r->rest.ptr, *const end = r->rest.end;
+    uint64_t step, len, net, seq;
+    if (r->left == 0 || r->rest.failed || !varint_get(&at, end, &step) || !varint_get(&at, end, &len)) return false;
+    if (len == 0 || len > NAME_BYTES_MAX || len >= (size_t)(end - at) || at[len] != 0) return false;
+    const struct bytes name = bytes_of(at, len);
+    at += len + 1;
+    if (!varint_get(&at, end, &net) || __builtin_add_overflow(r->seq_last, unzigzag(step), &seq)) return false;
+    if (seq <= (r->head.kind == BLOCK_DELTA ? r->seq_last : r->head.from) || seq > r->head.to) return false;
+    r->rest.ptr = at;
+    r->seq_last = seq;
+    r->left--;
+    r->older_count = 0;
+    *ret_name = name;
+    *ret_entry = (struct entry){ .seq = seq, .net = unzigzag(net) };
+    return true;
+}
+
+void block_skip_plain(struct block_reader *r)
+{
+    struct bytes name;
+    struct entry entry;
+    while (read_plain(r, &name, &entry)) continue;
+}
+
 /* Parses the next entry and moves on; ERR_STALE at the end. */
 static enum err block_parse(struct block_reader *r, struct parsed *p)
 {
@@ -552,7 +618,8 @@ static enum err build_extras(const struct parsed *p, struct replicas *replicas, 
     return ERR_OK;
 }
 
-enum err block_next(struct block_reader *r, struct replicas *replicas, struct bytes *ret_name, struct entry *ret_entry)
+static enum err read_any(struct block_reader *r, struct replicas *replicas, struct bytes *ret_name,
+                         struct entry *ret_entry)
 {
     const struct reader rest = r->rest;
     const uint64_t seq_last = r->seq_last;
@@ -572,6 +639,11 @@ enum err block_next(struct block_reader *r, struct replicas *replicas, struct by
     *ret_name = p.name;
     *ret_entry = p.entry;
     return ERR_OK;
+}
+
+enum err block_next(struct block_reader *r, struct replicas *replicas, struct bytes *ret_name, struct entry *ret_entry)
+{
+    return read_plain(r, ret_name, ret_entry) ? ERR_OK : read_any(r, replicas, ret_name, ret_entry);
 }
 
 enum err block_older(const struct block_reader *r, struct replicas *replicas, struct entry ret_older[BLOCK_OLDER_MAX],

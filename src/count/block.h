@@ -58,6 +58,8 @@ void block_put(struct block_writer *w, const struct replicas *replicas, struct b
 /* With older versions, falling in seq, at most BLOCK_OLDER_MAX. */
 void block_put_older(struct block_writer *w, const struct replicas *replicas, struct bytes name,
                      const struct entry *entry, const struct entry *older, uint32_t count);
+/* The same for a plain entry (entry.h) without older versions. Its seq is less than 2^63 from the last. */
+void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, int64_t net);
 /* Fills in count, and `to` where it became known only now. */
 void block_end(struct block_writer *w, uint64_t to);
 
@@ -82,6 +84,8 @@ MUST_USE enum err block_next(struct block_reader *r, struct replicas *replicas, 
  * ERR_NOMEM, ERR_TOO_LONG: there are none, and the call may be repeated. */
 MUST_USE enum err block_older(const struct block_reader *r, struct replicas *replicas,
                               struct entry ret_older[BLOCK_OLDER_MAX], uint32_t *ret_count);
+/* Passes over sound entries that are plain and have no older versions, if any come next. */
+void block_skip_plain(struct block_reader *r);
 /* Reads the whole block without keeping anything. Replicas that extras name are not taken in. */
 MUST_USE enum err block_check(struct bytes block);
 

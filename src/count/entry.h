@@ -116,6 +116,12 @@ static inline bool net_is_narrow(int128 net)
     return net >= INT64_MIN && net <= INT64_MAX;
 }
 
+/* Nothing but increments went into it, and not beyond 64 bits: so are nearly all, and they have short ways. */
+static inline bool entry_is_plain(const struct entry *entry)
+{
+    return !entry->extras && net_is_narrow(entry->net);
+}
+
 /* Values beyond 64 bits are shown as the nearest bound. */
 int64_t value_shown(int128 value);
 

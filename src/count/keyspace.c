@@ -128,44 +128,51 @@ void keyspace_prefetch(const struct keyspace *k, uint64_t hash)
     __builtin_prefetch((const void *)(slots + table_home(cap, hash) * sizeof(uint32_t)));
 }
 
-void keyspace_prefetch_cell(const struct keyspace *k, uint64_t hash)
+/* Starts loading the cell, if there is such a one. True: it may point to more. */
+static inline bool shard_prefetch_cell(const struct shard *s, uint32_t number)
 {
-    struct shard *s = keyspace_shard(k, hash);
-    spinlock_take(&s->lock);
-    uint32_t number = table_guess(s, hash);
-    if (number > 0) __builtin_prefetch(shard_cell(s, number), 1);
-    spinlock_give(&s->lock);
+    if (number == 0 || number > s->cells.used) return false;
+    cell_prefetch(shard_cell(s, number));
+    return s->heap_bytes > 0;
 }
 
-/* Always inline: a function that does nothing but this has no effect in GCC's eyes, and it drops the calls. */
-__attribute__((always_inline)) static inline void cell_prefetch_rest(const struct shard *s, const struct cell *c)
+static void cells_prefetch_heap(const struct keyspace *k, const cell_ref *cells, uint32_t count)
 {
-    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
-    if (cell_is_packed(c)) __builtin_prefetch(c->packed);
-    if (c->open) __builtin_prefetch(shard_open_record(s, c->open), 1);
+    for (uint32_t i = 0; i < count; i++) {
+        struct shard *s = cell_ref_shard(k, cells[i]);
+        spinlock_take(&s->lock);
+        if ((uint32_t)cells[i] <= s->cells.used) cell_prefetch_heap(shard_cell(s, (uint32_t)cells[i]));
+        spinlock_give(&s->lock);
+    }
 }
 
-void keyspace_prefetch_rest(const struct keyspace *k, uint64_t hash)
+void keyspace_prefetch_counters(const struct keyspace *k, const uint64_t *hashes, uint32_t count)
 {
-    struct shard *s = keyspace_shard(k, hash);
-    spinlock_take(&s->lock);
-    uint32_t number = table_guess(s, hash);
-    if (number > 0) cell_prefetch_rest(s, shard_cell(s, number));
-    /* The next change takes this one, which another thread had last. */
-    if (s->opens_free) __builtin_prefetch(shard_open_record(s, s->opens_free), 1);
-    spinlock_give(&s->lock);
+    cell_ref more[PREFETCH_COUNT_MAX];
+    uint32_t more_count = 0;
+    REQUIRE(count <= PREFETCH_COUNT_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        struct shard *s = keyspace_shard(k, hashes[i]);
+        spinlock_take(&s->lock);
+        const uint32_t number = table_guess(s, hashes[i]);
+        if (shard_prefetch_cell(s, number)) more[more_count++] = cell_ref_of(k, s, number);
+        spinlock_give(&s->lock);
+    }
+    cells_prefetch_heap(k, more, more_count);
 }
 
-void keyspace_prefetch_at(const struct keyspace *k, cell_ref cell, bool has_cell)
+void keyspace_prefetch_cells(const struct keyspace *k, const cell_ref *cells, uint32_t count)
 {
-    struct shard *s = cell_ref_shard(k, cell);
-    spinlock_take(&s->lock);
-    const struct cell *c = (uint32_t)cell <= s->cells.used ? shard_cell(s, (uint32_t)cell) : NULL;
-    if (c && has_cell)
-        cell_prefetch_rest(s, c);
-    else if (c)
-        __builtin_prefetch(c);
-    spinlock_give(&s->lock);
+    cell_ref more[PREFETCH_COUNT_MAX];
+    uint32_t more_count = 0;
+    REQUIRE(count <= PREFETCH_COUNT_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        struct shard *s = cell_ref_shard(k, cells[i]);
+        spinlock_take(&s->lock);
+        if (shard_prefetch_cell(s, (uint32_t)cells[i])) more[more_count++] = cells[i];
+        spinlock_give(&s->lock);
+    }
+    cells_prefetch_heap(k, more, more_count);
 }
 
 void keyspace_refuse_writes(struct keyspace *k, enum err reason)
@@ -290,16 +297,37 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
 
 /* Whether writes are refused, and whose they are, is read under the lock: once every shard's list was drained after a
  * refusal, nothing is pending any more. */
-enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
-                       struct reader_view by, struct seen *ret_seen, void **ret_retired)
+static enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                             int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
 {
     enum err err = keyspace_may_write(k);
     if (err != ERR_OK) return err;
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     REQUIRE(own != REPLICA_NONE);
-    uint32_t number = table_find(s, hash, name);
     return number > 0 ? shard_add(k, s, number, delta, own, by, ret_seen)
                       : shard_add_first(k, s, hash, name, delta, own, by, ret_seen, ret_retired);
+}
+
+enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
+                       struct reader_view by, struct seen *ret_seen, void **ret_retired)
+{
+    return shard_add_at(k, s, table_find(s, hash, name), hash, name, delta, by, ret_seen, ret_retired);
+}
+
+/* As shard_add, without all that it may have to make or ask first. False: there is some, and nothing was done. */
+static inline bool cell_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
+                                  struct seen *ret_seen)
+{
+    struct cell *c = shard_cell(s, number);
+    int64_t net;
+    const bool is_own = c->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
+    if (cell_is_full(c) || !is_own || !(c->open || s->opens_free) || FORCE(SPILL)) return false;
+    if (keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net)) return false;
+    if (!c->open) shard_open(s, number, c);
+    c->net = net;
+    if (s->dirty == 0 || !(c->kind & dirty_bit(s->number))) shard_mark_dirty(k, s, c);
+    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
+    return true;
 }
 
 enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)
@@ -308,7 +336,10 @@ enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int6
     struct shard *s = keyspace_shard(k, hash);
     void *retired = NULL;
     spinlock_take(&s->lock);
-    enum err err = shard_add_any(k, s, hash, name, delta, keyspace_view(k), ret_seen, &retired);
+    const uint32_t number = table_find(s, hash, name);
+    enum err err = ERR_OK;
+    if (number == 0 || !cell_add_plain(k, s, number, delta, ret_seen))
+        err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k), ret_seen, &retired);
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
     return err;
@@ -395,7 +426,9 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
     const struct reader_view by = keyspace_view(k);
     uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the shard may have been emptied */
     uint32_t count = left < cells_max ? left : cells_max;
-    for (uint32_t i = 1; i <= count; i++) cell_prefetch_rest(s, shard_cell(s, from + i));
+    for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++)
+        cell_prefetch(shard_cell(s, from + i)); /* the next */
+    for (uint32_t i = 1; i <= count && s->heap_bytes > 0; i++) cell_prefetch_heap(shard_cell(s, from + i));
     for (uint32_t i = 1; i <= count; i++) {
         if (!(shard_cell(s, from + i)->kind & CELL_FREE)) shard_visit(k, s, from + i, by, visitor, context);
     }

@@ -39,12 +39,12 @@ MUST_USE enum err keyspace_new(const struct keyspace_options *options, struct ke
 void keyspace_free(struct keyspace *k);
 
 uint64_t keyspace_hash(const struct keyspace *k, struct bytes name);
-/* Start loading what an operation on this hash will touch; hints only. For a batch: the first for each of its hashes,
- * then the second for each, then the third, then the operations. The first takes no lock; the others take the shard's
- * for a moment, to read what the one before has loaded: the table's slot, the cell, a long name and the open record. */
+/* Start loading what an operation on a hash will touch; hints only. For a batch: keyspace_prefetch for each of its
+ * hashes, which loads the table's slot and takes no lock; then keyspace_prefetch_counters, which reads the slots to
+ * load the cells, and these to load what they point to; then the operations. */
+#define PREFETCH_COUNT_MAX 64u
 void keyspace_prefetch(const struct keyspace *k, uint64_t hash);
-void keyspace_prefetch_cell(const struct keyspace *k, uint64_t hash);
-void keyspace_prefetch_rest(const struct keyspace *k, uint64_t hash);
+void keyspace_prefetch_counters(const struct keyspace *k, const uint64_t *hashes, uint32_t count);
 
 /* What an operation saw. commit: the reply must not leave before this commit was written or synced; 0 if it need not
  * wait. */
@@ -80,6 +80,7 @@ bool keyspace_is_dirty(const struct keyspace *k);
 
 /* Where a counter is: shard and cell. */
 typedef uint64_t cell_ref;
+#define CELL_REF_NONE ((cell_ref)0) /* cells are numbered from 1 */
 
 /* A slow pass over everything, in slices, while others go on. Each counter that is there throughout is visited exactly
  * once. The visitor runs under the shard's lock: it must be brief and must not call the keyspace.

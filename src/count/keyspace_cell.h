@@ -107,6 +107,24 @@ static inline uint8_t listed_bit(uint64_t number)
     return number % 2 ? CELL_LISTED_ODD : CELL_LISTED_EVEN;
 }
 
-struct bytes cell_name(const struct cell *c);
+static inline struct bytes cell_name(const struct cell *c)
+{
+    return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len) : bytes_of(c->name, c->name_len);
+}
+
+/* Half of all cells lie on two lines. Always inline: a function that does nothing but this has no effect in GCC's eyes,
+ * and it drops the calls. */
+__attribute__((always_inline)) static inline void cell_prefetch(const struct cell *c)
+{
+    __builtin_prefetch(c, 1);
+    __builtin_prefetch((const uint8_t *)(c + 1) - 1, 1);
+}
+
+/* What it points to, once it is there. */
+__attribute__((always_inline)) static inline void cell_prefetch_heap(const struct cell *c)
+{
+    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
+    if (cell_is_packed(c)) __builtin_prefetch(c->packed);
+}
 
 #endif

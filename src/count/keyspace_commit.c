@@ -64,6 +64,7 @@ struct taking {
     struct batch *batch;
     struct block_writer *block;
     const struct trail *loose; /* the own trail while a boot of it is loose; else NULL */
+    uint64_t stood;            /* own entries up to this seq may have stood when such a boot began */
 };
 
 /* Takes the shard's list; or finds that an earlier call has done so, or that the list is the next commit's. */
@@ -206,28 +207,54 @@ static bool cell_reserve(const struct cell *c, const struct entry *older, uint32
     return block_reserve(out, bytes);
 }
 
-/* After an error the counter is still to be encoded. */
-static enum err shard_encode_cell(struct keyspace *k, struct shard *s, struct open_record *record,
-                                  const struct taking *taking)
+/* The short way, for a plain entry that carries no older version along and needs no memory. False: it is another, and
+ * nothing was done. */
+static inline bool cell_encode_plain(const struct keyspace *k, const struct shard *s, const struct cell *c,
+                                     struct batch_item *item, const struct taking *taking)
 {
-    struct cell *c = shard_cell(s, record->cell);
-    struct batch *batch = taking->batch;
-    struct batch_item *item = &batch->items[batch->count];
-    *item = (struct batch_item){ .cell = cell_ref_of(k, s, record->cell), .seq = taking->seq_first + batch->count };
+    struct plain_share own;
+    const struct buffer *out = taking->block->out;
+    if (!cell_find_plain(c, c->replica, &own)) return false;
+    if (taking->loose && ((own.seq > 0 && own.seq <= taking->stood) || keyspace_older(k, s)->live > 0)) return false;
+    const struct bytes name = cell_name(c);
+    if (out->cap - out->len < block_put_bytes(name, &(struct entry){ .extras = NULL })) return false;
+    int64_t net = c->net;
+    if (cell_is_packed(c) && (__builtin_add_overflow(c->net - packed_value(c->packed), own.net, &net) ||
+                              !packed_plain_fits(&own, item->seq, net)))
+        return false;
+    item->net = net;
+    block_put_plain(taking->block, name, item->seq, net);
+    return true;
+}
+
+static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number, struct batch_item *item,
+                            const struct taking *taking)
+{
+    struct cell *c = shard_cell(s, number);
     struct entry entry, older[BLOCK_OLDER_MAX];
     struct extras room;
     uint32_t older_count = 0;
-    enum err err = shard_write_steps(k, s, record->cell);
+    enum err err = shard_write_steps(k, s, number);
     if (err == ERR_OK && taking->loose) {
         const struct entry durable = cell_durable(s, c, &room);
         const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-        err =
-            cell_keep_older(keyspace_older(k, s), taking, record->cell, own, &durable, item->seq, older, &older_count);
+        err = cell_keep_older(keyspace_older(k, s), taking, number, own, &durable, item->seq, older, &older_count);
     }
     if (err == ERR_OK && !cell_reserve(c, older, older_count, taking->block->out)) err = ERR_NOMEM;
     if (err == ERR_OK) err = cell_seal(k, s, c, item, &entry);
+    if (err == ERR_OK) block_put_older(taking->block, k->replicas, cell_name(c), &entry, older, older_count);
+    return err;
+}
+
+/* After an error the counter is still to be encoded. */
+static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, const struct cell *c,
+                                         struct open_record *record, const struct taking *taking)
+{
+    struct batch *batch = taking->batch;
+    struct batch_item *item = &batch->items[batch->count];
+    *item = (struct batch_item){ .cell = cell_ref_of(k, s, record->cell), .seq = taking->seq_first + batch->count };
+    enum err err = cell_encode_plain(k, s, c, item, taking) ? ERR_OK : cell_encode(k, s, record->cell, item, taking);
     if (err != ERR_OK) return err;
-    block_put_older(taking->block, k->replicas, cell_name(c), &entry, older, older_count);
     batch->count++;
     record->commit = (uint32_t)taking->commit;
     record->seq = (uint32_t)item->seq;
@@ -239,26 +266,24 @@ static enum err shard_encode_cell(struct keyspace *k, struct shard *s, struct op
 static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const struct taking *taking, bool *ret_more)
 {
     struct open_record *records[SLICE_ITEMS];
+    struct cell *cells[SLICE_ITEMS];
     uint32_t count = 0;
     spinlock_take(&s->lock);
     for (uint32_t open = s->taken; open > 0 && count < SLICE_ITEMS; count++) {
         records[count] = shard_open_record(s, open);
-        __builtin_prefetch(shard_cell(s, records[count]->cell));
+        cells[count] = shard_cell(s, records[count]->cell);
+        cell_prefetch(cells[count]);
         open = records[count]->next[taking->commit % 2];
     }
-    for (uint32_t i = 0; i < count; i++) {
-        const struct cell *c = shard_cell(s, records[i]->cell);
-        if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
-        if (cell_is_packed(c)) __builtin_prefetch(c->packed);
-    }
+    for (uint32_t i = 0; i < count && s->heap_bytes > 0; i++) cell_prefetch_heap(cells[i]);
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < count; i++) {
-        struct cell *c = shard_cell(s, records[i]->cell);
-        if (c->kind & CELL_DIRTY) err = shard_encode_cell(k, s, records[i], taking);
+        struct cell *c = cells[i];
+        if (c->kind & CELL_DIRTY) err = shard_encode_cell(k, s, c, records[i], taking);
         if (err != ERR_OK) break;
         s->taken = records[i]->next[taking->commit % 2];
         c->kind &= (uint8_t) ~(CELL_DIRTY | listed_bit(taking->commit));
-        shard_settle(s, c);
+        if (records[i]->in_flight == 0) shard_settle(s, c);
     }
     *ret_more = s->taken > 0;
     spinlock_give(&s->lock);
@@ -300,10 +325,11 @@ static enum err shard_take(struct keyspace *k, struct shard *s, const struct tak
 enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, struct batch *batch,
                        struct block_writer *block)
 {
-    struct taking taking = { commit, seq_first, batch, block, NULL };
+    struct taking taking = { commit, seq_first, batch, block, NULL, 0 };
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     if (own != REPLICA_NONE) taking.loose = replicas_trail(k->replicas, own);
     if (taking.loose && !trail_is_loose(taking.loose, 0, UINT64_MAX)) taking.loose = NULL;
+    if (taking.loose) taking.stood = taking.loose->boots[taking.loose->count - 1].start;
     /* In this order: see shard_begin_list. */
     atomic_store(&k->next, commit + 1);
     atomic_store(&k->dirty, false);
@@ -323,13 +349,27 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
 
 /* Publishing */
 
-static void shard_publish(const struct keyspace *k, struct shard *s, struct batch_item *item)
+/* The short way, as in taking it. */
+static inline bool cell_publish_plain(const struct keyspace *k, struct cell *c, struct open_record *record,
+                                      struct batch_item *item)
 {
-    struct cell *c = cell_ref_cell(s, item->cell);
-    REQUIRE(c->open);
-    struct open_record *record = shard_open_record(s, c->open);
-    REQUIRE(record->in_flight > 0);
-    record->in_flight--;
+    struct plain_share own;
+    if (item->wide || !cell_find_plain(c, c->replica, &own)) return false;
+    REQUIRE(item->seq > own.seq);
+    replicas_note_entry(k->replicas, c->replica, own.seq, item->seq);
+    item->superseded = own.seq;
+    if (cell_is_packed(c)) {
+        packed_put_plain(c->packed, &own, item->seq, item->net);
+    } else {
+        c->seq = item->seq;
+        record->net_durable = item->net;
+    }
+    return true;
+}
+
+static void cell_publish(const struct keyspace *k, struct shard *s, struct cell *c, struct open_record *record,
+                         struct batch_item *item)
+{
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     const struct entry narrow = { .seq = item->seq, .net = item->net }, *entry = item->wide ? item->wide : &narrow;
     struct extras room;
@@ -350,28 +390,42 @@ static void shard_publish(const struct keyspace *k, struct shard *s, struct batc
         c->seq = item->seq;
         record->net_durable = item->net;
     }
-    shard_settle(s, c);
-    shard_fold(k, s, c);
+}
+
+/* Items of one shard, from the first on. Returns how many. */
+static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item *items, uint32_t count_max)
+{
+    struct shard *s = cell_ref_shard(k, items[0].cell);
+    struct cell *cells[SLICE_ITEMS];
+    struct open_record *records[SLICE_ITEMS];
+    uint32_t count = 0;
+    spinlock_take(&s->lock);
+    for (; count < count_max && count < SLICE_ITEMS && cell_ref_shard(k, items[count].cell) == s; count++) {
+        cells[count] = cell_ref_cell(s, items[count].cell);
+        cell_prefetch(cells[count]);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        REQUIRE(cells[i]->open);
+        records[i] = shard_open_record(s, cells[i]->open);
+        __builtin_prefetch(records[i], 1);
+        if (cell_is_packed(cells[i])) __builtin_prefetch(cells[i]->packed, 1);
+    }
+    const bool is_plain = shard_is_plain(k, s);
+    for (uint32_t i = 0; i < count; i++) {
+        struct cell *c = cells[i];
+        REQUIRE(records[i]->in_flight > 0);
+        records[i]->in_flight--;
+        if (!is_plain || !cell_publish_plain(k, c, records[i], &items[i])) cell_publish(k, s, c, records[i], &items[i]);
+        shard_settle(s, c);
+        if (cell_is_full(c)) shard_fold(k, s, c);
+    }
+    spinlock_give(&s->lock);
+    return count;
 }
 
 void keyspace_publish(struct keyspace *k, struct batch *batch)
 {
     uint32_t at = 0;
     if (batch->count > 0) atomic_store_explicit(&k->given, batch->items[batch->count - 1].seq, memory_order_relaxed);
-    while (at < batch->count) {
-        struct shard *s = cell_ref_shard(k, batch->items[at].cell);
-        uint32_t end = at;
-        spinlock_take(&s->lock);
-        for (; end < batch->count && end - at < SLICE_ITEMS; end++) {
-            if (cell_ref_shard(k, batch->items[end].cell) != s) break;
-            __builtin_prefetch(cell_ref_cell(s, batch->items[end].cell));
-        }
-        for (uint32_t i = at; i < end; i++) {
-            const struct cell *c = cell_ref_cell(s, batch->items[i].cell);
-            __builtin_prefetch(shard_open_record(s, c->open), 1);
-            if (cell_is_packed(c)) __builtin_prefetch(c->packed, 1);
-        }
-        for (; at < end; at++) shard_publish(k, s, &batch->items[at]);
-        spinlock_give(&s->lock);
-    }
+    while (at < batch->count) at += shard_publish_slice(k, batch->items + at, batch->count - at);
 }

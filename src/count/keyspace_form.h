@@ -4,6 +4,7 @@
 #ifndef QUIPU_COUNT_KEYSPACE_FORM_H
 #define QUIPU_COUNT_KEYSPACE_FORM_H
 
+#include "count/feed.h"
 #include "count/keyspace_shard.h"
 
 /* Of one with an open record: the own entry as it is durable; seq 0: there is none. Its extras are the counter's or in
@@ -13,6 +14,21 @@ struct entry cell_durable(const struct shard *s, const struct cell *c, struct ex
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct extras *room);
 /* All durable entries of a compact or packed cell. */
 void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret_unpacked);
+
+/* Whether the cell has a plain entry of the replica that is quickly found. The net of a compact cell is the one with
+ * what is pending. */
+static inline bool cell_find_plain(const struct cell *c, uint32_t replica, struct plain_share *ret_share)
+{
+    if (cell_is_packed(c)) return packed_find_plain(c->packed, replica, ret_share);
+    *ret_share = (struct plain_share){ .seq = c->seq, .net = c->net };
+    return cell_is_compact(c) && c->replica == replica;
+}
+
+/* When one plain entry takes the place of another, nobody is to be told of it, and no older version hangs on it. */
+static inline bool shard_is_plain(const struct keyspace *k, const struct shard *s)
+{
+    return !feed_is_on(k->feed) && keyspace_older(k, s)->live == 0;
+}
 
 /* A full counter that says what the cell's does, which stays as it is. ERR_NOMEM. */
 MUST_USE enum err cell_unfold(const struct keyspace *k, const struct shard *s, const struct cell *c,

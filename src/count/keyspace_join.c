@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entries of peers, and of this node's own journal when it starts, come in; single ones are looked up to be sent on. */
 #include "base/alloc.h"
+#include "base/force.h"
 #include "count/block.h"
 #include "count/keyspace_form.h"
 #include "count/keyspace_own.h"
@@ -10,11 +11,6 @@
 #include "count/keyspace_table.h"
 #include "count/keyspace_tell.h"
 #include "count/replicas.h"
-
-static bool entry_is_compact(const struct entry *entry)
-{
-    return !entry->extras && net_is_narrow(entry->net);
-}
 
 static void cell_set_compact(struct cell *c, uint32_t replica, const struct entry *entry)
 {
@@ -55,7 +51,7 @@ static enum err shard_join_first(const struct keyspace *k, struct shard *s, uint
                                  uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
                                  void **ret_retired)
 {
-    const bool is_compact = entry_is_compact(entry);
+    const bool is_compact = entry_is_plain(entry);
     enum err err = is_compact ? shard_create(k, s, hash, name, ret_number, ret_retired)
                               : shard_create_empty(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) return err;
@@ -82,13 +78,11 @@ static void older_rows_drop(struct older_rows *rows, struct entry *older)
 }
 
 /* Room is made where the counter is, or will be. */
-static enum err older_rows_make(const struct keyspace *k, const struct shard *s, uint64_t hash, struct bytes name,
-                                uint32_t replica, const struct entry *older, uint32_t count,
-                                struct older_rows *ret_rows)
+static enum err older_rows_make(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t replica,
+                                const struct entry *older, uint32_t count, struct older_rows *ret_rows)
 {
     ret_rows->count = 0;
     if (count == 0) return ERR_OK;
-    const uint32_t number = table_find(s, hash, name);
     enum err err = older_reserve(keyspace_older(k, s), number > 0 ? number : shard_next_cell(s), count);
     for (; err == ERR_OK && ret_rows->count < count; ret_rows->count++) {
         err = older_make(0, replica, &older[ret_rows->count], &ret_rows->rows[ret_rows->count]);
@@ -110,7 +104,7 @@ static void older_rows_join(struct older *o, uint32_t cell, uint32_t replica, st
 
 /* *ret_is_new is false if the entry was old; it is gone then as well. */
 static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t replica, uint64_t hash, struct bytes name,
-                               struct entry *entry, uint32_t *ret_number, bool *ret_is_new, void **ret_retired)
+                               struct entry *entry, uint32_t *number, bool *ret_is_new, void **ret_retired)
 {
     const bool is_heard = feed_is_on(k->feed);
     const struct reader_view by = keyspace_view(k);
@@ -118,11 +112,10 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
     struct seen seen = { 0 };
     struct entry old = { 0 };
     struct extras room;
-    *ret_number = table_find(s, hash, name);
-    if (*ret_number > 0) old = cell_entry(s, shard_cell(s, *ret_number), replica, &room);
+    if (*number > 0) old = cell_entry(s, shard_cell(s, *number), replica, &room);
     const uint64_t before = old.seq;
     *ret_is_new = seq > before;
-    if (*ret_number > 0 && is_heard) shard_see(k, s, *ret_number, by, &seen);
+    if (*number > 0 && is_heard) shard_see(k, s, *number, by, &seen);
     const uint32_t events = is_heard ? entry_events(&old, entry, replica) : 0;
     const bool was_bare = entry_is_bare(&old), is_bare = entry_is_bare(entry);
     /* With one more the counter may come under a deadline, whosever it is; if there ever was one here. */
@@ -131,24 +124,64 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
     if (err != ERR_OK) return err;
     static const struct fork none;
     entry_read_steps(k, entry);
-    shard_read_steps(k, s, *ret_number, by, &none);
+    shard_read_steps(k, s, *number, by, &none);
     if (!*ret_is_new) { /* but its boot may be one that was not known here, when a reset that saw it was read */
         extras_free(entry->extras);
-        if (is_heard) shard_tell_joined(k, s, *ret_number, by, &seen, 0);
+        if (is_heard) shard_tell_joined(k, s, *number, by, &seen, 0);
         return ERR_OK;
     }
-    err = *ret_number > 0 ? shard_join(k, s, *ret_number, replica, by, &old, entry)
-                          : shard_join_first(k, s, hash, name, replica, by, entry, ret_number, ret_retired);
+    err = *number > 0 ? shard_join(k, s, *number, replica, by, &old, entry)
+                      : shard_join_first(k, s, hash, name, replica, by, entry, number, ret_retired);
     if (err != ERR_OK) return err;
     replicas_note_entry(k->replicas, replica, before, seq);
     if (was_bare) replicas_note_bare(k->replicas, replica, before);
     if (is_bare) replicas_note_bare(k->replicas, replica, seq);
     if (is_heard)
-        shard_tell_joined(k, s, *ret_number, by, &seen, events);
+        shard_tell_joined(k, s, *number, by, &seen, events);
     else
-        shard_tell_nobody(s, *ret_number);
-    shard_fold(k, s, shard_cell(s, *ret_number));
+        shard_tell_nobody(s, *number);
+    shard_fold(k, s, shard_cell(s, *number));
     return ERR_OK;
+}
+
+/* The short way, for a plain entry that takes the place of an older plain one. False: it is another, and nothing was
+ * done. */
+static bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                             const struct entry *entry)
+{
+    struct cell *c = shard_cell(s, number);
+    struct plain_share old;
+    int64_t value;
+    if (!entry_is_plain(entry) || !shard_is_plain(k, s) || FORCE(SPILL)) return false;
+    if (!cell_find_plain(c, replica, &old) || (c->open && c->replica == replica)) return false;
+    const int64_t net = (int64_t)entry->net;
+    if (entry->seq <= old.seq || __builtin_add_overflow((int128)c->net - old.net, net, &value)) return false;
+    if (cell_is_packed(c) && !packed_plain_fits(&old, entry->seq, net)) return false;
+    if (cell_is_packed(c))
+        packed_put_plain(c->packed, &old, entry->seq, net);
+    else
+        c->seq = entry->seq;
+    c->net = value;
+    replicas_note_entry(k->replicas, replica, old.seq, entry->seq);
+    return true;
+}
+
+/* *number: the counter's, or 0 before there is one. */
+static enum err shard_join_versions(struct keyspace *k, struct shard *s, uint32_t replica, uint64_t hash,
+                                    struct bytes name, struct entry *entry, struct entry *older, uint32_t older_count,
+                                    uint32_t *number, void **ret_retired)
+{
+    struct older_rows rows; /* mostly none, and large */
+    bool is_new = false;
+    enum err err = older_rows_make(k, s, *number, replica, older, older_count, &rows);
+    if (err == ERR_OK) err = shard_join_any(k, s, replica, hash, name, entry, number, &is_new, ret_retired);
+    if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), *number, replica, &rows);
+    older_rows_drop(&rows, older);
+    for (uint32_t i = 0; i < older_count && err == ERR_OK; i++) {
+        if (!is_new) extras_free(older[i].extras);
+        older[i].extras = NULL;
+    }
+    return err;
 }
 
 enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
@@ -158,22 +191,15 @@ enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash
     REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
     REQUIRE(entry->seq > 0 && older_count <= BLOCK_OLDER_MAX);
     struct shard *s = keyspace_shard(k, hash);
-    struct older_rows rows; /* mostly none, and large */
     void *retired = NULL;
-    uint32_t number = 0;
-    bool is_new = false;
+    enum err err = ERR_OK;
     spinlock_take(&s->lock);
-    enum err err = older_rows_make(k, s, hash, name, replica, older, older_count, &rows);
-    if (err == ERR_OK) err = shard_join_any(k, s, replica, hash, name, entry, &number, &is_new, &retired);
-    if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), number, replica, &rows);
-    older_rows_drop(&rows, older);
+    uint32_t number = table_find(s, hash, name);
+    if (number == 0 || older_count > 0 || !shard_join_plain(k, s, number, replica, entry))
+        err = shard_join_versions(k, s, replica, hash, name, entry, older, older_count, &number, &retired);
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
     if (err != ERR_OK) return err;
-    for (uint32_t i = 0; i < older_count; i++) {
-        if (!is_new) extras_free(older[i].extras);
-        older[i].extras = NULL;
-    }
     entry->extras = NULL; /* the counter's now, or gone */
     *ret_cell = cell_ref_of(k, s, number);
     return ERR_OK;

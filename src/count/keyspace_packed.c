@@ -2,13 +2,13 @@
 #include "count/keyspace_packed.h"
 
 #include "base/alloc.h"
+#include "base/varint.h"
 
 #include <string.h>
 
 #define BYTES_MAX 255u
-#define VARINT_MAX 10u /* of 64 bits */
-#define SHARE_MAX 80u  /* seven varints and a byte */
-#define ROOM_MIN 24u   /* what malloc gives at least, and then in steps of: */
+#define SHARE_MAX 80u /* seven varints and a byte */
+#define ROOM_MIN 24u  /* what malloc gives at least, and then in steps of: */
 #define ROOM_STEP 16u
 
 enum extra { HAS_BASE = 1, IS_AFTER = 2, HAS_VALUE = 4 };
@@ -32,16 +32,6 @@ size_t packed_bytes(const struct packed *p)
 
 /* Numbers */
 
-static uint64_t zigzag(int64_t value)
-{
-    return (uint64_t)value << 1 ^ (value < 0 ? UINT64_MAX : 0);
-}
-
-static int64_t unzigzag(uint64_t value)
-{
-    return (int64_t)(value >> 1 ^ (0 - (value & 1)));
-}
-
 static uint32_t width_of(uint64_t value)
 {
     return (70u - (uint32_t)__builtin_clzll(value | 1)) / 7;
@@ -55,15 +45,12 @@ static uint8_t *put_number(uint8_t *to, uint64_t value, uint32_t width)
     return to;
 }
 
-static uint8_t *put_short(uint8_t *to, uint64_t value)
+static inline uint64_t get_number(const uint8_t **at)
 {
-    return put_number(to, value, width_of(value));
-}
-
-static uint64_t get_number(const uint8_t **at)
-{
-    uint64_t value = 0;
-    for (uint32_t shift = 0;; shift += 7) {
+    uint64_t value = *(*at)++;
+    if (value < 0x80) return value;
+    value &= 0x7f;
+    for (uint32_t shift = 7;; shift += 7) {
         const uint8_t byte = *(*at)++;
         value |= (uint64_t)(byte & 0x7f) << shift;
         if (byte < 0x80) return value;
@@ -118,10 +105,10 @@ static uint8_t *put_extras(uint8_t *to, const struct extras *x, uint32_t add_wid
     const bool has_base = x->self_base.seq > 0, has_value = x->assigned.stamp.time > 0;
     *to++ = (uint8_t)((has_base ? HAS_BASE : 0) | (x->after ? IS_AFTER : 0) | (has_value ? HAS_VALUE : 0));
     to = put_number(to, x->add_seq, add_width);
-    if (has_base) to = put_short(put_short(to, x->self_base.seq), zigzag((int64_t)x->self_base.net));
+    if (has_base) to = varint_put(varint_put(to, x->self_base.seq), zigzag((int64_t)x->self_base.net));
     if (!has_value) return to;
-    to = put_short(put_short(to, x->assigned.stamp.time), x->assigned.stamp.replica);
-    return put_short(to, zigzag(x->assigned.value));
+    to = varint_put(varint_put(to, x->assigned.stamp.time), x->assigned.stamp.replica);
+    return varint_put(to, zigzag(x->assigned.value));
 }
 
 static uint32_t widest(uint32_t width, uint64_t value)
@@ -135,7 +122,7 @@ static uint8_t *put_share(uint8_t *to, uint32_t replica, const struct entry *ent
 {
     const struct extras *x = entry->extras;
     const uint64_t net = zigzag((int64_t)entry->net);
-    to = put_short(to, (uint64_t)replica << 1 | (x != NULL));
+    to = varint_put(to, (uint64_t)replica << 1 | (x != NULL));
     to = put_number(to, entry->seq, widest(as->seq, entry->seq));
     to = put_number(to, net, widest(as->net, net));
     return x ? put_extras(to, x, widest(as->add_seq, x->add_seq)) : to;
@@ -185,16 +172,43 @@ static enum err packed_replace(struct packed **p, const struct place *place, uin
     return ERR_OK;
 }
 
-/* The rest */
+/* Plain shares */
 
-/* Writes the numbers where they stand, if they fit there. */
-static bool put_in_place(struct packed *p, const struct place *place, uint64_t seq, uint64_t net)
+bool packed_find_plain(const struct packed *p, uint32_t replica, struct plain_share *ret_share)
 {
-    if (width_of(seq) > place->seq || width_of(net) > place->net) return false;
-    uint8_t *at = p->bytes + place->to - place->seq - place->net;
-    (void)put_number(put_number(at, seq, place->seq), net, place->net);
-    return true;
+    const uint8_t *at = p->bytes, *end = p->bytes + p->len;
+    while (at < end) {
+        const uint64_t head = get_number(&at);
+        if (head & 1) return false;
+        if (head >> 1 != replica) {
+            (void)skip_number(&at);
+            (void)skip_number(&at);
+            continue;
+        }
+        const uint8_t *const seq_at = at;
+        ret_share->seq = get_number(&at);
+        const uint8_t *const net_at = at;
+        ret_share->net = unzigzag(get_number(&at));
+        ret_share->at = (uint8_t)(seq_at - p->bytes);
+        ret_share->seq_width = (uint8_t)(net_at - seq_at);
+        ret_share->net_width = (uint8_t)(at - net_at);
+        return true;
+    }
+    return false;
 }
+
+bool packed_plain_fits(const struct plain_share *share, uint64_t seq, int64_t net)
+{
+    return width_of(seq) <= share->seq_width && width_of(zigzag(net)) <= share->net_width;
+}
+
+void packed_put_plain(struct packed *p, const struct plain_share *share, uint64_t seq, int64_t net)
+{
+    REQUIRE(packed_plain_fits(share, seq, net));
+    (void)put_number(put_number(p->bytes + share->at, seq, share->seq_width), zigzag(net), share->net_width);
+}
+
+/* The rest */
 
 bool packed_takes(const struct entry *entry)
 {
@@ -247,8 +261,6 @@ enum err packed_put(struct packed **p, uint32_t replica, const struct entry *ent
 {
     struct place place;
     const uint32_t before = find_place(*p, replica, &place);
-    const bool is_plain = place.from < place.to && place.add_seq == 0 && !entry->extras;
-    if (is_plain && put_in_place(*p, &place, entry->seq, zigzag((int64_t)entry->net))) return ERR_OK;
     return before < PACKED_SHARES_MAX ? packed_replace(p, &place, replica, entry) : ERR_TOO_LONG;
 }
 

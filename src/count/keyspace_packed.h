@@ -51,6 +51,19 @@ void packed_count(struct packed *p, uint32_t replica, uint64_t seq, int64_t net)
 
 /* False: there is no such share. The entry's extras are in *room, or NULL. */
 bool packed_find(const struct packed *p, uint32_t replica, struct extras *room, struct entry *ret_entry);
+
+/* A share with a plain entry (entry.h), and where its numbers stand. Good until the counter is changed otherwise. */
+struct plain_share {
+    uint64_t seq;
+    int64_t net;
+    uint8_t at, seq_width, net_width;
+};
+/* False: there is no such share, or it has extras, or one before it has. */
+bool packed_find_plain(const struct packed *p, uint32_t replica, struct plain_share *ret_share);
+/* Whether these numbers can be written where its own stand; and to do so. */
+bool packed_plain_fits(const struct plain_share *share, uint64_t seq, int64_t net);
+void packed_put_plain(struct packed *p, const struct plain_share *share, uint64_t seq, int64_t net);
+
 /* Some share has been committed. */
 bool packed_is_durable(const struct packed *p);
 /* The value without what is pending. */

@@ -15,7 +15,8 @@ struct batch_item {
     cell_ref cell;
     uint64_t seq;
     int64_t net;
-    struct entry *wide; /* with extras, or a net beyond 64 bits; else NULL */
+    struct entry *wide;  /* with extras, or a net beyond 64 bits; else NULL */
+    uint64_t superseded; /* once it is published: the seq of an entry that is no more by that; or 0 */
 };
 struct batch {
     struct batch_item *items;
@@ -85,8 +86,8 @@ MUST_USE enum err keyspace_read_steps(struct keyspace *k);
  * keyspace_set_own is to follow. ERR_NOMEM: a part is done, and the same call goes on with it. */
 MUST_USE enum err keyspace_split(struct keyspace *k, uint32_t replica, uint64_t fork, uint32_t to);
 
-/* Starts loading what the next call will touch: the cell, and once that is there the rest. */
-void keyspace_prefetch_at(const struct keyspace *k, cell_ref cell, bool has_cell);
+/* Starts loading what keyspace_put_entry will touch, for at most PREFETCH_COUNT_MAX cells. */
+void keyspace_prefetch_cells(const struct keyspace *k, const cell_ref *cells, uint32_t count);
 /* Writes the cell's durable entry of `replica` to the block if its seq is exactly `seq`, or the older version of it
  * that is kept and has that seq: who is to know the replica up to there needs it as well, should the boots since be
  * split off. False if it has moved on. */

@@ -3,17 +3,13 @@
 #include "count/keyspace_own.h"
 
 #include "base/alloc.h"
+#include "base/short.h"
 #include "count/block.h"
 #include "count/keyspace_form.h"
 #include "count/keyspace_held.h"
 #include "count/keyspace_table.h"
 #include "count/keyspace_tell.h"
 #include "count/keyspace_tidy.h"
-
-struct bytes cell_name(const struct cell *c)
-{
-    return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len) : bytes_of(c->name, c->name_len);
-}
 
 /* The number that has these low bits and is not above `most`, but near. */
 static uint64_t widen(uint32_t low, uint64_t most)
@@ -70,7 +66,7 @@ static enum err cell_set_name(struct cell *c, uint64_t hash, struct bytes name)
 {
     if (name.len <= NAME_INLINE_MAX) {
         c->name_len = (uint8_t)name.len;
-        memcpy(c->name, name.ptr, name.len);
+        (void)short_copy(c->name, name.ptr, name.len);
         return ERR_OK;
     }
     uint8_t *copy = mem_alloc(name.len);
@@ -150,6 +146,7 @@ void shard_open(struct shard *s, uint32_t number, struct cell *c)
     uint32_t open = s->opens_free ? s->opens_free : pool_take(&s->opens);
     struct open_record *record = shard_open_record(s, open);
     if (open == s->opens_free) s->opens_free = record->next[0];
+    if (s->opens_free) __builtin_prefetch(shard_open_record(s, s->opens_free), 1); /* another thread had it last */
     *record = (struct open_record){ .cell = number, .net_durable = cell_is_full(c) ? 0 : c->net };
     c->open = open;
 }

@@ -2,7 +2,7 @@
 /* shard: a part of the keyspace under one lock. Private to the keyspace. What a counter costs, with a 14-byte name:
  *
  *   cell            40    never moves; numbers are handed out in rising order; free ones are used again
- *   slot            5.0   4 bytes each, 0.72 to 0.9 full, see keyspace_table.c; shards grow at different times
+ *   slot            6.4   4 bytes each, 0.45 to 0.9 full, see keyspace_table.c; shards grow at different times
  *   chunk not full  0.3   half of 64 cells, at 4,000 counters a shard
  *   chunk list      0.2
  *
@@ -87,9 +87,10 @@ struct keyspace {
     _Atomic(uint64_t) gone;   /* the highest of an own entry that was dropped; changes with a shard's lock held */
 };
 
-/* What a shard has not filled yet is small: half a chunk of cells is 1.3 KB, of records 256 bytes. */
+/* What a shard has not filled yet is small: half a chunk of cells is 1.3 KB, of records 1 KB. Smaller chunks would
+ * spread the records over more pages than a processor keeps addresses of. */
 static const struct pool_shape pool_of_cells = { sizeof(struct cell), 6 };
-static const struct pool_shape pool_of_opens = { sizeof(struct open_record), 4 };
+static const struct pool_shape pool_of_opens = { sizeof(struct open_record), 6 };
 
 static inline uint32_t marks_words(uint32_t shards)
 {

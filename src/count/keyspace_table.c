@@ -2,8 +2,9 @@
 /* Linear probing over 32-bit slots. A slot is a cell's number and, in the bits that are left, a tag out of the hash: in
  * a table of 20,000 slots 17 bits, so that a probe hardly ever looks at the wrong cell and 0.9 full is no burden.
  *
- * Growing is by a quarter and never stops anybody: a home is the hash's low half scaled to the size of the table, so
- * both tables are in the same order, and slots move over from the front:
+ * A table doubles, since to move a slot costs a look at its cell: smaller steps save a byte a counter, and make a new
+ * counter three times as dear. That never stops anybody: a home is the hash's low half scaled to the size of the table,
+ * so both tables are in the same order, and slots move over from the front:
  *
  *   before  [ moved already ............ |moved  still at home here ...... ]
  *   table   [ at home here ............... |zeroed   not touched yet ......... ]
@@ -19,11 +20,11 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "base/short.h"
 
 #define CAP_FIRST 64u
 #define CAP_MAX (1u << 31)
-#define FORESEEN_MOST 4u /* times what there is */
-#define STEP_SLOTS 48u   /* a growth by a quarter is over after 1/48 of its size in new counters */
+#define STEP_SLOTS 48u /* a growth is over after 1/48 of its size in new counters */
 
 /* An empty slot to look at where there is no table yet. Never written. */
 static uint32_t no_slots[1];
@@ -73,7 +74,7 @@ static const struct table *table_of(const struct shard *s, uint64_t hash)
 
 static inline bool cell_is(const struct cell *c, uint64_t hash, struct bytes name)
 {
-    if (!cell_has_long_name(c)) return c->name_len == name.len && memcmp(c->name, name.ptr, name.len) == 0;
+    if (!cell_has_long_name(c)) return c->name_len == name.len && short_equal(c->name, name.ptr, name.len);
     return c->name_long.hash == (uint32_t)hash && bytes_equal(cell_name(c), name);
 }
 
@@ -148,13 +149,13 @@ static void table_move(const struct keyspace *k, struct shard *s, uint32_t at, b
     if (was_pushed_over == is_pushed_over) table_put(s, &s->table, hash, number);
 }
 
-static void table_prefetch_step(const struct shard *s)
+__attribute__((always_inline)) static inline void table_prefetch_step(const struct shard *s)
 {
     const uint32_t *slots = table_slots(&s->before);
     const uint32_t left = table_cap(&s->before) - s->moved;
     for (uint32_t i = 0; i < STEP_SLOTS && i < left; i++) {
         uint32_t number = slot_number(&s->before, slots[s->moved + i]);
-        if (number > 0) __builtin_prefetch(&shard_cell(s, number)->name);
+        if (number > 0) cell_prefetch(shard_cell(s, number));
     }
 }
 
@@ -181,20 +182,14 @@ static void table_step(const struct keyspace *k, struct shard *s, void **ret_ret
  * all grow, and are not all at their emptiest, at the same time. */
 static uint32_t table_cap_first(const struct keyspace *k, const struct shard *s)
 {
-    return CAP_FIRST + (uint32_t)((uint64_t)(s - k->shards) * (CAP_FIRST / 4) / k->count);
+    return CAP_FIRST + (uint32_t)((uint64_t)(s - k->shards) * CAP_FIRST / k->count);
 }
 
-/* A quarter more, or several times that if it is known to come, but not so much that few cells would speak for many. */
-static uint32_t table_cap_next(const struct keyspace *k, const struct shard *s)
+/* Twice as much; or four times if that is known to come, but not so much that few cells would speak for many. */
+static uint64_t table_cap_next(const struct keyspace *k, const struct shard *s)
 {
     const uint32_t sixteenths = atomic_load_explicit(&k->foreseen, memory_order_relaxed);
-    const uint64_t most = 16 * FORESEEN_MOST,
-                   cells = (uint64_t)s->cells.used * (sixteenths < most ? sixteenths : most) / 16;
-    uint32_t cap = table_cap(&s->table);
-    do {
-        cap += cap / 4;
-    } while ((uint64_t)cap * 9 < cells * 10 && cap < CAP_MAX);
-    return cap;
+    return (uint64_t)table_cap(&s->table) * (sixteenths > 3 * 16 ? 4 : 2);
 }
 
 static enum err table_grow(const struct keyspace *k, struct shard *s)
@@ -202,12 +197,12 @@ static enum err table_grow(const struct keyspace *k, struct shard *s)
     uint32_t *before = table_slots(&s->table);
     const uint32_t cap_before = table_cap(&s->table);
     const bool is_first = before == no_slots;
-    const uint32_t cap = is_first ? table_cap_first(k, s) : table_cap_next(k, s);
+    const uint64_t cap = is_first ? table_cap_first(k, s) : table_cap_next(k, s);
     if (cap > CAP_MAX - 1) return ERR_NOMEM;
     uint32_t *slots = mem_alloc(cap * sizeof *slots);
     if (!slots) return ERR_NOMEM;
     if (!is_first) table_set(&s->before, before, cap_before);
-    table_set(&s->table, slots, cap);
+    table_set(&s->table, slots, (uint32_t)cap);
     s->table.is_growing = !is_first;
     s->moved = s->zeroed = 0;
     if (is_first) table_zero(s, cap);

@@ -231,22 +231,18 @@ void commit_written(struct node *n, uint64_t append)
 {
     struct commits *c = &n->commits;
     REQUIRE(append <= c->appended);
-    for (uint32_t i = 0; i < c->count; i++) {
-        struct commit *commit = commit_at(c, i);
-        if (commit->number > append) break;
-        if (commit->written) continue;
-        commit->written = true;
+    for (uint64_t number = c->written + 1; number <= append; number++) {
+        struct commit *commit = commit_at(c, (uint32_t)(number - commit_at(c, 0)->number));
         for (uint32_t k = 0; k < commit->incoming.count; k++) node_fail(n, gossip_join(n, &commit->incoming.items[k]));
     }
     if (append > c->written) c->written = append;
 }
 
-/* The newest commit may be forwarded as it is if it is small; an older frame is of no use any more. */
-static void fresh_set(struct node *n, struct commit *c)
+/* Its block may go to the peers as it is, unless it would keep a slow link busy for long. */
+static void commit_offer(struct node *n, struct commit *c)
 {
-    shared_drop(n->fresh.frame);
-    n->fresh = (struct fresh){ .from = c->seq_from, .to = c->seq_to };
-    if (c->frame && c->frame->len <= LINK_WINDOW_BYTES) n->fresh.frame = shared_hold(c->frame);
+    if (n->links_count == 0 || !c->frame || c->frame->len > LINK_WINDOW_BYTES) return;
+    (void)fresh_add(&n->fresh, shared_hold(c->frame), c->seq_from, c->seq_to, false);
 }
 
 static void commit_publish(struct node *n, struct commit *c)
@@ -254,11 +250,15 @@ static void commit_publish(struct node *n, struct commit *c)
     keyspace_publish(n->keyspace, &c->batch);
     acks_synced(n, c->number, c->seq_to);
     struct recent *recent = &sync_of(n, n->own)->recent;
-    for (uint32_t i = 0; i < c->batch.count; i++) recent_add(recent, c->batch.items[i].seq, c->batch.items[i].cell);
+    for (uint32_t i = 0; i < c->batch.count; i++) {
+        const struct batch_item *item = &c->batch.items[i];
+        recent_add(recent, item->seq, item->cell);
+        if (n->links_count > 0) recent_supersede(recent, item->superseded);
+    }
     if (c->batch.count > 0) {
         replicas_raise_known(n->replicas, n->own, c->seq_to, n->nonce);
         replicas_raise_durable(n->replicas, n->own, c->seq_to);
-        fresh_set(n, c);
+        commit_offer(n, c);
         for (uint32_t i = 0; i < n->members.members_count; i++) {
             struct member *m = &n->members.members[i];
             if (member_counts(m) && m->lag_since_ms == 0) m->lag_since_ms = n->now_ms;

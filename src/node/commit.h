@@ -27,7 +27,6 @@ struct incoming_list {
 /* An append under way. */
 struct commit {
     uint64_t number;
-    bool written;
     struct batch batch;
     uint64_t seq_from, seq_to; /* own entries (from, to] */
     struct shared *frame;      /* FRAME_BLOCK around them; NULL if there are none, or several blocks */
@@ -50,13 +49,6 @@ struct commits {
     uint64_t snapshot_after;   /* append that must be synced before the walk begins */
     uint64_t snapshot_segment; /* the boundary of the one under way, or of one that failed; 0: none */
     uint64_t snapshot_retry_ms;
-};
-
-/* Own entries as one frame, to be sent as it is to each peer that has all before it: the newest published commit, or
- * what one of them was sent last. */
-struct fresh {
-    struct shared *frame;
-    uint64_t from, to;
 };
 
 struct node;

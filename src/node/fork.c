@@ -348,8 +348,7 @@ void fork_pledged(struct node *n, uint64_t append)
         fork_firm(n, i, sync->firm_due);
         trail_keep(trail, sync->firm_due, sync->pledge_due);
         sync->pledge_append = sync->pledge_due = sync->firm_due = 0;
-        if (i == n->own) shared_drop(n->fresh.frame); /* its head was written before */
-        if (i == n->own) n->fresh.frame = NULL;
+        if (i == n->own) fresh_clear(&n->fresh); /* their heads were written before */
         tell_pledge(n, i);
     }
 }
@@ -456,8 +455,7 @@ static void own_moved(struct node *n)
     struct trail *trail = replicas_trail(n->replicas, n->own);
     if (trail->count == 0 && trail_extend(trail, 0, n->nonce) != ERR_OK) n->failed = true;
     n->identity_changed = true;
-    shared_drop(n->fresh.frame);
-    n->fresh = (struct fresh){ 0 };
+    fresh_clear(&n->fresh);
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         n->members.members[i].confirmed = 0;
         n->members.members[i].checked = false;

@@ -87,8 +87,7 @@ static enum err ahead_read(struct ahead *a, struct node *n, struct block_reader 
         a->hashes[a->count] = keyspace_hash(n->keyspace, a->names[a->count]);
         keyspace_prefetch(n->keyspace, a->hashes[a->count++]);
     }
-    for (uint32_t i = 0; i < a->count; i++) keyspace_prefetch_cell(n->keyspace, a->hashes[i]);
-    for (uint32_t i = 0; i < a->count; i++) keyspace_prefetch_rest(n->keyspace, a->hashes[i]);
+    keyspace_prefetch_counters(n->keyspace, a->hashes, a->count);
     return err;
 }
 
@@ -104,11 +103,13 @@ static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint
     uint32_t older_count = 0;
     const struct extras *x = entry->extras;
     const bool moves_deadlines = n->started && x && (x->due.set.time > 0 || x->assigned.stamp.time > 0);
-    enum err err = which + 1 == a->count ? block_older(reader, n->replicas, older, &older_count) : ERR_OK;
+    const bool has_older = which + 1 == a->count && reader->older_count > 0;
+    enum err err = has_older ? block_older(reader, n->replicas, older, &older_count) : ERR_OK;
     if (err != ERR_OK) return err;
     /* Whoever sent them may not have known yet that a boot is firm. At recovery not all are known here (fork_firm). */
     uint32_t kept = older_count;
-    if (n->started) kept = older_select(older, older_count, entry->seq, replicas_trail(n->replicas, replica));
+    if (n->started && has_older)
+        kept = older_select(older, older_count, entry->seq, replicas_trail(n->replicas, replica));
     while (older_count > kept) extras_free(older[--older_count].extras);
     err = keyspace_join_older(n->keyspace, replica, a->hashes[which], a->names[which], entry, older, older_count,
                               ret_cell);
@@ -175,8 +176,11 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
     if (err == ERR_OK && reader.head.kind != BLOCK_DELTA) err = ERR_CORRUPT;
     if (err != ERR_OK) return err;
     item->head = reader.head;
-    size_t left = reader_left(&reader.rest);
-    while ((err = block_next(&reader, n->replicas, &name, &entry)) == ERR_OK) {
+    for (;;) {
+        block_skip_plain(&reader); /* they name nobody, and are short */
+        const size_t left = reader_left(&reader.rest);
+        err = block_next(&reader, n->replicas, &name, &entry);
+        if (err != ERR_OK) break;
         struct entry older[BLOCK_OLDER_MAX];
         uint32_t older_count = 0;
         extras_free(entry.extras);
@@ -184,7 +188,6 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
         for (uint32_t i = 0; i < older_count; i++) extras_free(older[i].extras);
         if (err != ERR_OK) return err;
         if (left - reader_left(&reader.rest) > PEER_ENTRY_BYTES_MAX) return ERR_CORRUPT;
-        left = reader_left(&reader.rest);
     }
     return err == ERR_STALE ? replicas_intern(n->replicas, &item->head.replica, &item->replica) : err;
 }
@@ -257,6 +260,16 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
     behind_taken(n, l, &item);
     if (item.head.from < sync->accepted) n->tidy.mended_append = n->commits.appended + 1;
     if (item.head.to > sync->accepted) sync->accepted = item.head.to;
+}
+
+void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct buffer block = { 0 };
+    const enum err err = frame_expand(body, &block);
+    if (err == ERR_OK) gossip_block(n, l, buffer_view(&block));
+    if (err == ERR_CORRUPT) link_broken(n, l, "a damaged block of entries");
+    if (err == ERR_NOMEM) n->failed = true;
+    buffer_release(&block);
 }
 
 /* What the peer says of each replica in this digest; whether what it says of this node's own fits. */

@@ -7,6 +7,7 @@
 #include "node/peer_link.h"
 
 struct node;
+void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body); /* the same, as FRAME_LZ4 */
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_wants(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_block(struct node *n, struct peer_link *l, struct bytes body);

@@ -26,6 +26,7 @@
 #include "node/acks.h"
 #include "node/commit.h"
 #include "node/deadlines.h"
+#include "node/fresh.h"
 #include "node/heartbeat.h"
 #include "node/node.h"
 #include "node/orders.h"

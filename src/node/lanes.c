@@ -10,6 +10,7 @@
 
 #define SWEEP_CELLS 2048u
 #define FRAME_BODY_BYTES_TINY 64u /* forced: the head and an entry or three */
+#define AS_IS_BYTES_MIN 2048u     /* of a commit's frame: its heads are 4 % then */
 #define SWEEP_STEPS 8u            /* without a break, so that the thread stays open for others */
 
 void lanes_release(struct peer_link *l)
@@ -97,6 +98,7 @@ void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t
     /* It knows what has gone, and would take in again what is still here of that. */
     if (sync->behind > 0 && digest_claim(&l->digest, replica).known >= sync->behind) return;
     if (replica == n->own) {
+        fresh_clear(&n->fresh);
         l->cursor = from;
         l->end_due = true;
         l->asked_to = 0;
@@ -146,19 +148,31 @@ static struct shared *delta_frame(struct node *n, uint32_t replica, uint64_t *cu
     return frame;
 }
 
-/* Peers that are equally far get the same frame. */
+/* To merge commits costs time, and saves their heads and the entries that were written anew since. */
+static bool goes_as_it_is(const struct node *n, const struct fresh_frame *f)
+{
+    if (f->is_merged || f->to == own_top(n)) return true;
+    if (f->frame->len < AS_IS_BYTES_MIN && !FORCE(COMMIT_AS_IT_IS)) return false;
+    const uint64_t live = recent_count_live(&n->syncs[n->own].recent, f->from, f->to);
+    return 4 * live >= 3 * (f->to - f->from);
+}
+
+/* Peers that are equally far get the same frame. A merged one is mostly names that went out a moment ago, and will
+ * again: it is worth compressing. */
 static void send_fresh(struct node *n, struct peer_link *l)
 {
-    const bool is_ready = n->fresh.frame && l->cursor == n->fresh.from && n->fresh.to > l->cursor;
-    if (!is_ready || FORCE(FRESH_STALE)) {
-        struct fresh fresh = { .from = l->cursor, .to = l->cursor };
-        fresh.frame = delta_frame(n, n->own, &fresh.to);
-        if (!fresh.frame) return;
-        shared_drop(n->fresh.frame);
-        n->fresh = fresh;
+    struct fresh_frame *f = fresh_find(&n->fresh, l->cursor);
+    if (!f || !goes_as_it_is(n, f) || FORCE(FRESH_STALE)) {
+        uint64_t to = l->cursor;
+        struct shared *merged = delta_frame(n, n->own, &to);
+        if (!merged) return;
+        f = fresh_add(&n->fresh, merged, l->cursor, to, true);
     }
-    node_send(n, l, shared_hold(n->fresh.frame));
-    l->cursor = n->fresh.to;
+    const bool compresses = f->is_merged && l->options & OPTION_LZ4;
+    if (compresses && !f->compressed) f->compressed = frame_compress(f->frame);
+    struct shared *frame = compresses ? f->compressed : f->frame;
+    node_send(n, l, frame ? shared_hold(frame) : NULL);
+    l->cursor = f->to;
 }
 
 /* Behind the last entry that there is goes how far that is. Only so can who asked for all tell that nothing is missing

@@ -92,7 +92,7 @@ void node_free(struct node *n)
     incoming_release(&n->incoming);
     mem_free(n->orders.items);
     mem_free(n->acks.items);
-    shared_drop(n->fresh.frame);
+    fresh_clear(&n->fresh);
     for (uint32_t i = 0; i < n->syncs_count; i++) recent_release(&n->syncs[i].recent);
     mem_free(n->syncs);
     membership_release(&n->members);
@@ -275,7 +275,13 @@ static void pump_links(struct node *n, const struct event *event)
         return;
     }
     n->pump_at_ms = UINT64_MAX;
-    for (uint32_t i = 0; i < n->links_count; i++) pump_link(n, n->links[i]);
+    uint64_t sent = UINT64_MAX;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        pump_link(n, l);
+        if (l->stage == LINK_TALKING && l->cursor < sent) sent = l->cursor;
+    }
+    fresh_trim(&n->fresh, sent);
 }
 
 /* When time alone makes work again: the next heartbeat, or sooner while something is under way that may take too long.

@@ -304,6 +304,9 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
     case FRAME_BLOCK:
         gossip_block(n, l, frame->body);
         return;
+    case FRAME_LZ4:
+        gossip_compressed(n, l, frame->body);
+        return;
     case FRAME_WANT:
         gossip_wants(n, l, frame->body);
         return;

@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/short.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -69,7 +70,7 @@ static inline bool parser_is_alike(const struct parser *p, struct bytes input, c
     if (input.len < like->bytes) return false;
     const struct span last = p->spans[like->first + like->argc - 1];
     const uint8_t *behind = input.ptr + last.at + last.len;
-    return behind[0] == '\r' && behind[1] == '\n' && memcmp(input.ptr, like->base, last.at) == 0;
+    return behind[0] == '\r' && behind[1] == '\n' && short_equal(input.ptr, like->base, last.at);
 }
 
 /* Whether an array from who has not logged in keeps to his limits: one that was handed out, or as far as it has come,

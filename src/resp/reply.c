@@ -13,10 +13,43 @@ static const char pairs[] = "0001020304050607080910111213141516171819"
                             "6061626364656667686970717273747576777879"
                             "8081828384858687888990919293949596979899";
 
-/* Writes value so that it ends before `end`; returns where it begins. */
-static char *decimal_before(char *end, int64_t value)
+static inline uint64_t magnitude(int64_t value)
 {
-    uint64_t rest = value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
+    return value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
+}
+
+/* With its sign. The number of bits says how many digits there are, but for one (Hacker's Delight, 11-4). */
+static inline size_t decimal_length(int64_t value)
+{
+    static const uint64_t powers[] = { 1u,
+                                       10u,
+                                       100u,
+                                       1000u,
+                                       10000u,
+                                       100000u,
+                                       1000000u,
+                                       10000000u,
+                                       100000000u,
+                                       1000000000u,
+                                       10000000000u,
+                                       100000000000u,
+                                       1000000000000u,
+                                       10000000000000u,
+                                       100000000000000u,
+                                       1000000000000000u,
+                                       10000000000000000u,
+                                       100000000000000000u,
+                                       1000000000000000000u,
+                                       10000000000000000000u };
+    const uint64_t rest = magnitude(value) | 1;
+    const size_t least = (64 - (size_t)__builtin_clzll(rest)) * 1233 >> 12;
+    return least + (rest >= powers[least]) + (value < 0);
+}
+
+/* Writes value so that it ends before `end`; returns where it begins. */
+static inline char *decimal_before(char *end, int64_t value)
+{
+    uint64_t rest = magnitude(value);
     while (rest >= 100) {
         end -= 2;
         memcpy(end, pairs + 2 * (rest % 100), 2);
@@ -36,19 +69,11 @@ static inline void reply_number(struct reply *r, char type, int64_t value)
 {
     uint8_t *room = reply_room(r, REPLY_NUMBER_BYTES_MAX);
     if (!room) return;
-    if (value >= 0 && value <= 9) {
-        const char short_form[4] = { type, (char)('0' + value), '\r', '\n' };
-        memcpy(room, short_form, sizeof short_form);
-        r->out->len += sizeof short_form;
-        return;
-    }
-    char text[REPLY_NUMBER_BYTES_MAX], *end = text + sizeof text - 2;
-    memcpy(end, "\r\n", 2);
-    char *start = decimal_before(end, value);
-    *--start = type;
-    size_t len = (size_t)(text + sizeof text - start);
-    memcpy(room, start, len);
-    r->out->len += len;
+    const size_t end = 1 + decimal_length(value);
+    r->out->len += end + 2;
+    room[0] = (uint8_t)type;
+    (void)decimal_before((char *)room + end, value);
+    memcpy(room + end, "\r\n", 2);
 }
 
 void reply_integer(struct reply *r, int64_t value)

@@ -16,7 +16,7 @@
 
 #include <stdio.h>
 
-#define PIPELINE_COMMANDS_MAX 64u
+#define PIPELINE_COMMANDS_MAX PREFETCH_COUNT_MAX
 #define FEED_BYTES_MAX (64u * 1024)      /* of input in a call; a command begun within is executed whole */
 #define FEED_OUT_BYTES_MAX (256u * 1024) /* of replies in a call; small commands with large replies stop here */
 
@@ -366,13 +366,13 @@ static inline bool is_another(const struct pipeline *p, uint32_t i)
  * there. */
 static void pipeline_prefetch(const struct resp_session *s, const struct pipeline *p)
 {
+    uint64_t hashes[PIPELINE_COMMANDS_MAX];
+    uint32_t count = 0;
     if (p->count < 4) return;
     for (uint32_t i = 0; i < p->count; i++) {
-        if (is_another(p, i)) keyspace_prefetch_cell(s->keyspace, p->requests[i].hash);
+        if (is_another(p, i)) hashes[count++] = p->requests[i].hash;
     }
-    for (uint32_t i = 0; i < p->count; i++) {
-        if (is_another(p, i)) keyspace_prefetch_rest(s->keyspace, p->requests[i].hash);
-    }
+    if (count > 1) keyspace_prefetch_counters(s->keyspace, hashes, count);
 }
 
 /* Returns how many commands were executed. */
