@@ -20,7 +20,7 @@ import sys
 import tempfile
 import time
 
-from plot import curves
+from plot import chart
 from report import quantile, table
 from rows import ROWS, Scope, figures_of
 from servers import BenchError, Workplace
@@ -128,9 +128,14 @@ def measure_row(row, place, scope):
 
 
 def measure_all(place, scope, rows):
-    about, figures, began = circumstances(place, scope), [], time.monotonic()
+    """A row that cannot be measured is named in `failed`; the others' time is not lost for that."""
+    about, figures, began = {**circumstances(place, scope), "failed": []}, [], time.monotonic()
     for row in rows:
-        figures += measure_row(row, place, scope)
+        try:
+            figures += measure_row(row, place, scope)
+        except BenchError as error:
+            say(f"{row.name}: {error}")
+            about["failed"].append(row.name)
     about["load_average_after"] = [round(value, 2) for value in os.getloadavg()]
     about["took_seconds"] = round(time.monotonic() - began)
     return about, figures
@@ -158,7 +163,7 @@ def parse_arguments():
                         help="another server that takes redis-server's options, to be measured beside it")
     parser.add_argument("--dir", default=build, help="where to put data directories; they are removed (build)")
     parser.add_argument("--json", metavar="FILE", help="all that was measured, for programs")
-    parser.add_argument("--plot", metavar="FILE", help="the curves, as SVG")
+    parser.add_argument("--plot", metavar="FILE", help="figures against their targets, and the curves, as SVG")
     parser.add_argument("--program", default=os.path.join(build, "quipu"), help="the quipu to measure (build/quipu)")
     parser.add_argument("--tools", default=os.path.join(build, "release", "bench"), help=argparse.SUPPRESS)
     arguments = parser.parse_args()
@@ -173,8 +178,8 @@ def parse_arguments():
 
 
 def scope_of(arguments):
-    scope = (Scope(pairs=3, seconds=0.4, arrivals=50, many=500000) if arguments.quick else
-             Scope(pairs=7, seconds=2.0, arrivals=200, many=10000000))
+    scope = (Scope(pairs=3, seconds=0.4, rounds=1, arrivals=50, many=500000) if arguments.quick else
+             Scope(pairs=7, seconds=2.0, rounds=4, arrivals=200, many=10000000))
     return dataclasses.replace(scope, pairs=arguments.pairs or scope.pairs, many=arguments.many or scope.many)
 
 
@@ -194,7 +199,9 @@ def run(arguments):
             file.write("\n")
     if arguments.plot:
         with open(arguments.plot, "w", encoding="utf-8") as file:
-            file.write(curves(figures))
+            file.write(chart(figures))
+    if about["failed"]:
+        raise BenchError(f"not measured: {', '.join(about['failed'])}")
 
 
 def end_on_signal(number, _frame):

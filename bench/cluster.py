@@ -76,7 +76,9 @@ def p99_ms(nodes, samples, poll_seconds):
     with contextlib.ExitStack() as stack:
         writer, *readers = [stack.enter_context(contextlib.closing(Client(node.port))) for node in nodes]
         shown = int(writer.ask(b"INCR", b"arrivals"))
-        wait_until_told(nodes)  # a node's first increments wait until its peers have confirmed who it is
+        for reader in readers:  # a node's first increments wait until its peers have confirmed who it is
+            nodes[0].wait_for(lambda: int(reader.ask(b"GET", b"arrivals") or 0) == shown,
+                              ARRIVAL_SECONDS_MAX, "arrival")
         times = []
         for number in range(shown + 1, shown + samples + 1):
             nodes[0].let_run(random.uniform(0.5, 1.5) * PAUSE_SECONDS)  # no step with the heartbeats

@@ -5,21 +5,25 @@ falls on all of them."""
 import contextlib
 import dataclasses
 import socket
+import statistics
 
-from load import Load, fill, fill_nodes, post_increments
+from load import Load, Sample, fill, fill_nodes, post_increments
 from report import Figure
 from servers import BenchError, HOST, NODES, wait_until_told
 
 CONNECTIONS_OF_CURVE = (1, 10, 50, 100, 1000)
 COUNTERS_OF_CURVE_MIN = 1000
+HTTP_ROUNDS_MAX = 3  # wrk runs for a second at least
 
 
-def in_turn(runners, pairs):
-    """For each runner its samples: first, second, first, second ..."""
+def in_turn(runners, scope):
+    """For each runner its samples. One is the mean of several short runs, first, second, first, second ...: a machine
+    that is shared changes its speed within seconds."""
     samples = [[] for _ in runners]
-    for _ in range(pairs):
-        for run, taken in zip(runners, samples):
-            taken.append(run())
+    for _ in range(scope.pairs):
+        rounds = [[run() for run in runners] for _ in range(scope.rounds)]
+        for taken, runs in zip(samples, zip(*rounds)):
+            taken.append(Sample(*map(statistics.mean, zip(*map(dataclasses.astuple, runs)))))
     return samples
 
 
@@ -35,7 +39,7 @@ def compared(ours, theirs, against, point=None):
 
 def compare_servers(servers, load, scope, point=None):
     """The first of them with each of the others."""
-    ours, *others = in_turn([load.runner([server], scope.seconds) for server in servers], scope.pairs)
+    ours, *others = in_turn([load.runner([server], scope.round_seconds) for server in servers], scope)
     return [figure for server, theirs in zip(servers[1:], others)
             for figure in compared(ours, theirs, server.title, point)]
 
@@ -72,8 +76,8 @@ def three_nodes(load):
         with place.three_nodes("async") as nodes, place.quipu("async") as one:
             fill_nodes(place, nodes, load.names)
             fill(place, one, load.names)
-            ours, theirs = in_turn([load.runner(nodes, scope.seconds, lambda: wait_until_told(nodes)),
-                                    load.runner([one] * len(nodes), scope.seconds)], scope.pairs)
+            ours, theirs = in_turn([load.runner(nodes, scope.round_seconds, lambda: wait_until_told(nodes)),
+                                    load.runner([one] * len(nodes), scope.round_seconds)], scope)
             return compared(ours, theirs, "1 node")
     return measure
 
@@ -84,8 +88,8 @@ def three_apart(start, load, one_title):
         with contextlib.ExitStack() as stack:
             one, *three = [stack.enter_context(start(place)) for _ in range(1 + NODES)]
             fill_for(place, (one, *three), load)
-            ours, theirs = in_turn([load.runner(three, scope.seconds), load.runner([one] * NODES, scope.seconds)],
-                                   scope.pairs)
+            ours, theirs = in_turn([load.runner(three, scope.round_seconds),
+                                    load.runner([one] * NODES, scope.round_seconds)], scope)
             return compared(ours, theirs, one_title)
     return measure
 
@@ -108,15 +112,21 @@ def answer_to_increment(server):
 
 def http(place, scope):
     with place.quipu("async") as quipu:
-        post_increments(quipu, scope.seconds, place.folder)
+        post_increments(quipu, scope.round_seconds, place.folder)
         answer = answer_to_increment(quipu)
         with place.http_floor(answer) as floor, place.http_floor(answer, "values") as kept:
-            ours, *theirs = in_turn([lambda server=server: post_increments(server, scope.seconds, place.folder)
-                                     for server in (quipu, floor, kept)], scope.pairs)
+            ours, *theirs = in_turn([lambda server=server: post_increments(server, scope.round_seconds, place.folder)
+                                     for server in (quipu, floor, kept)],
+                                    dataclasses.replace(scope, rounds=min(scope.rounds, HTTP_ROUNDS_MAX)))
     return compared(ours, theirs[0], floor.title) + compared(ours, theirs[1], kept.title)
 
 
 # --- Curves
+
+def for_curve(scope):
+    """Its points are many, and have no verdict."""
+    return dataclasses.replace(scope, seconds=scope.round_seconds, rounds=1)
+
 
 def over_counters(place, scope):
     """The same servers with ten times as many counters at each step."""
@@ -126,7 +136,7 @@ def over_counters(place, scope):
         while names <= scope.many:
             for server in (quipu, redis):
                 fill(place, server, names, first=there)
-            figures += compare_servers([quipu, redis], Load(names), scope, (names, "counters"))
+            figures += compare_servers([quipu, redis], Load(names), for_curve(scope), (names, "counters"))
             there, names = names, names * 10
     return figures
 
@@ -136,5 +146,5 @@ def over_connections(place, scope):
     with place.quipu("async") as quipu, place.rivals("async")[0] as redis:
         for connections in CONNECTIONS_OF_CURVE:
             load = dataclasses.replace(Load(pipeline=1), connections=connections)
-            figures += compare_servers([quipu, redis], load, scope, (connections, "connections"))
+            figures += compare_servers([quipu, redis], load, for_curve(scope), (connections, "connections"))
     return figures

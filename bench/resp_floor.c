@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What an INCR costs when only that is done which its answer promises: one thread reads on a loop of libuv, as a worker
- * does, finds the counter, adds, writes the new values to a file, and then answers. There are no peers, no deadlines,
- * no other commands, nothing is ever read back, and whatever is not as redis-benchmark sends it ends the program.
+ * does, finds the counter, adds, writes the new values to a file, and then answers; like a worker it pauses while many
+ * clients speak. There are no peers, no deadlines, no other commands, nothing is ever read back, and whatever is not as
+ * redis-benchmark sends it ends the program.
  *
  *   resp_floor PORT async|sync FILE      listens on 127.0.0.1; sync: answers once the file is synced, else that is
  *                                        done every 10 ms */
 #include "bench/synced_file.h"
+#include "server/moderation.h"
 
 #include <stdint.h>
 #include <stdio.h>
@@ -32,6 +34,7 @@ struct connection {
     struct connection *next; /* of those with replies to send */
     size_t kept;             /* the beginning of a command, in `in` */
     size_t replied;
+    uint64_t heard; /* for moderation_note */
     char in[READ_BYTES], out[COMMANDS_MAX * REPLY_BYTES_MAX];
 };
 
@@ -47,6 +50,7 @@ static struct cell *dirty[COMMANDS_MAX * BACKLOG];
 static size_t dirty_count, counters;
 static uint64_t executed;
 static struct connection *answering;
+static struct moderation moderation;
 static bool is_sync;
 
 /* --- Counting --- */
@@ -87,6 +91,7 @@ static void on_prepare(uv_prepare_t *prepare)
         c->replied = 0;
     }
     answering = NULL;
+    if (!is_sync && moderation_pauses(&moderation, uv_hrtime() / 1000)) moderation_pause();
 }
 
 /* --- RESP --- */
@@ -178,6 +183,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         uv_close((uv_handle_t *)stream, on_closed);
         return;
     }
+    moderation_note(&moderation, &c->heard);
     const char *at = c->in, *end = c->in + c->kept + got, *next;
     while ((next = command_read(at, end, &commands[count]))) {
         at = next;

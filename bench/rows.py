@@ -18,9 +18,14 @@ MILLION = 1000000
 class Scope:
     """How much is measured."""
     pairs: int
-    seconds: float  # of a single run of a load generator
+    seconds: float  # of load for one value
+    rounds: int     # in which that is given, in turn with what it is held against
     arrivals: int   # increments watched for one p99
     many: int       # counters, where the target speaks of 10 M
+
+    @property
+    def round_seconds(self):
+        return self.seconds / self.rounds
 
 
 def a_million(_scope):
@@ -68,6 +73,8 @@ ROWS = [
     Row("visible-async", "shown by both others, idle", cluster.visible("async"), {"p99": at_most(5)}),
     Row("visible-sync", "shown by both others, idle, sync", cluster.visible("sync"), {"p99": at_most(5)}),
     Row("visible-loaded", "shown by both others, half load on 1 M", cluster.visible_at_half_load(MILLION),
+        {"p99": at_most(20)}),
+    Row("visible-loaded-hot", "shown by both others, half load on 1,000", cluster.visible_at_half_load(1000),
         {"p99": at_most(20)}),
 
     Row("memory", "1 M, written on one node", storage.memory(a_million), {"memory": at_most(0.85)}),

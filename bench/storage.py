@@ -14,12 +14,12 @@ SETTLE_SECONDS = 5
 SETTLED_BYTES = 64 * 1024
 WARM_NAMES = 1000
 LOAD_SECONDS_MAX = 600
-# Shares of the wanted number of counters at which memory is read. A table grows by a quarter, so the fullest, the
-# emptiest and one that is just growing are among them.
-FILLS = [0.83 * 1.025 ** step for step in range(10)]
+# Shares of the wanted number of counters at which memory is read. A table doubles, so the fullest, the emptiest and one
+# that is just growing are among them.
+FILLS = [2 ** (step / 9 - 1) for step in range(10)]
 CLIENTS_RATE = 5000  # increments a second, without a pipeline, whose latency is watched
 QUIET_SECONDS = 2
-REMOVAL_SECONDS = 0.2  # what a snapshot replaces is removed after it
+SYNCED_BYTES = bytes(2 << 20)  # at a time, as in a snapshot
 REPLIES_MIN = 1000  # fewer have no p99.9
 PUSH_NAMES, PUSH_NAME_BYTES, PUSH_PAUSE_SECONDS = 50, 1000, 0.001  # so gently that no client waits for it
 
@@ -115,7 +115,21 @@ def latencies_ms(path, began, ended):
             if due < ended * 1e9 and answered > began * 1e9]
 
 
+def write_a_snapshots_worth(place, quipu):
+    """What any snapshot has to do, by another process: as many bytes are written, synced and removed."""
+    size = sum(entry.stat().st_size for entry in os.scandir(quipu.directory) if entry.name.startswith("snapshot-"))
+    path = os.path.join(place.folder, "bytes")
+    with open(path, "wb", buffering=0) as file:
+        for _ in range(size // len(SYNCED_BYTES) + 1):
+            began = time.monotonic()
+            file.write(SYNCED_BYTES)
+            os.fdatasync(file.fileno())
+            quipu.let_run(time.monotonic() - began)
+    os.unlink(path)
+
+
 def latencies_without_and_with(place, quipu, names):
+    """Three lists: with nothing else, with a snapshot, and with another process that writes as much."""
     path = os.path.join(place.folder, "times")
 
     def is_writing():
@@ -126,26 +140,29 @@ def latencies_without_and_with(place, quipu, names):
         quipu.let_run(QUIET_SECONDS / 4)
         quiet = time.monotonic()
         quipu.let_run(QUIET_SECONDS)
-        pushed = time.monotonic()
+        pushed, snapshots = time.monotonic(), quipu.metrics()["quipu_snapshots_total"]
         push_until(quipu, is_writing)
         began = time.monotonic()
         quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot", 0.001)
-        quipu.let_run(REMOVAL_SECONDS)
+        quipu.wait_for(lambda: quipu.metrics()["quipu_snapshots_total"] > snapshots, LOAD_SECONDS_MAX, "its end")
         ended = time.monotonic()
+        write_a_snapshots_worth(place, quipu)
+        written = time.monotonic()
     finally:
         program.terminate()
         output_of(program)
-    return latencies_ms(path, quiet, pushed), latencies_ms(path, began, ended)
+    return latencies_ms(path, quiet, pushed), latencies_ms(path, began, ended), latencies_ms(path, ended, written)
 
 
 def snapshot(place, scope):
     with place.quipu("async") as quipu:
         fill(place, quipu, scope.many)
         taken = [latencies_without_and_with(place, quipu, scope.many) for _ in range(scope.pairs)]
-    fewest = min(len(during) for _, during in taken)
-    return [Figure("p99.9", [quantile(during, 0.999) for _, during in taken], "no snapshot",
-                   [quantile(quiet, 0.999) for quiet, _ in taken], allowance=2, wants_idle=True,
-                   doubt=f"only {fewest} replies came during a snapshot" * (fewest < REPLIES_MIN))]
+    fewest = min(len(during) for _, during, _ in taken)
+    quiet, during, beside = ([quantile(times, 0.999) for times in kind] for kind in zip(*taken))
+    return [Figure("p99.9", during, "no snapshot", quiet, allowance=2, wants_idle=True,
+                   doubt=f"only {fewest} replies came during a snapshot" * (fewest < REPLIES_MIN)),
+            Figure("p99.9", during, "floor: another writes as much", beside)]
 
 
 # --- Catching up
