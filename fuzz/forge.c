@@ -213,6 +213,23 @@ static void forge_floors(struct random *r, struct buffer *out)
     }
 }
 
+/* Several blocks in a row are long enough to be compressed; then it is no block. */
+static void forge_compressed(struct random *r, struct buffer *out)
+{
+    struct buffer block = { 0 };
+    for (uint32_t tries = 0; block.len < FRAME_LZ4_BYTES_MIN; tries++) {
+        if (tries < 8) buffer_clear(&block);
+        forge_block(r, false, &block);
+    }
+    struct shared *plain = frame_new(FRAME_BLOCK, buffer_view(&block));
+    struct shared *frame = plain ? frame_compress(plain) : NULL;
+    REQUIRE(frame);
+    buffer_bytes(out, bytes_of(frame->ptr + FRAME_HEAD_BYTES, frame->len - FRAME_HEAD_BYTES));
+    shared_drop(frame);
+    shared_drop(plain);
+    buffer_release(&block);
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -224,6 +241,9 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         break;
     case FRAME_BLOCK:
         forge_block(r, one_in(r, 16), out);
+        break;
+    case FRAME_LZ4:
+        forge_compressed(r, out);
         break;
     case FRAME_TRAIL:
         forge_trail(r, out);

@@ -70,7 +70,7 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
     struct bytes rest = bytes_of(l->sent, l->len);
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
         bool hangs_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK || frame.kind == FRAME_TRAIL ||
-                                frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD;
+                                frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4;
         if (!hangs_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }
@@ -140,7 +140,7 @@ static void put_frame(struct buffer *out, uint8_t kind, struct bytes body)
 static void put_forged(struct random *random, struct buffer *out)
 {
     struct buffer body = { 0 };
-    enum frame_kind kind = (enum frame_kind)(1 + random_below(random, FRAME_SPREAD));
+    enum frame_kind kind = (enum frame_kind)(1 + random_below(random, FRAME_LZ4));
     if (random_below(random, 3) == 0) kind = FRAME_BLOCK;
     forge_body(random, kind, &body);
     put_frame(out, (uint8_t)kind, buffer_view(&body));

@@ -361,6 +361,7 @@ static void happen_snapshot(struct sim *s, uint32_t node)
         return;
     }
     if (err == ERR_OK) err = snapshot_finish(m->snapshot);
+    while (err == ERR_OK && snapshot_remove_next(m->snapshot)) continue;
     snapshot_ended(s, node, err);
 }
 

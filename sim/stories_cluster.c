@@ -2,6 +2,7 @@
 /* Stories about members, links and time. */
 #include "sim/stories.h"
 
+#include "sim/bulk.h"
 #include "sim/run.h"
 #include "sim/world.h"
 
@@ -133,13 +134,10 @@ void story_bulk_and_heartbeats(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
-static void add_long_names(struct sim *s, uint32_t node, uint32_t count, int name_bytes)
+static void add_long_names(struct sim *s, uint32_t node, uint32_t count, size_t name_bytes)
 {
     char name[1024];
-    for (uint32_t i = 0; i < count; i++) {
-        snprintf(name, sizeof name, "%0*u", name_bytes, i);
-        story_add(s, node, name, 1);
-    }
+    for (uint32_t i = 0; i < count; i++) story_add(s, node, bulk_name(i, name_bytes, name), 1);
 }
 
 /* SIM-10b: while a member is away no boot becomes firm, so of each counter the versions are kept that stood when one

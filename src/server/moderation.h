@@ -5,13 +5,13 @@
  * commit and a write to the journal, which is more than a request does. While many clients speak, a pause of a tenth of
  * a millisecond lets several of them share all that.
  *  (1) Clients are counted, not requests: those few who wait for each answer before they ask again would only lose.
- *  (2) A turn that has served enough of them is not followed by a pause, so a worker that is behind never pauses.
- * No clock and no sleep in here. */
+ *  (2) A turn that has served enough of them is not followed by a pause, so a worker that is behind never pauses. */
 #ifndef QUIPU_SERVER_MODERATION_H
 #define QUIPU_SERVER_MODERATION_H
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <time.h>
 
 #define MODERATION_PAUSE_US 50u /* to which Linux adds up to as much again */
 #define MODERATION_WINDOW_US 1000u
@@ -47,6 +47,12 @@ static inline bool moderation_pauses(struct moderation *m, uint64_t now_us)
         m->window_began_us = now_us;
     }
     return m->is_crowded && reads > 0 && reads < MODERATION_TURN_READS;
+}
+
+static inline void moderation_pause(void)
+{
+    const struct timespec pause = { .tv_nsec = MODERATION_PAUSE_US * 1000 };
+    (void)nanosleep(&pause, NULL); /* cut short by a signal it is as good */
 }
 
 #endif

@@ -179,14 +179,6 @@ static void on_fed_much(void *context)
     commit_fed(context, false);
 }
 
-/* Never while replies wait: they would wait for the pause as well. */
-static void moderate(struct worker *w)
-{
-    if (!moderation_pauses(&w->connections.moderation, clock_us()) || w->connections.waiting) return;
-    const struct timespec pause = { .tv_nsec = MODERATION_PAUSE_US * 1000 };
-    (void)nanosleep(&pause, NULL); /* cut short by a signal it is as good */
-}
-
 /* Before the loop sleeps. (A check handle would not do: callbacks of writes feed too, and may run between the check and
  * the sleep.) Replies that leave may let more be fed, of what was read already. */
 static void on_prepare(uv_prepare_t *prepare)
@@ -201,7 +193,8 @@ static void on_prepare(uv_prepare_t *prepare)
         w->noted = feed_last(feed); /* what is read may turn out to have ended */
         w->options.changed(w->options.changed_context);
     }
-    moderate(w);
+    /* Never while replies wait: they would wait for the pause as well. */
+    if (moderation_pauses(&w->connections.moderation, clock_us()) && !w->connections.waiting) moderation_pause();
 }
 
 static void take_arrivals(struct worker *w, uint32_t count)

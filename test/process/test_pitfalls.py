@@ -349,6 +349,7 @@ def test_bb3_later_of_two_sets_holds_everywhere(cluster):
 
 BB4_FROZEN_S = 25
 BB4_GROWTH_MAX = 16 * MIB
+BB4_ENTRY_BYTES = 14  # before it is compressed
 RECENT_CHANGES = 1 << 20  # whose places a node keeps of its own
 
 
@@ -373,7 +374,7 @@ def test_bb4_memory_stays_flat_while_a_peer_is_frozen(cluster):
                    90, "all have what they need")
         frozen.freeze()
         before = [node.memory_bytes() for node in others]
-        received_before = others[2].metric("quipu_peer_bytes_in_total")
+        entries_before = others[2].metric("quipu_peer_entries_in_total")
         growth = [0] * len(others)
 
         def stays_flat() -> bool:
@@ -382,7 +383,7 @@ def test_bb4_memory_stays_flat_while_a_peer_is_frozen(cluster):
             return max(growth) < BB4_GROWTH_MAX * SLOW
         always(stays_flat, BB4_FROZEN_S, f"growth below {BB4_GROWTH_MAX // MIB} MiB")
         # A third node that reads gets this from the two that count: half of it is what each would have kept.
-        received = lambda: others[2].metric("quipu_peer_bytes_in_total") - received_before
+        received = lambda: (others[2].metric("quipu_peer_entries_in_total") - entries_before) * BB4_ENTRY_BYTES
         eventually(lambda: not stays_flat() or received() / 2 > 2 * BB4_GROWTH_MAX, 180, "a queue would show by now")
         assert stays_flat(), growth
         assert frozen.id in others[0].peers(), "the link was given up, which proves nothing"

@@ -7,6 +7,7 @@
 
 #include "count/keyspace_change.h"
 #include "node/internal.h"
+#include "sim/bulk.h"
 #include "sim/sim.h"
 #include "sim/world.h"
 
@@ -63,10 +64,7 @@ static inline void count(struct sim *s, uint32_t node, uint32_t rounds, uint32_t
     static uint32_t number;
     char name[40];
     for (uint32_t i = 0; i < rounds; i++) {
-        for (uint32_t k = 0; k < others; k++) {
-            snprintf(name, sizeof name, "something that is counted %u", number++);
-            assert_ok(sim_add(s, node, name, 1));
-        }
+        for (uint32_t k = 0; k < others; k++) assert_ok(sim_add(s, node, bulk_name(number++, 30, name), 1));
         assert_ok(sim_add(s, node, "hot", 1));
         sim_run_ms(s, 100);
     }

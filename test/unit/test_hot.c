@@ -215,8 +215,7 @@ static struct sim *dies_while_it_fills(uint64_t seed)
     count(s, 0, 1, 0);
     for (uint32_t i = 0; i < 9000; i++) {
         char name[40];
-        snprintf(name, sizeof name, "something that is counted %u", i);
-        assert_ok(sim_add(s, 0, name, 1));
+        assert_ok(sim_add(s, 0, bulk_name(i, 30, name), 1));
         if (i % 100 == 0) sim_run_ms(s, 200);
     }
     sim_run_ms(s, 10000);
