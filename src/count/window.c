@@ -96,15 +96,25 @@ struct window window_judge(const struct replicas *replicas, const struct share *
     return w;
 }
 
+/* Somebody has reset the counter, or set a deadline, after the last one that anybody is under. */
+static bool is_overtaken(const struct window *w, const struct share *shares, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct extras *x = shares[i].entry.extras;
+        if (x && stamp_is_later(w->replicas, x->assigned.stamp, w->last.set)) return true;
+        if (x && stamp_is_later(w->replicas, x->due.set, w->last.set)) return true;
+    }
+    return false;
+}
+
 /* Whether all that the setter of the last deadline had seen is known here; or gone since, when its entry is a later one
- * that says nothing of the deadline any more. */
+ * that says nothing of the deadline any more. One that has followed a PERSIST has no stamp that tells it from an
+ * earlier one, so those of all count. */
 static bool has_heard(const struct window *w, const struct share *shares, uint32_t count)
 {
     const struct extras *x = w->setter;
-    if (!x) return false;
-    if (!deadline_equal(&x->due, &w->last))
-        return !stamp_is_later(w->replicas, w->last.set, x->assigned.stamp) ||
-               !stamp_is_later(w->replicas, w->last.set, x->due.set);
+    if (!x || !deadline_equal(&x->due, &w->last))
+        return is_overtaken(w, shares, count) || (x && stamp_equal(x->assigned.stamp, w->last.set));
     for (uint32_t i = 0; i < x->later.count && !x->fresh; i++) {
         const struct replica_base *item = &x->later.items[i];
         bool is_here = item->boot != 0;

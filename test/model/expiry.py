@@ -76,10 +76,11 @@ class View:
 
     def has_heard(self):
         """Whether all that the setter of the last deadline had seen is known here, or gone since: that one's entry is
-        a later one, and says nothing of it any more."""
+        a later one, and says nothing of it any more. After a PERSIST it has no stamp, so those of all count."""
         setter = self.entries.get(self.last[0][1])
-        if not setter: return False
-        if setter["due"] != self.last: return World.stamped(setter) >= self.last[0]
+        if not setter or setter["due"] != self.last:
+            return (any(World.stamped(e) > self.last[0] for e in self.entries.values())
+                    or bool(setter) and World.stamped(setter) == self.last[0])
         known = {o: e["seq"] for o, e in self.entries.items()}
         return setter["fresh"] or all(known.get(o, 0) >= seq for o, (seq, _) in setter["later"].items())
 

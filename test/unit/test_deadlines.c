@@ -240,6 +240,45 @@ static void test_after_a_drain_no_deadline_comes_back(void **state)
     }
 }
 
+/* C is cut off under A's deadline. A follows B's PERSIST, so that its entry looks as before its EXPIRE, and B's next
+ * deadline takes the place of that "never". */
+static void persist_unheard(struct scene *s, uint64_t next_life_ms)
+{
+    does(s, A, ADD(1));
+    does(s, A, EXPIRE(60000));
+    hear(s, C);
+    does(s, C, ADD(10));
+    hear(s, C);
+    does(s, B, PERSIST);
+    hear(s, B);
+    does(s, B, EXPIRE(next_life_ms));
+}
+
+static void test_after_a_delete_no_deadline_comes_back_that_a_persist_took_away(void **state)
+{
+    struct scene *s = *state;
+    persist_unheard(s, 90000);
+    does(s, B, DELETE);
+    assert_int_equal(does(s, B, ADD(5)).after.expires_ms, 0);
+    hear(s, C);
+    assert_shown(s, 0, 5, 0);
+    assert_shown(s, 100000, 5, 0);
+}
+
+/* Only the stamp of the DEL is left of all that came after A's deadline. */
+static void test_after_a_window_and_a_delete_no_earlier_deadline_comes_back(void **state)
+{
+    struct scene *s = *state;
+    persist_unheard(s, 1000);
+    s->cluster.now_us += 2000000;
+    does(s, B, ADD(100));
+    does(s, B, DELETE);
+    assert_int_equal(does(s, B, ADD(5)).after.expires_ms, 0);
+    hear(s, C);
+    assert_shown(s, 0, 5, 0);
+    assert_shown(s, 100000, 5, 0);
+}
+
 /* A's deadline was the last one, and has ended. What A counts next goes by C's, and B's 10, which had ended as well,
  * does not. */
 static void test_what_has_ended_does_not_come_back_with_a_longer_window(void **state)
@@ -511,6 +550,8 @@ int main(void)
         TEST(test_a_deadline_that_was_replaced_does_not_come_back),
         TEST(test_a_deadline_shows_beside_a_later_one_that_was_deleted),
         TEST(test_after_a_drain_no_deadline_comes_back),
+        TEST(test_after_a_delete_no_deadline_comes_back_that_a_persist_took_away),
+        TEST(test_after_a_window_and_a_delete_no_earlier_deadline_comes_back),
         TEST(test_what_has_ended_does_not_come_back_with_a_longer_window),
         TEST(test_a_persist_is_not_forgotten_after_a_delete),
         TEST(test_tidying_does_not_end_a_window_sooner),
