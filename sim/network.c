@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/world.h"
 
+#include "cluster/frame.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -234,6 +236,7 @@ void network_send(struct sim *s, uint32_t node, link_id link, struct shared *byt
     oracle_sends(s, node, s->network.wires[wire].ends[!end].node, bytes_of(bytes->ptr, bytes->len));
     frames_pass(s, wire, end, bytes);
     struct wire_end *e = &s->network.wires[wire].ends[end];
+    if (e->talks_ms == 0 && bytes->ptr[4] == FRAME_PING) e->talks_ms = s->now_ms;
     e->untold += bytes->len;
     sent_schedule(s, wire, end, s->now_ms + (e->untold > SENT_SOON_BYTES ? 1 : SENT_LATE_MS));
 }
@@ -342,7 +345,7 @@ static void end_down(struct sim *s, const struct happening *h, const char *reaso
 {
     struct wire_end *e = &s->network.wires[h->wire].ends[h->end];
     link_id link = e->link;
-    uint64_t lived_ms = e->heard_first_ms > 0 ? s->now_ms - e->heard_first_ms : 0;
+    uint64_t lived_ms = e->talks_ms > 0 ? s->now_ms - e->talks_ms : 0;
     oracle_link_ends(s, h->node, s->network.wires[h->wire].ends[!h->end].node, h->end == 0, lived_ms);
     e->link = 0;
     wire_give_back(s, h->wire);

@@ -31,6 +31,7 @@ struct wire_end {
     bool sent_scheduled;        /* word of what has left */
     struct piece *first, *last; /* on the way to this end */
     uint64_t last_ms;
+    uint64_t talks_ms;       /* when its first PING said that the handshake is done; 0: none has */
     uint64_t heard_first_ms; /* when something was delivered; 0: nothing was */
     uint64_t heard_last_ms;  /* by the clock of its node */
     uint64_t queued;         /* bytes on the way to this end */
