@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bulk: names for stories that need a link to be busy. They are noise, so they take as long compressed as they do plain. */
+/* bulk: names for stories that need a link to be busy. They are noise, so they take as long compressed as they do
+ * plain. */
 #ifndef QUIPU_SIM_BULK_H
 #define QUIPU_SIM_BULK_H
 

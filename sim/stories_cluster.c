@@ -117,6 +117,12 @@ static uint32_t downs(struct sim *s)
     return count;
 }
 
+static void add_long_names(struct sim *s, uint32_t node, uint32_t count, size_t name_bytes)
+{
+    char name[1024];
+    for (uint32_t i = 0; i < count; i++) story_add(s, node, bulk_name(i, name_bytes, name), 1);
+}
+
 /* SIM-10: a node that is filled over a link of 4 KB a second is alive all the while, though one frame of 56 KB takes
  * five times the peer timeout and heartbeats wait behind it: what comes of a frame is a sign of life as well. */
 void story_bulk_and_heartbeats(uint64_t seed, struct tally *tally)
@@ -125,19 +131,13 @@ void story_bulk_and_heartbeats(uint64_t seed, struct tally *tally)
     sim_kill(s, 2);
     sim_lose_disk(s, 2);
     sim_run_ms(s, 5000);
-    story_add_many(s, 0, "a-name-that-is-long-enough-to-make-some-bytes-", 5000);
+    add_long_names(s, 0, 5000, 50);
     story_settle(s, 300000);
     uint32_t before = downs(s);
     sim_start(s, 2);
     story_settle(s, 300000);
     story_expect(s, downs(s) == before, "nobody was thought dead");
     story_end(s);
-}
-
-static void add_long_names(struct sim *s, uint32_t node, uint32_t count, size_t name_bytes)
-{
-    char name[1024];
-    for (uint32_t i = 0; i < count; i++) story_add(s, node, bulk_name(i, name_bytes, name), 1);
 }
 
 /* SIM-10b: while a member is away no boot becomes firm, so of each counter the versions are kept that stood when one

@@ -243,7 +243,7 @@ enum err keyspace_split(struct keyspace *k, uint32_t replica, uint64_t fork, uin
     for (uint32_t i = 0; i < k->count && err == ERR_OK; i++) {
         struct shard *s = &k->shards[i];
         uint32_t number = 1;
-        while (err == ERR_OK && number <= s->cells.used) {
+        for (bool has_more = true; err == ERR_OK && has_more;) {
             spinlock_take(&s->lock);
             for (uint32_t n = 0; n < SLICE_ITEMS && number <= s->cells.used && err == ERR_OK; n++, number++) {
                 const struct reader_view by = keyspace_view(k);
@@ -252,6 +252,7 @@ enum err keyspace_split(struct keyspace *k, uint32_t replica, uint64_t fork, uin
                 err = shard_split_cell(&split, s, number);
                 shard_tell_joined(k, s, number, by, &seen, 0); /* what resets had seen may read in another way */
             }
+            has_more = number <= s->cells.used;
             spinlock_give(&s->lock);
         }
     }

@@ -141,10 +141,11 @@ enum err keyspace_read_steps(struct keyspace *k)
     for (uint32_t i = 0; i < k->count && k->has_steps; i++) {
         struct shard *s = &k->shards[i];
         uint32_t number = 1;
-        while (err == ERR_OK && number <= s->cells.used) {
+        for (bool has_more = true; err == ERR_OK && has_more;) {
             spinlock_take(&s->lock);
             for (uint32_t n = 0; n < SLICE_ITEMS && err == ERR_OK && number <= s->cells.used; n++, number++)
                 err = shard_read_again(k, s, number, &has_steps);
+            has_more = number <= s->cells.used;
             spinlock_give(&s->lock);
         }
     }

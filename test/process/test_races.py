@@ -59,6 +59,10 @@ def keep_doing(work, node, is_over):
     return counted
 
 
+def have_snapshots(nodes):
+    return all(node.metric("quipu_snapshots_total") > 0 for node in nodes)
+
+
 def start(cluster, durability, peers):
     node = cluster.new("--durability", durability, peers=peers, environment={"TSAN_OPTIONS": "halt_on_error=1"})
     node.program = PROGRAM
@@ -74,7 +78,7 @@ def test_mixed_load_on_several_workers_has_no_race_and_adds_up(cluster):
     with ThreadPoolExecutor(len(nodes) * len(works)) as pool:
         clients = [pool.submit(keep_doing, work, node, is_over) for node in nodes for work in works]
         try:
-            eventually(lambda: all(node.metric("quipu_snapshots_total") > 0 for node in nodes), 120, "snapshots")
+            eventually(lambda: any(client.done() for client in clients) or have_snapshots(nodes), 120, "snapshots")
             nodes.append(start(cluster, "async", nodes))  # it has to catch up
             nodes[0].redis().config_set("notify-keyspace-events", "KEA")
             watcher = nodes[0].redis(socket_timeout=60).pubsub(ignore_subscribe_messages=True)
