@@ -48,7 +48,9 @@ int64_t skew_ahead_ms(const struct node *n)
 {
     if (n->skew.until_ms > 0 && telling(n) == 0) return (int64_t)n->wall_ms - (int64_t)n->now_ms - n->skew.right_ms;
     int64_t sign = most_are(n, 1, 1) ? 1 : -1, ms = 0;
-    for (int bit = SKEW_BIT_TOP; bit >= 0; bit--) {
+    int bits = 0; /* few, as a rule */
+    while (bits <= SKEW_BIT_TOP && most_are(n, sign, (int64_t)1 << bits)) bits++;
+    for (int bit = bits - 1; bit >= 0; bit--) {
         if (most_are(n, sign, ms | (int64_t)1 << bit)) ms |= (int64_t)1 << bit;
     }
     return -sign * ms;
