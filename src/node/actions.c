@@ -46,7 +46,8 @@ void node_fail(struct node *n, enum err err)
     if (err == ERR_NOMEM) n->failed = true;
 }
 
-struct action *node_act(struct node *n, enum action_kind kind)
+/* Nothing in it is set. NULL if the node has failed. */
+static struct action *action_add(struct node *n)
 {
     struct actions *list = n->actions;
     if (list->count == list->cap) {
@@ -59,7 +60,13 @@ struct action *node_act(struct node *n, enum action_kind kind)
         list->items = items;
         list->cap = cap;
     }
-    struct action *a = &list->items[list->count++];
+    return &list->items[list->count++];
+}
+
+struct action *node_act(struct node *n, enum action_kind kind)
+{
+    struct action *a = action_add(n);
+    if (!a) return NULL;
     memset(a, 0, sizeof *a);
     a->kind = kind;
     return a;
@@ -89,11 +96,12 @@ void node_send(struct node *n, struct peer_link *l, struct shared *frame)
         n->failed = true;
         return;
     }
-    struct action *a = l->stage == LINK_CLOSING ? NULL : node_act(n, ACTION_SEND);
+    struct action *a = l->stage == LINK_CLOSING ? NULL : action_add(n);
     if (!a) {
         shared_drop(frame);
         return;
     }
+    a->kind = ACTION_SEND; /* and no more than it needs: an action has room for texts, which takes long to clear */
     a->as.link.link = l->id;
     a->as.link.bytes = frame;
     l->outstanding += frame->len;
