@@ -279,7 +279,7 @@ static void mark_told(struct node *n)
 {
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !l->digest.told_whole) continue;
+        if (l->tell_due || l->stage != LINK_TALKING || !l->digest.told_whole) continue;
         uint32_t replica = link_replica(n, l);
         if (replica == REPLICA_NONE) continue;
         const struct known *known = replicas_known(n->replicas, replica);
