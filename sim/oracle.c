@@ -122,8 +122,14 @@ void oracle_nonce_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t 
 
 /* --- appends --- */
 
-static void fact_add(struct append_facts *a, const struct fact *fact)
+/* What the ledger has of its counter is wanted as soon as the append is written, and is seldom in the cache. */
+static void fact_add(const struct ledger *l, struct append_facts *a, const struct fact *fact)
 {
+    if (fact->counter < l->held_cap) {
+        const struct version *row = &l->held[(size_t)fact->counter * l->lines_cap];
+        for (uint32_t line = 1; line < l->lines_cap; line += 64 / sizeof *row) __builtin_prefetch(&row[line]);
+    }
+    if (fact->counter < l->counters_cap) __builtin_prefetch(&l->total[fact->counter]);
     a->facts = sim_grow(a->facts, &a->facts_cap, a->facts_count, sizeof *a->facts);
     a->facts[a->facts_count++] = *fact;
 }
@@ -166,7 +172,7 @@ static void append_own(struct sim *s, uint32_t node, struct bytes block, struct 
                     (unsigned long long)m->synced);
     while (oracle_block_next(s, node, &reader, &seq, &entry)) {
         own_entry(s, node, a->number, seq, &entry);
-        fact_add(a, &(struct fact){ line, entry.counter, seq, 0 });
+        fact_add(&m->ledger, a, &(struct fact){ line, entry.counter, seq, 0 });
     }
     const struct line *l = &s->registry.lines[line];
     if (reader.head.nonce != l->boots[l->boots_count - 1].nonce)
@@ -188,7 +194,8 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
         oracle_entry_is_true(s, node, line, seq, &entry);
         const uint64_t bare = entry.is_bare ? line_bare_from(&s->registry.lines[line], entry.counter, seq) : seq;
         /* Else it was put in the place of one that others had dropped: node/behind.c. */
-        fact_add(a, &(struct fact){ line, entry.counter, bare == seq ? seq : 0, bare == seq ? 0 : bare });
+        fact_add(&sim_machine(s, node)->ledger, a,
+                 &(struct fact){ line, entry.counter, bare == seq ? seq : 0, bare == seq ? 0 : bare });
     }
 }
 
@@ -421,11 +428,9 @@ void ledger_release(struct ledger *l)
         free(l->appends[i].facts);
         free(l->appends[i].spans);
     }
-    for (uint32_t i = 0; l->held && i < l->lines_cap; i++) free(l->held[i]);
     free(l->appends);
     free(l->own_to);
     free(l->held);
-    free(l->held_caps);
     free(l->claimed);
     free(l->durable);
     free(l->total);

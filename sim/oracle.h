@@ -64,9 +64,9 @@ struct ledger {
     uint64_t boot_append;         /* the append that holds this boot's record */
     struct append_facts *appends; /* not synced yet, oldest first */
     uint32_t appends_count, appends_cap;
+    struct version *held; /* by counter, then by line: what is looked at together lies together */
+    uint32_t held_cap;    /* counters */
     /* By line. */
-    struct version **held; /* by counter */
-    uint32_t *held_caps;
     uint64_t *claimed, *durable;
     uint32_t lines_cap;
     /* By counter. */

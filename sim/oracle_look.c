@@ -31,26 +31,29 @@ void ledger_fit_line(struct ledger *l, uint32_t line)
     if (line < l->lines_cap) return;
     uint32_t cap = l->lines_cap, same;
     same = cap;
-    l->held = sim_grow(l->held, &same, line, sizeof *l->held);
-    same = cap;
-    l->held_caps = sim_grow(l->held_caps, &same, line, sizeof *l->held_caps);
-    same = cap;
     l->claimed = sim_grow(l->claimed, &same, line, sizeof *l->claimed);
     same = cap;
     l->durable = sim_grow(l->durable, &same, line, sizeof *l->durable);
     l->lines_cap = same;
+    if (l->held_cap == 0) return;
+    struct version *held = calloc((size_t)l->held_cap * l->lines_cap, sizeof *held);
+    REQUIRE(held);
+    for (size_t c = 0; c < l->held_cap; c++) memcpy(&held[c * l->lines_cap], &l->held[c * cap], cap * sizeof *held);
+    free(l->held);
+    l->held = held;
 }
 
 struct version *ledger_held(struct ledger *l, uint32_t line, uint32_t counter)
 {
     ledger_fit_line(l, line);
-    l->held[line] = sim_grow(l->held[line], &l->held_caps[line], counter, sizeof **l->held);
-    return &l->held[line][counter];
+    l->held = sim_grow(l->held, &l->held_cap, counter, l->lines_cap * sizeof *l->held);
+    return &l->held[(size_t)counter * l->lines_cap + line];
 }
 
 struct version ledger_version(const struct ledger *l, uint32_t line, uint32_t counter)
 {
-    return line < l->lines_cap && counter < l->held_caps[line] ? l->held[line][counter] : (struct version){ 0 };
+    if (line >= l->lines_cap || counter >= l->held_cap) return (struct version){ 0 };
+    return l->held[(size_t)counter * l->lines_cap + line];
 }
 
 /* What the core calls a replica by its own index. */
@@ -82,12 +85,13 @@ static bool is_to_come(struct sim *s, uint32_t node, uint32_t counter, const str
     return false;
 }
 
-/* Whether the node still has to hold what it knows of the share. */
-static bool is_to_be_held(const struct sim *s, const struct ledger *l, uint32_t line, uint32_t counter)
+/* What the node knows of the share, if it still has to hold that; else NULL. */
+static const struct line_entry *entry_to_hold(const struct sim *s, const struct ledger *l, uint32_t line,
+                                              uint32_t counter)
 {
     const struct version known = ledger_version(l, line, counter);
     const struct line_entry *entry = line_entry_at(&s->registry.lines[line], known.seq);
-    return entry && known.gone < known.seq && !(s->options.tidies && entry->is_bare);
+    return entry && known.gone < known.seq && !(s->options.tidies && entry->is_bare) ? entry : NULL;
 }
 
 static int64_t value_of(const struct sim *s, const struct ledger *l, uint32_t counter, uint32_t *ret_entries)
@@ -95,9 +99,10 @@ static int64_t value_of(const struct sim *s, const struct ledger *l, uint32_t co
     int128 value = counter < l->counters_cap ? l->total[counter] : 0;
     uint32_t lines = l->lines_cap < s->registry.lines_count ? l->lines_cap : s->registry.lines_count, entries = 0;
     for (uint32_t line = 1; line < lines; line++) {
-        if (!is_to_be_held(s, l, line, counter)) continue;
+        const struct line_entry *entry = entry_to_hold(s, l, line, counter);
+        if (!entry) continue;
         entries++;
-        if (line != l->own) value += s->registry.lines[line].entries[l->held[line][counter].seq - 1].net;
+        if (line != l->own) value += entry->net;
     }
     *ret_entries = entries;
     return value_shown(value);
@@ -172,6 +177,9 @@ void oracle_see(struct sim *s, uint32_t node, uint32_t counter)
 {
     struct machine *m = sim_machine(s, node);
     ledger_fit_counter(&m->ledger, counter);
+    /* Its entries lie all over the history: they come into the cache while it is sought in the node. */
+    for (uint32_t line = 1; line < s->registry.lines_count; line++)
+        __builtin_prefetch(line_entry_at(&s->registry.lines[line], ledger_version(&m->ledger, line, counter).seq));
     const struct fate *f = &s->registry.fates[counter];
     const struct bytes name = bytes_of(f->name, f->name_len);
     struct looking x = { .s = s, .node = node, .counter = counter };
@@ -261,18 +269,17 @@ static uint32_t own_line(struct sim *s, uint32_t node)
 }
 
 /* Invariant (1): a kill takes nothing back. */
-static void check_kept(struct sim *s, uint32_t node, struct version *const *before, const uint32_t *caps,
-                       uint32_t lines)
+static void check_kept(struct sim *s, uint32_t node, const struct ledger *before)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    for (uint32_t line = 1; line < lines; line++) {
-        for (uint32_t c = 0; c < caps[line]; c++) {
+    for (uint32_t line = 1; line < before->lines_cap; line++) {
+        for (uint32_t c = 0; c < before->held_cap; c++) {
             s->tally->checks[CHECK_SEQ_SURVIVES]++;
             const struct version now = ledger_version(l, line, c);
-            if (now.seq < before[line][c].seq && now.gone < before[line][c].seq)
+            const uint64_t had = ledger_version(before, line, c).seq;
+            if (now.seq < had && now.gone < had)
                 oracle_fail(s, node, "SEQ_SURVIVES", "%s of line %u had seq %llu before the kill, has %llu",
-                            s->registry.fates[c].name, line, (unsigned long long)before[line][c].seq,
-                            (unsigned long long)now.seq);
+                            s->registry.fates[c].name, line, (unsigned long long)had, (unsigned long long)now.seq);
         }
     }
 }
@@ -301,10 +308,11 @@ static void check_covered(struct sim *s, uint32_t node)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
     for (uint32_t line = 1; line < l->lines_cap; line++) {
-        for (uint32_t c = 0; c < l->held_caps[line]; c++) {
-            if (l->held[line][c].seq > l->claimed[line])
+        for (uint32_t c = 0; c < l->held_cap; c++) {
+            const uint64_t seq = ledger_version(l, line, c).seq;
+            if (seq > l->claimed[line])
                 oracle_fail(s, node, "CLAIM_HELD", "%s of line %u came back with seq %llu, claimed is %llu",
-                            s->registry.fates[c].name, line, (unsigned long long)l->held[line][c].seq,
+                            s->registry.fates[c].name, line, (unsigned long long)seq,
                             (unsigned long long)l->claimed[line]);
         }
     }
@@ -338,9 +346,8 @@ static void forget_before(struct ledger *l)
     l->changed_count = 0;
     l->boot_append = l->append_last = 0;
     l->held = NULL;
-    l->held_caps = NULL;
     l->claimed = l->durable = NULL;
-    l->lines_cap = 0;
+    l->lines_cap = l->held_cap = 0;
 }
 
 /* What the node had dropped it does not find, and has not missed. */
@@ -348,8 +355,8 @@ static void remember_dropped(struct sim *s, uint32_t node, const struct ledger *
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
     for (uint32_t line = 1; line < before->lines_cap; line++) {
-        for (uint32_t c = 0; c < before->held_caps[line]; c++) {
-            const uint64_t seq = before->held[line][c].seq;
+        for (uint32_t c = 0; c < before->held_cap; c++) {
+            const uint64_t seq = ledger_version(before, line, c).seq;
             const struct line_entry *entry = line_entry_at(&s->registry.lines[line], seq);
             if (!entry || !entry->is_bare || seq > l->claimed[line]) continue;
             struct version *now = ledger_held(l, line, c);
@@ -374,12 +381,10 @@ void oracle_take_recovered(struct sim *s, uint32_t node)
     settle_claims(s, node, killed ? before.claimed : before.durable, lost ? 0 : before.lines_cap);
     if (s->options.tidies && !lost) remember_dropped(s, node, &before);
     if (s->options.commands) past_recover(s, node);
-    if (killed) check_kept(s, node, before.held, before.held_caps, before.lines_cap);
+    if (killed) check_kept(s, node, &before);
     l->ended = END_NONE;
     oracle_audit(s, node);
-    for (uint32_t i = 0; before.held && i < before.lines_cap; i++) free(before.held[i]);
     free(before.held);
-    free(before.held_caps);
     free(before.claimed);
     free(before.durable);
 }

@@ -42,20 +42,31 @@ void registry_release(struct registry *r)
     replicas_free(r->replicas);
 }
 
-static uint64_t name_hash(struct bytes name)
+static uint64_t name_key(struct bytes name)
 {
-    return XXH3_64bits(name.ptr, name.len);
+    uint64_t key = 0;
+    if (name.len > sizeof key) return XXH3_64bits(name.ptr, name.len);
+    for (size_t i = 0; i < name.len; i++) key = key << 8 | name.ptr[i];
+    return key;
 }
 
 /* Where the name is, or would be. */
-static uint32_t *slot_of(const struct registry *r, struct bytes name)
+static struct name_slot *slot_of(const struct registry *r, struct bytes name, uint64_t key)
 {
-    uint32_t at = (uint32_t)name_hash(name) & (r->table_slots - 1);
-    for (; r->table[at] != 0; at = (at + 1) & (r->table_slots - 1)) {
-        const struct fate *f = &r->fates[r->table[at] - 1];
-        if (f->name_len == name.len && memcmp(f->name, name.ptr, name.len) == 0) break;
+    for (uint32_t at = (uint32_t)((key ^ key >> 32) * 0x9e3779b97f4a7c15 >> 32);; at++) {
+        struct name_slot *slot = &r->table[at & (r->table_slots - 1)];
+        if (slot->counter == 0) return slot;
+        if (slot->key != key || slot->len != name.len) continue;
+        if (name.len <= sizeof key || memcmp(r->fates[slot->counter - 1].name, name.ptr, name.len) == 0) return slot;
     }
-    return &r->table[at];
+}
+
+static void table_put(struct registry *r, uint32_t counter)
+{
+    const struct fate *f = &r->fates[counter];
+    const struct bytes name = bytes_of(f->name, f->name_len);
+    const uint64_t key = name_key(name);
+    *slot_of(r, name, key) = (struct name_slot){ key, f->name_len, counter + 1 };
 }
 
 static void table_grow(struct registry *r)
@@ -64,13 +75,13 @@ static void table_grow(struct registry *r)
     r->table_slots *= 2;
     r->table = calloc(r->table_slots, sizeof *r->table);
     REQUIRE(r->table);
-    for (uint32_t i = 0; i < r->fates_count; i++) *slot_of(r, bytes_of(r->fates[i].name, r->fates[i].name_len)) = i + 1;
+    for (uint32_t i = 0; i < r->fates_count; i++) table_put(r, i);
 }
 
 uint32_t registry_counter(struct registry *r, struct bytes name)
 {
-    uint32_t *slot = slot_of(r, name);
-    if (*slot > 0) return *slot - 1;
+    const struct name_slot *slot = slot_of(r, name, name_key(name));
+    if (slot->counter > 0) return slot->counter - 1;
     uint32_t counter = r->fates_count++;
     r->fates = sim_grow(r->fates, &r->fates_cap, counter, sizeof *r->fates);
     struct fate *f = &r->fates[counter];
@@ -78,7 +89,7 @@ uint32_t registry_counter(struct registry *r, struct bytes name)
     REQUIRE(f->name);
     memcpy(f->name, name.ptr, name.len);
     f->name_len = (uint32_t)name.len;
-    *slot = counter + 1;
+    table_put(r, counter);
     if (r->fates_count * 2 > r->table_slots) table_grow(r);
     return counter;
 }

@@ -24,12 +24,12 @@ struct fate {
 struct line_entry {
     int128 net;
     uint32_t counter;
+    bool is_bare;          /* nothing is in it: it may be dropped (count/tidy.h) */
     uint32_t extras;       /* a digest of what is beyond net; 0: nothing is */
     uint32_t adds, resets; /* oracle_reset.c: so much of the counter's past is in it */
     uint32_t cleared;      /* of the adds, as its owner knew by then */
     uint64_t stamp;        /* the latest in it, of what was assigned or of a deadline */
     uint64_t assigned;     /* of what was assigned; 0: it says of nothing that it was */
-    bool is_bare;          /* nothing is in it: it may be dropped (count/tidy.h) */
 };
 
 struct boot_mark {
@@ -49,10 +49,17 @@ struct line {
     uint32_t pasts_cap;
 };
 
+/* A short name is found without a look at its fate. */
+struct name_slot {
+    uint64_t key;     /* the name itself if it fits, else its hash */
+    uint32_t len;     /* of the name */
+    uint32_t counter; /* one above it; 0: the slot is free */
+};
+
 struct registry {
     struct fate *fates;
     uint32_t fates_count, fates_cap;
-    uint32_t *table; /* by name: one above the counter; 0 is free */
+    struct name_slot *table;
     uint32_t table_slots;
     struct replicas *replicas; /* a line for each, at the same index */
     struct line *lines;
