@@ -110,7 +110,7 @@ static void mark_written(struct sim *s, uint32_t node, struct bytes block)
     struct bytes name;
     struct entry entry;
     REQUIRE(block_open(&reader, block) == ERR_OK);
-    while (s->options.tidies && block_next(&reader, s->registry.replicas, &name, &entry) == ERR_OK) {
+    while (block_next(&reader, s->registry.replicas, &name, &entry) == ERR_OK) {
         extras_free(entry.extras);
         pending_of(page_of(s, node), registry_counter(&s->registry, name))->written = true;
     }
@@ -155,7 +155,7 @@ void deeds_append(struct sim *s, uint32_t node, const struct action *action)
     const struct record *records = action->as.append.records;
     if (!is_followed(s)) return;
     for (uint32_t i = 0; i < action->as.append.count; i++) {
-        if (records[i].kind == RECORD_OWN) mark_written(s, node, record_bytes(&records[i]));
+        if (records[i].kind == RECORD_OWN && s->options.tidies) mark_written(s, node, record_bytes(&records[i]));
     }
     deeds_take_over(s, node);
     for (uint32_t i = 0; i < action->as.append.count; i++) {

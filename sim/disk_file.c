@@ -44,8 +44,6 @@ void content_set(struct content *c, const struct content *from)
 void disk_file_forget_unsynced(struct disk_file *n)
 {
     for (uint32_t i = 0; i < n->unsynced_count; i++) free(n->unsynced[i].bytes);
-    free(n->unsynced);
-    n->unsynced = NULL;
     n->unsynced_count = 0;
 }
 
@@ -53,6 +51,7 @@ void disk_file_drop(struct disk_file *n)
 {
     if (--n->holders > 0) return;
     disk_file_forget_unsynced(n);
+    free(n->unsynced);
     free(n->cache.bytes);
     free(n->durable.bytes);
     free(n);
@@ -69,7 +68,10 @@ struct disk_file *disk_file_new(uint64_t bytes)
 
 void disk_file_write(struct disk_file *n, uint64_t offset, const uint8_t *bytes, size_t len)
 {
-    n->unsynced = disk_need(realloc(n->unsynced, (n->unsynced_count + 1) * sizeof *n->unsynced));
+    if (n->unsynced_count == n->unsynced_cap) {
+        n->unsynced_cap = 2 * n->unsynced_cap + 1;
+        n->unsynced = disk_need(realloc(n->unsynced, n->unsynced_cap * sizeof *n->unsynced));
+    }
     struct unsynced *u = &n->unsynced[n->unsynced_count++];
     *u = (struct unsynced){ offset, disk_need(malloc(len > 0 ? len : 1)), len };
     if (len > 0) memcpy(u->bytes, bytes, len);

@@ -25,7 +25,7 @@ struct disk_file { /* a file, which its name and its handles hold */
     uint32_t holders;
     struct content cache, durable;
     struct unsynced *unsynced;
-    uint32_t unsynced_count;
+    uint32_t unsynced_count, unsynced_cap;
 };
 
 void *disk_need(void *memory); /* a simulator that is out of memory has nothing to say */

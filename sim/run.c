@@ -103,8 +103,11 @@ static void tell_conditions(const struct run *r)
 
 static void client_name(const struct run *r, uint32_t counter, char name[320])
 {
-    int len = snprintf(name, 320, "c%u", counter);
-    for (uint32_t i = (uint32_t)len; i < r->name_bytes; i++) name[len++] = (char)('a' + (counter + i) % 26);
+    uint32_t len = 2;
+    for (uint32_t rest = counter; rest >= 10; rest /= 10) len++;
+    name[0] = 'c';
+    for (uint32_t i = len - 1, rest = counter; i > 0; i--, rest /= 10) name[i] = (char)('0' + rest % 10);
+    for (uint32_t i = len; i < r->name_bytes; i++) name[len++] = (char)('a' + (counter + i) % 26);
     name[len] = '\0';
 }
 

@@ -23,12 +23,19 @@ static uint32_t row_take(const struct schedule *q, struct schedule_row *row)
     return place;
 }
 
+/* The last one that was given back is taken first: it is in the cache. */
+static void place_give(struct schedule *q, uint32_t place)
+{
+    q->places[place - 1].next = q->free;
+    q->free = place;
+}
+
 static void grow(struct schedule *q)
 {
     const uint32_t cap = q->cap ? q->cap * 2 : 256;
     q->places = realloc(q->places, cap * sizeof *q->places);
     REQUIRE(q->places);
-    while (q->cap < cap) row_add(q, &q->free, ++q->cap);
+    while (q->cap < cap) place_give(q, ++q->cap);
 }
 
 static struct schedule_row *row_of(struct schedule *q, uint64_t at_ms)
@@ -40,8 +47,9 @@ static struct schedule_row *row_of(struct schedule *q, uint64_t at_ms)
 struct happening *schedule_add(struct schedule *q, uint64_t at_ms)
 {
     REQUIRE(at_ms >= q->now_ms);
-    if (q->free.first == 0) grow(q);
-    const uint32_t place = row_take(q, &q->free);
+    if (q->free == 0) grow(q);
+    const uint32_t place = q->free;
+    q->free = q->places[place - 1].next;
     q->places[place - 1].at_ms = at_ms;
     row_add(q, row_of(q, at_ms), place);
     return &q->places[place - 1].happening;
@@ -66,7 +74,7 @@ bool schedule_take(struct schedule *q, uint64_t until_ms, struct happening *ret_
     }
     const uint32_t place = row_take(q, &q->rows[q->now_ms % SCHEDULE_SPAN_MS]);
     *ret_happening = q->places[place - 1].happening;
-    row_add(q, &q->free, place);
+    place_give(q, place);
     return true;
 }
 

@@ -45,9 +45,9 @@ struct schedule_place {
 
 struct schedule {
     uint64_t now_ms;
-    struct schedule_row rows[SCHEDULE_SPAN_MS], later, free;
+    struct schedule_row rows[SCHEDULE_SPAN_MS], later;
     struct schedule_place *places;
-    uint32_t cap;
+    uint32_t cap, free; /* free: the first of a chain */
 };
 
 /* What happens then, for the caller to fill in at once. No earlier than what was taken last. */
