@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replica: the node's place among the threads. `struct node` belongs to whoever has the turn. Most of the time that is
  * the replica thread, which has its links, its clock and an inbox. But to wake a thread costs more than a small commit,
- * so who has news of the journal or a few changed counters, and finds the turn free, steps the node itself:
+ * so who has news of the journal or changed counters, and finds the turn free, steps the node itself:
  *
  *   worker: some commands --> [turn: commit] --> journal file, under `async` --> replies
  *   keeper: synced --> replies (gate) --> [turn: publish, next commit] --> what is for peers: replica thread
@@ -11,7 +11,8 @@
  *  (2) `dirty` is a mark: some counter has changes that no commit has taken. It is taken down before the keyspace is
  *      looked at. Who sets it and finds the turn taken goes on: whoever has the turn looks at the mark after giving it
  *      back. Mark and turn are read and written in one total order, so one of the two sees the other.
- *  (3) A large batch is left to the replica thread: then two cores get further than one.
+ *  (3) A worker commits after some hundred commands, while their counters are in its cache. Only what one read has made
+ *      far more than that is left to the replica thread.
  *  (4) Nobody waits for the disk while he has the turn, and the replica thread never does: a disk that hangs keeps
  *      those waiting who wrote, and peers go on hearing this node. */
 #ifndef QUIPU_SERVER_REPLICA_H
