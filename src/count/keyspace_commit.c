@@ -375,6 +375,8 @@ static void cell_publish(const struct keyspace *k, struct shard *s, struct cell 
     struct extras room;
     const struct entry durable = cell_durable(s, c, &room);
     shard_note_entry(k, own, &durable, entry);
+    const bool is_kept = older_version(keyspace_older(k, s), (uint32_t)item->cell, own, durable.seq).seq > 0;
+    if (!is_kept) item->superseded = durable.seq;
     shard_tell_own(k, s, (uint32_t)item->cell, entry);
     if (cell_is_full(c)) {
         const struct weight before = full_weight(c->full);

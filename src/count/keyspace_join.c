@@ -219,9 +219,7 @@ static struct entry cell_version(const struct keyspace *k, const struct shard *s
     const struct cell *c = cell_ref_cell(s, ref);
     const struct entry now = cell_entry(s, c, replica, room);
     if (now.seq == seq) return now;
-    struct entry older[BLOCK_OLDER_MAX];
-    bool is_kept = older_find(keyspace_older(k, s), (uint32_t)ref, replica, seq + 1, older) > 0 && older[0].seq == seq;
-    return is_kept ? older[0] : (struct entry){ .seq = 0 };
+    return older_version(keyspace_older(k, s), (uint32_t)ref, replica, seq);
 }
 
 bool keyspace_put_entry(struct keyspace *k, cell_ref cell, uint32_t replica, uint64_t seq, struct block_writer *block)

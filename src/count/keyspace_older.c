@@ -128,6 +128,13 @@ uint32_t older_find(const struct older *o, uint32_t cell, uint32_t replica, uint
     return count;
 }
 
+struct entry older_version(const struct older *o, uint32_t cell, uint32_t replica, uint64_t seq)
+{
+    struct entry older[BLOCK_OLDER_MAX];
+    const bool is_kept = older_find(o, cell, replica, seq + 1, older) > 0 && older[0].seq == seq;
+    return is_kept ? older[0] : (struct entry){ .seq = 0 };
+}
+
 enum err older_make(uint32_t cell, uint32_t replica, const struct entry *version, struct older_row *ret_row)
 {
     *ret_row =

@@ -48,6 +48,8 @@ size_t older_block_bytes(const struct older *o);
  * commit is on its way the durable entry's own seq is among them.) */
 uint32_t older_find(const struct older *o, uint32_t cell, uint32_t replica, uint64_t below,
                     struct entry ret_older[BLOCK_OLDER_MAX]);
+/* The kept version of just that seq; one with seq 0 if there is none. */
+struct entry older_version(const struct older *o, uint32_t cell, uint32_t replica, uint64_t seq);
 /* Making a row is apart from adding it, so that whatever can fail comes before the first change. Takes over the
  * version's extras; ERR_NOMEM leaves them the caller's. */
 MUST_USE enum err older_make(uint32_t cell, uint32_t replica, const struct entry *version, struct older_row *ret_row);

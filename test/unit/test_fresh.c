@@ -3,6 +3,8 @@
  * that. */
 #include "protocol_stage.h"
 
+#include "count/feed.h"
+
 #define NAMES 300u /* of a commit that is worth its heads */
 
 static void commit_names(struct lone *w, uint32_t first, uint32_t count)
@@ -58,11 +60,11 @@ static void test_commits_of_different_counters_go_to_all_as_they_are(void **stat
     stage_free(s);
 }
 
-static void test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it(void **state)
+static void expect_merged(bool is_watched)
 {
-    (void)state;
     struct lone_link *other;
     struct stage *s = stage_busy(&other, OPTION_LZ4);
+    if (is_watched) assert_ok(feed_start(keyspace_feed(node_keyspace(s->w.node))));
     struct frame plain, compressed;
     struct buffer expanded = { 0 };
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, 0, NAMES);
@@ -75,6 +77,13 @@ static void test_commits_of_the_same_counters_are_merged_and_compressed_for_who_
     assert_true(2 * compressed.body.len < plain.body.len);
     buffer_release(&expanded);
     stage_free(s);
+}
+
+static void test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it(void **state)
+{
+    (void)state;
+    expect_merged(false);
+    expect_merged(true); /* then none is published the short way */
 }
 
 /* Who says anew how far it is may have another history behind it than the one that the frames were kept for. */
