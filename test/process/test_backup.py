@@ -179,23 +179,24 @@ def test_a_client_that_reads_slowly_gets_the_state_of_the_start(cluster):
     """The files that it is sent are replaced and removed meanwhile, and neither clients nor memory suffer from it."""
     node = cluster.new("--durability", "async").start()
     count_each(node, [f"long-{number}-{'x' * 900}" for number in range(30_000)])
-    names = sorted(path.name for path in node.data.glob("journal-*"))
     connection, head = ask_slowly(node)
     length = int(head.split(b"Content-Length: ")[1].split(b"\r\n")[0])
+    last = max(node.data.glob("journal-*"))  # a snapshot may be removing earlier ones just now
     before = node.memory_bytes()
     received = bytearray(head.split(b"\r\n\r\n", 1)[1])
 
     def replaced() -> bool:
         received.extend(connection.recv(4096))  # who takes nothing for 10 s is disconnected
-        return not (node.data / names[0]).exists()
+        return not last.exists()
     with Load(node):
-        eventually(replaced, 60, "the first segment is replaced")
+        eventually(replaced, 60, "all that it is sent is replaced")
         assert node.memory_bytes() - before < 40 * MIB * SLOW
         while chunk := connection.recv(MIB):
             received += chunk
     assert len(received) == length
     with tarfile.open(fileobj=io.BytesIO(bytes(received))) as tar:
-        assert sorted(tar.getnames())[0] == names[0]
+        assert not any((node.data / name).exists() for name in tar.getnames())
+        assert sum(tar.extractfile(member).read().count(b"long-") for member in tar) >= 30_000
         assert not any(tar.extractfile(member).read().count(b"counter-0") for member in tar)
 
 
