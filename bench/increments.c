@@ -81,6 +81,15 @@ static uint64_t now_ns(void)
 }
 
 /* Connections take turns among the ports. */
+/* A node closes a connection that says nothing in its first ten seconds, and at a low rate some are not needed. */
+static void say_hello(int socket)
+{
+    static const char ping[] = "*1\r\n$4\r\nPING\r\n";
+    char pong[sizeof "+PONG\r\n" - 1];
+    if (send(socket, ping, sizeof ping - 1, MSG_NOSIGNAL) != sizeof ping - 1) fail("PING");
+    if (recv(socket, pong, sizeof pong, MSG_WAITALL) != sizeof pong) fail("PONG");
+}
+
 static void open_connections(struct load *l)
 {
     const int on = 1;
@@ -94,6 +103,7 @@ static void open_connections(struct load *l)
         c->socket = socket(AF_INET, SOCK_STREAM, 0);
         if (c->socket < 0 || connect(c->socket, (struct sockaddr *)&to, sizeof to) != 0) fail("connect");
         if (setsockopt(c->socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) != 0) fail("TCP_NODELAY");
+        say_hello(c->socket);
         struct epoll_event event = { .events = EPOLLIN, .data.ptr = c };
         if (epoll_ctl(l->poll, EPOLL_CTL_ADD, c->socket, &event) != 0) fail("epoll_ctl");
         l->free[l->free_count++] = c;

@@ -135,6 +135,8 @@ def latencies_without_and_with(place, quipu, names):
     def is_writing():
         return os.path.exists(os.path.join(quipu.directory, "snapshot.tmp"))
     quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot")
+    os.sync()
+    quipu.let_run(SETTLE_SECONDS)  # a disk is slow for a while after much was removed
     program = start(Steady([quipu], names, LOAD_SECONDS_MAX, CLIENTS_RATE, 1).words(place, "--times", path))
     try:
         quipu.let_run(QUIET_SECONDS / 4)
