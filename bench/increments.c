@@ -80,7 +80,6 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * NS + (uint64_t)now.tv_nsec;
 }
 
-/* Connections take turns among the ports. */
 /* A node closes a connection that says nothing in its first ten seconds, and at a low rate some are not needed. */
 static void say_hello(int socket)
 {
@@ -90,6 +89,7 @@ static void say_hello(int socket)
     if (recv(socket, pong, sizeof pong, MSG_WAITALL) != sizeof pong) fail("PONG");
 }
 
+/* Connections take turns among the ports. */
 static void open_connections(struct load *l)
 {
     const int on = 1;

@@ -426,8 +426,8 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
     const struct reader_view by = keyspace_view(k);
     uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the shard may have been emptied */
     uint32_t count = left < cells_max ? left : cells_max;
-    for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++)
-        cell_prefetch(shard_cell(s, from + i)); /* the next */
+    /* The cells of the next slice, and what those of this one point to. */
+    for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(shard_cell(s, from + i));
     for (uint32_t i = 1; i <= count && s->heap_bytes > 0; i++) cell_prefetch_heap(shard_cell(s, from + i));
     for (uint32_t i = 1; i <= count; i++) {
         if (!(shard_cell(s, from + i)->kind & CELL_FREE)) shard_visit(k, s, from + i, by, visitor, context);

@@ -3,8 +3,8 @@
  * a table of 20,000 slots 17 bits, so that a probe hardly ever looks at the wrong cell and 0.9 full is no burden.
  *
  * A table doubles, since to move a slot costs a look at its cell: smaller steps save a byte a counter, and make a new
- * counter three times as dear. That never stops anybody: a home is the hash's low half scaled to the size of the table,
- * so both tables are in the same order, and slots move over from the front:
+ * counter three times as dear. Growing never stops anybody: a home is the hash's low half scaled to the size of the
+ * table, so both tables are in the same order, and slots move over from the front:
  *
  *   before  [ moved already ............ |moved  still at home here ...... ]
  *   table   [ at home here ............... |zeroed   not touched yet ......... ]

@@ -137,7 +137,7 @@ MUST_USE enum err snapshot_begin(const struct snapshot_options *options, struct 
 /* A record of the caller's, before the first step: identity, vector, members. */
 MUST_USE enum err snapshot_append(struct snapshot *s, uint8_t kind, struct bytes record);
 MUST_USE enum err snapshot_finish(struct snapshot *s);
-void snapshot_free(struct snapshot *s); /* removes an unfinished file; NULL is fine */
+void snapshot_free(struct snapshot *s); /* removes it unfinished, or what it has replaced; NULL is fine */
 /* What takes long may be done by another thread, while the journal's own goes on and leaves the snapshot alone. A step
  * walks cells_max cells further. After an error of step or sync the snapshot is given up; the journal is still sound.
  * Syncing and removing here are optional, and leave snapshot_finish and snapshot_free little to do. */

@@ -7,10 +7,10 @@
 #include "node/peer_link.h"
 
 struct node;
-void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body); /* the same, as FRAME_LZ4 */
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_wants(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_block(struct node *n, struct peer_link *l, struct bytes body);
+void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body); /* the same, as FRAME_LZ4 */
 void gossip_tell(struct node *n, struct peer_link *l, uint32_t only);
 void gossip_round(struct node *n);
 bool gossip_is_behind(struct node *n);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* lanes: what goes out on a link, in this order: heartbeats and membership (sent where they arise), fresh entries of
  * this node, what the peer asked for from recent places, a sweep. There is no queue for a peer: a cursor says how far
- * it was served, and the next frame is built when the link can take it. A peer that stops reading costs nothing but,
- * when it is being swept, the places that wait for it. */
+ * it was served, and the next frame is built when the link can take it. A peer that stops reading holds up to 1 MB of
+ * frames that all peers share (fresh.h) and, when it is being swept, the places that wait for it. */
 #include "base/alloc.h"
 #include "base/force.h"
 #include "node/gossip.h"

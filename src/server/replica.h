@@ -11,8 +11,8 @@
  *  (2) `dirty` is a mark: some counter has changes that no commit has taken. It is taken down before the keyspace is
  *      looked at. Who sets it and finds the turn taken goes on: whoever has the turn looks at the mark after giving it
  *      back. Mark and turn are read and written in one total order, so one of the two sees the other.
- *  (3) A worker commits after some hundred commands, while their counters are in its cache. Only what one read has made
- *      far more than that is left to the replica thread.
+ *  (3) A worker commits after about a thousand commands, while their counters are in its cache. Only many times that,
+ *      fed at once, is left to the replica thread.
  *  (4) Nobody waits for the disk while he has the turn, and the replica thread never does: a disk that hangs keeps
  *      those waiting who wrote, and peers go on hearing this node. */
 #ifndef QUIPU_SERVER_REPLICA_H
@@ -48,7 +48,7 @@ void replica_free(struct replica *r);
 
 /* --- Any thread, from start to quit --- */
 
-/* Some counter has changes that no commit has taken. Takes a struct replica. replica_commit: there are few of them;
+/* Some counter has changes that no commit has taken. Takes a struct replica. replica_commit:
  * when it returns they may be in the journal already, and the gate raised. */
 void replica_note_dirty(void *replica);
 void replica_commit(void *replica);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* worker: a thread with a loop that serves clients. The main thread hands it connections; it commits a few changed
- * counters itself, and wakes the replica thread for many; it is woken when replies may leave; and whoever noted a
+/* worker: a thread with a loop that serves clients. The main thread hands it connections; it commits what they change
+ * itself, and wakes the replica thread only for very much; it is woken when replies may leave; and whoever noted a
  * change in the feed wakes those workers whose clients listen, unless they are about to look anyway.
  *
  * Life: worker_new, worker_start, worker_take ..., worker_finish, worker_quit, worker_free. It must outlive the journal
@@ -33,7 +33,7 @@ struct worker_options {
     connections_peer *peer;
     void *peer_context;
     void (*dirty)(void *context);  /* some counter changed: wakes the replica thread */
-    void (*commit)(void *context); /* the same, when there are few: may commit them before it returns */
+    void (*commit)(void *context); /* the same, but may commit them before it returns */
     void *dirty_context;
     void (*changed)(void *context); /* there may be something new in the feed: wakes all workers that listen */
     void *changed_context;
