@@ -70,6 +70,31 @@ static void judge_restored(struct machine *m)
     if (id128_equal(&r->replica, replicas_id(replicas, own))) node_was_restored(m->node, r->seq);
 }
 
+/* Records may be replayed in any order and any number of times. So in every second life a block of entries is followed
+ * by the one before it once more: nothing else brings a node an entry that is older than its own and has the last word.
+ */
+struct replay {
+    struct node *node;
+    bool repeats;
+    uint8_t kind; /* of the record before; 0: that was no block */
+    struct buffer before;
+};
+
+static enum err replay_record(void *context, uint8_t kind, struct bytes record)
+{
+    struct replay *r = context;
+    const bool is_block = kind == RECORD_OWN || kind == RECORD_PEER;
+    enum err err = node_recover(r->node, kind, record);
+    if (kind == JOURNAL_HOLE) r->repeats = false; /* what is behind one is not joined, but kept aside */
+    if (err != ERR_OK || !r->repeats) return err;
+    if (is_block && r->kind != 0) err = node_recover(r->node, r->kind, buffer_view(&r->before));
+    r->kind = is_block ? kind : 0;
+    buffer_clear(&r->before);
+    if (is_block) buffer_bytes(&r->before, record);
+    REQUIRE(buffer_end(&r->before) == ERR_OK);
+    return err;
+}
+
 /* A start can fail as it would in the product: the disk is full, or breaks. */
 enum err machine_start(struct sim *s, uint32_t node)
 {
@@ -81,7 +106,9 @@ enum err machine_start(struct sim *s, uint32_t node)
                                        .id = random_id(s),
                                        .segment_bytes = s->options.segment_bytes };
     struct journal_report report;
-    enum err err = journal_open(&options, node_recover, m->node, &m->journal, &report);
+    struct replay replay = { .node = m->node, .repeats = m->life / 2 % 2 };
+    enum err err = journal_open(&options, replay_record, &replay, &m->journal, &report);
+    buffer_release(&replay.before);
     if (err != ERR_OK) {
         if (err != ERR_FULL && err != ERR_IO)
             oracle_fail(s, node, "RECOVERED", "the journal does not open: %s in %s at %llu", err_text(err), report.file,

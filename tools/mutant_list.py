@@ -320,7 +320,7 @@ MUTANTS = (
         "a sync makes durable what was written before it began, not what was written meanwhile",
         "src/node/commit.c",
         "    while (c->count > 0 && commit_at(c, 0)->number <= append) {\n",
-        "    while (c->count > 0 && commit_at(c, 0)->written) {\n"),
+        "    while (c->count > 0 && commit_at(c, 0)->number <= c->written) {\n"),
     Mutant(
         "durable_when_written",
         "a digest says of a peer's entries that they are durable only when they are synced here",
