@@ -38,6 +38,21 @@ static bool recode(struct bytes block, struct replicas *replicas, struct buffer 
     return err == ERR_STALE;
 }
 
+/* As a node looks a peer's block through. */
+static bool is_sound_at_a_glance(struct bytes block, struct replicas *replicas)
+{
+    struct block_reader r;
+    struct bytes name;
+    struct entry entry;
+    enum err err = block_open(&r, block);
+    while (err == ERR_OK) {
+        block_skip_plain(&r);
+        err = block_next(&r, replicas, &name, &entry);
+        if (err == ERR_OK) extras_free(entry.extras);
+    }
+    return err == ERR_STALE;
+}
+
 /* Takes in the ids of another table, the last first. */
 static struct replicas *turned_around(const struct replicas *replicas)
 {
@@ -58,6 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer again = { 0 }, elsewhere = { 0 };
     bool is_sound = recode(block, replicas, &again);
     REQUIRE((block_check(block) == ERR_OK) == is_sound);
+    REQUIRE(is_sound_at_a_glance(block, replicas) == is_sound);
     if (is_sound) {
         REQUIRE(bytes_equal(buffer_view(&again), block));
         struct replicas *turned = turned_around(replicas);

@@ -12,6 +12,7 @@ fuzz_targets = {
   'http': http,
   'journal': sim,
   'json': http,
+  'lz4': cluster,
   'operations': count,
   'proof': access,
   'recovery': sim,

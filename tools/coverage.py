@@ -38,7 +38,7 @@ SEEDS = "1..200"  # from so many on every scenario runs as well
 PARSERS = {
     "src/access/proof.c": ["proof"],
     "src/access/users.c": ["users"],
-    "src/cluster/frame.c": ["frame"],
+    "src/cluster/frame.c": ["frame", "lz4"],
     "src/cluster/message.c": ["frame"],
     "src/count/block.c": ["block"],
     "src/http/credentials.c": ["http"],
