@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-/* Own entries that take over a damaged journal's are nobody's deeds. */
+/* What a damaged disk has lost is not followed. */
 static bool is_followed(const struct sim *s)
 {
     return s->follows && !s->damaged;

@@ -57,24 +57,6 @@ static bool makes_fork(uint32_t fault)
     return fault == FAULT_DISK_OLD || fault == FAULT_DISK_COPIED;
 }
 
-/* A damaged disk of which there is a copy, or an older state, can make a node guess (salvage.h, (4)), and then totals
- * are not judged. So a run has one kind or the other, unless both were asked for in every run. */
-static void draw_one_kind(struct run *r)
-{
-    bool forks = false, damages = false, sure_forks = false, sure_damages = false;
-    for (uint32_t i = 0; i < FAULT_COUNT; i++) {
-        forks |= makes_fork(i) && r->every_ms[i] > 0;
-        damages |= is_damage(i) && r->every_ms[i] > 0;
-        sure_forks |= makes_fork(i) && is_sure[i];
-        sure_damages |= is_damage(i) && is_sure[i];
-    }
-    if (!forks || !damages || (sure_forks && sure_damages)) return;
-    bool keeps_damage = sure_damages || (!sure_forks && run_draw(r, 2) == 0);
-    for (uint32_t i = 0; i < FAULT_COUNT; i++) {
-        if (keeps_damage ? makes_fork(i) : is_damage(i)) r->every_ms[i] = 0;
-    }
-}
-
 /* After such a fault less is checked, so most runs have none; and nobody goes for good in one that damages a disk,
  * since then all must be there to be judged. */
 void faults_draw(struct run *r)
@@ -85,7 +67,6 @@ void faults_draw(struct run *r)
         if (run_draw(r, 100) >= percent) continue;
         r->every_ms[i] = 500u << run_draw(r, 7);
     }
-    draw_one_kind(r);
     for (uint32_t i = 0; i < FAULT_COUNT; i++) r->damages |= is_damage(i) && r->every_ms[i] > 0;
     if (r->damages) r->every_ms[FAULT_REMOVE] = r->every_ms[FAULT_REMOVE_IN_DELTA] = 0;
     r->damaged_once = run_draw(r, 2) == 0;

@@ -123,7 +123,6 @@ enum err machine_start(struct sim *s, uint32_t node)
                     (unsigned long long)report.hole[0].offset);
     oracle_found(s, node, report.holes);
     m->up = true;
-    m->has_holes = report.holes > 0;
     m->paused = m->has_left = false;
     m->appended = m->written = m->synced = 0;
     m->write_scheduled = m->sync_scheduled = m->retry_scheduled = m->is_syncing = false;

@@ -36,6 +36,7 @@ sim_sources = files(
   'scenarios.c',
   'schedule.c',
   'stories_cluster.c',
+  'stories_damage.c',
   'stories_late.c',
   'stories_lone.c',
   'stories_reset.c',

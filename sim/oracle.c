@@ -218,6 +218,7 @@ void oracle_append(struct sim *s, uint32_t node, const struct action *action)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
     deeds_append(s, node, action);
+    if (s->damaged) oracle_note_hollow(s, node, action);
     if (s->options.unchecked) l->append_last = action->as.append.number;
     if (s->options.unchecked) return;
     l->appends = sim_grow(l->appends, &l->appends_cap, l->appends_count, sizeof *l->appends);

@@ -52,6 +52,31 @@ void oracle_lost(struct sim *s, uint32_t node)
     l->is_behind = !s->options.async;
 }
 
+/* Who claims what stands behind a hole claims the hole too (salvage.h, (4)), and so will all others. */
+void oracle_note_hollow(struct sim *s, uint32_t node, const struct action *append)
+{
+    const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
+    for (uint32_t i = 0; i < append->as.append.count; i++) {
+        const struct record *r = &append->as.append.records[i];
+        struct block_reader block;
+        if (r->kind != RECORD_PEER) continue;
+        REQUIRE(block_open(&block, bytes_of(r->bytes->ptr, r->bytes->len)) == ERR_OK);
+        const struct known *known = replicas_known(replicas, replicas_find(replicas, &block.head.replica));
+        if (block.head.count > 0 || block.head.to > known->unclaimed) continue;
+        s->hollow = sim_grow(s->hollow, &s->hollow_cap, s->hollow_count, sizeof *s->hollow);
+        s->hollow[s->hollow_count++] = block.head.nonce;
+    }
+}
+
+/* A claim of that boot does not say that all is there. Nonce 0 may be any. */
+static bool is_hollow(const struct sim *s, uint64_t nonce)
+{
+    for (uint32_t i = 0; i < s->hollow_count; i++) {
+        if (!nonces_differ(s->hollow[i], nonce)) return true;
+    }
+    return false;
+}
+
 /* The most that the node has of what the boot wrote. */
 static uint64_t known_of_boot(const struct replicas *replicas, uint64_t nonce)
 {
@@ -71,7 +96,7 @@ static uint64_t known_of_boot(const struct replicas *replicas, uint64_t nonce)
 static bool is_back(const struct sim *s, const struct replicas *replicas, const struct had *had)
 {
     const uint64_t known = had->nonce != 0 ? known_of_boot(replicas, had->nonce) : 0;
-    if (known == 0 || known < had->to) return false;
+    if (known == 0 || known < had->to || is_hollow(s, had->nonce)) return false;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct node *other = sim_machine(s, i)->node;
         if (other && known_of_boot(node_replicas(other), had->nonce) > known) return false;
@@ -84,8 +109,8 @@ int64_t oracle_floor(struct sim *s, uint32_t node, uint32_t counter)
     struct ledger *l = &sim_machine(s, node)->ledger;
     const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
     uint32_t back = 0;
-    /* Of a copied disk that was a guess: its base may hide what another wrote (salvage.h, (4)). */
-    if (s->taken_over > 0 && s->disks_old + s->disks_copied > 0) return 0;
+    /* An entry without its trail may hide one of another history (salvage.h, (6)). */
+    if (s->guessed > 0 && s->disks_old + s->disks_copied > 0) return 0;
     while (l->is_behind && back < l->had_count && is_back(s, replicas, &l->had[back])) back++;
     if (back == l->had_count) l->is_behind = false;
     const int64_t before = l->is_behind ? 0 : l->shown_before[counter];

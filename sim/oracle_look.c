@@ -201,7 +201,7 @@ static void check_ids(struct sim *s, uint32_t node)
 {
     uint32_t ids = replicas_count(node_replicas(sim_machine(s, node)->node)) - 1;
     s->tally->checks[CHECK_IDS_BOUNDED]++;
-    if (ids > (s->options.nodes + s->disks_lost) * (1u + sim_machine(s, node)->has_holes))
+    if (ids > s->options.nodes + s->disks_lost)
         oracle_fail(s, node, "IDS_BOUNDED", "%u replica ids of %u nodes, %u of which lost a disk", ids,
                     s->options.nodes, s->disks_lost);
 }

@@ -73,12 +73,11 @@ static bool are_all_here(const struct sim *s)
     return true;
 }
 
-/* What was taken over is right if there was one damage, and nobody else had the same history (salvage.h, (4)). A notice
- * says that it was done: without one nothing is excused. */
+/* Entries whose trail was destroyed are right if there is one history (salvage.h, (6)). A notice says that there are
+ * such: without one nothing is excused. */
 static bool was_guessed(const struct sim *s)
 {
-    if (s->disks_old + s->disks_copied > 0) return s->taken_over > 0;
-    return s->damaged > 1 && s->taken_over > 1;
+    return s->guessed > 0 && s->disks_old + s->disks_copied > 0;
 }
 
 /* Whatever was lost, nothing counts twice. */
@@ -229,8 +228,7 @@ void oracle_check_rest(struct sim *s)
         if (!s->options.unchecked) check_lines(s, i);
         past_check_rest(s, i);
         uint32_t ids = replicas_count(node_replicas(sim_machine(s, i)->node)) - 1;
-        if (ids > ids_most * (1u + sim_machine(s, i)->has_holes))
-            oracle_fail(s, i, "IDS_BOUNDED", "%u replica ids, at most %u", ids, ids_most);
+        if (ids > ids_most) oracle_fail(s, i, "IDS_BOUNDED", "%u replica ids, at most %u", ids, ids_most);
         uint64_t mine = picture_of(s, i, false);
         s->tally->checks[CHECK_REST_EQUAL]++;
         if (!first && mine != picture) oracle_fail(s, i, "REST_EQUAL", "it holds other entries than the first");

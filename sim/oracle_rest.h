@@ -31,6 +31,7 @@ struct had {
  * before until it has heard again of all that it knew; from then on nothing of what it ever showed may be missing. */
 void oracle_ends(struct sim *s, uint32_t node); /* the node is still there */
 void oracle_lost(struct sim *s, uint32_t node); /* its next life may know less */
+void oracle_note_hollow(struct sim *s, uint32_t node, const struct action *append);
 int64_t oracle_floor(struct sim *s, uint32_t node, uint32_t counter);
 
 /* It may show what others have let go of. */

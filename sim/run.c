@@ -332,7 +332,7 @@ static void check_memory(struct run *r)
     }
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         uint64_t seqs = sim_is_up(s, i) ? oracle_seqs_of(s, i) : 0;
-        if (seqs > entries) entries = seqs; /* also what was taken over from a damaged disk */
+        if (seqs > entries) entries = seqs; /* after damage deeds are not followed */
     }
     uint64_t most =
         nodes * (NODE_BYTES_MOST + nodes * (LINK_BYTES_MOST + ids * ID_BYTES_MOST) + entries * PLACE_BYTES_MOST);

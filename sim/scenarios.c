@@ -56,6 +56,7 @@ static const struct scenario scenarios[] = {
     { "SIM-14", "clocks are years off and jump", story_wild_clocks },
     { "SIM-15", "a sync fails, the cache still shows the data, then the power goes", story_failed_sync },
     { "SIM-16", "a bit or a sector of the journal is lost: all is there, or a new replica id", story_damaged_journal },
+    { "SIM-16b", "... of a disk that is also copied and put back: no increment counts twice", story_damaged_copies },
     { "SIM-17", "one of five is off for a hundred hours under load", story_long_absence },
     { "SIM-17b", "... while names are used once and deleted, until it is struck off", story_absence_under_resets },
     { "SIM-18", "a receiver crashes right after saying what is on its disk", story_crash_after_word },

@@ -27,7 +27,6 @@ void story_tiny_frames(uint64_t seed, struct tally *tally);
 void story_old_frames(uint64_t seed, struct tally *tally);
 void story_everything_twice(uint64_t seed, struct tally *tally);
 void story_failed_sync(uint64_t seed, struct tally *tally);
-void story_damaged_journal(uint64_t seed, struct tally *tally);
 void story_crash_after_word(uint64_t seed, struct tally *tally);
 void story_disk_goes_back(uint64_t seed, struct tally *tally);
 void story_others_meet_first(uint64_t seed, struct tally *tally);
@@ -35,6 +34,10 @@ void story_disk_is_copied(uint64_t seed, struct tally *tally);
 void story_settled_copies_meet(uint64_t seed, struct tally *tally);
 void story_settled_copies_are_met_by_others(uint64_t seed, struct tally *tally);
 void story_own_history_lost(uint64_t seed, struct tally *tally);
+
+/* stories_damage.c */
+void story_damaged_journal(uint64_t seed, struct tally *tally);
+void story_damaged_copies(uint64_t seed, struct tally *tally);
 
 /* stories_reset.c */
 void story_resets_in_partitions(uint64_t seed, struct tally *tally);

@@ -106,7 +106,7 @@ static void note(struct sim *s, uint32_t node, const struct notice *notice)
     struct machine *m = sim_machine(s, node);
     m->notices[notice->kind]++;
     if (notice->kind == NOTICE_HISTORIES) oracle_alarm(s, node);
-    if (notice->kind == NOTICE_TAKEN_OVER) s->taken_over++;
+    if (notice->kind == NOTICE_GUESSED) s->guessed++;
     m->notice_last[notice->kind] = *notice;
     sim_moment(s, node, names[notice->kind], notice->number, 0);
     oracle_notice(s, node, notice);
@@ -424,6 +424,7 @@ void sim_free(struct sim *s)
     actions_release(&s->actions);
     buffer_release(&s->expanded);
     schedule_release(&s->schedule);
+    free(s->hollow);
     free(s->machines);
     free(s);
 }

@@ -38,8 +38,6 @@ enum blow { BLOW_NONE, BLOW_KILL, BLOW_POWER, BLOW_IN_DELTA };
 struct machine {
     bool up, paused, disk_held, is_diskless, stopped_for_good;
     bool has_left;     /* it was told that it is not needed any more */
-    bool has_holes;    /* in its journal, when it started: until the next start there may be another id for each
-                        * replica (salvage.c, witness_block) */
     uint64_t ended_ms; /* its last life */
     bool outside;      /* of those that are healed: nothing is asked of it */
     uint32_t life;     /* rises with each start and end */
@@ -103,12 +101,14 @@ struct sim {
     struct deeds deeds;
     uint64_t operations; /* ids of operations, from 1 */
     uint32_t disks_lost, disks_old, disks_copied;
-    bool rests;          /* all agree, and nothing is under way */
-    bool follows;        /* what clients did, in deeds.h; only `unchecked` runs do not from the start */
-    uint32_t damaged;    /* so often a disk was; then holes are no surprise */
-    uint32_t taken_over; /* so often a node took its own entries over from behind damage */
-    bool histories;      /* NOTICE_HISTORIES: two histories can not be told apart, and stay apart */
-    bool lossy;          /* answered increments may be lost by right: a disk was, or power under `async` */
+    bool rests;       /* all agree, and nothing is under way */
+    bool follows;     /* what clients did, in deeds.h; only `unchecked` runs do not from the start */
+    uint32_t damaged; /* so often a disk was; then holes are no surprise */
+    uint32_t guessed; /* so often damage left entries without their trail (salvage.h, (6)) */
+    uint64_t *hollow; /* oracle_floor.c: boots of which a node has claimed more than it had */
+    uint32_t hollow_count, hollow_cap;
+    bool histories; /* NOTICE_HISTORIES: two histories can not be told apart, and stay apart */
+    bool lossy;     /* answered increments may be lost by right: a disk was, or power under `async` */
     uint32_t audit_next;
     const struct shared *frame_checked; /* in this step: the same one goes to several peers */
     struct buffer expanded;             /* by oracle_frame_expanded */

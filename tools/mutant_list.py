@@ -519,9 +519,9 @@ MUTANTS = (
     Mutant(
         "base_is_not_checked",
         "a block of another history is refused: its base is the boot that wrote what is here",
-        "src/node/fork.c",
-        "    uint64_t expected = accepted == head->from ? head->base : head->nonce;\n",
-        "    uint64_t expected = accepted == head->from ? 0 : head->nonce; /* it goes on from here */\n",
+        "src/count/block.c",
+        "seq == head->from ? head->base : head->nonce);\n",
+        "seq == head->from ? 0 : head->nonce); /* it goes on from here */\n",
         always=FORKS),
     Mutant(
         "split_without_older_versions",

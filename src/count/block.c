@@ -74,6 +74,11 @@ static bool head_is_bare(const struct block_head *head)
 
 /* Writing */
 
+bool block_fits(const struct block_head *head, const struct trail *trail, uint64_t seq)
+{
+    return !nonces_differ(trail_nonce_at(trail, seq), seq == head->from ? head->base : head->nonce);
+}
+
 void block_begin(struct block_writer *w, struct buffer *out, const struct block_head *head)
 {
     REQUIRE(head->kind == BLOCK_DELTA || head->kind == BLOCK_SNAPSHOT);

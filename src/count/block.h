@@ -39,6 +39,9 @@ struct block_head {
     uint32_t count;
 };
 
+/* The delta is of the history that the trail tells, by a seq from its `from` to its `to` that the trail reaches. */
+bool block_fits(const struct block_head *head, const struct trail *trail, uint64_t seq);
+
 /* Writing: begin, put any number of entries, end. Errors are remembered by the buffer. */
 struct block_writer {
     struct buffer *out;

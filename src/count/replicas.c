@@ -194,6 +194,11 @@ void replicas_raise_floor(struct replicas *r, uint32_t index, uint64_t seq)
     if (seq > known->floor) known->floor = seq;
 }
 
+void replicas_set_unclaimed(struct replicas *r, uint32_t index, uint64_t seq)
+{
+    known_of(r, index)->unclaimed = seq;
+}
+
 void replicas_note_part(struct replicas *r, uint32_t index, bool is_part)
 {
     known_of(r, index)->is_part = is_part;
@@ -244,6 +249,8 @@ enum err replicas_split_last(struct replicas *r, uint32_t index, uint32_t to)
     if (from->durable > start && from->durable > rest->durable) rest->durable = from->durable;
     if (from->floor > start && from->floor > rest->floor) rest->floor = from->floor;
     if (from->floor > start) from->floor = start;
+    if (from->unclaimed > start && from->unclaimed > rest->unclaimed) rest->unclaimed = from->unclaimed;
+    if (from->unclaimed > start) from->unclaimed = start;
     rest->is_part |= from->is_part;
     rest->nonce = trail_nonce_at(rest_trail, rest->known);
     if (from->known > start) from->known = start;

@@ -10,7 +10,9 @@
  *  (4) print: a fingerprint of the entries that are held: equal sets of seqs have equal ones. Whoever knows as much has
  *      the same entries, once it has all that superseded what it was not sent any more; see node/chase.c.
  *  (5) A replica may be split: what its last boot wrote becomes a replica of its own, see trail.h. That alone lowers
- *      `known`. */
+ *      `known`.
+ *  (6) unclaimed: behind a hole of the journal entries up to this seq are held too, and the trail says who wrote them;
+ *      but some may be missing, so nobody is told (node/salvage.h). It means nothing once `known` has reached it. */
 #ifndef QUIPU_COUNT_REPLICAS_H
 #define QUIPU_COUNT_REPLICAS_H
 
@@ -24,7 +26,7 @@
 #define REPLICA_NONE 0u
 
 struct known {
-    uint64_t known, durable, nonce, print;
+    uint64_t known, durable, nonce, print, unclaimed;
     uint64_t bare;  /* as print, of bare entries (tidy.h). These are not in print, since they go sooner or later */
     uint64_t floor; /* some of those up to here have gone, or were never heard of: see node/behind.c */
     bool is_part;   /* all there was of it was sent anew, and the end has not come: what is written all the time may be
@@ -32,6 +34,12 @@ struct known {
     uint32_t filling;  /* blocks of entries below `known` that are held, and not on disk yet */
     uint64_t fork_end; /* one past what replicas_note_fork was told; 0: nothing */
 };
+
+/* No entry above this is held. */
+static inline uint64_t known_reach(const struct known *known)
+{
+    return known->unclaimed > known->known ? known->unclaimed : known->known;
+}
 
 struct replicas;
 
@@ -52,6 +60,7 @@ const struct known *replicas_known(const struct replicas *r, uint32_t index);
 void replicas_raise_known(struct replicas *r, uint32_t index, uint64_t seq, uint64_t nonce);
 /* seq: at most known. */
 void replicas_raise_durable(struct replicas *r, uint32_t index, uint64_t seq);
+void replicas_set_unclaimed(struct replicas *r, uint32_t index, uint64_t seq);
 
 /* A block brought what is below `known`; or one that did is on disk. */
 void replicas_note_filling(struct replicas *r, uint32_t index, bool is_on_disk);

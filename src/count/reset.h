@@ -47,29 +47,6 @@ bool entry_covers(const struct entry *own, struct base base);
  * of this seq beats all that others have seen before. ERR_NOMEM changes nothing. */
 MUST_USE enum err entry_renew(struct entry *own, uint64_t seq_open, bool is_nothing);
 
-/* Moves a share that was found behind a hole of this node's journal into `own`, whose replica is new: own gets what the
- * share adds, a base that says so, and what the share's resets had observed. `lost` is (replica, entry); `shares` are
- * all that this node has of the counter, own among them and without `lost` itself, though an older version may be
- * there.
- *
- * With the base for (seq, net) of `lost`, whatever anybody holds of that replica comes to the same: a version up to seq
- * counts 0 beside it, a newer one what it has more. If a base up to that seq is known already the share was moved
- * before, or a reset has cleared it, and nothing is added: so the same share can be moved any number of times, and of
- * several versions the newest is to be moved first (it knows of the share's own resets).
- * That holds as long as only one replica moves it, which is why a node does so with its own former shares only: of two
- * bases for one share the higher counts, yet both amounts would.
- *
- * The share's bases go along with what it adds, also those that this node knows from elsewhere: that may rest on what
- * the share had taken over itself, which a peer would count twice until it has heard of that too. Otherwise
- * observations (bases, assignment, deadline) are taken over where they are later than what is known. Two things are not
- * kept: a counter that had been deleted may be there again, with the value 0; and what a reset had observed of the
- * share, one elsewhere or in a version of it that was lost, counts again if this node does not know of that reset.
- *
- * *ret_changed: own is different. ERR_RANGE: net would leave NET_MAX. After an error nothing has changed. */
-MUST_USE enum err entry_inherit(struct entry *own, uint64_t seq_open, uint32_t own_replica,
-                                const struct replicas *replicas, const struct share *lost, const struct share *shares,
-                                uint32_t count, bool *ret_changed);
-
 /* The commit's seq takes the place of seq_open; extras that say nothing go. Only for an entry that was changed since
  * the last seal. */
 void entry_seal(struct entry *own, uint64_t seq_open, uint64_t seq);

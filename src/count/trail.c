@@ -118,8 +118,7 @@ bool trail_fork(const struct trail *a, uint64_t a_known, const struct trail *b, 
     uint64_t common = a_known < b_known ? a_known : b_known;
     uint64_t at = 0;
     while (at < common) {
-        uint64_t a_nonce = trail_nonce_at(a, at + 1), b_nonce = trail_nonce_at(b, at + 1);
-        if (a_nonce != b_nonce && a_nonce != 0 && b_nonce != 0) break;
+        if (nonces_differ(trail_nonce_at(a, at + 1), trail_nonce_at(b, at + 1))) break;
         uint64_t a_end = trail_end_after(a, at), b_end = trail_end_after(b, at);
         uint64_t end = a_end < b_end ? a_end : b_end;
         at = end < common ? end : common;

@@ -31,7 +31,14 @@ struct trail {
     uint32_t count, cap;
     uint64_t firm, pledged;
     uint64_t firm_kept, pledged_kept; /* as far as that is on this node's disk: others are told no more */
+    bool is_guessed;                  /* at recovery: damage has taken some of it (node/salvage.h) */
 };
+
+/* They are surely two boots: 0 is one that nobody remembers. */
+static inline bool nonces_differ(uint64_t nonce, uint64_t other)
+{
+    return nonce != other && nonce != 0 && other != 0;
+}
 
 void trail_release(struct trail *t);
 /* The boot that wrote seq; 0 if that is not known, as of seq 0. */

@@ -134,7 +134,7 @@ struct snapshot_options {
 };
 
 MUST_USE enum err snapshot_begin(const struct snapshot_options *options, struct snapshot **ret_snapshot);
-/* A record of the caller's, before the first step: identity, vector, members. */
+/* A record of the caller's, before the first step. It stands at both ends, where no one damage reaches it. */
 MUST_USE enum err snapshot_append(struct snapshot *s, uint8_t kind, struct bytes record);
 MUST_USE enum err snapshot_finish(struct snapshot *s);
 void snapshot_free(struct snapshot *s); /* removes it unfinished, or what it has replaced; NULL is fine */

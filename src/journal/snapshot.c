@@ -18,6 +18,7 @@ struct snapshot {
     struct place place;
     uint64_t first_block; /* of the segment */
     struct buffer pending;
+    struct buffer again;    /* the caller's records, for the end */
     uint64_t bytes, blocks; /* written */
     uint64_t synced_bytes;
     bool is_walked, is_finished;
@@ -96,18 +97,23 @@ enum err snapshot_begin(const struct snapshot_options *options, struct snapshot 
     return ERR_OK;
 }
 
-enum err snapshot_append(struct snapshot *s, uint8_t kind, struct bytes record)
+static enum err append_to(struct buffer *blocks, uint8_t kind, struct bytes record)
 {
     REQUIRE(kind >= 1 && kind <= SEGMENT_KIND_MAX);
-    if (record.len > JOURNAL_RECORD_BYTES_MAX) return ERR_TOO_LONG;
-    return segment_append(&s->pending, kind, record);
+    return record.len > JOURNAL_RECORD_BYTES_MAX ? ERR_TOO_LONG : segment_append(blocks, kind, record);
+}
+
+enum err snapshot_append(struct snapshot *s, uint8_t kind, struct bytes record)
+{
+    const enum err err = append_to(&s->pending, kind, record);
+    return err == ERR_OK ? append_to(&s->again, kind, record) : err;
 }
 
 static enum err take_block(void *context, uint32_t replica, struct bytes block)
 {
     struct snapshot *s = context;
     (void)replica; /* the block names it */
-    return snapshot_append(s, s->options.entries_kind, block);
+    return append_to(&s->pending, s->options.entries_kind, block);
 }
 
 static enum err write_pending(struct snapshot *s)
@@ -136,7 +142,9 @@ enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done)
 
 static enum err write_footer(struct snapshot *s)
 {
-    enum err err = segment_append(&s->pending, SEGMENT_KIND_FOOTER, bytes_of(NULL, 0));
+    buffer_bytes(&s->pending, buffer_view(&s->again));
+    enum err err = buffer_end(&s->pending);
+    if (err == ERR_OK) err = segment_append(&s->pending, SEGMENT_KIND_FOOTER, bytes_of(NULL, 0));
     if (err == ERR_OK) err = write_pending(s);
     return err == ERR_OK ? snapshot_sync(s) : err;
 }
@@ -230,5 +238,6 @@ void snapshot_free(struct snapshot *s)
     j->snapshot_under_way = false;
     collector_free(s->collector);
     buffer_release(&s->pending);
+    buffer_release(&s->again);
     mem_free(s);
 }

@@ -110,6 +110,11 @@ static void note_part(struct node *n, uint32_t replica, bool is_part)
     }
 }
 
+void behind_lacks(struct node *n, uint32_t replica)
+{
+    note_part(n, replica, true);
+}
+
 /* Whoever lacks nothing of it has just the same. Before the floor is reached that says nothing of what is to come. */
 static void look_for_whole(struct node *n, uint32_t replica)
 {
@@ -236,10 +241,8 @@ static bool put_stale(struct node *n, struct walk *walk, uint32_t replica)
         more = keyspace_put_stale(n->keyspace, walk, WALK_CELLS, replica, n->syncs[replica].behind, &block);
     const bool is_any = block.count > 0;
     block_end(&block, block.seq_max);
-    if (buffer_end(&out) == ERR_OK) item.bytes = shared_copy(buffer_view(&out));
+    node_fail(n, is_any ? incoming_add_written(&n->incoming, &item, &out) : buffer_end(&out));
     buffer_release(&out);
-    if (!item.bytes || (is_any && incoming_add(&n->incoming, &item) != ERR_OK)) n->failed = true;
-    if (!is_any || n->failed) shared_drop(item.bytes);
     return more && !n->failed;
 }
 
@@ -265,8 +268,9 @@ static void clear_stale(struct node *n, struct peer_link *l)
 static bool is_another_history(struct node *n, struct peer_link *l, const struct incoming *item)
 {
     struct replica_sync *sync = &n->syncs[item->replica];
-    const uint64_t common = item->head.to < sync->accepted ? item->head.to : sync->accepted;
-    if (item->head.from >= common || fork_block_fits(n, l, item, common)) return false;
+    const uint64_t unclaimed = replicas_known(n->replicas, item->replica)->unclaimed;
+    if ((item->head.from >= sync->accepted && item->head.from >= unclaimed) || fork_block_fits(n, l, item))
+        return false;
     sync->behind = 0;
     give_up(n);
     return true;

@@ -83,7 +83,7 @@ static void mend(struct node *n, uint32_t replica)
         struct claim claim = digest_claim(&l->digest, replica);
         if (l->stage != LINK_TALKING || claim.gone || claim.known != known->known) continue;
         const uint64_t print = l->digest.knows_bare ? known->print : known->print ^ known->bare;
-        if (claim.nonce != known->nonce) continue;
+        if (nonces_differ(claim.nonce, known->nonce)) continue;
         fork_pledge(n, replica, 0, claim.firm); /* it may have been said before so much was known here */
         if (claim.print == print) continue;
         send_want(n, l, replica, 0, 0);
@@ -134,6 +134,15 @@ static void mend_end(struct node *n, struct replica_sync *sync)
     sync->mend_ms = 0;
 }
 
+/* Peers have given what they had of a hole in the journal, and have had the time to say what they have dropped. */
+static void claim_unclaimed(struct node *n, uint32_t replica)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->stage == LINK_TALKING && !n->links[i]->digest.heard_whole) return;
+    }
+    if (++n->syncs[replica].spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);
+}
+
 /* Asks for a replica that a peer has more of, unless its owner is pushing it or an earlier request is being served. */
 static void chase(struct node *n, uint32_t replica)
 {
@@ -145,7 +154,12 @@ static void chase(struct node *n, uint32_t replica)
     sync->seen_accepted = sync->accepted;
     if (moved) sync->compared = false;
     sync->stalled_rounds = source && !moved ? sync->stalled_rounds + 1 : 0;
-    if (!source && !moved) mend(n, replica);
+    if (source || moved)
+        sync->spent_rounds = 0;
+    else if (replicas_known(n->replicas, replica)->unclaimed > sync->accepted)
+        claim_unclaimed(n, replica);
+    else
+        mend(n, replica);
     if (!source || moved) return;
     if (sync->behind > 0 && digest_claim(&source->digest, replica).known >= sync->behind) return; /* behind.c asks it */
     struct peer_link *owner = link_of_owner(n, replica);

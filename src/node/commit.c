@@ -15,6 +15,9 @@
 #include "node/gossip.h"
 #include "node/internal.h"
 
+#define TRAIL_EACH_BYTES (8u << 10) /* more than a sector: no single one has all that tells where a boot began */
+#define TRAIL_AGAIN_BYTES (64u << 10)
+
 static struct commit *commit_at(struct commits *c, uint32_t index)
 {
     return &c->items[(c->first + index) & (c->cap - 1)];
@@ -32,6 +35,14 @@ enum err incoming_add(struct incoming_list *list, const struct incoming *item)
     list->items[list->count++] = *item;
     list->bytes += item->bytes->len;
     return ERR_OK;
+}
+
+enum err incoming_add_written(struct incoming_list *list, struct incoming *item, struct buffer *block)
+{
+    item->bytes = buffer_end(block) == ERR_OK ? shared_copy(buffer_view(block)) : NULL;
+    const enum err err = item->bytes ? incoming_add(list, item) : ERR_NOMEM;
+    if (err != ERR_OK) shared_drop(item->bytes);
+    return err;
 }
 
 void incoming_release(struct incoming_list *list)
@@ -153,11 +164,26 @@ static void members_record(struct node *n, struct record *records, uint32_t *cou
     n->members_changed = n->identity_changed = false;
 }
 
+/* The own trail follows the identity, each of the first own blocks behind that, and then one now and then: what damage
+ * leaves of a journal is to say which boots wrote it (salvage.h). */
+static void trail_record(struct node *n, const struct commit *c, bool is_first, struct record *records, uint32_t *count)
+{
+    uint64_t *bytes = &n->commits.traced_bytes;
+    if (is_first) *bytes = 0;
+    const uint64_t before = *bytes;
+    *bytes += c->blocks_count > 0 ? TRAIL_AGAIN_BYTES : c->frame ? c->frame->len : 0;
+    const bool is_due = before < TRAIL_EACH_BYTES || before / TRAIL_AGAIN_BYTES != *bytes / TRAIL_AGAIN_BYTES;
+    if (n->own_seq == 0 || !(is_first || (is_due && *bytes > before))) return;
+    struct record *record = &records[(*count)++];
+    *record = identity_trail_record(n);
+    if (record->bytes) *bytes += record->bytes->len;
+}
+
 static void commit_emit(struct node *n, struct commit *c)
 {
     uint32_t held = n->commits.held_count;
     uint32_t others = held + c->blocks_count + c->incoming.count;
-    struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 2 + others) * sizeof *records);
+    struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 3 + others) * sizeof *records);
     struct action *a = records ? node_act(n, ACTION_APPEND) : NULL;
     if (!a) {
         mem_free(records);
@@ -168,12 +194,14 @@ static void commit_emit(struct node *n, struct commit *c)
     for (uint32_t i = 0; i < held; i++) records[count++] = n->commits.held[i];
     n->commits.held_count = 0;
     if (n->tidy.floors_due) records[count++] = behind_record(n);
-    if (c->number == 1 || n->members_changed || n->identity_changed) members_record(n, records, &count);
+    const bool has_identity = c->number == 1 || n->identity_changed;
+    if (has_identity || n->members_changed) members_record(n, records, &count);
     if (c->frame)
         records[count++] =
             (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->frame), .skip = FRAME_HEAD_BYTES };
     for (uint32_t i = 0; i < c->blocks_count; i++)
         records[count++] = (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->blocks[i]) };
+    trail_record(n, c, has_identity, records, &count);
     for (uint32_t i = 0; i < c->incoming.count; i++)
         records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
     /* Behind the entries that they are about: a boot that begins is loose (trail_extend). */

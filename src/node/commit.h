@@ -45,6 +45,7 @@ struct commits {
     uint64_t drain;      /* this append is made also with nothing to write; 0: none */
     struct record *held; /* records that the next append begins with */
     uint32_t held_count;
+    uint64_t traced_bytes; /* of own blocks and trails, since the identity was written */
     enum snapshot_stage snapshot;
     uint64_t snapshot_after;   /* append that must be synced before the walk begins */
     uint64_t snapshot_segment; /* the boundary of the one under way, or of one that failed; 0: none */
@@ -65,5 +66,7 @@ void commit_snapshot_ended(struct node *n, enum err result);
 void commits_release(struct node *n);
 void incoming_release(struct incoming_list *list);
 MUST_USE enum err incoming_add(struct incoming_list *list, const struct incoming *item);
+/* The same for a block that this node has written itself: the item gets a copy of the buffer. */
+MUST_USE enum err incoming_add_written(struct incoming_list *list, struct incoming *item, struct buffer *block);
 
 #endif

@@ -31,16 +31,11 @@
 #define TRAIL_AGAIN_MS 1000u
 #define STEPS_AGAIN_MS 1000u /* that looks at all counters, and who joins hears of many boots */
 
-static bool differ(uint64_t nonce, uint64_t other)
-{
-    return nonce != other && nonce != 0 && other != 0; /* 0 is a boot that nobody remembers */
-}
-
 /* How much of a replica this node has to show. */
 static uint64_t held(const struct node *n, uint32_t replica)
 {
     const struct known *known = replicas_known(n->replicas, replica);
-    return replica == n->own ? known->durable : known->known;
+    return replica == n->own ? known->durable : known_reach(known);
 }
 
 /* How much of it there is, with what is on its way to the disk. Of the own replica whoever copied that disk may have
@@ -48,7 +43,8 @@ static uint64_t held(const struct node *n, uint32_t replica)
 static uint64_t reach(const struct node *n, uint32_t replica)
 {
     if (replica == n->own) return n->own_seq;
-    return replica < n->syncs_count ? n->syncs[replica].accepted : replicas_known(n->replicas, replica)->known;
+    const uint64_t accepted = replica < n->syncs_count ? n->syncs[replica].accepted : 0;
+    return accepted > held(n, replica) ? accepted : held(n, replica);
 }
 
 /* What the boot wrote was split off the replica. */
@@ -127,7 +123,7 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
     bool gone = is_gone(n, replica, item->nonce);
     bool fits = !gone;
     if (item->known <= reach(n, replica))
-        fits = fits && !differ(trail_nonce_at(trail, item->known), item->nonce);
+        fits = fits && !nonces_differ(trail_nonce_at(trail, item->known), item->nonce);
     else if (replica == n->own)
         fits = false; /* nobody knows more of this node than it wrote */
     l->digest.claims[replica].gone = gone;
@@ -142,37 +138,45 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
 bool fork_want_fits(struct node *n, struct peer_link *l, const struct want *want, uint32_t replica)
 {
     if (want->from > held(n, replica)) return true; /* there is nothing to send */
-    bool fits = !differ(trail_nonce_at(replicas_trail(n->replicas, replica), want->from), want->nonce);
+    bool fits = !nonces_differ(trail_nonce_at(replicas_trail(n->replicas, replica), want->from), want->nonce);
     if (!fits) tell_trail(n, l, replica, 0);
     return fits;
 }
 
-/* A replica that nothing is known of yet may be a part of another, split off elsewhere. Here that is to be done before
- * anything of it is taken in, or it would count twice. */
-static bool is_part_of_another(struct node *n, struct peer_link *l, uint32_t part)
+uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct boot **ret_boot)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct trail *trail = replicas_trail(n->replicas, i);
         for (uint32_t k = 0; k < trail->count && i != part; k++) {
             struct id128 id = trail_split_id(replicas_id(n->replicas, i), trail->boots[k].nonce);
             if (!id128_equal(&id, replicas_id(n->replicas, part))) continue;
-            n->syncs[part].is_elsewhere = trail->boots[k].start < trail->firm;
-            let_go(n, l, i, &trail->boots[k]);
-            return true;
+            *ret_boot = &trail->boots[k];
+            return i;
         }
     }
-    return false;
+    return REPLICA_NONE;
 }
 
-bool fork_block_fits(struct node *n, struct peer_link *l, const struct incoming *item, uint64_t accepted)
+/* A replica that nothing is known of yet may be a part of another, split off elsewhere. Here that is to be done before
+ * anything of it is taken in, or it would count twice. */
+static bool is_part_of_another(struct node *n, struct peer_link *l, uint32_t part)
+{
+    const struct boot *boot;
+    const uint32_t whole = fork_whole_of(n, part, &boot);
+    if (whole == REPLICA_NONE) return false;
+    n->syncs[part].is_elsewhere = boot->start < replicas_trail(n->replicas, whole)->firm;
+    let_go(n, l, whole, boot);
+    return true;
+}
+
+bool fork_block_fits(struct node *n, struct peer_link *l, const struct incoming *item)
 {
     const struct block_head *head = &item->head;
-    const struct trail *trail = replicas_trail(n->replicas, item->replica);
-    uint64_t expected = accepted == head->from ? head->base : head->nonce;
+    const uint64_t here = reach(n, item->replica), common = head->to < here ? head->to : here;
     bool gone = is_gone(n, item->replica, head->nonce);
-    bool fits = !gone && !differ(trail_nonce_at(trail, accepted), expected);
+    bool fits = !gone && block_fits(head, replicas_trail(n->replicas, item->replica), common);
     if (!fits) tell_trail(n, l, item->replica, gone ? head->nonce : 0);
-    return fits && (accepted > 0 || !is_part_of_another(n, l, item->replica));
+    return fits && (common > 0 || !is_part_of_another(n, l, item->replica));
 }
 
 /* A boot that was split off here, and that the peer never will: it has heard of it, and has said so. */
@@ -404,11 +408,9 @@ static void sync_reset(struct node *n, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
-    uint64_t known = replicas_known(n->replicas, replica)->known;
     forget_incoming(n, replica);
     recent_release(&sync->recent);
-    *sync = (struct replica_sync){ .accepted = known, .sources_knew = known > 0 ? known : UINT64_MAX };
-    recent_init(&sync->recent, replica == n->own ? RECENT_OWN_MAX : RECENT_PEER_MAX, known);
+    sync_init(n, replica, sync);
 }
 
 static enum err split_id(struct node *n, uint32_t replica, uint64_t nonce, uint32_t *ret_to)

@@ -11,7 +11,9 @@ struct node;
 /* Whether what a peer claims, asks for or sends belongs to the history that is here. If not it is told. */
 bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_item *item, uint32_t replica);
 bool fork_want_fits(struct node *n, struct peer_link *l, const struct want *want, uint32_t replica);
-bool fork_block_fits(struct node *n, struct peer_link *l, const struct incoming *item, uint64_t accepted);
+bool fork_block_fits(struct node *n, struct peer_link *l, const struct incoming *item); /* it leaves no gap */
+/* The replica that still has the boot of which `part` is made once that is split off; REPLICA_NONE if none has. */
+uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct boot **ret_boot);
 void fork_trail(struct node *n, struct peer_link *l, struct bytes body);
 /* The peer is to show its trail of the replica. */
 void fork_ask(struct node *n, struct peer_link *l, uint32_t replica);

@@ -13,6 +13,14 @@
 #include "node/fork.h"
 #include "node/internal.h"
 
+void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    *sync = (struct replica_sync){ .accepted = known->known,
+                                   .sources_knew = known_reach(known) > 0 ? known->known : UINT64_MAX };
+    recent_init(&sync->recent, replica == n->own ? RECENT_OWN_MAX : RECENT_PEER_MAX, known->known);
+}
+
 struct replica_sync *sync_of(struct node *n, uint32_t replica)
 {
     uint32_t count = replicas_count(n->replicas);
@@ -23,11 +31,7 @@ struct replica_sync *sync_of(struct node *n, uint32_t replica)
             n->failed = true;
             return NULL;
         }
-        for (uint32_t i = n->syncs_count; i < count; i++) {
-            uint64_t known = replicas_known(n->replicas, i)->known;
-            syncs[i] = (struct replica_sync){ .accepted = known, .sources_knew = known > 0 ? known : UINT64_MAX };
-            recent_init(&syncs[i].recent, i == n->own ? RECENT_OWN_MAX : RECENT_PEER_MAX, known);
-        }
+        for (uint32_t i = n->syncs_count; i < count; i++) sync_init(n, i, &syncs[i]);
         n->syncs = syncs;
         n->syncs_count = count;
     }
@@ -39,11 +43,13 @@ static enum err trail_note(struct node *n, const struct incoming *item)
 {
     const struct block_head *head = &item->head;
     struct trail *trail = replicas_trail(n->replicas, item->replica);
-    bool is_known = trail->count > 0 && trail_nonce_at(trail, head->from + 1) == head->nonce;
-    if (!is_known && trail->count > 0 && trail->boots[trail->count - 1].start > head->from) return ERR_OK;
-    if (is_known) return ERR_OK;
+    const uint64_t unclaimed = replicas_known(n->replicas, item->replica)->unclaimed;
+    const uint64_t from = head->from > unclaimed ? head->from : unclaimed; /* up to there the trail stays as it is */
+    if (head->to <= unclaimed) return ERR_OK;
+    if (trail->count > 0 && trail_nonce_at(trail, from + 1) == head->nonce) return ERR_OK;
+    if (trail->count > 0 && trail->boots[trail->count - 1].start > from) return ERR_OK;
     n->trails_changed = true;
-    return trail_extend(trail, head->from, head->nonce);
+    return trail_extend(trail, from, head->nonce);
 }
 
 /* Of the boots that wrote what is in the block or before it: the next may have begun here already. */
@@ -145,8 +151,9 @@ enum err gossip_join(struct node *n, struct incoming *item)
     const uint64_t print_before = known->print;
     const bool claims = head->kind == BLOCK_DELTA && head->from <= known->known && head->to > known->known;
     struct recent *recent = n->started ? &sync_of(n, item->replica)->recent : NULL;
-    /* It may bring what another left out of the same part (chase.c, mend), which has no place behind the others. */
-    const bool is_late = claims && recent && head->from < recent->top;
+    /* It may bring what another left out of the same part (chase.c, mend), which has no place behind the others; or
+     * claim what was here before it. */
+    const bool is_late = claims && recent && (head->from < recent->top || head->from < known->unclaimed);
     enum err err = block_open(&reader, bytes_of(item->bytes->ptr, item->bytes->len));
     REQUIRE(err == ERR_OK || !n->started); /* it was checked when it came in */
     if (err != ERR_OK) return err;
@@ -163,6 +170,17 @@ enum err gossip_join(struct node *n, struct incoming *item)
     if (recent && !claims) chase_mended(n, item->replica, print_before);
     if (n->started) stats_add(n->stats, STAT_peer_entries_in, head->count);
     return ERR_OK;
+}
+
+enum err gossip_keep(struct node *n, struct incoming *item)
+{
+    const struct known *known = replicas_known(n->replicas, item->replica);
+    if (item->head.from <= known->known) return gossip_join(n, item);
+    enum err err = trail_note(n, item);
+    if (item->head.to > known->unclaimed) replicas_set_unclaimed(n->replicas, item->replica, item->head.to);
+    if (err == ERR_OK) err = gossip_join(n, item);
+    if (err == ERR_OK) note_settled(n, item);
+    return err;
 }
 
 /* Reads the block through, so that nothing can fail once it is in the journal: every replica that it names is in the
@@ -214,7 +232,7 @@ static bool block_is_taken(struct node *n, struct peer_link *l, const struct inc
     if (head->from > accepted) chase_want(n, l, item->replica);
     if (head->from > accepted) return false;
     if (head->to <= accepted && !chase_mends(n, l, item)) return false;
-    return fork_block_fits(n, l, item, head->to < accepted ? head->to : accepted);
+    return fork_block_fits(n, l, item);
 }
 
 /* A list that names this replica and another one here would be read as one with a step (count/bases.h), or not at all.

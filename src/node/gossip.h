@@ -17,6 +17,8 @@ bool gossip_is_behind(struct node *n);
 bool gossip_has_source(struct node *n, uint32_t replica, uint64_t above); /* some peer claims more of it */
 /* The block is in the journal's file: its entries become visible and its claim holds. */
 MUST_USE enum err gossip_join(struct node *n, struct incoming *item);
+/* The same at recovery, for a delta that may stand behind a hole: then it stays unclaimed. */
+MUST_USE enum err gossip_keep(struct node *n, struct incoming *item);
 /* It is on disk: others may be told of what its writer held for settled (count/trail.h). */
 void gossip_settle(struct node *n, const struct incoming *item);
 

@@ -59,12 +59,28 @@ static void write_vector(const struct node *n, struct buffer *out)
 static void write_trails(const struct node *n, struct buffer *out)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        struct trail_item item = { *replicas_id(n->replicas, i), replicas_known(n->replicas, i)->known, 0, false };
+        struct trail_item item = { *replicas_id(n->replicas, i), known_reach(replicas_known(n->replicas, i)), 0,
+                                   false };
         struct trail trail = *replicas_trail(n->replicas, i);
         /* What came of a peer's later boots is not in the journal yet, and may never be. */
         while (i != n->own && trail.count > 0 && trail.boots[trail.count - 1].start >= item.known) trail.count--;
-        if (item.known > 0) trail_put(out, &item, &trail);
+        if (item.known > 0 || i == n->own) trail_put(out, &item, &trail);
     }
+}
+
+struct record identity_trail_record(struct node *n)
+{
+    const struct trail_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
+    const struct replica_sync *sync = &n->syncs[n->own];
+    struct trail trail = *replicas_trail(n->replicas, n->own);
+    struct buffer out = { 0 };
+    struct record record;
+    /* It must not take back what stands before it in the journal, and is not synced yet. */
+    trail_set_pledged(&trail, sync->pledge_due);
+    trail_set_firm(&trail, sync->firm_due);
+    trail_put(&out, &item, &trail);
+    record_from(n, RECORD_TRAILS, &out, &record);
+    return record;
 }
 
 /* Those that wait to be written; they are on disk with that append. */
@@ -191,29 +207,36 @@ static enum err recover_vector(struct node *n, struct bytes record)
     return ERR_OK;
 }
 
+/* Takes the trail over, unless blocks have said all that it does. */
+static enum err recover_trail(struct node *n, const struct trail_item *item, struct trail *trail)
+{
+    uint32_t replica;
+    enum err err = replicas_intern(n->replicas, &item->replica, &replica);
+    if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
+    if (n->salvage.is_damaged) err = salvage_meet(n, replica);
+    if (err != ERR_OK) return err;
+    const bool is_more = item->known > known_reach(replicas_known(n->replicas, replica));
+    if (!is_more && !n->salvage.is_damaged && replicas_trail(n->replicas, replica)->count > 0) return ERR_OK;
+    if (is_more) replicas_set_unclaimed(n->replicas, replica, item->known);
+    trail_release(replicas_trail(n->replicas, replica));
+    *replicas_trail(n->replicas, replica) = *trail;
+    *trail = (struct trail){ 0 };
+    return ERR_OK;
+}
+
 static enum err recover_trails(struct node *n, struct bytes record)
 {
     struct reader items;
+    enum err err = ERR_OK;
     reader_init(&items, record);
-    while (reader_left(&items) > 0) {
+    while (err == ERR_OK && reader_left(&items) > 0) {
         struct trail_item item;
-        struct trail trail;
-        uint32_t replica;
-        enum err err = trail_next(&items, &item, &trail);
-        if (err != ERR_OK) return err;
-        err = replicas_intern(n->replicas, &item.replica, &replica);
-        if (err != ERR_OK) {
-            trail_release(&trail);
-            return err == ERR_NOMEM ? err : ERR_CORRUPT;
-        }
-        if (n->salvage.is_damaged) { /* as with the vector: it goes with what is claimed */
-            trail_release(&trail);
-            continue;
-        }
-        trail_release(replicas_trail(n->replicas, replica));
-        *replicas_trail(n->replicas, replica) = trail;
+        struct trail trail = { 0 };
+        err = trail_next(&items, &item, &trail);
+        if (err == ERR_OK) err = recover_trail(n, &item, &trail);
+        trail_release(&trail);
     }
-    return items.failed ? ERR_CORRUPT : ERR_OK;
+    return err;
 }
 
 static enum err recover_pledges(struct node *n, struct bytes record)
@@ -253,7 +276,6 @@ static enum err recover_split(struct node *n, struct bytes record)
     if (err == ERR_OK) err = fork_split(n, replica, fork, nonce);
     if (n->own != own) n->own_recovered = 0; /* what went along is known of the new one */
     if (err == ERR_OK && nonce != 0) err = salvage_note_own(n, n->own);
-    salvage_forget_split(n, replica, fork);
     return err == ERR_OK || err == ERR_NOMEM ? err : ERR_CORRUPT;
 }
 
@@ -271,7 +293,7 @@ static enum err recover_block(struct node *n, uint8_t kind, struct bytes record)
     if (kind == RECORD_OWN) err = salvage_note_own(n, item.replica);
     item.bytes = err == ERR_OK ? shared_copy(record) : NULL;
     if (!item.bytes) return ERR_NOMEM;
-    err = salvage_takes_block(n, &item) ? salvage_keep_block(n, kind, &item) : gossip_join(n, &item);
+    err = n->salvage.is_damaged ? salvage_block(n, kind, &item) : gossip_join(n, &item);
     shared_drop(item.bytes);
     n->ahead_read += record.len;
     keyspace_foresee(n->keyspace, n->ahead_read, n->ahead_bytes);
@@ -348,7 +370,7 @@ static enum err settle_recovered(struct node *n)
     keyspace_foresee(n->keyspace, 0, 0);   /* from now on nobody knows */
     /* Own entries come without a gap, or a seq would be given twice; and there is always a next one. */
     if (n->own_recovered > n->own_seq && !n->salvage.is_damaged) return ERR_CORRUPT;
-    if (n->own_seq > OWN_SEQ_MAX) return ERR_CORRUPT;
+    if (replicas_known(n->replicas, n->own)->unclaimed > n->own_seq || n->own_seq > OWN_SEQ_MAX) return ERR_CORRUPT;
     const struct trail *trail = replicas_trail(n->replicas, n->own);
     if (trail->count > 0 && trail->boots[trail->count - 1].start > n->own_seq) return ERR_CORRUPT;
     fork_own_trail(n);
@@ -365,7 +387,7 @@ void node_was_restored(struct node *n, uint64_t seq)
 enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct actions *actions)
 {
     REQUIRE(!n->started);
-    keyspace_set_clock(n->keyspace, wall_ms * 1000); /* what had ended is not taken over */
+    keyspace_set_clock(n->keyspace, wall_ms * 1000);
     enum err err = salvage_finish(n);
     if (err == ERR_OK) err = take_identity(n);
     if (err == ERR_OK) err = settle_recovered(n);
@@ -384,7 +406,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
     salvage_notice(n);
     n->salvage.is_unrepaired = n->salvage.is_damaged;
-    /* The boot is on disk before a seq is given under its nonce. Only what was taken over behind a hole goes along. */
+    /* The boot is on disk before a seq is given under its nonce. */
     n->commits.gate = 1;
     commit_begin(n);
     roster_tick(n);

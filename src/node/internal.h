@@ -118,6 +118,7 @@ void node_fail(struct node *n, enum err err); /* ERR_OK is fine; ERR_NOMEM is re
 
 /* identity.c */
 struct record identity_pledges_record(struct node *n, uint64_t append);
+struct record identity_trail_record(struct node *n); /* of the own replica, up to the seq given last */
 struct record identity_split_record(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce);
 void identity_records(struct node *n, struct record *records, uint32_t *count, bool with_vector);
 #define IDENTITY_RECORDS_MAX 5u

@@ -30,8 +30,7 @@
     X(LEAVING, INFO)      /* this node is to leave: writes are refused until its peers have all of it */               \
     X(LEAVE_FAILED, WARN) /* detail: why; writes are taken again */                                                    \
     X(DAMAGED, ERROR)     /* the journal had holes; number: how many; detail: the first, and what the replica is */    \
-    X(TAKEN_OVER, ERROR) /* ... and so many entries behind them are the new replica's: right if no copy of the disk */ \
-                         /* wrote on, and a guess otherwise */                                                         \
+    X(GUESSED, ERROR)     /* ... and of so many replicas nothing says any more which boots wrote what is kept */       \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
     X(CLOCK_OFF, ERROR)  /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */      \
     X(CLOCK_RIGHT, INFO) /* ... and taken again */                                                                     \

@@ -138,6 +138,7 @@ static bool leave_is_safe(const struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (i >= n->syncs_count) continue; /* it was only heard of: there is nothing of it here */
         uint64_t seq = i == n->own ? n->own_seq : n->syncs[i].accepted;
+        if (replicas_known(n->replicas, i)->unclaimed > seq) return false; /* no peer can ask for that yet */
         if ((i == n->own || seq > 0) && !is_held_elsewhere(n, i, seq)) return false;
     }
     return true;

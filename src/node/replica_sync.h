@@ -19,6 +19,7 @@ struct replica_sync {
     uint64_t seen_accepted;          /* at the last round of gossip */
     uint64_t claimed;                /* no peer that is linked claims more */
     uint32_t stalled_rounds;
+    uint32_t spent_rounds;    /* in a row, at which no peer had more of it, and some of it was unclaimed */
     uint32_t ask_round, asks; /* at which of those a peer is asked; so often one was */
     link_id asked;            /* the last one */
     link_id mending;          /* over which older entries are taken in as well */
@@ -43,6 +44,8 @@ static inline bool sync_is_behind(const struct replica_sync *sync)
 }
 
 struct node;
+/* As for a replica of which nothing is under way. */
+void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync);
 /* NULL: no memory, `failed` is set. */
 struct replica_sync *sync_of(struct node *n, uint32_t replica);
 

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/alloc.h"
-#include "count/keyspace_inherit.h"
+#include "count/keyspace_drop.h"
 #include "count/keyspace_replica.h"
+#include "node/fork.h"
+#include "node/gossip.h"
 #include "node/internal.h"
 
 void salvage_release(struct node *n)
 {
-    incoming_release(&n->salvage.aside);
     mem_free(n->salvage.former);
-    mem_free(n->salvage.witness);
-    n->salvage.former = n->salvage.witness = NULL;
+    n->salvage.former = NULL;
     n->salvage.former_count = n->salvage.former_cap = 0;
-    n->salvage.witness_count = n->salvage.witness_cap = 0;
 }
 
 void salvage_hole(struct node *n, struct bytes where)
@@ -26,32 +25,27 @@ void salvage_hole(struct node *n, struct bytes where)
     s->own_is_whole = false;
 }
 
-static bool is_listed(const uint32_t *list, uint32_t count, uint32_t replica)
+static bool was_own(const struct node *n, uint32_t replica)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        if (list[i] == replica) return true;
+    for (uint32_t i = 0; i < n->salvage.former_count; i++) {
+        if (n->salvage.former[i] == replica) return true;
     }
     return false;
-}
-
-static enum err list_add(uint32_t **list, uint32_t *count, uint32_t *cap, uint32_t replica)
-{
-    if (is_listed(*list, *count, replica)) return ERR_OK;
-    if (*count == *cap) {
-        uint32_t grown_cap = *cap ? 2 * *cap : 4;
-        uint32_t *grown = mem_resize(*list, grown_cap * sizeof *grown);
-        if (!grown) return ERR_NOMEM;
-        *list = grown;
-        *cap = grown_cap;
-    }
-    (*list)[(*count)++] = replica;
-    return ERR_OK;
 }
 
 enum err salvage_note_own(struct node *n, uint32_t replica)
 {
     struct salvage *s = &n->salvage;
-    return list_add(&s->former, &s->former_count, &s->former_cap, replica);
+    if (was_own(n, replica)) return ERR_OK;
+    if (s->former_count == s->former_cap) {
+        const uint32_t cap = s->former_cap ? 2 * s->former_cap : 4;
+        uint32_t *grown = mem_resize(s->former, cap * sizeof *grown);
+        if (!grown) return ERR_NOMEM;
+        s->former = grown;
+        s->former_cap = cap;
+    }
+    s->former[s->former_count++] = replica;
+    return ERR_OK;
 }
 
 void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq)
@@ -60,102 +54,66 @@ void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq
     if (seq <= replicas_known(n->replicas, n->own)->known) n->salvage.own_is_whole = true;
 }
 
-bool salvage_takes_block(const struct node *n, const struct incoming *item)
+/* --- While the journal is read --- */
+
+/* (2) */
+static bool is_another_members(const struct node *n, uint32_t replica)
 {
-    if (!n->salvage.is_damaged || item->head.kind != BLOCK_DELTA) return false;
-    return item->head.from > replicas_known(n->replicas, item->replica)->known;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        if (member_counts(m) && id128_equal(&m->replica, replicas_id(n->replicas, replica)))
+            return !was_own(n, replica);
+    }
+    return false;
 }
 
-/* What others have reset, or put under a deadline, is to be known when this node's own entries are taken over. No claim
- * covers it, and it must not take the place of what is claimed: so it stands under another id, and goes with all that
- * is unclaimed. */
-static enum err witness_block(struct node *n, const struct incoming *item)
+/* Nothing of a part is taken in before its boot was split off here: so that was done, in the hole. */
+enum err salvage_meet(struct node *n, uint32_t replica)
 {
-    struct salvage *s = &n->salvage;
-    struct block_reader reader;
-    struct bytes name;
-    struct entry entry;
-    uint32_t witness;
-    cell_ref cell;
-    const struct id128 id = trail_split_id(replicas_id(n->replicas, item->replica), UINT64_MAX);
-    enum err err = replicas_intern(n->replicas, &id, &witness);
-    if (err == ERR_TOO_LONG) return ERR_OK; /* there is no room for one: better than not to start */
-    if (err == ERR_OK) err = list_add(&s->witness, &s->witness_count, &s->witness_cap, witness);
-    if (err == ERR_OK) err = block_open(&reader, bytes_of(item->bytes->ptr, item->bytes->len));
-    while (err == ERR_OK && (err = block_next(&reader, n->replicas, &name, &entry)) == ERR_OK) {
-        err = keyspace_join(n->keyspace, witness, keyspace_hash(n->keyspace, name), name, &entry, &cell);
-        extras_free(entry.extras);
-    }
-    return err == ERR_STALE ? ERR_OK : err;
+    const struct boot *boot;
+    if (known_reach(replicas_known(n->replicas, replica)) > 0) return ERR_OK;
+    const uint32_t whole = fork_whole_of(n, replica, &boot);
+    if (whole == REPLICA_NONE) return ERR_OK;
+    if (whole == n->own) n->salvage.own_is_whole = false;
+    const enum err err = fork_split(n, whole, boot->start, 0);
+    return err == ERR_OK || err == ERR_NOMEM ? err : ERR_CORRUPT;
 }
 
-enum err salvage_keep_block(struct node *n, uint8_t kind, const struct incoming *item)
+/* Whether the trail says who wrote everything up to the block's beginning, and that is the block's own history. */
+static bool is_traced(const struct trail *trail, uint64_t reach, const struct block_head *head)
 {
-    if (kind != RECORD_OWN) {
-        enum err sound = block_check(bytes_of(item->bytes->ptr, item->bytes->len));
-        return sound == ERR_OK ? witness_block(n, item) : sound;
-    }
-    enum err err = incoming_add(&n->salvage.aside, item);
-    if (err == ERR_OK) shared_hold(item->bytes);
-    return err;
+    if (head->from <= reach) return block_fits(head, trail, head->to < reach ? head->to : reach);
+    const struct boot *last = trail->count > 0 ? &trail->boots[trail->count - 1] : NULL;
+    return last && last->start < head->from && last->nonce == head->base;
 }
 
-/* Behind a hole it cannot be taken apart; and under the old id it would be of another history. */
-void salvage_forget_split(struct node *n, uint32_t replica, uint64_t fork)
+/* (6), unless the trail is still to come: nobody knows who wrote from `reach` on. */
+static enum err trail_guess(struct trail *trail, uint64_t reach)
 {
-    struct incoming_list *list = &n->salvage.aside;
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < list->count; i++) {
-        if (list->items[i].replica == replica && list->items[i].head.to > fork)
-            shared_drop(list->items[i].bytes);
-        else
-            list->items[kept++] = list->items[i];
-    }
-    list->count = kept;
+    trail->is_guessed = true;
+    return trail->count > 0 && trail->boots[trail->count - 1].start > reach ? ERR_CORRUPT
+                                                                            : trail_extend(trail, reach, 0);
 }
 
-/* Entries up to what is known by now are there. */
-static enum err inherit_block(struct node *n, const struct incoming *item)
+enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
 {
-    struct block_reader reader;
-    struct bytes name;
-    struct entry entry;
-    const uint64_t known = replicas_known(n->replicas, item->replica)->known;
-    enum err err = block_open(&reader, bytes_of(item->bytes->ptr, item->bytes->len));
-    while (err == ERR_OK && (err = block_next(&reader, n->replicas, &name, &entry)) == ERR_OK) {
-        bool has_moved = false;
-        if (entry.seq > known)
-            err = keyspace_inherit(n->keyspace, item->replica, keyspace_hash(n->keyspace, name), name, &entry,
-                                   &has_moved);
-        extras_free(entry.extras);
-        n->salvage.moved += has_moved;
+    const struct block_head *head = &item->head;
+    const struct bytes bytes = bytes_of(item->bytes->ptr, item->bytes->len);
+    if (head->kind != BLOCK_DELTA) return gossip_join(n, item);
+    if (head->from > replicas_known(n->replicas, item->replica)->known && is_another_members(n, item->replica))
+        return block_check(bytes);
+    enum err err = salvage_meet(n, item->replica);
+    if (err != ERR_OK) return err;
+    struct trail *trail = replicas_trail(n->replicas, item->replica);
+    const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
+    if (!is_traced(trail, reach, head)) {
+        if (kind != RECORD_OWN || head->from <= reach) return block_check(bytes); /* some peer had it */
+        err = trail_guess(trail, reach);
     }
-    return err == ERR_STALE ? ERR_OK : err;
+    return err == ERR_OK ? gossip_keep(n, item) : err;
 }
 
-/* What others have seen of a boot behind the hole reads right only while that is in the trail. */
-static enum err trails_foresee(struct node *n)
-{
-    enum err err = ERR_OK;
-    for (uint32_t i = 0; i < n->salvage.aside.count && err == ERR_OK; i++) {
-        const struct incoming *item = &n->salvage.aside.items[i];
-        struct trail *trail = replicas_trail(n->replicas, item->replica);
-        const struct boot *last = trail->count > 0 ? &trail->boots[trail->count - 1] : NULL;
-        if (last && (last->nonce == item->head.nonce || last->start > item->head.from)) continue;
-        err = trail_extend(trail, item->head.from, item->head.nonce);
-    }
-    return err == ERR_OK ? keyspace_read_steps(n->keyspace) : err;
-}
-
-static void trails_forget(struct node *n)
-{
-    for (uint32_t i = 0; i < n->salvage.aside.count; i++) {
-        const uint32_t replica = n->salvage.aside.items[i].replica;
-        const uint64_t known = replicas_known(n->replicas, replica)->known;
-        struct trail *trail = replicas_trail(n->replicas, replica);
-        while (trail->count > 0 && trail->boots[trail->count - 1].start >= known) trail->count--;
-    }
-}
+/* --- When it was read --- */
 
 static bool has_members(const struct node *n)
 {
@@ -165,44 +123,68 @@ static bool has_members(const struct node *n)
     return false;
 }
 
-/* A snapshot does not say which replicas were this node's own before the last. With nobody else there it is all the
- * same whose they were: what is here is nowhere else, and nobody else takes it over. */
-static enum err inherit_all(struct node *n)
+/* A snapshot's entries can be newer than its trails. The own ones are of the boot that made it; others had just come
+ * from a peer. Without any trail they had as well, unless that was destroyed at both ends, or written by 0.1.0 at one.
+ */
+static bool stays(void *context, uint32_t replica, uint64_t seq)
 {
-    struct salvage *s = &n->salvage;
-    enum err err = ERR_OK;
-    if (s->former_count == 0 || !has_members(n)) {
-        for (uint32_t i = 1; i < replicas_count(n->replicas) && err == ERR_OK; i++) {
-            if (i != n->own && !is_listed(s->witness, s->witness_count, i)) err = salvage_note_own(n, i);
-        }
+    struct node *n = context;
+    if (seq <= known_reach(replicas_known(n->replicas, replica))) return true;
+    const bool may_be_lost = n->salvage.holes > 1 || !has_members(n);
+    const bool is_untraced = may_be_lost && replicas_trail(n->replicas, replica)->count == 0;
+    if (!was_own(n, replica) && (!is_untraced || is_another_members(n, replica))) return false;
+    replicas_set_unclaimed(n->replicas, replica, seq);
+    return true;
+}
+
+/* (2) */
+static void trail_shorten(struct node *n, uint32_t replica)
+{
+    const uint64_t known = replicas_known(n->replicas, replica)->known;
+    struct trail *trail = replicas_trail(n->replicas, replica);
+    replicas_set_unclaimed(n->replicas, replica, 0);
+    while (trail->count > 0 && trail->boots[trail->count - 1].start >= known) trail->count--;
+    if (trail->count == 0) trail_release(trail);
+}
+
+/* (6): neither that boot can be split off, nor the next, of which nobody knows where it began. */
+static enum err trail_settle(struct node *n, uint32_t replica)
+{
+    struct trail *trail = replicas_trail(n->replicas, replica);
+    const bool is_missing = trail->count == 0 && replicas_known(n->replicas, replica)->unclaimed > 0;
+    const enum err err = is_missing ? trail_guess(trail, 0) : ERR_OK;
+    if (err != ERR_OK || !trail->is_guessed) return err;
+    n->salvage.guessed++;
+    for (uint32_t i = 0; i < trail->count; i++) {
+        const bool is_unsure = trail->boots[i].nonce == 0 || (i > 0 && trail->boots[i - 1].nonce == 0);
+        if (is_unsure) trail_set_firm(trail, trail->boots[i].start + 1);
     }
-    if (err == ERR_OK) err = trails_foresee(n);
-    for (uint32_t i = s->aside.count; i-- > 0 && err == ERR_OK;) err = inherit_block(n, &s->aside.items[i]);
-    if (err == ERR_OK) err = keyspace_drop_unclaimed(n->keyspace, s->former, s->former_count, &s->moved);
-    trails_forget(n);
-    return err == ERR_RANGE || err == ERR_TOO_LONG ? ERR_CORRUPT : err;
+    return ERR_OK;
+}
+
+/* (3) */
+static enum err choose_own(struct node *n)
+{
+    const struct known *known = n->own != REPLICA_NONE ? replicas_known(n->replicas, n->own) : NULL;
+    n->salvage.replica_before = n->own;
+    n->identity_recovered = true;
+    if (known && n->salvage.own_is_whole && known->unclaimed <= known->known) return ERR_OK;
+    /* An id that was met before is nobody's to take. */
+    if (replicas_find(n->replicas, &n->replica_offered) != REPLICA_NONE) return ERR_INVALID;
+    const enum err err = replicas_intern(n->replicas, &n->replica_offered, &n->own);
+    if (err == ERR_OK) keyspace_set_own(n->keyspace, n->own);
+    return err;
 }
 
 enum err salvage_finish(struct node *n)
 {
-    struct salvage *s = &n->salvage;
-    if (!s->is_damaged) return ERR_OK;
-    /* An id that was met before is nobody's to take. */
-    if (replicas_find(n->replicas, &n->replica_offered) != REPLICA_NONE) return ERR_INVALID;
-    const uint32_t before = n->own;
-    enum err err = replicas_intern(n->replicas, &n->replica_offered, &n->own);
-    if (err != ERR_OK) return err;
-    keyspace_set_own(n->keyspace, n->own);
-    err = inherit_all(n);
-    incoming_release(&s->aside);
-    if (err != ERR_OK) return err;
-    if (before != REPLICA_NONE && s->own_is_whole && s->moved == 0) {
-        n->own = before;
-        keyspace_set_own(n->keyspace, before);
+    if (!n->salvage.is_damaged) return ERR_OK;
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        if (is_another_members(n, i)) trail_shorten(n, i);
     }
-    s->replica_before = before;
-    n->identity_recovered = true;
-    return ERR_OK;
+    enum err err = keyspace_drop(n->keyspace, stays, n);
+    for (uint32_t i = 1; i < replicas_count(n->replicas) && err == ERR_OK; i++) err = trail_settle(n, i);
+    return err == ERR_OK ? choose_own(n) : err;
 }
 
 void salvage_notice(struct node *n)
@@ -220,6 +202,34 @@ void salvage_notice(struct node *n)
     else
         n->failed = true;
     buffer_release(&text);
-    if (s->moved > 0) node_notice(n, NOTICE_TAKEN_OVER, n->name, s->moved, "");
+    if (s->guessed > 0) node_notice(n, NOTICE_GUESSED, n->name, s->guessed, "");
     stats_add(n->stats, STAT_journal_holes, s->holes);
+}
+
+/* --- When the peers were heard --- */
+
+/* One delta for each boot, as they come from anybody. */
+void salvage_claim(struct node *n, uint32_t replica)
+{
+    const struct trail *trail = replicas_trail(n->replicas, replica);
+    const uint64_t unclaimed = replicas_known(n->replicas, replica)->unclaimed;
+    struct replica_sync *sync = &n->syncs[replica];
+    behind_lacks(n, replica);
+    while (sync->accepted < unclaimed && !n->failed) {
+        const uint64_t end = trail_end_after(trail, sync->accepted);
+        struct incoming item = { .replica = replica,
+                                 .head = { .kind = BLOCK_DELTA,
+                                           .replica = *replicas_id(n->replicas, replica),
+                                           .nonce = trail_nonce_at(trail, sync->accepted + 1),
+                                           .base = trail_nonce_at(trail, sync->accepted),
+                                           .from = sync->accepted,
+                                           .to = end < unclaimed ? end : unclaimed } };
+        struct buffer out = { 0 };
+        struct block_writer block;
+        block_begin(&block, &out, &item.head);
+        block_end(&block, item.head.to);
+        node_fail(n, incoming_add_written(&n->incoming, &item, &out));
+        buffer_release(&out);
+        sync->accepted = item.head.to;
+    }
 }

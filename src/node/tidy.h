@@ -99,6 +99,7 @@ void behind_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint6
 /* A block is taken in from a peer. If that knows less than what others have dropped, it may still have
  * some of that, and so has this node then: it is looked through when somebody comes who knows more. */
 void behind_taken(struct node *n, const struct peer_link *l, const struct incoming *item);
+void behind_lacks(struct node *n, uint32_t replica); /* more is about to be claimed of it than is here */
 void behind_round(struct node *n);
 struct record;
 struct record behind_record(struct node *n); /* of the floors */

@@ -28,8 +28,9 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_LEAVING] = "this node is to leave: writes are refused until its peers have all of it",
     [NOTICE_LEAVE_FAILED] = "this node does not leave: %d",
     [NOTICE_DAMAGED] = "the journal is damaged in %u places, first in %d; what is sound is kept",
-    [NOTICE_TAKEN_OVER] = ("%u counts behind the damage were taken over; if this data directory was ever copied or "
-                           "restored, or was damaged twice, they may be wrong: compare them"),
+    [NOTICE_GUESSED] =
+        ("the damage has left counts without their history; they are kept, and are right unless this data "
+         "directory was also copied or restored: then compare them"),
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] =
         "this node's clock is %u s %d those of its peers: no counter gets a time to live until it is right",

@@ -220,6 +220,11 @@ static void expect_told(const struct pair *p, const char *file)
     assert_int_equal(stats_get(&n->stats, STAT_journal_holes), n->report.holes);
 }
 
+static uint8_t kind_at(const struct disk *disk, const struct place_of_block *at)
+{
+    return disk_content(disk, at->file).ptr[at->from + 36];
+}
+
 /* The first node starts on its damaged disk, is told of it, shows nothing that never was, and both agree on what the
  * model says. */
 static void expect_mended(const struct life *l, struct pair *p, const struct spoilt *spoilt)
@@ -235,6 +240,7 @@ static void expect_mended(const struct life *l, struct pair *p, const struct spo
     if (is_there) memcpy(copy, before.ptr, before.len);
     assert_ok(pair_start(p, 0));
     expect_told(p, spoilt->file);
+    assert_int_equal(p->nodes[0].notices[NOTICE_GUESSED], 0);
     for (uint32_t i = 0; i < PAIR_COUNTERS; i++) assert_in_range(pair_value(p, 0, i), 0, l->pair.answered[i]);
     assert_ok(pair_start(p, 1));
     pair_settle(p);
@@ -249,7 +255,7 @@ static void expect_mended(const struct life *l, struct pair *p, const struct spo
 static void test_a_flipped_bit_in_any_block_costs_what_only_that_block_had(void **state)
 {
     (void)state;
-    uint32_t renewed = 0, kept = 0, told = 0;
+    uint32_t renewed = 0, kept = 0;
     for (uint64_t seed = 1; seed <= 4; seed++) {
         struct life l;
         run_life(seed, seed == 1 ? 1u << 20 : 1500 * seed, &l);
@@ -265,8 +271,6 @@ static void test_a_flipped_bit_in_any_block_costs_what_only_that_block_had(void 
             expect_mended(&l, &p, &spoilt);
             const struct id128 id = id_of(&p, 0);
             const bool is_kept = id128_equal(&id, &l.owners[0]);
-            told += p.nodes[0].notices[NOTICE_TAKEN_OVER];
-            assert_true(!is_kept || p.nodes[0].notices[NOTICE_TAKEN_OVER] == 0);
             renewed += !is_kept;
             kept += is_kept;
             pair_free(&p);
@@ -274,7 +278,6 @@ static void test_a_flipped_bit_in_any_block_costs_what_only_that_block_had(void 
         pair_free(&l.pair);
     }
     assert_true(renewed > 20);
-    assert_true(told > 20);
     print_message("%u went on under a new id, %u lost nothing of their own\n", renewed, kept);
 }
 
@@ -500,44 +503,83 @@ static void test_two_damaged_nodes_agree_and_count_nothing_twice(void **state)
     pair_free(&l.pair);
 }
 
-/* Two copies of one disk count on apart, then one of them or both are damaged. What is taken over from behind a hole
- * may be what the other has under an id of its own; so the totals are exact, or the log says that there was a guess. */
-static void test_damaged_copies_agree_and_are_exact_or_say_that_they_guess(void **state)
+/* Both nodes run on copies of the first one's disk, and count on without having met. */
+static void count_on_copies(struct pair *p, uint32_t nth)
+{
+    disk_free(p->nodes[1].disk);
+    p->nodes[1].disk = disk_clone(p->nodes[0].disk, nth + 77);
+    p->is_cut = true;
+    for (uint32_t i = 0; i < 2; i++) {
+        assert_ok(pair_start(p, i));
+        for (uint32_t k = 0; k < 10; k++) assert_ok(pair_add(p, i, (nth + 3 * k + i) % PAIR_COUNTERS, 5));
+        pair_end(p, i);
+        disk_restart(p->nodes[i].disk);
+    }
+    p->is_cut = false;
+}
+
+/* Then one of them is damaged, or both, in any block. So each finds their common history behind a hole, or its own
+ * beside the other's. One increment is lost with a block that a copy wrote; all else counts once. */
+static void test_damaged_copies_are_exact(void **state)
 {
     (void)state;
     struct life l;
+    static struct places places;
     run_life(14, 1u << 20, &l);
-    uint32_t exact = 0, wrong = 0;
-    for (uint32_t nth = 0; nth < 60; nth++) {
+    places_on(l.pair.nodes[0].disk, &places);
+    const uint32_t common = places.count;
+    for (uint32_t nth = 0; nth < 200; nth++) {
         struct pair p;
+        int64_t lost = 0;
         copy_of(&l, nth, &p);
-        disk_free(p.nodes[1].disk);
-        p.nodes[1].disk = disk_clone(p.nodes[0].disk, nth + 77);
-        p.is_cut = true;
-        for (uint32_t i = 0; i < 2; i++) {
-            assert_ok(pair_start(&p, i));
-            for (uint32_t k = 0; k < 10; k++) assert_ok(pair_add(&p, i, (nth + 3 * k + i) % PAIR_COUNTERS, 5));
-            pair_end(&p, i);
-            disk_restart(p.nodes[i].disk);
-        }
+        count_on_copies(&p, nth);
         for (uint32_t i = 0; i < 1 + nth % 2; i++) {
-            static struct places places;
             places_on(p.nodes[i].disk, &places);
-            const struct place_of_block *at = &places.items[(nth * 7 + i) % (places.count - 4)];
+            /* The second hole comes before the first: what a member wrote is dropped behind it. */
+            const uint32_t hit =
+                nth % 4 < 2 ? common + (nth / 4 + 5 * i) % (places.count - common - 2) : 1 + nth * 7 % (common - 1) - i;
+            const struct place_of_block *at = &places.items[hit];
+            if (hit >= common && kind_at(p.nodes[i].disk, at) == RECORD_OWN) lost += 5;
             disk_flip_bit(p.nodes[i].disk, at->file, at->from + 30, 3);
         }
-        p.is_cut = false;
         for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(&p, i));
         pair_settle(&p);
-        bool is_exact = true;
-        for (uint32_t i = 0; i < PAIR_COUNTERS; i++) is_exact = is_exact && pair_value(&p, 0, i) == p.answered[i];
-        if (!is_exact) assert_true(p.nodes[0].notices[NOTICE_TAKEN_OVER] + p.nodes[1].notices[NOTICE_TAKEN_OVER] > 0);
-        exact += is_exact;
-        wrong += !is_exact;
+        for (uint32_t i = 0; i < PAIR_COUNTERS; i++) {
+            assert_in_range(pair_value(&p, 0, i), 0, p.answered[i]);
+            lost -= p.answered[i] - pair_value(&p, 0, i);
+        }
+        assert_int_equal(lost, 0);
+        for (uint32_t i = 0; i < 2; i++) assert_int_equal(p.nodes[i].notices[NOTICE_GUESSED], 0);
         pair_free(&p);
     }
     pair_free(&l.pair);
-    print_message("%u exact, %u wrong and told\n", exact, wrong);
+}
+
+/* Every record of the trail is hit, and the first block of the second boot. */
+static void test_entries_whose_history_is_destroyed_are_kept_and_that_is_said(void **state)
+{
+    (void)state;
+    struct pair p;
+    static struct places places;
+    pair_new(15, &p);
+    p.snapshot_bytes = 1u << 20;
+    for (uint32_t boot = 0; boot < 2; boot++) {
+        assert_ok(pair_start(&p, 0));
+        for (uint32_t i = 0; i < 10; i++) assert_ok(pair_add(&p, 0, i % 5, 1 + i));
+        pair_end(&p, 0);
+    }
+    places_on(p.nodes[0].disk, &places);
+    for (uint32_t i = 0, own = 0; i < places.count; i++) {
+        const struct place_of_block *at = &places.items[i];
+        const uint8_t kind = kind_at(p.nodes[0].disk, at);
+        if (kind == RECORD_TRAILS || (kind == RECORD_OWN && own++ == 10))
+            disk_flip_bit(p.nodes[0].disk, at->file, at->from + 30, 3);
+    }
+    for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(&p, i));
+    assert_int_equal(p.nodes[0].notices[NOTICE_GUESSED], 1);
+    pair_settle(&p);
+    for (uint32_t i = 0; i < 2; i++) pair_expect_exact(&p, i);
+    pair_free(&p);
 }
 
 /* More than one record of the journal should hold, changed between two syncs. */
@@ -609,6 +651,39 @@ static void snapshot_now(struct pair *p, uint32_t which)
     assert_ok(pair_advance(p, 100));
     pair_end(p, which);
     p->snapshot_bytes = 1u << 20;
+}
+
+/* What the node had counted before the first damage is another replica's by the second, and still nowhere else. That
+ * strikes any block of the snapshot but those of entries. */
+static void test_second_damage_while_a_member_is_away_costs_what_was_damaged(void **state)
+{
+    (void)state;
+    struct life l;
+    static struct places places;
+    begin_both(&l.pair, 42);
+    pair_end(&l.pair, 1);
+    for (uint32_t i = 0; i < 60; i++) assert_ok(pair_add(&l.pair, 0, i, 1 + i));
+    snapshot_now(&l.pair, 0);
+    flip_footer(&l.pair, 0);
+    snapshot_now(&l.pair, 0);
+    places_on(l.pair.nodes[0].disk, &places);
+    for (uint32_t nth = 0; places.items[nth].is_in_snapshot; nth++) {
+        struct pair p;
+        const struct place_of_block *at = &places.items[nth];
+        if (kind_at(l.pair.nodes[0].disk, at) == RECORD_ENTRIES) continue;
+        copy_of(&l, nth, &p);
+        disk_flip_bit(p.nodes[0].disk, at->file, at->from + 30, 1);
+        assert_ok(pair_start(&p, 0));
+        assert_int_equal(p.nodes[0].report.holes, 1);
+        assert_int_equal(p.nodes[0].notices[NOTICE_GUESSED], 0);
+        pair_expect_exact(&p, 0);
+        assert_ok(pair_start(&p, 1));
+        pair_settle(&p);
+        pair_expect_exact(&p, 1);
+        pair_free(&p);
+    }
+    assert_true(places.items[0].is_in_snapshot);
+    pair_free(&l.pair);
 }
 
 /* The deadline stands in a block behind the damage, of which the peer is the owner. */
@@ -768,7 +843,7 @@ static void test_what_was_deleted_is_not_there_again_behind_damage(void **state)
     pair_free(&p);
 }
 
-/* What was their common history is taken over by the damaged one, and the other has it still. */
+/* What was their common history is behind a hole on the damaged one, and the other has it still. */
 static void test_damage_on_one_of_two_copies_of_a_disk_doubles_nothing(void **state)
 {
     (void)state;
@@ -860,7 +935,9 @@ int main(void)
         cmocka_unit_test(test_lone_node_keeps_all_that_is_sound),
         cmocka_unit_test(test_power_cut_at_any_operation_of_the_repair_counts_everything_once),
         cmocka_unit_test(test_two_damaged_nodes_agree_and_count_nothing_twice),
-        cmocka_unit_test(test_damaged_copies_agree_and_are_exact_or_say_that_they_guess),
+        cmocka_unit_test(test_damaged_copies_are_exact),
+        cmocka_unit_test(test_entries_whose_history_is_destroyed_are_kept_and_that_is_said),
+        cmocka_unit_test(test_second_damage_while_a_member_is_away_costs_what_was_damaged),
         cmocka_unit_test(test_commit_of_many_long_names_is_written_in_several_blocks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

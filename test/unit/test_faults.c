@@ -78,25 +78,32 @@ static void settle(struct pair *p, struct plan *plan)
     fail();
 }
 
-/* A block in the middle of the newest file: its content is at the peer. */
-static void damage(struct disk *disk)
+/* Where the segment's blocks begin, and how many there are. */
+static uint64_t blocks_of(const struct disk *disk, const char *name, uint64_t ret_starts[200])
 {
-    char name[STORAGE_NAME_MAX], newest[STORAGE_NAME_MAX] = "";
-    for (uint32_t number = 1; number < 400; number++) {
-        snprintf(name, sizeof name, "journal-%016x", number);
-        if (disk_has(disk, name)) memcpy(newest, name, sizeof name);
-    }
-    struct bytes file = disk_content(disk, newest);
+    const struct bytes file = disk_content(disk, name);
     struct segment_head head;
-    assert_ok(segment_get_head(file, SEGMENT_MAGIC, &head));
-    uint64_t at = SEGMENT_HEAD_BYTES, starts[200], blocks = 0;
     struct segment_block block;
+    uint64_t at = SEGMENT_HEAD_BYTES, blocks = 0;
+    assert_ok(segment_get_head(file, SEGMENT_MAGIC, &head));
     while (blocks < 200 && segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.place, at, &block)) {
-        starts[blocks++] = at;
+        ret_starts[blocks++] = at;
         at += SEGMENT_BLOCK_BYTES + block.record_bytes;
     }
-    assert_true(blocks > 4);
-    disk_flip_bit(disk, newest, starts[blocks / 2] + 20, 1);
+    return blocks;
+}
+
+/* A block in the middle of the newest file that has a middle: its content is at the peer. */
+static void damage(struct disk *disk)
+{
+    char name[STORAGE_NAME_MAX];
+    uint64_t starts[200], blocks = 0;
+    for (uint32_t number = 400; blocks <= 6; number--) {
+        assert_true(number > 0);
+        snprintf(name, sizeof name, "journal-%016x", number);
+        if (disk_has(disk, name)) blocks = blocks_of(disk, name, starts);
+    }
+    disk_flip_bit(disk, name, starts[blocks / 2] + 20, 1);
 }
 
 static void live(struct plan *plan)

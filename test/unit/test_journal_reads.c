@@ -101,7 +101,7 @@ static void test_whichever_read_fails_the_start_is_refused_and_nothing_is_change
         disk_kill(w.disk);
     }
     assert_true(asked > 6);
-    assert_int_equal(w.recovered, 30);
+    assert_int_equal(w.recovered, 2 * 20 + 10);
     world_close(&w);
     disk_free(w.disk);
 }
@@ -119,7 +119,7 @@ static void test_on_a_full_disk_as_well(void **state)
         asked = unreadable.asked;
         assert_err(err, asked < nth ? ERR_OK : ERR_IO);
         if (err == ERR_OK) {
-            assert_int_equal(w.recovered, 30);
+            assert_int_equal(w.recovered, 2 * 20 + 10);
             world_close(&w);
         } else {
             assert_int_equal(disk_digest(w.disk), digest);
@@ -146,7 +146,7 @@ static enum err expect_large(void *context, uint8_t kind, struct bytes record)
     uint8_t *expected = context;
     if (kind == JOURNAL_AHEAD) return ERR_OK;
     assert_int_equal(kind, 5);
-    assert_true(bytes_equal(record, large_record(*expected)));
+    assert_true(bytes_equal(record, large_record(*expected % LARGE_RECORDS)));
     ++*expected;
     return ERR_OK;
 }
@@ -180,7 +180,7 @@ static void test_a_snapshot_is_larger_than_the_window_it_is_read_through(void **
     uint8_t seen = 0;
     struct journal_options again = world_options(w.disk);
     assert_ok(journal_open(&again, expect_large, &seen, &w.journal, &w.report));
-    assert_int_equal(seen, LARGE_RECORDS);
+    assert_int_equal(seen, 2 * LARGE_RECORDS);
     world_close(&w);
     keyspace_free(keyspace);
     replicas_free(replicas);

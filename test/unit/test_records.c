@@ -124,10 +124,11 @@ static void test_the_examples_of_the_formats_page(void **state)
     }
     assert_non_null(append);
     assert_int_equal(append->as.append.number, 1);
-    assert_int_equal(append->as.append.count, 3);
+    assert_int_equal(append->as.append.count, 4);
     check_record(&append->as.append.records[0], RECORD_IDENTITY, identity, sizeof identity);
     check_record(&append->as.append.records[1], RECORD_BOOT, boot, sizeof boot);
     check_record(&append->as.append.records[2], RECORD_MEMBERS, members, sizeof members);
+    check_record(&append->as.append.records[3], RECORD_TRAILS, trails, sizeof trails);
     actions_release(&actions);
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;

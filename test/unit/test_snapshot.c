@@ -217,12 +217,12 @@ static void test_snapshot_replaces_what_came_before_it(void **state)
     disk_restart(n.disk);
     node_expect_all_synced(&n);
     assert_true(n.report.snapshot > 1);
-    assert_int_equal(n.metas, 1);
+    assert_int_equal(n.metas, 2); /* at both its ends */
     assert_true(journal_snapshot_bytes(n.journal) > COUNTERS * 10);
     assert_ok(node_snapshot(&n)); /* and the next one replaces this one */
     node_stop(&n);
     node_expect_all_synced(&n);
-    assert_int_equal(n.metas, 1);
+    assert_int_equal(n.metas, 2);
     expect_no_work_in_progress(n.disk);
     node_stop(&n);
     disk_free(n.disk);
