@@ -37,8 +37,8 @@ void commands_draw(struct run *r)
 {
     struct random random = r->random; /* the rest of the run is drawn as without this */
     random_init(&r->random, r->options.seed * 104729 + 3);
-    /* What is missing after damage is not known closely enough to say what a reset has seen. */
-    if (!r->damages && run_draw(r, 4) > 0) {
+    /* After damage nobody can say what a reset has seen, and all that is judged of values is that they agree. */
+    if (run_draw(r, 4) > (r->damages ? 2u : 0u)) {
         const bool mortal = r->every_ms[FAULT_WALL_JUMP] == 0 && run_draw(r, 2) == 0;
         const uint32_t first = run_draw(r, COMMAND_FLUSHALL); /* one there is at least */
         const uint32_t end = mortal ? COMMAND_COUNT : run_draw(r, 6) == 0 ? COMMAND_SET : COMMAND_EXPIRE;

@@ -6,10 +6,10 @@
 
 #include <stdlib.h>
 
-/* What a damaged disk has lost is not followed. */
-static bool is_followed(const struct sim *s)
+/* Not where a node has said that it does not know whose entries it has (salvage.h, (6)). */
+bool deeds_are_followed(const struct sim *s)
 {
-    return s->follows && !s->damaged;
+    return s->follows && s->guessed == 0;
 }
 
 /* What a deadline ended is not among the deeds, and may be gone. */
@@ -95,7 +95,7 @@ static struct pending_deed *pending_of(struct deeds_page *p, uint32_t counter)
 void deeds_change(struct sim *s, uint32_t node, uint32_t counter, bool adds, int64_t delta)
 {
     struct deeds_page *p = page_of(s, node);
-    if (!is_followed(s)) return;
+    if (!deeds_are_followed(s)) return;
     struct pending_deed *pending = pending_of(p, counter);
     p->changed_count += !pending->changed;
     pending->changed = true;
@@ -153,7 +153,7 @@ static struct bytes record_bytes(const struct record *r)
 void deeds_append(struct sim *s, uint32_t node, const struct action *action)
 {
     const struct record *records = action->as.append.records;
-    if (!is_followed(s)) return;
+    if (!deeds_are_followed(s)) return;
     for (uint32_t i = 0; i < action->as.append.count; i++) {
         if (records[i].kind == RECORD_OWN && s->options.tidies) mark_written(s, node, record_bytes(&records[i]));
     }
@@ -196,7 +196,7 @@ void deeds_block(struct sim *s, uint32_t node, struct bytes block)
     struct block_reader reader;
     struct bytes name;
     struct entry entry;
-    if (!is_followed(s)) return;
+    if (!deeds_are_followed(s)) return;
     if (block_open(&reader, block) != ERR_OK) oracle_fail(s, node, "SAME_BYTES", "it sends a damaged block");
     const struct boot_deeds *b = &s->deeds.boots[boot_find(&s->deeds, reader.head.nonce)];
     while (block_next(&reader, s->registry.replicas, &name, &entry) == ERR_OK) {
@@ -320,7 +320,8 @@ static void visit_hold(void *context, const struct visit *visit)
         const struct share *share = &visit->shares[i];
         uint64_t seq = share->entry.seq;
         if (l->s->options.tidies && !look_was_written(l, counter, share)) continue;
-        bool is_durable = seq <= replicas_known(replicas, share->replica)->durable;
+        const struct known *known = replicas_known(replicas, share->replica);
+        const bool is_durable = seq <= known->durable || (seq > known->known && seq <= known->unclaimed);
         for (uint32_t k = l->first[share->replica]; k < l->first[share->replica + 1]; k++) {
             const struct step *step = &l->steps[k];
             if (step->from >= seq || step->boot == 0) continue;
@@ -390,17 +391,22 @@ static void check_recovered(struct sim *s, uint32_t node, const struct holding *
 void deeds_started(struct sim *s, uint32_t node)
 {
     struct holding now = { 0 }, *before = &page_of(s, node)->disk;
-    if (!is_followed(s)) return;
-    if (hold(s, node, &now) && !may_be_gone(s)) check_recovered(s, node, before, &now);
+    if (!deeds_are_followed(s)) return;
+    const bool is_whole = hold(s, node, &now);
+    if (s->damaged && sim_machine(s, node)->is_forked)
+        deeds_shrink(s, node, &now); /* what it has found counts from here on */
+    else if (is_whole && !may_be_gone(s))
+        check_recovered(s, node, before, &now);
     take_back(&s->deeds, &now);
     holding_release(before);
     *before = now;
+    if (s->damaged) deeds_audit(s, node); /* before peers have put it right */
 }
 
 void deeds_end(struct sim *s, uint32_t node)
 {
     struct deeds_page *p = page_of(s, node);
-    if (!is_followed(s)) return;
+    if (!deeds_are_followed(s)) return;
     hold(s, node, &p->disk);
     for (uint32_t i = 0; i < p->pending_cap; i++) p->pending[i] = (struct pending_deed){ .changed = false };
     p->changed_count = p->appends_count = 0;
@@ -417,7 +423,7 @@ static bool is_elsewhere(const struct sim *s, uint32_t boot, uint32_t counter, u
 void deeds_shrink(struct sim *s, uint32_t node, const struct holding *holds)
 {
     struct holding before = { 0 }, *disk = &page_of(s, node)->disk;
-    if (!is_followed(s)) return;
+    if (!deeds_are_followed(s)) return;
     holding_copy(&before, disk);
     if (holds != disk) holding_release(disk);
     if (holds && holds != disk) holding_copy(disk, holds);
@@ -441,7 +447,8 @@ void deeds_shrink(struct sim *s, uint32_t node, const struct holding *holds)
 void deeds_left(struct sim *s, uint32_t node)
 {
     struct holding mine = { 0 }, others = { 0 };
-    bool is_exact = is_followed(s) && !may_be_gone(s) && s->disks_lost + s->disks_old + s->disks_copied == 0;
+    bool is_exact =
+        deeds_are_followed(s) && !may_be_gone(s) && s->disks_lost + s->disks_old + s->disks_copied + s->damaged == 0;
     sim_machine(s, node)->has_left = true;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct machine *m = sim_machine(s, i);
@@ -468,7 +475,7 @@ void deeds_left(struct sim *s, uint32_t node)
 
 static void hold_of(struct sim *s, uint32_t node, struct holding *holding)
 {
-    if (!is_followed(s)) return;
+    if (!deeds_are_followed(s)) return;
     if (sim_is_up(s, node))
         hold(s, node, holding);
     else
@@ -561,7 +568,7 @@ void deeds_audit(struct sim *s, uint32_t node)
 {
     struct look l;
     struct walk walk = { 0 };
-    if (!is_followed(s) || !sim_is_up(s, node)) return;
+    if (!deeds_are_followed(s) || !sim_is_up(s, node)) return;
     if (oracle_catches_up(s, node)) {
         check_kept(s, node);
         return;
@@ -574,7 +581,7 @@ void deeds_audit(struct sim *s, uint32_t node)
 void deeds_check_rest(struct sim *s, uint32_t node)
 {
     struct holding held = { 0 };
-    if (!is_followed(s) || may_be_gone(s)) return;
+    if (!deeds_are_followed(s) || may_be_gone(s)) return;
     bool is_whole = hold(s, node, &held);
     if (s->options.tidies) cleared_hold(&s->deeds, &held);
     for (uint32_t boot = 1; boot < s->deeds.count && is_whole; boot++) {

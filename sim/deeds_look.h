@@ -22,6 +22,7 @@ struct look {
     bool is_whole;           /* no boot was met that nobody remembers */
 };
 
+bool deeds_are_followed(const struct sim *s);
 void look_begin(struct look *l, struct sim *s, uint32_t node);
 void look_end(struct look *l);
 /* False: who came back with an old disk has made it up, since the others have let go of the entry. It holds nothing. */

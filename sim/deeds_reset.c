@@ -173,7 +173,7 @@ void deeds_clear(struct sim *s, uint32_t node, uint32_t counter, bool all)
 {
     struct look l;
     const struct fate *f = &s->registry.fates[counter];
-    if (!s->follows || s->damaged) return;
+    if (!deeds_are_followed(s)) return;
     look_begin(&l, s, node);
     struct clearing c = { .look = &l, .counter = counter };
     cell_visit(node_keyspace(sim_node(s, node)), bytes_of(f->name, f->name_len), visit_clear, &c);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/faults.h"
 
+#include "journal/segment.h"
 #include "sim/lives.h"
 #include "sim/world.h"
 
@@ -57,8 +58,7 @@ static bool makes_fork(uint32_t fault)
     return fault == FAULT_DISK_OLD || fault == FAULT_DISK_COPIED;
 }
 
-/* After such a fault less is checked, so most runs have none; and nobody goes for good in one that damages a disk,
- * since then all must be there to be judged. */
+/* After such a fault less is checked, so most runs have none. */
 void faults_draw(struct run *r)
 {
     for (uint32_t i = 0; i < FAULT_COUNT; i++) {
@@ -68,10 +68,10 @@ void faults_draw(struct run *r)
         r->every_ms[i] = 500u << run_draw(r, 7);
     }
     for (uint32_t i = 0; i < FAULT_COUNT; i++) r->damages |= is_damage(i) && r->every_ms[i] > 0;
-    if (r->damages) r->every_ms[FAULT_REMOVE] = r->every_ms[FAULT_REMOVE_IN_DELTA] = 0;
     r->damaged_once = run_draw(r, 2) == 0;
-    if (r->damages &&
-        r->damaged_once) { /* and nothing else can take what was answered: it must be there, to the last */
+    /* Then nothing else can take what was answered: it must be there, to the last. */
+    if (r->damages && r->damaged_once) {
+        r->every_ms[FAULT_REMOVE] = r->every_ms[FAULT_REMOVE_IN_DELTA] = 0;
         r->every_ms[FAULT_DISK_LOST] = 0;
         r->sim->options.async = false;
     }
@@ -255,6 +255,26 @@ static bool strike_life(struct run *r, enum fault fault)
 }
 
 /* Anywhere in any file, written or not. */
+/* Somewhere in a record of the file, of any kind alike: by chance the rare ones would hardly ever be hit. */
+static uint64_t aim_at_record(struct run *r, struct bytes file, bool is_snapshot, uint64_t otherwise)
+{
+    uint64_t last[SEGMENT_KIND_FOOTER + 1], kinds[SEGMENT_KIND_FOOTER + 1] = { 0 };
+    uint32_t count = 0;
+    struct segment_head head;
+    struct segment_block block;
+    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return otherwise;
+    for (uint64_t at = SEGMENT_HEAD_BYTES;
+         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.place, at, &block);
+         at += SEGMENT_BLOCK_BYTES + block.record_bytes) {
+        uint32_t i = 0;
+        while (i < count && kinds[i] != block.kind) i++;
+        count += i == count;
+        kinds[i] = block.kind;
+        last[i] = at;
+    }
+    return count > 0 ? last[run_draw(r, count)] + run_draw(r, SEGMENT_BLOCK_BYTES) : otherwise;
+}
+
 static bool damage(struct run *r, enum fault fault, uint32_t node)
 {
     struct disk *disk = sim_disk(r->sim, node);
@@ -262,6 +282,7 @@ static bool damage(struct run *r, enum fault fault, uint32_t node)
     uint64_t bytes;
     if (!disk_pick(disk, random_u64(&r->random), name, &bytes) || bytes == 0) return false;
     uint64_t at = random_below(&r->random, bytes);
+    if (run_draw(r, 2) == 0) at = aim_at_record(r, disk_content(disk, name), strstr(name, "snapshot"), at);
     if (fault == FAULT_BIT_FLIP) {
         oracle_flipped(r->sim, node);
         disk_flip_bit(disk, name, at, run_draw(r, 8));
@@ -269,6 +290,9 @@ static bool damage(struct run *r, enum fault fault, uint32_t node)
         oracle_damaged(r->sim, node);
         disk_zero_sector(disk, name, at / DISK_SECTOR_BYTES);
     }
+    if (run_draw(r, 2) == 0) return true;
+    sim_kill(r->sim, node); /* else a snapshot mostly replaces it before it is read */
+    sim_plan_at(r->sim, 1 + run_draw(r, 5000), PLAN_START, node);
     return true;
 }
 

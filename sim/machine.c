@@ -118,6 +118,7 @@ enum err machine_start(struct sim *s, uint32_t node)
         return err;
     }
     judge_restored(m);
+    s->options.catches_up |= report.holes > 0 && s->options.tidies; /* a share may be there without its reset */
     if (report.holes > 0 && !s->damaged)
         oracle_fail(s, node, "RECOVERED", "a hole in %s at %llu", report.hole[0].file,
                     (unsigned long long)report.hole[0].offset);

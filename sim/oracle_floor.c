@@ -13,11 +13,9 @@ static void had_raise(struct ledger *l, uint64_t nonce, uint64_t to)
     if (to > l->had[i].to) l->had[i].to = to;
 }
 
-/* Up to which seq the node has, in that replica, what its boot i wrote; 0: nothing. */
-static uint64_t boot_known(const struct replicas *replicas, uint32_t replica, uint32_t i)
+/* Who has a replica up to `known` has what its boot i wrote up to this seq; 0: nothing. */
+static uint64_t boot_known(const struct trail *trail, uint32_t i, uint64_t known)
 {
-    const struct trail *trail = replicas_trail(replicas, replica);
-    const uint64_t known = replicas_known(replicas, replica)->known;
     const uint64_t end = i + 1 < trail->count ? trail->boots[i + 1].start : UINT64_MAX;
     return known <= trail->boots[i].start ? 0 : known < end ? known : end;
 }
@@ -32,7 +30,7 @@ void oracle_ends(struct sim *s, uint32_t node)
     for (uint32_t replica = 1; replica < replicas_count(replicas); replica++) {
         const struct trail *trail = replicas_trail(replicas, replica);
         for (uint32_t i = 0; i < trail->count; i++) {
-            const uint64_t to = boot_known(replicas, replica, i);
+            const uint64_t to = boot_known(trail, i, known_reach(replicas_known(replicas, replica)));
             if (to > 0) had_raise(l, trail->boots[i].nonce, to);
         }
     }
@@ -83,8 +81,9 @@ static uint64_t known_of_boot(const struct replicas *replicas, uint64_t nonce)
     uint64_t most = 0;
     for (uint32_t replica = 1; replica < replicas_count(replicas); replica++) {
         const struct trail *trail = replicas_trail(replicas, replica);
+        const uint64_t known = replicas_known(replicas, replica)->known;
         for (uint32_t i = 0; i < trail->count; i++) {
-            const uint64_t to = trail->boots[i].nonce == nonce ? boot_known(replicas, replica, i) : 0;
+            const uint64_t to = trail->boots[i].nonce == nonce ? boot_known(trail, i, known) : 0;
             if (to > most) most = to;
         }
     }

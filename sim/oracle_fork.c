@@ -82,7 +82,7 @@ void oracle_found(struct sim *s, uint32_t node, uint64_t holes)
     struct ledger *l = &sim_machine(s, node)->ledger;
     const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
     const uint64_t found = replicas_known(replicas, replicas_find(replicas, &l->kept_id))->known;
-    const bool is_judged = l->is_flipped && l->ended < END_LOST && holes == 0;
+    const bool is_judged = l->is_flipped && l->ended < END_LOST && holes == 0 && s->disks_old + s->disks_copied == 0;
     l->is_flipped = false;
     if (!is_judged) return;
     s->tally->checks[CHECK_RECOVERED]++;

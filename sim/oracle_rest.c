@@ -171,7 +171,7 @@ static uint64_t picture_of(struct sim *s, uint32_t node, bool values_only)
 uint64_t oracle_entries_of_all(struct sim *s)
 {
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (takes_part(sim_machine(s, i))) return picture_of(s, i, s->damaged > 0 || s->options.tidies);
+        if (takes_part(sim_machine(s, i))) return picture_of(s, i, s->options.tidies);
     }
     return 0;
 }

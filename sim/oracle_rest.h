@@ -16,8 +16,7 @@ struct entries_sum {
     uint64_t sum;
 };
 void entries_sum_visit(void *context, const struct visit *visit);
-/* Of the first node's, which are all others' too; a number. A damaged node may take its own entries over under a new id
- * at any start, so after damage it is of the values alone. */
+/* Of the first node's, which are all others' too; a number. */
 uint64_t oracle_entries_of_all(struct sim *s);
 uint64_t oracle_seqs_of(struct sim *s, uint32_t node); /* that the node knows, of all replicas */
 void oracle_check_rest(struct sim *s);                 /* everything there is to check, once it is */

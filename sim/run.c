@@ -15,6 +15,7 @@
 #define LINK_BYTES_PER_MS_MIN 6u
 #define APART_MS_MAX 60000u
 #define STOPPED_AFTER_MS 2000u
+#define NO_SOURCE_MS 30000u /* behind.c waits so long for somebody who has what damage took from all who are here */
 #define HOT_COUNTERS 3u
 #define SMALL_COUNTERS_MAX 20u
 #define BUSY_MS_MAX 8000u
@@ -279,6 +280,7 @@ void run_agree(struct run *r, const char *who)
     sim_moment(s, 0, who, 0, 0);
     uint64_t limit_ms = RUN_AGREE_MS_FOR(s->options.backoff_ms_max), carry_ms = sim_carry_ms(s);
     if (s->options.skew_ms > 0) limit_ms += TTL_MS_MAX + 2 * s->options.skew_ms; /* near a deadline clocks disagree */
+    if (s->damaged && s->options.tidies) limit_ms += NO_SOURCE_MS;
     bool agreed = sim_run_until(s, is_agreed, limit_ms + carry_ms);
     const uint64_t carry_all_ms = sim_carry_ms(s); /* two histories that met are more than either was */
     if (!agreed && carry_all_ms > carry_ms) agreed = sim_run_until(s, is_agreed, carry_all_ms - carry_ms);
@@ -295,7 +297,7 @@ static void choose_healed(struct run *r)
     uint32_t count = s->options.nodes, chosen = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct machine *m = sim_machine(s, i);
-        m->outside = m->stopped_for_good || (run_draw(r, 3) == 0 && !r->damages);
+        m->outside = m->stopped_for_good || run_draw(r, 3) == 0;
         chosen += !m->outside;
     }
     for (uint32_t i = 0; i < count && chosen == 0; i++) {
@@ -332,7 +334,7 @@ static void check_memory(struct run *r)
     }
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         uint64_t seqs = sim_is_up(s, i) ? oracle_seqs_of(s, i) : 0;
-        if (seqs > entries) entries = seqs; /* after damage deeds are not followed */
+        if (seqs > entries) entries = seqs; /* deeds are not always followed */
     }
     uint64_t most =
         nodes * (NODE_BYTES_MOST + nodes * (LINK_BYTES_MOST + ids * ID_BYTES_MOST) + entries * PLACE_BYTES_MOST);

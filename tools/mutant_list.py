@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 
 FORKS = ("DISK_OLD", "DISK_COPIED")
+DAMAGE = ("BIT_FLIP", "SECTOR_ZERO")
 
 
 class Mutant(NamedTuple):
@@ -513,6 +514,48 @@ MUTANTS = (
         "src/node/identity.c",
         "        if (!n->salvage.is_damaged) replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
         "        replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n"),
+    Mutant(
+        "hole_is_claimed_at_once",
+        "what stands behind a hole is not claimed before the peers have given what they have of the hole",
+        "src/node/gossip.c",
+        "    if (err == ERR_OK) note_settled(n, item);\n",
+        "    replicas_raise_known(n->replicas, item->replica, item->head.to, item->head.nonce);\n",
+        always=DAMAGE),
+    Mutant(
+        "unclaimed_stays_so",
+        "what stands behind a hole is claimed in the end, or nobody can ask for it",
+        "src/node/chase.c",
+        "    if (++n->syncs[replica].spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);\n",
+        "    if (n->syncs[replica].spent_rounds++ >= STALLED_ROUNDS) behind_lacks(n, replica);\n",
+        always=DAMAGE),
+    Mutant(
+        "snapshot_forgets_the_unclaimed",
+        "a snapshot's trails reach as far as its entries, also those that are not claimed yet",
+        "src/node/identity.c",
+        "known_reach(replicas_known(n->replicas, i)), 0,",
+        "replicas_known(n->replicas, i)->known, 0,",
+        always=DAMAGE),
+    Mutant(
+        "unclaimed_has_no_history",
+        "another history is found also where it differs from what is not claimed yet",
+        "src/node/fork.c",
+        "known->durable : known_reach(known);",
+        "known->durable : known->known;",
+        always=DAMAGE + FORKS),
+    Mutant(
+        "split_leaves_the_unclaimed",
+        "what is unclaimed of a boot goes with its part",
+        "src/count/replicas.c",
+        "rest->unclaimed = from->unclaimed;",
+        "rest->unclaimed = 0;",
+        always=DAMAGE + FORKS),
+    Mutant(
+        "lost_split_is_not_seen",
+        "a part behind a hole shows that its boot was split off in the hole",
+        "src/node/salvage.c",
+        "    if (whole == REPLICA_NONE) return ERR_OK;\n",
+        "    if (whole == REPLICA_NONE || whole != replica) return ERR_OK;\n",
+        always=DAMAGE + FORKS),
 
     # --- Two histories of one replica
 
