@@ -15,7 +15,7 @@
 #define LINK_BYTES_PER_MS_MIN 6u
 #define APART_MS_MAX 60000u
 #define STOPPED_AFTER_MS 2000u
-#define NO_SOURCE_MS 30000u /* behind.c waits so long for somebody who has what damage took from all who are here */
+#define AWAITED_MS 40000u /* who may have what damage took from all here: once by chase.c, once by behind.c */
 #define HOT_COUNTERS 3u
 #define SMALL_COUNTERS_MAX 20u
 #define BUSY_MS_MAX 8000u
@@ -280,7 +280,7 @@ void run_agree(struct run *r, const char *who)
     sim_moment(s, 0, who, 0, 0);
     uint64_t limit_ms = RUN_AGREE_MS_FOR(s->options.backoff_ms_max), carry_ms = sim_carry_ms(s);
     if (s->options.skew_ms > 0) limit_ms += TTL_MS_MAX + 2 * s->options.skew_ms; /* near a deadline clocks disagree */
-    if (s->damaged && s->options.tidies) limit_ms += NO_SOURCE_MS;
+    if (s->damaged) limit_ms += (s->options.tidies ? 2 : 1) * AWAITED_MS;
     bool agreed = sim_run_until(s, is_agreed, limit_ms + carry_ms);
     const uint64_t carry_all_ms = sim_carry_ms(s); /* two histories that met are more than either was */
     if (!agreed && carry_all_ms > carry_ms) agreed = sim_run_until(s, is_agreed, carry_all_ms - carry_ms);

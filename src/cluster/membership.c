@@ -117,6 +117,14 @@ enum err membership_contact(struct membership *m, struct bytes address, enum con
     return ERR_OK;
 }
 
+bool membership_is_somebody_away(const struct membership *m)
+{
+    for (uint32_t i = 0; i < m->members_count; i++) {
+        if (member_counts(&m->members[i]) && m->members[i].link == 0) return true;
+    }
+    return false;
+}
+
 bool membership_has_members(const struct membership *m)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {

@@ -45,6 +45,7 @@ struct recovery {
     bool has_id;
     bool is_damaged;
     uint64_t expected;          /* number of the next block; 0: unknown, since it was in a damaged place */
+    uint64_t promised;          /* blocks up to this one, by the snapshot */
     const struct found *before; /* what was read last, and up to where */
     uint64_t before_end;
     bool tail_is_damaged;  /* its end is a hole */

@@ -2,6 +2,7 @@
 /* What is promised, and how recovery knows (invariant 2 in journal.h):
  *  - All of a segment behind which there is another, since it was synced before that one got its name.
  *  - Blocks that the head of a segment, or of a block found anywhere in the rest of it, says were synced.
+ *  - Blocks that the snapshot's footer says were synced: it may hold what they brought.
  *  - The head of the first segment in line, which was synced before it got its name.
  *  - The room of a segment, which is made before it gets its name: one that is shorter was cut off by somebody.
  * What is bad there is a hole: whatever sound block comes next is looked for, and reading goes on from it. What is bad
@@ -124,7 +125,7 @@ static bool head_is_to_come(const struct recovery *r, const struct place *place)
 static bool is_rotation(const struct recovery *r, const struct reading *s)
 {
     if (!s->is_last || !r->before || r->tail_is_damaged || r->image.len < r->j->segment_bytes) return false;
-    if (!head_is_to_come(r, &s->place)) return false;
+    if (r->promised >= r->expected || !head_is_to_come(r, &s->place)) return false;
     return segment_synced(buffer_view(&r->image), 0, &s->place) < r->expected;
 }
 
@@ -165,6 +166,7 @@ enum err recovery_read_segment(struct recovery *r, struct found *f, bool is_last
         note_rotation(r, f);
         return ERR_OK;
     }
+    if (is_last && r->promised > s.promised) s.promised = r->promised;
     r->tail_is_damaged = false;
     uint64_t first = r->expected > 0 ? r->expected : 1;
     if (err == ERR_OK) err = read_blocks(r, &s);

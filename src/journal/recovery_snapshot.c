@@ -60,6 +60,7 @@ static enum err read_run(struct window *w)
         if (block.number != w->number) return ERR_CORRUPT;
         if (block.kind == SEGMENT_KIND_FOOTER) {
             w->at += SEGMENT_BLOCK_BYTES + record.len;
+            if (block.synced < SEGMENT_NUMBER_MAX) w->r->promised = block.synced;
             return record.len == 0 && w->at == w->file_bytes ? ERR_OK : ERR_CORRUPT;
         }
         if (!w->is_judging) err = recovery_hand_over(w->r, block.kind, record);

@@ -116,10 +116,11 @@ static enum err take_block(void *context, uint32_t replica, struct bytes block)
     return append_to(&s->pending, s->options.entries_kind, block);
 }
 
-static enum err write_pending(struct snapshot *s)
+/* synced: the block of the segments up to which all is on disk; 0: nothing is said of that. */
+static enum err write_pending(struct snapshot *s, uint64_t synced)
 {
     if (s->pending.len == 0) return ERR_OK;
-    uint64_t next = segment_seal(s->pending.ptr, s->pending.len, &s->place, s->bytes, s->blocks + 1, 0);
+    uint64_t next = segment_seal(s->pending.ptr, s->pending.len, &s->place, s->bytes, s->blocks + 1, synced);
     enum err err = s->options.journal->storage.ops->write(s->file, s->bytes, buffer_view(&s->pending));
     if (err != ERR_OK) return err;
     s->bytes += s->pending.len;
@@ -133,19 +134,20 @@ enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done)
     if (FORCE(SNAPSHOT_FAILS)) return ERR_FULL;
     bool is_walked = s->is_walked;
     enum err err = is_walked ? ERR_OK : collector_step(s->collector, cells_max, take_block, s, &is_walked);
-    if (err == ERR_OK) err = write_pending(s);
+    if (err == ERR_OK) err = write_pending(s, 0);
     if (err != ERR_OK) return err;
     s->is_walked = is_walked;
     *ret_done = is_walked;
     return ERR_OK;
 }
 
+/* The walk may have met what any block until now has brought. So none of these can be a torn tail any more. */
 static enum err write_footer(struct snapshot *s)
 {
     buffer_bytes(&s->pending, buffer_view(&s->again));
     enum err err = buffer_end(&s->pending);
     if (err == ERR_OK) err = segment_append(&s->pending, SEGMENT_KIND_FOOTER, bytes_of(NULL, 0));
-    if (err == ERR_OK) err = write_pending(s);
+    if (err == ERR_OK) err = write_pending(s, s->options.journal->block_synced);
     return err == ERR_OK ? snapshot_sync(s) : err;
 }
 

@@ -176,15 +176,6 @@ static struct peer_link *owner_to_ask(const struct node *n, uint32_t replica)
     return owner && owner->id != n->behind.silent && has_enough(n, owner, replica) ? owner : NULL;
 }
 
-/* They may have what those lack who are here. */
-static bool is_somebody_away(const struct node *n)
-{
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        if (member_counts(&n->members.members[i]) && n->members.members[i].link == 0) return true;
-    }
-    return false;
-}
-
 /* Somebody who has so much of it. While there is nobody what others have is taken in, after some time; and looked
  * through later. If there are some, but none lacks nothing, then what is here may be the last there is: better that a
  * counter which was deleted returns than that one is lost. */
@@ -211,7 +202,7 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
         if (sync->behind < before) return NULL;
     }
     sync->goes_without = true;
-    if (!is_some || is_somebody_away(n)) return NULL;
+    if (!is_some || membership_is_somebody_away(&n->members)) return NULL; /* who may have more */
     replicas_raise_floor(n->replicas, replica, sync->behind);
     note_part(n, replica, true); /* what is taken in now is no more than they have */
     sync->behind = 0;

@@ -7,6 +7,7 @@
 
 #define WANT_AGAIN_MS 250u
 #define STALLED_ROUNDS 3u
+#define AWAY_ROUNDS 30u
 #define ASKS_COUNTED 2u /* the pauses are of 3 rounds, 6, and then always 12 */
 #define ASK_ROUNDS_MAX 12u
 #define MEND_AGAIN_MS 5000u
@@ -134,13 +135,15 @@ static void mend_end(struct node *n, struct replica_sync *sync)
     sync->mend_ms = 0;
 }
 
-/* Peers have given what they had of a hole in the journal, and have had the time to say what they have dropped. */
+/* Peers have given what they had of a hole in the journal, and have had the time to say what they have dropped.
+ * Who is away may be the only one to know of that. */
 static void claim_unclaimed(struct node *n, uint32_t replica)
 {
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage == LINK_TALKING && !n->links[i]->digest.heard_whole) return;
     }
-    if (++n->syncs[replica].spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);
+    const uint32_t rounds = membership_is_somebody_away(&n->members) ? AWAY_ROUNDS : STALLED_ROUNDS;
+    if (++n->syncs[replica].spent_rounds >= rounds) salvage_claim(n, replica);
 }
 
 /* Asks for a replica that a peer has more of, unless its owner is pushing it or an earlier request is being served. */

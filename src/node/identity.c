@@ -250,7 +250,8 @@ static enum err recover_pledges(struct node *n, struct bytes record)
         enum err err = r.failed ? ERR_CORRUPT : replicas_intern(n->replicas, &id, &replica);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         trail_set_pledged(replicas_trail(n->replicas, replica), pledged);
-        fork_firm(n, replica, firm);
+        /* With a split in the hole it may be about another history, and could not be taken back. Peers say it anew. */
+        if (!n->salvage.is_damaged || (replica == n->own && n->salvage.own_is_whole)) fork_firm(n, replica, firm);
     }
     return ERR_OK;
 }
@@ -260,6 +261,16 @@ static bool splits_a_boot(const struct node *n, uint32_t replica, uint64_t fork)
 {
     const bool is_at_end = fork >= replicas_known(n->replicas, replica)->known;
     return !n->salvage.is_damaged && !is_at_end && !trail_boot_from(replicas_trail(n->replicas, replica), fork);
+}
+
+/* A boot that had written nothing when its trail was recorded has given its place to the one that split. Elsewhere, on
+ * a later state of this disk, it may have written. */
+static enum err replace_idle_boot(struct node *n, uint32_t replica, uint64_t nonce)
+{
+    struct trail *trail = replicas_trail(n->replicas, replica);
+    const uint64_t reach = known_reach(replicas_known(n->replicas, replica));
+    return trail->count > 0 && trail->boots[trail->count - 1].start == reach ? trail_extend(trail, reach, nonce)
+                                                                             : ERR_OK;
 }
 
 static enum err recover_split(struct node *n, struct bytes record)
@@ -273,6 +284,7 @@ static enum err recover_split(struct node *n, struct bytes record)
     enum err err = replicas_intern(n->replicas, &id, &replica);
     uint32_t own = n->own;
     if (err == ERR_OK && splits_a_boot(n, replica, fork)) return ERR_CORRUPT;
+    if (err == ERR_OK && nonce != 0) err = replace_idle_boot(n, replica, nonce);
     if (err == ERR_OK) err = fork_split(n, replica, fork, nonce);
     if (n->own != own) n->own_recovered = 0; /* what went along is known of the new one */
     if (err == ERR_OK && nonce != 0) err = salvage_note_own(n, n->own);

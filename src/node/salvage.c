@@ -56,17 +56,6 @@ void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq
 
 /* --- While the journal is read --- */
 
-/* (2) */
-static bool is_another_members(const struct node *n, uint32_t replica)
-{
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
-        if (member_counts(m) && id128_equal(&m->replica, replicas_id(n->replicas, replica)))
-            return !was_own(n, replica);
-    }
-    return false;
-}
-
 /* Nothing of a part is taken in before its boot was split off here: so that was done, in the hole. */
 enum err salvage_meet(struct node *n, uint32_t replica)
 {
@@ -98,16 +87,14 @@ static enum err trail_guess(struct trail *trail, uint64_t reach)
 enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
 {
     const struct block_head *head = &item->head;
-    const struct bytes bytes = bytes_of(item->bytes->ptr, item->bytes->len);
     if (head->kind != BLOCK_DELTA) return gossip_join(n, item);
-    if (head->from > replicas_known(n->replicas, item->replica)->known && is_another_members(n, item->replica))
-        return block_check(bytes);
     enum err err = salvage_meet(n, item->replica);
     if (err != ERR_OK) return err;
     struct trail *trail = replicas_trail(n->replicas, item->replica);
     const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
     if (!is_traced(trail, reach, head)) {
-        if (kind != RECORD_OWN || head->from <= reach) return block_check(bytes); /* some peer had it */
+        if (kind != RECORD_OWN || head->from <= reach) /* some peer had it */
+            return block_check(bytes_of(item->bytes->ptr, item->bytes->len));
         err = trail_guess(trail, reach);
     }
     return err == ERR_OK ? gossip_keep(n, item) : err;
@@ -115,10 +102,13 @@ enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
 
 /* --- When it was read --- */
 
-static bool has_members(const struct node *n)
+/* (2), by what the journal says last: the owner may have left since. */
+static bool is_another_members(const struct node *n, uint32_t replica)
 {
     for (uint32_t i = 0; i < n->members.members_count; i++) {
-        if (member_counts(&n->members.members[i])) return true;
+        const struct member *m = &n->members.members[i];
+        if (member_counts(m) && id128_equal(&m->replica, replicas_id(n->replicas, replica)))
+            return !was_own(n, replica);
     }
     return false;
 }
@@ -130,7 +120,7 @@ static bool stays(void *context, uint32_t replica, uint64_t seq)
 {
     struct node *n = context;
     if (seq <= known_reach(replicas_known(n->replicas, replica))) return true;
-    const bool may_be_lost = n->salvage.holes > 1 || !has_members(n);
+    const bool may_be_lost = n->salvage.holes > 1 || !membership_has_members(&n->members);
     const bool is_untraced = may_be_lost && replicas_trail(n->replicas, replica)->count == 0;
     if (!was_own(n, replica) && (!is_untraced || is_another_members(n, replica))) return false;
     replicas_set_unclaimed(n->replicas, replica, seq);

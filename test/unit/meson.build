@@ -4,7 +4,8 @@
 #   threaded  it starts threads, so `./dev test` runs it under ThreadSanitizer as well
 
 # Two nodes whose journals, memory and disks may fail at any call.
-pair = static_library('pair', 'pair.c', include_directories: root, dependencies: [cmocka], link_with: sim)
+pair = static_library('pair', 'pair.c', 'damage_stage.c', include_directories: root, dependencies: [cmocka],
+  link_with: sim)
 # Nodes that are a keyspace each, of either core.
 keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', include_directories: root,
   dependencies: [cmocka])
@@ -23,6 +24,7 @@ unit_tests = {
   'command_line': { 'link': cli, 'threaded': false },
   'connections': { 'link': server, 'threaded': false },
   'damage': { 'link': [pair, sim], 'threaded': false },
+  'damage_forks': { 'link': [pair, sim], 'threaded': false },
   'deadlines': { 'link': [keyspace_cluster, count], 'threaded': false },
   'digest': { 'link': cluster, 'threaded': false },
   'discovery': { 'link': server, 'threaded': false },

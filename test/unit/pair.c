@@ -285,6 +285,8 @@ enum err pair_start(struct pair *p, uint32_t which)
     n->keyspace = node_keyspace(n->node);
     n->synced = 0;
     err = journal_open(&journal, node_recover, n->node, &n->journal, &n->report);
+    if (err == ERR_OK && n->is_restored) node_was_restored(n->node, n->restored_to);
+    n->is_restored = false;
     if (err == ERR_OK) err = node_start(n->node, p->now_ms, pair_wall_ms(p), &n->actions);
     err = pair_carry_out_all(p, which, err);
     enum err later = pair_run(p);
@@ -368,6 +370,12 @@ bool pair_agrees(struct pair *p)
                   views[0]->replicas[i].known == views[1]->replicas[i].known;
     for (uint32_t i = 0; i < 2; i++) view_drop(views[i]);
     return is_same;
+}
+
+enum err pair_leave(struct pair *p, uint32_t which)
+{
+    pair_post(p, which, (struct event){ .kind = EVENT_ORDER, .as.order = { .kind = ORDER_LEAVE, .ticket = 1 } });
+    return pair_run(p);
 }
 
 void pair_settle(struct pair *p)

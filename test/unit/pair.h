@@ -29,6 +29,8 @@ struct pair_node {
     uint64_t synced, life;
     uint32_t notices[NOTICE_COUNT];
     struct notice last[NOTICE_COUNT];
+    bool is_restored; /* at the next start, as by `quipu restore`, up to this seq */
+    uint64_t restored_to;
 };
 
 struct pair_wire;
@@ -73,6 +75,8 @@ bool pair_agrees(struct pair *p);
 void pair_settle(struct pair *p);
 /* All that was answered is there, and nothing else but what may be. */
 void pair_expect_exact(struct pair *p, uint32_t which);
+MUST_USE enum err pair_leave(struct pair *p, uint32_t which); /* it is told to */
+
 /* Two empty disks, and nothing started. */
 void pair_new(uint64_t seed, struct pair *ret_pair);
 void pair_free(struct pair *p);

@@ -3,7 +3,7 @@
  * reads the disks itself: of each replica and counter, the entry with the highest seq that is sound on the disk of its
  * owner or came to the peer. */
 #define _GNU_SOURCE
-#include "pair.h"
+#include "damage_stage.h"
 
 #include "count/block.h"
 #include "count/replicas.h"
@@ -12,21 +12,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-
-#define FILES_MAX 40u
-#define PLACES_MAX 600u
-
-/* A block on a disk. */
-struct place_of_block {
-    char file[STORAGE_NAME_MAX];
-    uint64_t from, to;
-    bool is_in_snapshot;
-};
-
-struct places {
-    struct place_of_block items[PLACES_MAX];
-    uint32_t count;
-};
 
 /* What is not to be believed. */
 struct spoilt {
@@ -43,40 +28,6 @@ struct model_entry {
 struct model {
     struct model_entry entries[2][PAIR_COUNTERS];
 };
-
-static bool file_name(bool is_snapshot, uint32_t number, const struct disk *disk, char ret_name[STORAGE_NAME_MAX])
-{
-    snprintf(ret_name, STORAGE_NAME_MAX, "%s-%016x", is_snapshot ? "snapshot" : "journal", number);
-    return disk_has(disk, ret_name);
-}
-
-static void places_of(const struct disk *disk, const char *file, struct places *places)
-{
-    struct bytes content = disk_content(disk, file);
-    struct segment_head head;
-    const bool is_snapshot = file[0] == 's';
-    if (segment_get_head(content, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return;
-    for (size_t at = SEGMENT_HEAD_BYTES;;) {
-        struct segment_block block;
-        if (!segment_get_block(bytes_of(content.ptr + at, content.len - at), &head.place, at, &block)) return;
-        assert_true(places->count < PLACES_MAX);
-        struct place_of_block *p = &places->items[places->count++];
-        snprintf(p->file, sizeof p->file, "%.40s", file);
-        p->from = at;
-        p->to = at += SEGMENT_BLOCK_BYTES + block.record_bytes;
-        p->is_in_snapshot = is_snapshot;
-    }
-}
-
-static void places_on(const struct disk *disk, struct places *ret_places)
-{
-    char name[STORAGE_NAME_MAX];
-    ret_places->count = 0;
-    for (uint32_t number = 1; number < FILES_MAX; number++) {
-        if (file_name(true, number, disk, name)) places_of(disk, name, ret_places);
-        if (file_name(false, number, disk, name)) places_of(disk, name, ret_places);
-    }
-}
 
 static uint32_t counter_of(struct bytes name)
 {
@@ -127,55 +78,6 @@ static int64_t model_value(const struct model *m, uint32_t counter)
     return m->entries[0][counter].net + m->entries[1][counter].net;
 }
 
-static struct id128 id_of(struct pair *p, uint32_t which)
-{
-    const struct view *view;
-    assert_ok(node_view(p->nodes[which].node, p->now_ms, &view));
-    struct id128 id = view->replica;
-    view_drop(view);
-    return id;
-}
-
-/* A life that ends with much on the first node's disk that its peer never got. */
-struct life {
-    struct pair pair;
-    struct id128 owners[2];
-};
-
-static void run_life(uint64_t seed, uint64_t snapshot_bytes, struct life *l)
-{
-    struct pair *p = &l->pair;
-    pair_new(seed, p);
-    p->snapshot_bytes = snapshot_bytes;
-    assert_ok(pair_start(p, 0));
-    assert_ok(pair_start(p, 1));
-    pair_settle(p);
-    for (uint32_t i = 0; i < 40; i++) assert_ok(pair_add(p, i % 2, i % 20, i + 1));
-    pair_settle(p);
-    pair_end(p, 0);
-    assert_ok(pair_start(p, 0));
-    pair_settle(p);
-    for (uint32_t i = 0; i < 20; i++) assert_ok(pair_add(p, i % 2, 10 + i, i + 1));
-    pair_settle(p);
-    for (uint32_t i = 0; i < 2; i++) l->owners[i] = id_of(p, i);
-    pair_end(p, 1);
-    for (uint32_t i = 0; i < 20; i++) assert_ok(pair_add(p, 0, 25 + i, 100 + i));
-    for (uint32_t i = 0; i < 10; i++) assert_ok(pair_add(p, 0, 3 * i, 1000));
-    pair_end(p, 0);
-    disk_restart(p->nodes[0].disk);
-    disk_restart(p->nodes[1].disk);
-}
-
-/* The same pair again on copies of its disks. */
-static void copy_of(const struct life *l, uint64_t seed, struct pair *ret_pair)
-{
-    *ret_pair = l->pair;
-    ret_pair->wires = NULL;
-    ret_pair->wires_count = 0;
-    random_init(&ret_pair->random, seed * 31 + 5);
-    for (uint32_t i = 0; i < 2; i++) ret_pair->nodes[i].disk = disk_clone(l->pair.nodes[i].disk, seed + i);
-}
-
 static void expect_model(struct pair *p, uint32_t which, const struct model *m, const int64_t more[PAIR_COUNTERS])
 {
     for (uint32_t i = 0; i < PAIR_COUNTERS; i++) {
@@ -218,11 +120,6 @@ static void expect_told(const struct pair *p, const char *file)
     assert_non_null(strstr(n->last[NOTICE_DAMAGED].detail, n->report.hole[0].file));
     if (!is_gone) assert_string_equal(n->report.hole[0].file, file);
     assert_int_equal(stats_get(&n->stats, STAT_journal_holes), n->report.holes);
-}
-
-static uint8_t kind_at(const struct disk *disk, const struct place_of_block *at)
-{
-    return disk_content(disk, at->file).ptr[at->from + 36];
 }
 
 /* The first node starts on its damaged disk, is told of it, shows nothing that never was, and both agree on what the
@@ -503,85 +400,6 @@ static void test_two_damaged_nodes_agree_and_count_nothing_twice(void **state)
     pair_free(&l.pair);
 }
 
-/* Both nodes run on copies of the first one's disk, and count on without having met. */
-static void count_on_copies(struct pair *p, uint32_t nth)
-{
-    disk_free(p->nodes[1].disk);
-    p->nodes[1].disk = disk_clone(p->nodes[0].disk, nth + 77);
-    p->is_cut = true;
-    for (uint32_t i = 0; i < 2; i++) {
-        assert_ok(pair_start(p, i));
-        for (uint32_t k = 0; k < 10; k++) assert_ok(pair_add(p, i, (nth + 3 * k + i) % PAIR_COUNTERS, 5));
-        pair_end(p, i);
-        disk_restart(p->nodes[i].disk);
-    }
-    p->is_cut = false;
-}
-
-/* Then one of them is damaged, or both, in any block. So each finds their common history behind a hole, or its own
- * beside the other's. One increment is lost with a block that a copy wrote; all else counts once. */
-static void test_damaged_copies_are_exact(void **state)
-{
-    (void)state;
-    struct life l;
-    static struct places places;
-    run_life(14, 1u << 20, &l);
-    places_on(l.pair.nodes[0].disk, &places);
-    const uint32_t common = places.count;
-    for (uint32_t nth = 0; nth < 200; nth++) {
-        struct pair p;
-        int64_t lost = 0;
-        copy_of(&l, nth, &p);
-        count_on_copies(&p, nth);
-        for (uint32_t i = 0; i < 1 + nth % 2; i++) {
-            places_on(p.nodes[i].disk, &places);
-            /* The second hole comes before the first: what a member wrote is dropped behind it. */
-            const uint32_t hit =
-                nth % 4 < 2 ? common + (nth / 4 + 5 * i) % (places.count - common - 2) : 1 + nth * 7 % (common - 1) - i;
-            const struct place_of_block *at = &places.items[hit];
-            if (hit >= common && kind_at(p.nodes[i].disk, at) == RECORD_OWN) lost += 5;
-            disk_flip_bit(p.nodes[i].disk, at->file, at->from + 30, 3);
-        }
-        for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(&p, i));
-        pair_settle(&p);
-        for (uint32_t i = 0; i < PAIR_COUNTERS; i++) {
-            assert_in_range(pair_value(&p, 0, i), 0, p.answered[i]);
-            lost -= p.answered[i] - pair_value(&p, 0, i);
-        }
-        assert_int_equal(lost, 0);
-        for (uint32_t i = 0; i < 2; i++) assert_int_equal(p.nodes[i].notices[NOTICE_GUESSED], 0);
-        pair_free(&p);
-    }
-    pair_free(&l.pair);
-}
-
-/* Every record of the trail is hit, and the first block of the second boot. */
-static void test_entries_whose_history_is_destroyed_are_kept_and_that_is_said(void **state)
-{
-    (void)state;
-    struct pair p;
-    static struct places places;
-    pair_new(15, &p);
-    p.snapshot_bytes = 1u << 20;
-    for (uint32_t boot = 0; boot < 2; boot++) {
-        assert_ok(pair_start(&p, 0));
-        for (uint32_t i = 0; i < 10; i++) assert_ok(pair_add(&p, 0, i % 5, 1 + i));
-        pair_end(&p, 0);
-    }
-    places_on(p.nodes[0].disk, &places);
-    for (uint32_t i = 0, own = 0; i < places.count; i++) {
-        const struct place_of_block *at = &places.items[i];
-        const uint8_t kind = kind_at(p.nodes[0].disk, at);
-        if (kind == RECORD_TRAILS || (kind == RECORD_OWN && own++ == 10))
-            disk_flip_bit(p.nodes[0].disk, at->file, at->from + 30, 3);
-    }
-    for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(&p, i));
-    assert_int_equal(p.nodes[0].notices[NOTICE_GUESSED], 1);
-    pair_settle(&p);
-    for (uint32_t i = 0; i < 2; i++) pair_expect_exact(&p, i);
-    pair_free(&p);
-}
-
 /* More than one record of the journal should hold, changed between two syncs. */
 static void test_commit_of_many_long_names_is_written_in_several_blocks(void **state)
 {
@@ -622,36 +440,6 @@ static void test_commit_of_many_long_names_is_written_in_several_blocks(void **s
 }
 
 static const struct change window_of_5_s = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 5000 };
-
-static void flip_footer(struct pair *p, uint32_t which)
-{
-    static struct places places;
-    places_on(p->nodes[which].disk, &places);
-    uint32_t footer = places.count;
-    while (!places.items[--footer].is_in_snapshot) continue;
-    disk_flip_bit(p->nodes[which].disk, places.items[footer].file, places.items[footer].from + 30,
-                  1); /* it holds nothing */
-}
-
-static void begin_both(struct pair *p, uint64_t seed)
-{
-    pair_new(seed, p);
-    p->snapshot_bytes = 1u << 20;
-    for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(p, i));
-    pair_settle(p);
-}
-
-/* One snapshot, now. */
-static void snapshot_now(struct pair *p, uint32_t which)
-{
-    pair_end(p, which);
-    p->snapshot_bytes = 1;
-    assert_ok(pair_start(p, which));
-    assert_ok(pair_add(p, which, 63, 1));
-    assert_ok(pair_advance(p, 100));
-    pair_end(p, which);
-    p->snapshot_bytes = 1u << 20;
-}
 
 /* What the node had counted before the first damage is another replica's by the second, and still nowhere else. That
  * strikes any block of the snapshot but those of entries. */
@@ -843,32 +631,6 @@ static void test_what_was_deleted_is_not_there_again_behind_damage(void **state)
     pair_free(&p);
 }
 
-/* What was their common history is behind a hole on the damaged one, and the other has it still. */
-static void test_damage_on_one_of_two_copies_of_a_disk_doubles_nothing(void **state)
-{
-    (void)state;
-    for (uint32_t damaged = 0; damaged < 2; damaged++) {
-        struct pair p;
-        pair_new(56, &p);
-        p.snapshot_bytes = 1u << 20;
-        assert_ok(pair_start(&p, 0));
-        for (uint32_t i = 0; i < 20; i++) assert_ok(pair_add(&p, 0, i, 1 + i));
-        pair_end(&p, 0);
-        disk_free(p.nodes[1].disk);
-        p.nodes[1].disk = disk_clone(p.nodes[0].disk, 57);
-        for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(&p, i));
-        pair_settle(&p);
-        for (uint32_t i = 0; i < 2; i++) assert_ok(pair_add(&p, i, 30 + i, 1));
-        pair_settle(&p);
-        snapshot_now(&p, damaged);
-        flip_footer(&p, damaged);
-        assert_ok(pair_start(&p, damaged));
-        pair_settle(&p);
-        for (uint32_t i = 0; i < 2; i++) pair_expect_exact(&p, i);
-        pair_free(&p);
-    }
-}
-
 static void change_any(struct pair *p, struct random *r)
 {
     static const enum change_kind kinds[] = { CHANGE_ADD,    CHANGE_ADD, CHANGE_ADD,
@@ -918,11 +680,49 @@ static void test_damage_changes_nothing_where_a_peer_has_all(void **state)
     }
 }
 
+/* Where its blocks stand in the journal it is a member still. */
+static void test_what_is_sound_of_a_member_that_left_is_kept(void **state)
+{
+    (void)state;
+    struct pair p;
+    begin_both(&p, 61);
+    for (uint32_t i = 0; i < 20; i++) {
+        assert_ok(pair_add(&p, 1, i, 1));
+        pair_settle(&p);
+    }
+    assert_ok(pair_leave(&p, 1));
+    assert_ok(pair_advance(&p, 5000));
+    for (uint32_t i = 0; i < 2; i++) pair_end(&p, i);
+    flip_kind(&p, 0, RECORD_PEER, 1);
+    assert_ok(pair_start(&p, 0));
+    for (uint32_t i = 0; i < 20; i++) assert_int_equal(pair_value(&p, 0, i), i != 1);
+    pair_free(&p);
+}
+
+/* What only the damaged node has, no peer can ask for at first. */
+static void test_a_damaged_node_leaves_once_its_peer_has_what_stood_behind_the_hole(void **state)
+{
+    (void)state;
+    struct pair p;
+    begin_both(&p, 62);
+    pair_end(&p, 1);
+    for (uint32_t i = 0; i < 20; i++) assert_ok(pair_add(&p, 0, i, 1));
+    pair_end(&p, 0);
+    flip_kind(&p, 0, RECORD_OWN, 0);
+    for (uint32_t i = 0; i < 2; i++) assert_ok(pair_start(&p, i));
+    assert_ok(pair_leave(&p, 0));
+    assert_ok(pair_advance(&p, 9000));
+    assert_int_equal(p.nodes[0].notices[NOTICE_LEAVE_FAILED], 0);
+    for (uint32_t i = 0; i < 20; i++) assert_int_equal(pair_value(&p, 1, i), i > 0);
+    pair_free(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_what_is_sound_of_a_member_that_left_is_kept),
+        cmocka_unit_test(test_a_damaged_node_leaves_once_its_peer_has_what_stood_behind_the_hole),
         cmocka_unit_test(test_damage_changes_nothing_where_a_peer_has_all),
-        cmocka_unit_test(test_damage_on_one_of_two_copies_of_a_disk_doubles_nothing),
         cmocka_unit_test(test_what_a_deadline_has_ended_of_a_boot_behind_damage_stays_ended),
         cmocka_unit_test(test_what_was_deleted_is_not_there_again_behind_damage),
         cmocka_unit_test(test_what_a_peers_deadline_has_ended_stays_ended_behind_damage),
@@ -935,8 +735,6 @@ int main(void)
         cmocka_unit_test(test_lone_node_keeps_all_that_is_sound),
         cmocka_unit_test(test_power_cut_at_any_operation_of_the_repair_counts_everything_once),
         cmocka_unit_test(test_two_damaged_nodes_agree_and_count_nothing_twice),
-        cmocka_unit_test(test_damaged_copies_are_exact),
-        cmocka_unit_test(test_entries_whose_history_is_destroyed_are_kept_and_that_is_said),
         cmocka_unit_test(test_second_damage_while_a_member_is_away_costs_what_was_damaged),
         cmocka_unit_test(test_commit_of_many_long_names_is_written_in_several_blocks),
     };

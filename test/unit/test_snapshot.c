@@ -228,6 +228,31 @@ static void test_snapshot_replaces_what_came_before_it(void **state)
     disk_free(n.disk);
 }
 
+/* Damage to the last block looks like a write that was torn. But the snapshot may have what it brought, under seqs that
+ * would be given once more. */
+static void test_blocks_that_were_written_during_a_snapshot_are_promised_by_it(void **state)
+{
+    (void)state;
+    struct node n = node_new(disk_new(1, 0));
+    char last[STORAGE_NAME_MAX] = "", name[STORAGE_NAME_MAX];
+    assert_ok(node_start(&n));
+    assert_ok(node_count(&n, 20));
+    assert_ok(node_snapshot(&n));
+    node_stop(&n);
+    for (uint32_t number = 1; number < 100; number++) {
+        snprintf(name, sizeof name, "journal-%016x", number);
+        if (disk_has(n.disk, name)) memcpy(last, name, sizeof name);
+    }
+    const struct bytes file = disk_content(n.disk, last);
+    size_t end = file.len;
+    while (file.ptr[end - 1] == 0) end--;
+    disk_flip_bit(n.disk, last, end - 1, 0);
+    assert_ok(node_start(&n));
+    assert_int_equal(n.report.holes, 1);
+    node_stop(&n);
+    disk_free(n.disk);
+}
+
 static void test_snapshot_may_follow_a_snapshot_with_nothing_between(void **state)
 {
     (void)state;
@@ -618,6 +643,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_snapshot_replaces_what_came_before_it),
+        cmocka_unit_test(test_blocks_that_were_written_during_a_snapshot_are_promised_by_it),
         cmocka_unit_test(test_snapshot_may_follow_a_snapshot_with_nothing_between),
         cmocka_unit_test(test_snapshot_given_up_at_any_step_changes_nothing),
         cmocka_unit_test(test_power_cut_at_any_operation_of_a_snapshot_loses_nothing_synced),
