@@ -360,7 +360,7 @@ void disk_restart(struct disk *d)
     d->has_no_power = false;
 }
 
-/* Damage */
+/* Damage. It stays: also in what is still on its way to the disk. */
 
 void disk_flip_bit(struct disk *d, const char *name, uint64_t offset, unsigned bit)
 {
@@ -368,6 +368,10 @@ void disk_flip_bit(struct disk *d, const char *name, uint64_t offset, unsigned b
     REQUIRE(bit < 8 && offset < n->cache.len);
     n->cache.bytes[offset] ^= (uint8_t)(1u << bit);
     if (offset < n->durable.len) n->durable.bytes[offset] ^= (uint8_t)(1u << bit);
+    for (uint32_t i = 0; i < n->unsynced_count; i++) {
+        struct unsynced *u = &n->unsynced[i];
+        if (offset >= u->offset && offset - u->offset < u->len) u->bytes[offset - u->offset] ^= (uint8_t)(1u << bit);
+    }
 }
 
 static void zero_range(struct content *c, uint64_t from, uint64_t to)
@@ -382,6 +386,12 @@ void disk_zero_sector(struct disk *d, const char *name, uint64_t sector)
     uint64_t from = sector * DISK_SECTOR_BYTES;
     zero_range(&n->cache, from, from + DISK_SECTOR_BYTES);
     zero_range(&n->durable, from, from + DISK_SECTOR_BYTES);
+    for (uint32_t i = 0; i < n->unsynced_count; i++) {
+        struct unsynced *u = &n->unsynced[i];
+        if (u->offset >= from + DISK_SECTOR_BYTES) continue;
+        zero_range(&(struct content){ .bytes = u->bytes, .len = u->len }, from > u->offset ? from - u->offset : 0,
+                   from + DISK_SECTOR_BYTES - u->offset);
+    }
 }
 
 void disk_truncate(struct disk *d, const char *name, uint64_t bytes)

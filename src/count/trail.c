@@ -66,6 +66,14 @@ static void forget_oldest(struct trail *t)
     t->count--;
 }
 
+static void loosen_from(struct trail *t, uint64_t start)
+{
+    if (t->firm > start) t->firm = start;
+    if (t->pledged > start) t->pledged = start;
+    if (t->firm_kept > start) t->firm_kept = start;
+    if (t->pledged_kept > start) t->pledged_kept = start;
+}
+
 enum err trail_extend(struct trail *t, uint64_t start, uint64_t nonce)
 {
     REQUIRE(t->count == 0 || start >= t->boots[t->count - 1].start);
@@ -74,11 +82,14 @@ enum err trail_extend(struct trail *t, uint64_t start, uint64_t nonce)
     if (t->count > 0 && t->boots[t->count - 1].start == start) t->count--;
     if (t->count == TRAIL_BOOTS_MAX) forget_oldest(t);
     t->boots[t->count++] = (struct boot){ start, nonce };
-    if (t->firm > start) t->firm = start;
-    if (t->pledged > start) t->pledged = start;
-    if (t->firm_kept > start) t->firm_kept = start;
-    if (t->pledged_kept > start) t->pledged_kept = start;
+    loosen_from(t, start);
     return ERR_OK;
+}
+
+void trail_cut(struct trail *t, uint64_t end)
+{
+    t->count = boots_below(t, end);
+    loosen_from(t, end);
 }
 
 void trail_set_firm(struct trail *t, uint64_t firm)

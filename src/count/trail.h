@@ -52,6 +52,8 @@ const struct boot *trail_boot_from(const struct trail *t, uint64_t start);
 /* A boot begins after start, which is not below any other's. One without a seq of its own gives its place to the new
  * one, which is loose whatever that was. ERR_NOMEM changes nothing. */
 MUST_USE enum err trail_extend(struct trail *t, uint64_t start, uint64_t nonce);
+/* Forgets the boots that wrote nothing up to `end`. */
+void trail_cut(struct trail *t, uint64_t end);
 /* Both raise only. */
 void trail_set_firm(struct trail *t, uint64_t firm);
 void trail_set_pledged(struct trail *t, uint64_t pledged);

@@ -49,7 +49,10 @@ static enum err trail_note(struct node *n, const struct incoming *item)
     if (trail->count > 0 && trail_nonce_at(trail, from + 1) == head->nonce) return ERR_OK;
     if (trail->count > 0 && trail->boots[trail->count - 1].start > from) return ERR_OK;
     n->trails_changed = true;
-    return trail_extend(trail, from, head->nonce);
+    const bool goes_on = trail->count > 0 && from > 0 && trail_nonce_at(trail, from) == head->nonce;
+    if (!goes_on) return trail_extend(trail, from, head->nonce);
+    trail_cut(trail, from); /* the last one began on a copy of that boot's disk, and wrote nothing */
+    return ERR_OK;
 }
 
 /* Of the boots that wrote what is in the block or before it: the next may have begun here already. */

@@ -127,16 +127,6 @@ static bool stays(void *context, uint32_t replica, uint64_t seq)
     return true;
 }
 
-/* (2) */
-static void trail_shorten(struct node *n, uint32_t replica)
-{
-    const uint64_t known = replicas_known(n->replicas, replica)->known;
-    struct trail *trail = replicas_trail(n->replicas, replica);
-    replicas_set_unclaimed(n->replicas, replica, 0);
-    while (trail->count > 0 && trail->boots[trail->count - 1].start >= known) trail->count--;
-    if (trail->count == 0) trail_release(trail);
-}
-
 /* (6): neither that boot can be split off, nor the next, of which nobody knows where it began. */
 static enum err trail_settle(struct node *n, uint32_t replica)
 {
@@ -170,7 +160,9 @@ enum err salvage_finish(struct node *n)
 {
     if (!n->salvage.is_damaged) return ERR_OK;
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        if (is_another_members(n, i)) trail_shorten(n, i);
+        if (!is_another_members(n, i)) continue;
+        replicas_set_unclaimed(n->replicas, i, 0);
+        trail_cut(replicas_trail(n->replicas, i), replicas_known(n->replicas, i)->known);
     }
     enum err err = keyspace_drop(n->keyspace, stays, n);
     for (uint32_t i = 1; i < replicas_count(n->replicas) && err == ERR_OK; i++) err = trail_settle(n, i);

@@ -2,6 +2,8 @@
 /* Journals of disks that were copied or put back: what is read from them says which history it is of. */
 #include "damage_stage.h"
 
+#include "count/replicas.h"
+
 /* Both nodes run on copies of the first one's disk, and count on without having met. */
 static void count_on_copies(struct pair *p, uint32_t nth)
 {
@@ -200,6 +202,31 @@ static void test_backup_of_a_boot_that_had_not_written_is_restored(void **state)
     }
 }
 
+/* The copy starts, writes nothing, and finds a hole at its next start. Then the rest of the original's boot comes. */
+static void test_a_boot_goes_on_past_one_that_wrote_nothing(void **state)
+{
+    (void)state;
+    struct pair p;
+    pair_new(65, &p);
+    p.snapshot_bytes = 1u << 20;
+    p.is_cut = true;
+    assert_ok(pair_start(&p, 0));
+    for (uint32_t i = 0; i < 5; i++) assert_ok(pair_add(&p, 0, i, 1));
+    const struct id128 original = id_of(&p, 0);
+    disk_free(p.nodes[1].disk);
+    p.nodes[1].disk = disk_clone(p.nodes[0].disk, 7);
+    assert_ok(pair_add(&p, 0, 0, 10));
+    assert_ok(pair_start(&p, 1));
+    pair_end(&p, 1);
+    flip_kind(&p, 1, RECORD_OWN, 2);
+    assert_ok(pair_start(&p, 1));
+    p.is_cut = false;
+    expect_exact_without_alarm(&p);
+    const struct replicas *replicas = node_replicas(p.nodes[1].node);
+    assert_int_equal(replicas_trail(replicas, replicas_find(replicas, &original))->count, 1);
+    pair_free(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -208,6 +235,7 @@ int main(void)
         cmocka_unit_test(test_damage_on_one_of_two_copies_of_a_disk_doubles_nothing),
         cmocka_unit_test(test_any_record_of_a_journal_with_a_split_may_be_lost),
         cmocka_unit_test(test_backup_of_a_boot_that_had_not_written_is_restored),
+        cmocka_unit_test(test_a_boot_goes_on_past_one_that_wrote_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
