@@ -256,11 +256,14 @@ static enum err recover_pledges(struct node *n, struct bytes record)
     return ERR_OK;
 }
 
-/* A boot gives way as a whole (fork.c); behind damage it is not known which there were. */
-static bool splits_a_boot(const struct node *n, uint32_t replica, uint64_t fork)
+/* A boot gives way as a whole (fork.c), and the own one with all its entries claimed; behind damage it is not known
+ * which there were. */
+static bool is_split_possible(const struct node *n, uint32_t replica, uint64_t fork, bool is_own)
 {
-    const bool is_at_end = fork >= replicas_known(n->replicas, replica)->known;
-    return !n->salvage.is_damaged && !is_at_end && !trail_boot_from(replicas_trail(n->replicas, replica), fork);
+    const struct known *known = replicas_known(n->replicas, replica);
+    if (n->salvage.is_damaged) return true;
+    if (is_own && (known->unclaimed > known->known || n->own_recovered > known->known)) return false;
+    return fork >= known_reach(known) || trail_boot_from(replicas_trail(n->replicas, replica), fork);
 }
 
 /* A boot that had written nothing when its trail was recorded has given its place to the one that split. Elsewhere, on
@@ -283,7 +286,7 @@ static enum err recover_split(struct node *n, struct bytes record)
     if (reader_end(&r) != ERR_OK) return ERR_CORRUPT;
     enum err err = replicas_intern(n->replicas, &id, &replica);
     uint32_t own = n->own;
-    if (err == ERR_OK && splits_a_boot(n, replica, fork)) return ERR_CORRUPT;
+    if (err == ERR_OK && !is_split_possible(n, replica, fork, nonce != 0)) return ERR_CORRUPT;
     if (err == ERR_OK && nonce != 0) err = replace_idle_boot(n, replica, nonce);
     if (err == ERR_OK) err = fork_split(n, replica, fork, nonce);
     if (n->own != own) n->own_recovered = 0; /* what went along is known of the new one */
