@@ -525,8 +525,8 @@ MUTANTS = (
         "unclaimed_stays_so",
         "what stands behind a hole is claimed in the end, or nobody can ask for it",
         "src/node/chase.c",
-        "spent_rounds >= rounds) salvage_claim(n, replica);\n",
-        "spent_rounds == rounds) behind_lacks(n, replica);\n",
+        "spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);\n",
+        "spent_rounds == STALLED_ROUNDS) behind_lacks(n, replica);\n",
         always=DAMAGE),
     Mutant(
         "snapshot_forgets_the_unclaimed",

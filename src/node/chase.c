@@ -7,7 +7,7 @@
 
 #define WANT_AGAIN_MS 250u
 #define STALLED_ROUNDS 3u
-#define AWAY_ROUNDS 30u
+#define AWAITED_MS 30000u
 #define ASKS_COUNTED 2u /* the pauses are of 3 rounds, 6, and then always 12 */
 #define ASK_ROUNDS_MAX 12u
 #define MEND_AGAIN_MS 5000u
@@ -142,8 +142,8 @@ static void claim_unclaimed(struct node *n, uint32_t replica)
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage == LINK_TALKING && !n->links[i]->digest.heard_whole) return;
     }
-    const uint32_t rounds = membership_is_somebody_away(&n->members) ? AWAY_ROUNDS : STALLED_ROUNDS;
-    if (++n->syncs[replica].spent_rounds >= rounds) salvage_claim(n, replica);
+    if (n->now_ms - n->started_ms < AWAITED_MS && membership_is_somebody_away(&n->members)) return;
+    if (++n->syncs[replica].spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);
 }
 
 /* Asks for a replica that a peer has more of, unless its owner is pushing it or an earlier request is being served. */

@@ -234,7 +234,9 @@ static bool block_is_taken(struct node *n, struct peer_link *l, const struct inc
     }
     if (head->from > accepted) chase_want(n, l, item->replica);
     if (head->from > accepted) return false;
-    if (head->to <= accepted && !chase_mends(n, l, item)) return false;
+    const bool is_old = head->to <= accepted; /* older entries that were asked for may come with new ones, too */
+    const bool mends = (is_old || head->from < accepted) && chase_mends(n, l, item);
+    if (is_old && !mends) return false;
     return fork_block_fits(n, l, item);
 }
 
