@@ -254,7 +254,6 @@ static bool strike_life(struct run *r, enum fault fault)
     return fault != FAULT_KILL_IN_STEP && fault != FAULT_POWER_IN_STEP && fault != FAULT_REMOVE_IN_DELTA;
 }
 
-/* Anywhere in any file, written or not. */
 /* Somewhere in a record of the file, of any kind alike: by chance the rare ones would hardly ever be hit. */
 static uint64_t aim_at_record(struct run *r, struct bytes file, bool is_snapshot, uint64_t otherwise)
 {
@@ -275,6 +274,7 @@ static uint64_t aim_at_record(struct run *r, struct bytes file, bool is_snapshot
     return count > 0 ? last[run_draw(r, count)] + run_draw(r, SEGMENT_BLOCK_BYTES) : otherwise;
 }
 
+/* Anywhere in any file, written or not; every second time in a record. */
 static bool damage(struct run *r, enum fault fault, uint32_t node)
 {
     struct disk *disk = sim_disk(r->sim, node);

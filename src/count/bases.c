@@ -179,15 +179,6 @@ static void list_shorten(struct base_list *list, uint32_t count)
     if (shorter) list->items = shorter; /* else it has room that nobody needs */
 }
 
-void base_list_drop(struct base_list *list, uint32_t replica)
-{
-    const struct replica_base *item = base_list_find(list, replica);
-    if (!item) return;
-    const uint32_t at = (uint32_t)(item - list->items), end = group_end(list, at);
-    memmove(list->items + at, list->items + end, (list->count - end) * sizeof *list->items);
-    list_shorten(list, list->count - (end - at));
-}
-
 /* Steps */
 
 struct id128 base_step_id(const struct id128 *replica, uint64_t boot)

@@ -2,7 +2,6 @@
 #include "count/reset.h"
 
 #include "base/alloc.h"
-#include "count/replicas.h"
 
 enum err entry_add(struct entry *own, uint64_t seq_open, int128 delta)
 {

@@ -207,7 +207,7 @@ static enum err recover_vector(struct node *n, struct bytes record)
     return ERR_OK;
 }
 
-/* Takes the trail over, unless blocks have said all that it does. */
+/* It takes the place of the one that blocks have made if it reaches further, if there is none yet, or after damage. */
 static enum err recover_trail(struct node *n, const struct trail_item *item, struct trail *trail)
 {
     uint32_t replica;

@@ -56,7 +56,7 @@ void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq
 
 /* --- While the journal is read --- */
 
-/* Nothing of a part is taken in before its boot was split off here: so that was done, in the hole. */
+/* If the replica was split off another, and that was not replayed, its record was in the hole: it is split now. */
 enum err salvage_meet(struct node *n, uint32_t replica)
 {
     const struct boot *boot;
@@ -113,9 +113,9 @@ static bool is_another_members(const struct node *n, uint32_t replica)
     return false;
 }
 
-/* A snapshot's entries can be newer than its trails. The own ones are of the boot that made it; others had just come
- * from a peer. Without any trail they had as well, unless that was destroyed at both ends, or written by 0.1.0 at one.
- */
+/* A snapshot can hold entries that are newer than its trails. Own ones stay: the boot that made it wrote them. Others
+ * go: a peer has them. But a replica without any trail may be a former own one whose records were destroyed; that takes
+ * several holes, or one that took the members too. */
 static bool stays(void *context, uint32_t replica, uint64_t seq)
 {
     struct node *n = context;
@@ -127,7 +127,7 @@ static bool stays(void *context, uint32_t replica, uint64_t seq)
     return true;
 }
 
-/* (6): neither that boot can be split off, nor the next, of which nobody knows where it began. */
+/* (6): makes the unknown boot firm, and the next, whose beginning is unknown too: neither can be split off. */
 static enum err trail_settle(struct node *n, uint32_t replica)
 {
     struct trail *trail = replicas_trail(n->replicas, replica);

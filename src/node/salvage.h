@@ -4,7 +4,8 @@
  *
  *   (1) Such entries are joined as what they are, their replica's, and stay *unclaimed* (count/replicas.h). Nothing is
  *       moved or added up, so any number of nodes may keep the same entries any number of times.
- *   (2) Those of a replica whose owner is another member are dropped: it has them, and it writes on.
+ *   (2) Those of a replica whose owner is another member are dropped: it has them, and it writes on. So are those
+ *       that came from a peer, if the trail does not say who wrote them.
  *   (3) The node takes a new replica id, unless the journal shows that nothing of its own can be missing. The old one
  *       is a replica like any other from now on, without an owner.
  *   (4) What peers have of the hole is fetched as ever. Once none has more, the rest is claimed: by empty deltas, as if
