@@ -3,6 +3,7 @@
 # builds one as users' builds are built. Elsewhere they are compiled along with the tests, so that they stay right.
 
 bench_programs = {
+  'copy_floor': [base, []],
   'hot_paths': [resp, []],
   'http_floor': [base, [libuv, llhttp]],
   'increments': [base, []],
