@@ -379,6 +379,10 @@ static void check_recovered(struct sim *s, uint32_t node, const struct holding *
             const uint64_t to = before->rows[boot][c].to;
             s->tally->checks[CHECK_RECOVERED]++;
             if (to <= holding_at(now, boot, c).most) continue;
+            /* An entry of a later boot stood for all of this one; once that is split off, its last deed does. */
+            const struct boot_deeds *b = &s->deeds.boots[boot];
+            const struct deed *last = deed_at(b, c, to);
+            if (!last || seq_of(b, last) <= holding_at(now, boot, c).most) continue;
             if (s->options.tidies && is_cleared(s, &cleared, boot, c, to)) continue;
             oracle_fail(s, node, "RECOVERED", "%s had nonce %llx up to seq %llu on disk, %llu came back",
                         s->registry.fates[c].name, (unsigned long long)s->deeds.boots[boot].nonce,

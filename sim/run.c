@@ -410,6 +410,7 @@ static void start_anew(struct run *r)
         replace_one(r);
     run_agree(r, "after a restart");
     if (s->damaged && s->lossy) return; /* what was damaged everywhere is gone when it is read again */
+    if (s->histories) return;           /* an empty disk is filled with either of them */
     s->tally->checks[CHECK_FOUND_AGAIN]++;
     if (oracle_entries_of_all(s) != before) oracle_fail(s, 0, "FOUND_AGAIN", "other entries than before the restart");
 }
