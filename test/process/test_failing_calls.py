@@ -295,13 +295,19 @@ def test_a_node_that_is_to_stop_while_its_disk_hangs_ends_with_an_error(cluster)
     powered = PoweredNode(cluster, "--durability", "async", "--workers", "1")
     node = powered.node.start()
     node.increment(1)
-    with ThreadPoolExecutor(1) as pool:
-        with powered.stuck():
+
+    def hangs_and_is_stopped() -> bool:
+        """False: another thread happened to have the journal, so the write was left to that one."""
+        with ThreadPoolExecutor(1) as pool, powered.stuck():
             waiting = pool.submit(node.new_http(60).post, "/increment", {})
-            eventually(lambda: is_silent(node), 5, "the worker waits for the disk")
+            if not any(is_silent(node) for _ in range(100)):
+                return False
             node.process.signal(signal.SIGTERM)
             assert node.wait_end(25) == 1
-        assert waiting.exception(10)
+            assert waiting.exception(10)
+            return True
+
+    assert any(hangs_and_is_stopped() for _ in range(20)), "the worker never waited for the disk"
     assert "not everything could be made durable in time" in node.log_text()
 
 
