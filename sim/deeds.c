@@ -538,14 +538,15 @@ static void visit_check(void *context, const struct visit *visit)
     for (uint32_t i = 0; i < visit->count; i++) {
         const struct share *share = &visit->shares[i];
         if (share->entry.seq == 0) continue;
+        const bool is_own = share->replica == l->own; /* which counts with all that it wrote, below */
         alone.count = 0;
-        int128 net = share_of(l, counter, share->replica, share->entry.seq, &alone);
+        int128 net = share_of(l, counter, share->replica, share->entry.seq, is_own ? &alone : &counted);
         s->tally->checks[CHECK_SAME_BYTES]++;
         if (net != share->entry.net && !s->options.tidies) /* else it may have begun anew */
             oracle_fail(s, l->node, "SAME_BYTES", "%s of replica %u, seq %llu has net %lld; its boots counted %lld",
                         visit->name.len > 0 ? s->registry.fates[counter].name : "", share->replica,
                         (unsigned long long)share->entry.seq, (long long)share->entry.net, (long long)net);
-        if (share->replica != l->own) value += share_of(l, counter, share->replica, share->entry.seq, &counted);
+        if (!is_own) value += net;
     }
     value += share_of(l, counter, l->own, UINT64_MAX, &counted);
     if (s->options.commands) {

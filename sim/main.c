@@ -189,21 +189,21 @@ static void write_summary(FILE *to, const struct sim_arguments *a, const struct 
             (double)t->converged_ms_max / 1000, good ? "" : "; FAILED");
 }
 
-static void print_speed(const struct sim_arguments *a, bool unchecked)
+static void print_speed(const struct sim_arguments *a, enum speed_kind kind, const char *label)
 {
-    struct tally tally = { 0 };
+    struct tally tally = { .tells = a->trace };
     const double before = cpu_seconds(RUSAGE_SELF);
-    run_speed(a->first, a->length_s ? a->length_s : 100, unchecked, &tally);
+    run_speed(a->first, a->length_s ? a->length_s : 100, kind, &tally);
     const double cpu = cpu_seconds(RUSAGE_SELF) - before, seconds = (double)tally.node_ms / 1000;
     printf("%s: %.0f simulated node-seconds in %.2f CPU seconds: %.0f a second; %.0f steps, %.0f increments each\n",
-           unchecked ? "no checks" : "all checks", seconds, cpu, seconds / cpu, (double)tally.events / seconds,
-           (double)tally.increments / seconds);
+           label, seconds, cpu, seconds / cpu, (double)tally.events / seconds, (double)tally.increments / seconds);
 }
 
 static int speed(const struct sim_arguments *a)
 {
-    print_speed(a, false);
-    print_speed(a, true);
+    print_speed(a, SPEED_CHECKED, "all checks");
+    print_speed(a, SPEED_WITH_WAITS, "the same, and every 16th client waits for peers");
+    print_speed(a, SPEED_UNCHECKED, "no checks");
     return 0;
 }
 

@@ -124,7 +124,7 @@ static const char *objection(const struct sim_arguments *a)
 {
     if (a->minutes > 0 && a->count > 1) return "--minutes goes on from one --seed, and takes no range";
     if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || a->small))
-        return "--speed takes --seed and --length alone";
+        return "--speed takes --seed, --length and --trace alone";
     if (!a->scenario) return NULL;
     if (!scenario_find(a->scenario, &(uint32_t){ 0 })->run) return "that scenario waits for its feature";
     if (a->nodes || a->length_s || a->small || a->no_scenarios)

@@ -7,7 +7,7 @@
 
 void oracle_wait(struct sim *s, uint32_t node, uint64_t commit)
 {
-    if (s->operations % EACH_ADDS != 0 || !sim_is_up(s, node)) return;
+    if (s->options.no_waits || s->operations % EACH_ADDS != 0 || !sim_is_up(s, node)) return;
     const uint64_t dice = s->operations / EACH_ADDS;
     struct event event = { .kind = EVENT_ACK };
     const uint64_t synced = sim_machine(s, node)->synced; /* what a read has shown may be in there */

@@ -120,35 +120,38 @@ struct looking {
     uint64_t existing;
 };
 
+static const char *name_of(const struct sim *s, uint32_t counter)
+{
+    return s->registry.fates[counter].name;
+}
+
 static void look_at_share(struct sim *s, uint32_t node, uint32_t counter, const struct share *share)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
     uint32_t line = oracle_line_of(s, node, share->replica);
     const struct version known = ledger_version(l, line, counter);
     const uint64_t held = known.seq;
-    const char *name = s->registry.fates[counter].name;
     s->tally->checks[CHECK_SEQ_RISES]++;
     /* node/behind.c: what others have dropped is bare here too, or was before. */
     if (known.gone > held && share->entry.seq <= held + 1 && entry_is_bare(&share->entry)) return;
     if (known.gone > held)
-        oracle_fail(s, node, "SEQ_RISES", "%s of line %u has seq %llu, and was bare at %llu", name, line,
+        oracle_fail(s, node, "SEQ_RISES", "%s of line %u has seq %llu, and was bare at %llu", name_of(s, counter), line,
                     (unsigned long long)share->entry.seq, (unsigned long long)known.gone);
     if (share->entry.seq != held)
-        oracle_fail(s, node, "SEQ_RISES", "%s of line %u has seq %llu, expected %llu", name, line,
+        oracle_fail(s, node, "SEQ_RISES", "%s of line %u has seq %llu, expected %llu", name_of(s, counter), line,
                     (unsigned long long)share->entry.seq, (unsigned long long)held);
     const struct line_entry *truth = line_entry_at(&s->registry.lines[line], held);
     s->tally->checks[CHECK_SAME_BYTES]++;
     if (!truth || truth->counter != counter || truth->net != share->entry.net)
-        oracle_fail(s, node, "SAME_BYTES", "%s of line %u seq %llu has net %lld, expected %lld", name, line,
-                    (unsigned long long)held, (long long)share->entry.net, (long long)(truth ? truth->net : 0));
+        oracle_fail(s, node, "SAME_BYTES", "%s of line %u seq %llu has net %lld, expected %lld", name_of(s, counter),
+                    line, (unsigned long long)held, (long long)share->entry.net, (long long)(truth ? truth->net : 0));
 }
 
 static void look_at(struct sim *s, uint32_t node, uint32_t counter, const struct visit *visit)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    const char *name = s->registry.fates[counter].name;
     uint32_t expected, count = 0;
-    for (uint32_t i = 0; i < visit->count; i++) {
+    for (uint32_t i = 0; s->options.tidies && i < visit->count; i++) {
         if (is_to_come(s, node, counter, &visit->shares[i])) return;
     }
     int64_t value = value_of(s, l, counter, &expected);
@@ -156,14 +159,15 @@ static void look_at(struct sim *s, uint32_t node, uint32_t counter, const struct
         look_at_share(s, node, counter, &visit->shares[i]);
         count += !s->options.tidies || !entry_is_bare(&visit->shares[i].entry);
     }
-    if (count != expected) oracle_fail(s, node, "SEQ_RISES", "%s has %u entries, expected %u", name, count, expected);
+    if (count != expected)
+        oracle_fail(s, node, "SEQ_RISES", "%s has %u entries, expected %u", name_of(s, counter), count, expected);
     if (s->options.commands) {
         oracle_judge(s, node, counter, visit->value, visit->exists, false);
         return;
     }
     s->tally->checks[CHECK_READ_EXACT]++;
     if (visit->value != value)
-        oracle_fail(s, node, "READ_EXACT", "%s is %lld, expected %lld", name, (long long)visit->value,
+        oracle_fail(s, node, "READ_EXACT", "%s is %lld, expected %lld", name_of(s, counter), (long long)visit->value,
                     (long long)value);
 }
 

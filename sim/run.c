@@ -515,9 +515,17 @@ void run_seed(const struct run_options *options)
     sim_free(r.sim);
 }
 
+/* Unlike the clients of other runs, at an even pace: exactly 100 increments a second and node. */
+static void speed_planned(void *context, uint32_t what, uint32_t node)
+{
+    struct run *r = context;
+    client_acts(r, node);
+    sim_plan_at(r->sim, r->op_every_ms, what, node);
+}
+
 /* With snapshots, as in any other run: a journal that only grows would measure how fast the machine hands out memory.
  */
-void run_speed(uint64_t seed, uint32_t seconds, bool unchecked, struct tally *tally)
+void run_speed(uint64_t seed, uint32_t seconds, enum speed_kind kind, struct tally *tally)
 {
     struct run r = { .options = { .seed = seed, .tally = tally }, .counters = 1000, .op_every_ms = 10, .delta_max = 9 };
     random_init(&r.random, seed);
@@ -526,11 +534,12 @@ void run_speed(uint64_t seed, uint32_t seconds, bool unchecked, struct tally *ta
                                            .latency_ms_max = 2,
                                            .sync_ms_max = 8,
                                            .snapshot_bytes = 1u << 20,
-                                           .unchecked = unchecked });
+                                           .no_waits = kind != SPEED_WITH_WAITS,
+                                           .unchecked = kind == SPEED_UNCHECKED });
     r.sim->tally = tally;
-    sim_plan(r.sim, planned, &r);
+    sim_plan(r.sim, speed_planned, &r);
     sim_start_all(r.sim);
-    sim_plan_at(r.sim, 1, PLAN_CLIENT, 0);
+    for (uint32_t i = 0; i < r.sim->options.nodes; i++) sim_plan_at(r.sim, 1, PLAN_CLIENT, i);
     sim_run_ms(r.sim, seconds * 1000u);
     sim_free(r.sim);
 }

@@ -68,9 +68,14 @@ struct run {
 void run_seed(const struct run_options *options);
 /* Its run has few counters. The others, two in five, take most of the time. */
 bool run_is_small(uint64_t seed);
-/* The same load without faults, for the figure of speed: five nodes, 100 increments a second each, 1,000 counters.
- * Unchecked it is the floor: what the cores need, with their network and disks. */
-void run_speed(uint64_t seed, uint32_t seconds, bool unchecked, struct tally *tally);
+
+enum speed_kind {
+    SPEED_CHECKED,    /* increments, and all checks */
+    SPEED_WITH_WAITS, /* ... and some of them wait for peers, as in the runs of seeds */
+    SPEED_UNCHECKED,  /* the floor: what the cores need, with their network and disks */
+};
+/* A load without faults, for the figure of speed: five nodes, 100 increments a second each, 1,000 counters. */
+void run_speed(uint64_t seed, uint32_t seconds, enum speed_kind kind, struct tally *tally);
 
 uint32_t run_draw(struct run *r, uint32_t below);
 void run_burst(struct run *r, uint32_t node);   /* a client changes a row of counters there, if the node runs */

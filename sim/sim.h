@@ -41,6 +41,7 @@ struct sim_options {
     bool no_seeds;    /* nodes know nobody; else each knows the first ones */
     uint32_t seeds;   /* how many of them [1, at most 3] */
     bool unchecked;   /* the oracle looks away but at rest: for thousands of nodes */
+    bool no_waits;    /* else one client in sixteen waits for other nodes' disks, as with WAIT */
     bool catches_up;  /* somebody was struck off, and may come back with what others let go of: until all agree, reads
                        * are not looked at */
     bool tidies;      /* what resets leave behind goes */

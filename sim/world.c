@@ -230,14 +230,14 @@ static const char *event_name(enum event_kind kind)
 
 static void trace_event(struct sim *s, uint32_t node, const struct event *event)
 {
-    uint64_t facts[] = { s->trace, s->now_ms, node, (uint64_t)event->kind };
+    uint64_t facts[] = { s->now_ms, (uint64_t)node << 32 | event->kind };
     uint64_t detail = 0;
     if (event->kind == EVENT_LINK_BYTES) {
         detail = event->as.link.bytes.len;
-        facts[3] ^= XXH3_64bits(event->as.link.bytes.ptr, event->as.link.bytes.len);
+        facts[1] ^= XXH3_64bits(event->as.link.bytes.ptr, event->as.link.bytes.len);
     }
     if (event->kind == EVENT_WRITTEN || event->kind == EVENT_SYNCED) detail = event->as.done.append;
-    s->trace = XXH3_64bits(facts, sizeof facts);
+    s->trace = XXH3_64bits_withSeed(facts, sizeof facts, s->trace);
     s->tally->events++;
     sim_moment(s, node, event_name(event->kind), detail, 0);
 }
