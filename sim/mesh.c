@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/mesh.h"
 
+#include "count/replicas.h"
 #include "sim/played.h"
 
 #include <stdio.h>
@@ -19,8 +20,7 @@ double mesh_real_s(void)
     return (double)clock_ns(CLOCK_MONOTONIC) / 1e9;
 }
 
-/* Room for one more; the harness does not live on without memory. */
-static void *grown(void *items, uint32_t count, uint32_t *cap, size_t item_bytes)
+void *mesh_grown(void *items, uint32_t count, uint32_t *cap, size_t item_bytes)
 {
     if (count < *cap) return items;
     *cap = *cap ? *cap * 2 : 16;
@@ -32,7 +32,7 @@ static void *grown(void *items, uint32_t count, uint32_t *cap, size_t item_bytes
 static void post(struct mesh *m, uint32_t delay_ms, const struct post *p)
 {
     struct slot *s = &m->slots[(m->now_ms + delay_ms) % MESH_SLOTS];
-    s->posts = grown(s->posts, s->count, &s->cap, sizeof *s->posts);
+    s->posts = mesh_grown(s->posts, s->count, &s->cap, sizeof *s->posts);
     s->posts[s->count++] = *p;
 }
 
@@ -40,7 +40,7 @@ static void post(struct mesh *m, uint32_t delay_ms, const struct post *p)
 
 static struct wire *wire_new(struct mesh *m, uint32_t from, link_id link, uint32_t to)
 {
-    m->wires = grown(m->wires, m->wires_count, &m->wires_cap, sizeof(struct wire *));
+    m->wires = mesh_grown(m->wires, m->wires_count, &m->wires_cap, sizeof(struct wire *));
     struct wire *w = calloc(1, sizeof *w);
     REQUIRE(w);
     w->node[0] = from;
@@ -52,7 +52,7 @@ static struct wire *wire_new(struct mesh *m, uint32_t from, link_id link, uint32
 
 static void wires_add(struct wires *list, struct wire *w)
 {
-    list->items = grown(list->items, list->count, &list->cap, sizeof(struct wire *));
+    list->items = mesh_grown(list->items, list->count, &list->cap, sizeof(struct wire *));
     list->items[list->count++] = w;
 }
 
@@ -65,9 +65,14 @@ static struct wire *wire_find(const struct spot *spot, link_id link, uint32_t *r
     return list->items[place];
 }
 
+bool mesh_is_cut(const struct mesh *m, uint32_t a, uint32_t b)
+{
+    return m->cut && (a < m->nodes / 2) != (b < m->nodes / 2);
+}
+
 static bool is_cut(const struct mesh *m, const struct wire *w)
 {
-    return m->cut && (w->node[0] < m->nodes / 2) != (w->node[1] < m->nodes / 2);
+    return mesh_is_cut(m, w->node[0], w->node[1]);
 }
 
 void mesh_send(struct mesh *m, struct wire *w, uint32_t end, struct shared *bytes)
@@ -259,7 +264,10 @@ void mesh_add(struct mesh *m, uint32_t node, uint32_t counter)
     mesh_counter_name(counter, name);
     m->spots[node].nets[counter]++;
     m->spots[node].touched_ms[counter] = m->now_ms;
-    mesh_add_name(m, node, name);
+    if (m->spots[node].played)
+        played_add(m, node, counter);
+    else
+        mesh_add_name(m, node, name);
 }
 
 int64_t mesh_value(const struct mesh *m, uint32_t node, const char *name)
@@ -270,16 +278,18 @@ int64_t mesh_value(const struct mesh *m, uint32_t node, const char *name)
     return seen.value;
 }
 
+uint64_t mesh_known(const struct mesh *m, uint32_t node, uint32_t of)
+{
+    const struct replicas *r = node_replicas(m->spots[node].node);
+    const uint32_t replica = replicas_find(r, &m->spots[of].replica);
+    return replica == REPLICA_NONE ? 0 : replicas_known(r, replica)->known;
+}
+
 static void load(struct mesh *m, uint32_t node)
 {
     struct spot *spot = &m->spots[node];
-    for (spot->load_due += m->per_second; spot->load_due >= 1000; spot->load_due -= 1000) {
-        uint32_t counter = (uint32_t)random_below(&m->random, MESH_COUNTERS);
-        if (spot->played)
-            played_add(m, node, counter);
-        else
-            mesh_add(m, node, counter);
-    }
+    for (spot->load_due += m->per_second; spot->load_due >= 1000; spot->load_due -= 1000)
+        mesh_add(m, node, (uint32_t)random_below(&m->random, MESH_COUNTERS));
 }
 
 /* --- the whole --- */

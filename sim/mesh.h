@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* mesh: many real cores in one thread, to be measured: no oracle, no faults but a cut through the middle. Links take
  * 1 ms each way, a disk writes at once and syncs in 1 ms, time goes on by whole milliseconds. The CPU that is counted
- * is that of node_step alone. Some nodes may be played (played.h): they speak the protocol and hold nothing. */
+ * is that of node_step alone. Some nodes may be played (played.h): they speak the protocol and have no core. */
 #ifndef QUIPU_SIM_MESH_H
 #define QUIPU_SIM_MESH_H
 
@@ -82,10 +82,14 @@ bool mesh_run_ms(struct mesh *m, uint64_t ms);
 void mesh_add(struct mesh *m, uint32_t node, uint32_t counter);
 void mesh_add_name(struct mesh *m, uint32_t node, const char *name);
 int64_t mesh_value(const struct mesh *m, uint32_t node, const char *name);
+uint64_t mesh_known(const struct mesh *m, uint32_t node, uint32_t of); /* up to which seq of that one's replica */
 void mesh_counter_name(uint32_t counter, char ret_name[8]);
+bool mesh_is_cut(const struct mesh *m, uint32_t a, uint32_t b);
 /* For played nodes: takes over the hold. */
 void mesh_send(struct mesh *m, struct wire *w, uint32_t end, struct shared *bytes);
 
+/* Room for one more; the harness does not live on without memory. */
+void *mesh_grown(void *items, uint32_t count, uint32_t *cap, size_t item_bytes);
 double mesh_real_s(void);         /* a clock of the machine's */
 uint64_t mesh_memory_bytes(void); /* what all cores hold */
 

@@ -12,23 +12,33 @@
 #define HEARTBEAT_MS 500u
 #define PACE_MS 10u
 #define ROUND_MS 1000u
-#define CHANGES_MAX 16u /* a block goes out earlier when it has so many entries */
+
+/* What a played node wrote under one seq. */
+struct written {
+    uint32_t counter, net;
+    uint32_t superseded; /* by this seq; 0: it is the counter's last */
+    uint64_t print;      /* of all its entries, right after this one */
+};
 
 struct played {
     uint64_t nonce, peer_nonce, ping_ms, block_ms, round_ms;
-    uint64_t seq, sent;      /* given; sent in blocks */
-    uint64_t claimed, round; /* what the others know by now, and what they told in the last round */
-    uint64_t heard, told;    /* of the measured node's replica */
-    bool talks;
+    uint32_t seq, sent; /* given; sent in blocks */
+    uint32_t claimed,
+        round;            /* what the others say that they know; its seq at the last round, which they will say next */
+    uint64_t heard, told; /* of the measured node's replica */
+    bool has_digest;      /* the measured node's first one on this wire, which says where to go on */
     struct wire *wire;
-    uint32_t changes[CHANGES_MAX], changes_count;
-    uint32_t nets[MESH_COUNTERS];
+    struct written *history; /* by seq; [0] is of nothing */
+    uint32_t history_cap;
+    uint32_t last[MESH_COUNTERS]; /* seq */
 };
 
 struct played *played_new(struct mesh *m, uint32_t node)
 {
     struct played *p = calloc(1, sizeof *p);
     REQUIRE(p && node > 0);
+    p->history = mesh_grown(NULL, 0, &p->history_cap, sizeof *p->history);
+    p->history[0] = (struct written){ 0 };
     p->nonce = random_u64(&m->random) | 1;
     p->ping_ms = m->now_ms + random_below(&m->random, HEARTBEAT_MS);
     p->round_ms = m->now_ms + random_below(&m->random, ROUND_MS);
@@ -37,7 +47,18 @@ struct played *played_new(struct mesh *m, uint32_t node)
 
 void played_free(struct played *p)
 {
+    if (p) free(p->history);
     free(p);
+}
+
+uint64_t played_seq(const struct played *p)
+{
+    return p->seq;
+}
+
+static bool talks(const struct mesh *m, const struct played *p)
+{
+    return p->has_digest && !p->wire->closed[0] && !p->wire->lost[0] && !mesh_is_cut(m, 0, p->wire->node[1]);
 }
 
 static void say(struct mesh *m, const struct played *p, enum frame_kind kind, struct buffer *body)
@@ -49,30 +70,60 @@ static void say(struct mesh *m, const struct played *p, enum frame_kind kind, st
     buffer_release(body);
 }
 
-/* The fingerprint of entries nobody holds here: as the measured node has it, who took in the same. */
-static uint64_t print_of(const struct mesh *m, uint32_t node)
-{
-    const struct replicas *r = node_replicas(m->spots[0].node);
-    uint32_t replica = replicas_find(r, &m->spots[node].replica);
-    return replica == REPLICA_NONE ? 0 : replicas_known(r, replica)->print;
-}
-
 static void put_claim(struct mesh *m, struct buffer *body, uint32_t node)
 {
     struct digest_item item = { .replica = m->spots[node].replica };
     const struct played *p = m->spots[node].played;
-    if (p) {
+    if (p->claimed > 0) {
         item.known = item.durable = p->claimed;
-        item.nonce = p->claimed > 0 ? p->nonce : 0;
-        item.firm = item.pledged = p->claimed > 0;
-        item.print = p->claimed > 0 ? print_of(m, node) : 0;
+        item.nonce = p->nonce;
+        item.firm = item.pledged = 1;
+        item.print = p->history[p->claimed].print;
     }
     digest_put(body, &item);
 }
 
+static void put_confirmation(struct mesh *m, struct buffer *body, struct played *p)
+{
+    struct digest_item item = { .replica = m->spots[0].replica };
+    if (p->heard > 0) {
+        item.known = item.durable = p->heard;
+        item.nonce = p->peer_nonce;
+        item.firm = item.pledged = 1;
+    }
+    digest_put(body, &item);
+    p->told = p->heard;
+}
+
+/* What `owner` had between these seqs when it had come to `to`, from the mouth of `speaker`. */
+static void send_delta(struct mesh *m, const struct played *speaker, uint32_t owner, uint32_t from, uint32_t to)
+{
+    const struct played *p = m->spots[owner].played;
+    struct buffer body = { 0 };
+    struct block_writer w;
+    char name[8];
+    block_begin(&w, &body,
+                &(struct block_head){ .kind = BLOCK_DELTA,
+                                      .replica = m->spots[owner].replica,
+                                      .nonce = p->nonce,
+                                      .base = from > 0 ? p->nonce : 0,
+                                      .firm = 1,
+                                      .pledged = 1,
+                                      .from = from,
+                                      .to = to });
+    for (uint32_t seq = from + 1; seq <= to; seq++) {
+        const struct written *written = &p->history[seq];
+        if (written->superseded > 0 && written->superseded <= to) continue;
+        mesh_counter_name(written->counter, name);
+        block_put(&w, NULL, bytes_of_text(name), &(struct entry){ .seq = seq, .net = written->net });
+    }
+    block_end(&w, to);
+    say(m, speaker, FRAME_BLOCK, &body);
+}
+
 static void greet(struct mesh *m, uint32_t node)
 {
-    const struct played *p = m->spots[node].played;
+    struct played *p = m->spots[node].played;
     struct buffer hello = { 0 }, members = { 0 }, digest = { 0 };
     char name[16];
     snprintf(name, sizeof name, "n%u:1", node);
@@ -83,11 +134,12 @@ static void greet(struct mesh *m, uint32_t node)
                                          .nonce = p->nonce });
     say(m, p, FRAME_HELLO, &hello);
     digest_begin(&digest, true);
+    put_confirmation(m, &digest, p);
     for (uint32_t i = 0; i < m->nodes; i++) {
         snprintf(name, sizeof name, "n%u:1", i);
         struct member_item item = { bytes_of_text(name), m->spots[i].replica, 0, false };
         if (i != node) member_put(&members, &item);
-        put_claim(m, &digest, i);
+        if (i > 0) put_claim(m, &digest, i);
     }
     say(m, p, FRAME_MEMBERS, &members);
     say(m, p, FRAME_DIGEST, &digest);
@@ -100,13 +152,31 @@ static void take_block(struct played *p, struct bytes body)
     if (reader.head.to > p->heard) p->heard = reader.head.to;
 }
 
-static void take_wants(uint32_t node, struct bytes body)
+static void take_first_digest(struct mesh *m, uint32_t node, struct bytes body)
+{
+    struct played *p = m->spots[node].played;
+    struct reader items;
+    struct digest_item item;
+    bool is_whole;
+    REQUIRE(digest_read(body, &is_whole, &items) == ERR_OK && is_whole);
+    p->has_digest = true;
+    p->sent = 0;
+    while (digest_next(&items, &item)) {
+        if (id128_equal(&item.replica, &m->spots[node].replica)) p->sent = (uint32_t)item.known;
+    }
+}
+
+static void take_wants(struct mesh *m, uint32_t node, struct bytes body)
 {
     struct reader items;
     struct want want;
     REQUIRE(wants_read(body, &items) == ERR_OK);
     while (want_next(&items, &want)) {
-        if (!want_is_options(&want)) fprintf(stderr, "n%u is asked for what it does not have\n", node);
+        if (want_is_options(&want) || want.from == WANT_NO_MORE) continue;
+        uint32_t owner = 1;
+        while (owner < m->nodes && !id128_equal(&m->spots[owner].replica, &want.replica)) owner++;
+        REQUIRE(owner < m->nodes && want.from < m->spots[owner].played->claimed);
+        send_delta(m, m->spots[node].played, owner, (uint32_t)want.from, m->spots[owner].played->claimed);
     }
 }
 
@@ -122,8 +192,11 @@ void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct sh
     case FRAME_HELLO:
         REQUIRE(hello_read(frame.body, &hello) == ERR_OK);
         p->peer_nonce = hello.nonce;
+        p->has_digest = false;
         greet(m, node);
-        p->talks = true;
+        break;
+    case FRAME_DIGEST:
+        if (!p->has_digest) take_first_digest(m, node, frame.body);
         break;
     case FRAME_PING:
         mesh_send(m, w, 1, frame_new(FRAME_PONG, frame.body));
@@ -132,12 +205,11 @@ void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct sh
         take_block(p, frame.body);
         break;
     case FRAME_WANT:
-        take_wants(node, frame.body);
+        take_wants(m, node, frame.body);
         break;
     case FRAME_LZ4: /* it does not say that it takes them */
     case FRAME_REFUSE:
     case FRAME_PONG:
-    case FRAME_DIGEST:
     case FRAME_MEMBERS:
     case FRAME_ASK:
     case FRAME_HEARD:
@@ -151,79 +223,42 @@ void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct sh
     }
 }
 
-static void send_block(struct mesh *m, uint32_t node)
-{
-    struct played *p = m->spots[node].played;
-    struct buffer body = { 0 };
-    struct block_writer w;
-    char name[8];
-    struct block_head head = { .kind = BLOCK_DELTA,
-                               .replica = m->spots[node].replica,
-                               .nonce = p->nonce,
-                               .base = p->sent > 0 ? p->nonce : 0,
-                               .firm = 1,
-                               .pledged = 1,
-                               .from = p->sent,
-                               .to = p->seq };
-    block_begin(&w, &body, &head);
-    for (uint32_t i = 0; i < p->changes_count; i++) {
-        uint64_t seq = p->seq - p->changes_count + 1 + i;
-        mesh_counter_name(p->changes[i], name);
-        struct entry entry = { .seq = seq, .net = p->nets[p->changes[i]] };
-        block_put(&w, NULL, bytes_of_text(name), &entry);
-    }
-    block_end(&w, p->seq);
-    if (p->talks)
-        say(m, p, FRAME_BLOCK, &body);
-    else
-        buffer_release(&body);
-    p->sent = p->seq;
-    p->changes_count = 0;
-    p->block_ms = m->now_ms;
-}
-
 void played_add(struct mesh *m, uint32_t node, uint32_t counter)
 {
     struct played *p = m->spots[node].played;
-    p->nets[counter]++;
-    p->seq++;
-    p->changes[p->changes_count++] = counter;
-    if (p->changes_count == CHANGES_MAX) send_block(m, node);
-}
-
-static void send_confirmation(struct mesh *m, uint32_t node)
-{
-    struct played *p = m->spots[node].played;
-    struct buffer body = { 0 };
-    digest_begin(&body, false);
-    digest_put(&body, &(struct digest_item){ .replica = m->spots[0].replica,
-                                             .known = p->heard,
-                                             .durable = p->heard,
-                                             .nonce = p->peer_nonce,
-                                             .firm = 1,
-                                             .pledged = 1 });
-    say(m, p, FRAME_DIGEST, &body);
-    p->told = p->heard;
+    const uint32_t before = p->last[counter];
+    p->last[counter] = ++p->seq;
+    p->history = mesh_grown(p->history, p->seq, &p->history_cap, sizeof *p->history);
+    p->history[before].superseded = p->seq;
+    const uint64_t print = p->history[p->seq - 1].print ^ replicas_print_of(before) ^ replicas_print_of(p->seq);
+    p->history[p->seq] = (struct written){ .counter = counter, .net = p->history[before].net + 1, .print = print };
 }
 
 /* Each peer chooses one of a thousand once in a second, so somebody chooses the measured node about once in a second.
  */
-static void send_round(struct mesh *m, uint32_t node)
+static void send_round(struct mesh *m)
 {
-    const struct played *p = m->spots[node].played;
-    if (!p->talks) return;
+    const uint32_t peers = m->nodes - 1, first = (uint32_t)random_below(&m->random, peers);
+    const struct played *speaker = NULL;
+    for (uint32_t i = 0; i < peers && !speaker; i++) {
+        const struct played *p = m->spots[1 + (first + i) % peers].played;
+        if (talks(m, p)) speaker = p;
+    }
+    if (!speaker) return;
     struct buffer body = { 0 };
     uint32_t changed = 0;
     digest_begin(&body, false);
     for (uint32_t i = 1; i < m->nodes; i++) {
         struct played *owner = m->spots[i].played;
-        if (owner->claimed != owner->round) put_claim(m, &body, i);
-        changed += owner->claimed != owner->round;
-        owner->round = owner->claimed;
-        owner->claimed = owner->sent;
+        if (mesh_is_cut(m, 0, i)) continue;
+        const bool has_changed = owner->claimed != owner->round;
+        owner->claimed = owner->round;
+        owner->round = owner->seq;
+        if (has_changed) put_claim(m, &body, i);
+        changed += has_changed;
     }
     if (changed > 0)
-        say(m, p, FRAME_DIGEST, &body);
+        say(m, speaker, FRAME_DIGEST, &body);
     else
         buffer_release(&body);
 }
@@ -231,17 +266,26 @@ static void send_round(struct mesh *m, uint32_t node)
 void played_tick(struct mesh *m, uint32_t node)
 {
     struct played *p = m->spots[node].played;
-    if (p->changes_count > 0 && m->now_ms - p->block_ms >= PACE_MS) send_block(m, node);
-    if (!p->talks) return;
-    if (p->heard > p->told && m->now_ms % PACE_MS == node % PACE_MS) send_confirmation(m, node);
+    if (node == 1 && m->now_ms >= p->round_ms) {
+        send_round(m);
+        p->round_ms = m->now_ms + ROUND_MS;
+    }
+    if (!talks(m, p)) return;
+    if (p->sent < p->seq && m->now_ms - p->block_ms >= PACE_MS) {
+        send_delta(m, p, node, p->sent, p->seq);
+        p->sent = p->seq;
+        p->block_ms = m->now_ms;
+    }
+    if (p->heard > p->told && m->now_ms % PACE_MS == node % PACE_MS) {
+        struct buffer body = { 0 };
+        digest_begin(&body, false);
+        put_confirmation(m, &body, p);
+        say(m, p, FRAME_DIGEST, &body);
+    }
     if (m->now_ms >= p->ping_ms) {
         struct buffer token = { 0 };
         buffer_u64(&token, m->now_ms * 1000);
         say(m, p, FRAME_PING, &token);
         p->ping_ms = m->now_ms + HEARTBEAT_MS;
-    }
-    if (node == 1 && m->now_ms >= p->round_ms) {
-        send_round(m, 1 + (uint32_t)random_below(&m->random, m->nodes - 1));
-        p->round_ms = m->now_ms + ROUND_MS;
     }
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/probe.h"
 
+#include "sim/played.h"
+
 #include <stdio.h>
 
 #define EVERY_MS 20u
@@ -34,21 +36,39 @@ static void begin(struct probes *p)
     }
 }
 
-void probes_tick(struct probes *p)
+static void begin_played(struct probes *p)
+{
+    const uint32_t from = 1 + (uint32_t)random_below(&p->m->random, p->m->nodes - 1);
+    if (p->open_count < PROBES_MAX)
+        p->open[p->open_count++] = (struct probe){ .from = from, .seq = played_seq(p->m->spots[from].played) + 1 };
+}
+
+static bool has_arrived(const struct probes *p, struct probe *probe)
 {
     char name[16];
+    const struct played *played = p->m->spots[probe->from].played;
+    if (played && probe->began_ms == 0 && played_seq(played) >= probe->seq) probe->began_ms = p->m->now_ms;
+    if (played) return mesh_known(p->m, probe->at, probe->from) >= probe->seq;
+    probe_name(probe->from, name);
+    return mesh_value(p->m, probe->at, name) >= probe->value;
+}
+
+void probes_tick(struct probes *p)
+{
     for (uint32_t i = p->open_count; i-- > 0;) {
-        const struct probe *probe = &p->open[i];
-        probe_name(probe->from, name);
-        if (mesh_value(p->m, probe->at, name) < probe->value) continue;
+        struct probe *probe = &p->open[i];
+        if (!has_arrived(p, probe)) continue;
         uint64_t took_ms = p->m->now_ms - probe->began_ms;
         p->seen[took_ms < PROBE_MS_MAX ? took_ms : PROBE_MS_MAX - 1]++;
         p->seen_count++;
         p->open[i] = p->open[--p->open_count];
     }
-    if (p->real < 2 || p->m->now_ms < p->next_ms) return;
+    if (p->m->now_ms < p->next_ms) return;
     p->next_ms = p->m->now_ms + EVERY_MS;
-    begin(p);
+    if (p->real < p->m->nodes)
+        begin_played(p);
+    else
+        begin(p);
 }
 
 uint64_t probes_percentile(const struct probes *p, uint32_t percent)

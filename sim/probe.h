@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* probe: how long it takes until an increment at one node is in the reads of others. Every 20 ms one node adds to a
- * counter of its own, and up to eight others are read each millisecond until they show it. */
+ * counter of its own, and up to eight others are read each millisecond until they show it. Where the others are
+ * played, the next increment of one of them is waited for, and then until the real one knows it. */
 #ifndef QUIPU_SIM_PROBE_H
 #define QUIPU_SIM_PROBE_H
 
@@ -12,6 +13,7 @@
 struct probe {
     uint32_t from, at;
     int64_t value; /* to be shown at least */
+    uint64_t seq;  /* or, of a played node, to be known */
     uint64_t began_ms;
 };
 

@@ -4,7 +4,7 @@
 #include "base/alloc.h"
 #include "cluster/frame.h"
 #include "count/block.h"
-#include "count/replicas.h"
+#include "sim/played.h"
 #include "sim/probe.h"
 
 #include <stdio.h>
@@ -23,7 +23,7 @@ struct plan {
 static const struct plan plans[] = {
     { 10, UINT32_MAX, 100, 10000, 10000, 60000 }, { 30, UINT32_MAX, 100, 10000, 5000, 20000 },
     { 100, UINT32_MAX, 10, 10000, 5000, 12000 },  { 300, UINT32_MAX, 1, 3000, 3000, 8000 },
-    { UINT32_MAX, 1, 10, 10000, 5000, 0 },
+    { UINT32_MAX, 1, 10, 10000, 5000, 12000 },
 };
 
 struct totals {
@@ -177,20 +177,15 @@ static void become_firm(struct bench *b)
 
 /* --- split and heal --- */
 
-static uint64_t replica_known(const struct bench *b, uint32_t node, uint32_t of)
-{
-    const struct replicas *r = node_replicas(b->m->spots[node].node);
-    uint32_t replica = replicas_find(r, &b->m->spots[of].replica);
-    return replica == REPLICA_NONE ? 0 : replicas_known(r, replica)->known;
-}
-
+/* Each real node knows all that anybody has written. */
 static bool all_equal(const struct bench *b)
 {
     for (uint32_t of = 0; of < b->m->nodes; of++) {
-        uint64_t own = replica_known(b, of, of);
-        for (uint32_t i = 0; i < b->m->nodes; i++) {
-            if (keyspace_is_dirty(node_keyspace(b->m->spots[i].node))) return false;
-            if (replica_known(b, i, of) != own) return false;
+        const struct spot *owner = &b->m->spots[of];
+        if (owner->node && keyspace_is_dirty(node_keyspace(owner->node))) return false;
+        const uint64_t own = owner->node ? mesh_known(b->m, of, of) : played_seq(owner->played);
+        for (uint32_t i = 0; i < b->plan.real; i++) {
+            if (mesh_known(b->m, i, of) != own) return false;
         }
     }
     return true;
@@ -202,7 +197,7 @@ static uint64_t entry_bytes(uint32_t net)
     return 1 + 1 + 4 + 1 + (net < 64 ? 1u : 2u);
 }
 
-/* What all nodes together do not have of the other half's entries, as one block of each replica. */
+/* What all real nodes together do not have of the other half's entries, as one block of each replica. */
 static uint64_t missing_bytes(const struct bench *b, uint64_t since_ms)
 {
     uint64_t half[2] = { 0 }, lower = b->m->nodes / 2;
@@ -214,12 +209,12 @@ static uint64_t missing_bytes(const struct bench *b, uint64_t since_ms)
         }
         if (bytes > 0) half[i >= lower] += bytes + BLOCK_HEAD_BYTES + FRAME_HEAD_BYTES;
     }
+    if (b->plan.real < b->m->nodes) return half[1];
     return half[0] * (b->m->nodes - lower) + half[1] * lower;
 }
 
 static void split_and_heal(struct bench *b)
 {
-    if (b->plan.split_ms == 0) return;
     phase(b, "split");
     uint64_t split_at_ms = b->m->now_ms;
     b->m->per_second = b->plan.per_second;

@@ -162,7 +162,7 @@ void replicas_raise_durable(struct replicas *r, uint32_t index, uint64_t seq)
 }
 
 /* The finaliser of splitmix64 (Steele, Lea, Flood 2014). */
-static uint64_t print_of(uint64_t seq)
+uint64_t replicas_print_of(uint64_t seq)
 {
     if (seq == 0) return 0;
     seq = (seq ^ seq >> 30) * 0xbf58476d1ce4e5b9u;
@@ -179,13 +179,13 @@ void replicas_note_filling(struct replicas *r, uint32_t index, bool is_on_disk)
 
 void replicas_note_entry(struct replicas *r, uint32_t index, uint64_t before, uint64_t after)
 {
-    known_of(r, index)->print ^= print_of(before) ^ print_of(after);
+    known_of(r, index)->print ^= replicas_print_of(before) ^ replicas_print_of(after);
 }
 
 void replicas_note_bare(struct replicas *r, uint32_t index, uint64_t seq)
 {
-    known_of(r, index)->bare ^= print_of(seq);
-    known_of(r, index)->print ^= print_of(seq);
+    known_of(r, index)->bare ^= replicas_print_of(seq);
+    known_of(r, index)->print ^= replicas_print_of(seq);
 }
 
 void replicas_raise_floor(struct replicas *r, uint32_t index, uint64_t seq)

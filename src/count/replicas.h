@@ -66,6 +66,7 @@ void replicas_set_unclaimed(struct replicas *r, uint32_t index, uint64_t seq);
 void replicas_note_filling(struct replicas *r, uint32_t index, bool is_on_disk);
 /* An entry of seq `before` is now one of seq `after`; 0: there was none, or is none. */
 void replicas_note_entry(struct replicas *r, uint32_t index, uint64_t before, uint64_t after);
+uint64_t replicas_print_of(uint64_t seq); /* the fingerprint of one entry; of several it is the XOR of theirs */
 /* There is a bare entry of that seq, or none any more. */
 void replicas_note_bare(struct replicas *r, uint32_t index, uint64_t seq);
 void replicas_raise_floor(struct replicas *r, uint32_t index, uint64_t seq);

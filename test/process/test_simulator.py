@@ -57,5 +57,7 @@ def test_a_range_that_is_cut_short_fails_and_the_log_says_so(tmp_path, inherited
 
 def test_small_clusters_are_measured_with_real_and_with_played_nodes():
     run = subprocess.run([ROOT / "dev", "scale", "3", "--one", "3"], text=True, capture_output=True, check=False)
-    assert run.returncode == 0 and "is asked for" not in run.stderr, run.stderr
+    assert run.returncode == 0, run.stderr
     assert "| 3 | 3 |" in run.stdout and "| 3 | 1 |" in run.stdout
+    healed = run.stdout.split("all equal after")[1].splitlines()[2:]
+    assert len(healed) == 2 and "not all" not in run.stdout, run.stdout
