@@ -168,6 +168,7 @@ static bool strike_network(struct run *r, enum fault fault)
     }
     if (a == b) return false;
     if (fault == FAULT_SLOW) network_path(s, a, b)->slow_ms = run_draw(r, 2000);
+    if (fault == FAULT_SLOW) network_path(s, a, b)->slow_until_ms = s->now_ms + run_draw(r, 30000);
     if (fault == FAULT_CLOG) network_path(s, a, b)->clogged_until_ms = s->now_ms + run_draw(r, 15000);
     if (fault == FAULT_BREAK) sim_break_links(s, a, b);
     if (fault == FAULT_CUT_ONE_WAY) sim_cut(s, a, b);

@@ -212,8 +212,7 @@ void sim_mend(struct sim *s, uint32_t from, uint32_t to)
 {
     struct path *p = network_path(s, from, to);
     p->cut = false;
-    p->slow_ms = 0;
-    p->clogged_until_ms = 0;
+    p->slow_until_ms = p->clogged_until_ms = 0;
 }
 
 void sim_mend_all(struct sim *s)

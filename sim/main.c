@@ -21,8 +21,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define REPEAT_EVERY 50u       /* one of so many seeds runs twice */
-#define SCENARIO_EVERY 25u     /* one of so many seeds runs a scenario as well, another each time */
+#define REPEAT_EVERY 50u   /* one of so many seeds runs twice */
+#define SCENARIO_EVERY 25u /* one of so many seeds runs a scenario as well, another each time */
+#define EXCUSED_PERCENT_MAX 3u
 #define TABLE_COMPLETE_AT 200u /* runs from which on nothing may be missing in the table */
 
 struct place {
@@ -183,10 +184,11 @@ static void write_summary(FILE *to, const struct sim_arguments *a, const struct 
     for (uint32_t i = 0; i < scenarios_count(); i++) scenarios += t->scenarios[i];
     fprintf(to,
             "%s: %" PRIu64 " %s from %" PRIu64 ", %" PRIu64 " simulated node-seconds, %.0f CPU seconds, %" PRIu64
-            " steps, %" PRIu64 " increments, %" PRIu64 " other commands, longest agreement %.1f s%s\n",
+            " steps, %" PRIu64 " increments, %" PRIu64 " other commands, %" PRIu64
+            " runs excused by an alarm, longest agreement %.1f s%s\n",
             a->commit, a->scenario ? scenarios : t->runs, a->scenario ? "times that scenario" : "seeds", a->first,
             t->node_ms / 1000, cpu_seconds(RUSAGE_CHILDREN) - cpu_before, t->events, t->increments, t->commands,
-            (double)t->converged_ms_max / 1000, good ? "" : "; FAILED");
+            t->excused, (double)t->converged_ms_max / 1000, good ? "" : "; FAILED");
 }
 
 static void print_speed(const struct sim_arguments *a, enum speed_kind kind, const char *label)
@@ -223,7 +225,8 @@ static uint64_t fresh_seed(void)
     return seed % 1000000000 + 1000000;
 }
 
-/* Prints the table. False if something never occurred that such a range must have. */
+/* Prints the table. False if something never occurred that such a range must have, or if the core got out of being
+ * judged too often. */
 static bool is_complete(const struct sim_arguments *a, const struct tally *total)
 {
     /* A fault that is in every run keeps others out. */
@@ -234,9 +237,11 @@ static bool is_complete(const struct sim_arguments *a, const struct tally *total
         return false;
     }
     const uint32_t missing = total->runs > 1 ? tally_print(total) : 0;
-    if (missing == 0 || is_narrowed || total->runs < TABLE_COMPLETE_AT) return true;
-    fprintf(stderr, "FAILED: %u things never occurred\n", missing);
-    return false;
+    if (is_narrowed || total->runs < TABLE_COMPLETE_AT) return true;
+    const bool cries_wolf = total->excused * 100 > total->runs * EXCUSED_PERCENT_MAX;
+    if (missing > 0) fprintf(stderr, "FAILED: %u things never occurred\n", missing);
+    if (cries_wolf) fprintf(stderr, "FAILED: %" PRIu64 " runs were excused by an alarm\n", total->excused);
+    return missing == 0 && !cries_wolf;
 }
 
 static bool append_to_log(const struct sim_arguments *a, const struct tally *total, bool good)

@@ -31,7 +31,8 @@ static uint64_t latency(struct sim *s, uint32_t from, uint32_t to)
     const struct weather *w = &s->network.weather;
     const struct path *path = network_path(s, from, to);
     uint32_t min = s->options.latency_ms_min, max = s->options.latency_ms_max;
-    uint64_t ms = min + random_below(&s->random, (uint64_t)max - min + 1) + path->slow_ms;
+    uint64_t ms = min + random_below(&s->random, (uint64_t)max - min + 1);
+    if (s->now_ms < path->slow_until_ms) ms += path->slow_ms;
     uint64_t resend = RESEND_MS;
     for (uint32_t i = 0; i < RESENDS_MAX && strikes(s, w->loss); i++) {
         ms += resend;

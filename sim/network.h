@@ -50,7 +50,7 @@ struct stash;
 struct path {
     bool cut;
     uint32_t slow_ms;
-    uint64_t clogged_until_ms;
+    uint64_t slow_until_ms, clogged_until_ms;
     struct stash *stash; /* frames that are late or may come again */
 };
 

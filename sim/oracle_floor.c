@@ -108,7 +108,7 @@ int64_t oracle_floor(struct sim *s, uint32_t node, uint32_t counter)
     struct ledger *l = &sim_machine(s, node)->ledger;
     const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
     uint32_t back = 0;
-    if (!s->options.grow_only) return 0; /* nobody asks */
+    if (!s->options.grow_only) return 0; /* values may fall */
     /* An entry without its trail may hide one of another history (salvage.h, (6)). */
     if (s->guessed > 0 && s->disks_old + s->disks_copied > 0) return 0;
     while (l->is_behind && back < l->had_count && is_back(s, replicas, &l->had[back])) back++;

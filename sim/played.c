@@ -22,9 +22,9 @@ struct written {
 
 struct played {
     uint64_t nonce, peer_nonce, ping_ms, block_ms, round_ms;
-    uint32_t seq, sent; /* given; sent in blocks */
-    uint32_t claimed,
-        round;            /* what the others say that they know; its seq at the last round, which they will say next */
+    uint32_t seq, sent;   /* given; sent in blocks */
+    uint32_t claimed;     /* what the others say that they know of it */
+    uint32_t round;       /* its seq at the last round: they will say that in the next */
     uint64_t heard, told; /* of the measured node's replica */
     bool has_digest;      /* the measured node's first one on this wire, which says where to go on */
     struct wire *wire;
@@ -139,7 +139,10 @@ static void greet(struct mesh *m, uint32_t node)
         snprintf(name, sizeof name, "n%u:1", i);
         struct member_item item = { bytes_of_text(name), m->spots[i].replica, 0, false };
         if (i != node) member_put(&members, &item);
-        if (i > 0) put_claim(m, &digest, i);
+        struct played *owner = m->spots[i].played;
+        if (!owner) continue;
+        if (!talks(m, owner)) owner->claimed = owner->round = owner->seq; /* those on its side of a cut have it all */
+        put_claim(m, &digest, i);
     }
     say(m, p, FRAME_MEMBERS, &members);
     say(m, p, FRAME_DIGEST, &digest);
@@ -175,6 +178,7 @@ static void take_wants(struct mesh *m, uint32_t node, struct bytes body)
         if (want_is_options(&want) || want.from == WANT_NO_MORE) continue;
         uint32_t owner = 1;
         while (owner < m->nodes && !id128_equal(&m->spots[owner].replica, &want.replica)) owner++;
+        /* The measured node asks only for what a played one has claimed. */
         REQUIRE(owner < m->nodes && want.from < m->spots[owner].played->claimed);
         send_delta(m, m->spots[node].played, owner, (uint32_t)want.from, m->spots[owner].played->claimed);
     }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* played: peers of a measured node that speak the protocol and hold only their own history, so that there can be a
- * thousand. They answer a dial (HELLO, members, whole digest) and each PING, send PINGs, their own increments as blocks
- * (at most one in 10 ms, as a node does), say what they have of the measured node's, and each second a random one of
- * those they talk to gets a digest of what changed, which is the measured node once in a second on average. What they
- * claim of each other's replicas is as old as the last round, so it is never more than their owners have pushed
- * already, but after a cut; then they answer a WANT for any of them. They neither dial nor ask. */
+/* played: peers of a measured node that speak the protocol and have no core, so that there can be a thousand. They
+ * answer a dial (HELLO, members, whole digest) and each PING, send PINGs, their own increments as blocks (at most one
+ * in 10 ms, as a node does), say what they have of the measured node's, and each second a random one of those they
+ * talk to gets a digest of what changed, which is the measured node once in a second on average. What they claim of
+ * each other's replicas is as old as the last round, so their owners have pushed it already, except after a cut. Each
+ * history is kept once, and any of them answers a WANT from it, in one frame. They neither dial nor ask. */
 #ifndef QUIPU_SIM_PLAYED_H
 #define QUIPU_SIM_PLAYED_H
 

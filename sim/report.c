@@ -26,6 +26,7 @@ void tally_add(struct tally *to, const struct tally *from)
     sums_add(to->forces, from->forces, FORCE_COUNT);
     sums_add(to->scenarios, from->scenarios, SCENARIOS_MAX);
     to->runs += from->runs;
+    to->excused += from->excused;
     to->node_ms += from->node_ms;
     to->events += from->events;
     to->increments += from->increments;

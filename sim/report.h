@@ -56,7 +56,7 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
 #define FAULT_LIST(X)                                                                                                  \
     X(LOSS, "a packet is lost and sent again later")                                                                   \
     X(TAIL, "a delay with a long tail")                                                                                \
-    X(SLOW, "a slow link")                                                                                             \
+    X(SLOW, "a link is slow for a while")                                                                              \
     X(CLOG, "a link holds everything back for a while")                                                                \
     X(BREAK, "a connection breaks, also in the middle of a frame")                                                     \
     X(FRAME_DROP, "a whole frame is lost")                                                                             \
@@ -123,6 +123,7 @@ struct tally {
     uint64_t checks[CHECK_COUNT], faults[FAULT_COUNT], forces[FORCE_COUNT], scenarios[SCENARIOS_MAX];
     uint64_t runs, node_ms, events, increments, reads, commands;
     uint64_t converged_ms_max;
+    uint64_t excused; /* runs that were not judged in full, since a node had given an alarm: HISTORIES or GUESSED */
     struct moments last;
     bool tells;     /* every moment on standard output */
     uint64_t trace; /* a number over all that happened in the worlds that ended: equal for equal runs */

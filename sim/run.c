@@ -512,10 +512,11 @@ void run_seed(const struct run_options *options)
     check_memory(&r);
     start_anew(&r);
     r.sim->tally->runs++;
+    r.sim->tally->excused += r.sim->histories || r.sim->guessed > 0;
     sim_free(r.sim);
 }
 
-/* Unlike the clients of other runs, at an even pace: exactly 100 increments a second and node. */
+/* As the clients of other runs, but at an even pace: exactly 100 increments a second and node, all at the same time. */
 static void speed_planned(void *context, uint32_t what, uint32_t node)
 {
     struct run *r = context;

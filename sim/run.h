@@ -70,7 +70,7 @@ void run_seed(const struct run_options *options);
 bool run_is_small(uint64_t seed);
 
 enum speed_kind {
-    SPEED_CHECKED,    /* increments, and all checks */
+    SPEED_CHECKED,    /* increments, and all checks; that of WAIT has nothing to judge */
     SPEED_WITH_WAITS, /* ... and some of them wait for peers, as in the runs of seeds */
     SPEED_UNCHECKED,  /* the floor: what the cores need, with their network and disks */
 };

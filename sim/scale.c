@@ -164,7 +164,7 @@ static void rest(struct bench *b)
 /* All boots become firm, about at once. */
 static void become_firm(struct bench *b)
 {
-    if (b->plan.real < b->m->nodes) return; /* the played ones do not pledge */
+    if (b->plan.real < b->m->nodes) return; /* the boots of played ones are firm from the start */
     phase(b, "waiting for pledges");
     if (b->m->now_ms < FIRM_FROM_MS && !mesh_run_ms(b->m, (uint32_t)(FIRM_FROM_MS - b->m->now_ms))) return;
     phase(b, "pledges");

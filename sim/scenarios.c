@@ -65,6 +65,7 @@ static const struct scenario scenarios[] = {
     { "SIM-19b", "... beside a dead member", story_many_restarts_beside_a_dead_one },
     { "SIM-19c", "... with a new disk each: the total is exact", story_many_new_disks },
     { "SIM-19d", "waits for folding the shares of dead replicas: new disks make a counter no larger", NULL },
+    { "SIM-19e", "a new disk each, beside a dead member", story_many_new_disks_beside_a_dead_one },
     { "SIM-20", "a heal sends what is missing about once", story_heal_is_cheap },
     { "SIM-21", "all peers refuse for an hour", story_all_peers_refuse },
     { "SIM-22", "both sides of a partition count to the limit", story_limits_meet },

@@ -77,6 +77,7 @@ void story_long_absence(uint64_t seed, struct tally *tally);
 void story_many_restarts(uint64_t seed, struct tally *tally);
 void story_many_restarts_beside_a_dead_one(uint64_t seed, struct tally *tally);
 void story_many_new_disks(uint64_t seed, struct tally *tally);
+void story_many_new_disks_beside_a_dead_one(uint64_t seed, struct tally *tally);
 void story_heal_is_cheap(uint64_t seed, struct tally *tally);
 void story_all_peers_refuse(uint64_t seed, struct tally *tally);
 void story_limits_meet(uint64_t seed, struct tally *tally);

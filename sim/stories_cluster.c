@@ -36,7 +36,12 @@ void story_idle_constant(uint64_t seed, struct tally *tally)
     sim_kill(s, 3);
     sim_lose_disk(s, 3); /* its replica is retired, and nobody owns it any more */
     sim_start(s, 3);
-    sim_kill(s, 2); /* knows of a replica that the others will have to ask for */
+    sim_kill(s, 2);
+    const uint32_t unknown = sim_add_node(s); /* comes, counts and dies while that one is away */
+    sim_start(s, unknown);
+    story_add_many(s, unknown, "c", 40);
+    story_settle(s, 60000);
+    sim_kill(s, unknown);
     sim_start(s, 2);
     story_settle(s, 60000);
     sim_run_ms(s, 60000);
@@ -343,11 +348,12 @@ void story_many_restarts_beside_a_dead_one(uint64_t seed, struct tally *tally)
     restart_often(seed, tally, true);
 }
 
-/* SIM-19c: each deployment leaves, and begins on an empty disk. What it had counted stays, under an id of its own. */
-void story_many_new_disks(uint64_t seed, struct tally *tally)
+static void renew_often(uint64_t seed, struct tally *tally, bool beside_a_dead_one)
 {
     enum { LIVES = 1000 };
     struct sim *s = story_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .unchecked = true }, tally);
+    story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
+    if (beside_a_dead_one) sim_kill(s, 2);
     for (uint32_t i = 0; i < LIVES; i++) {
         story_add(s, 1, "k", 1);
         sim_run_ms(s, sim_random(s, 300));
@@ -360,6 +366,17 @@ void story_many_new_disks(uint64_t seed, struct tally *tally)
     story_expect(s, sim_value(s, 1, "k") == LIVES, "the total is exact");
     story_expect(s, story_writers(s, 1) == LIVES, "there is one replica id for each disk");
     story_end(s);
+}
+
+/* SIM-19c: each deployment leaves, and begins on an empty disk. What it had counted stays, under an id of its own. */
+void story_many_new_disks(uint64_t seed, struct tally *tally)
+{
+    renew_often(seed, tally, false);
+}
+
+void story_many_new_disks_beside_a_dead_one(uint64_t seed, struct tally *tally)
+{
+    renew_often(seed, tally, true);
 }
 
 static uint64_t received_by(struct sim *s, uint32_t node)

@@ -217,18 +217,20 @@ static uint64_t sum_of_replay(struct sim *s, const struct kept_records *all, uin
     return sum;
 }
 
-/* SIM-9: records and frames carry absolute state: taken twice and in any order they give the same. (Frames come twice
- * in most runs; this is about records.) */
+/* SIM-9: records and frames carry absolute state: taken twice and in any order they give the same. */
 void story_everything_twice(uint64_t seed, struct tally *tally)
 {
     struct sim *s = story_begin(&(struct sim_options){ .nodes = 3, .seed = seed, .segment_bytes = 8192 }, tally);
+    s->network.weather = (struct weather){ .twice = 10000, .swap = 3000, .replay = 2000 };
     for (uint32_t i = 0; i < 300; i++) {
         char name[16];
         snprintf(name, sizeof name, "c%u", sim_random(s, 20));
         story_add(s, i % 3, name, (int64_t)sim_random(s, 8) - 4 > 0 ? 3 : -2);
         sim_run_ms(s, sim_random(s, 10));
     }
-    story_settle(s, 5000);
+    s->network.weather = (struct weather){ 0 };
+    network_end_tampered(s);
+    story_settle(s, 30000);
     uint64_t expected = sum_of(sim_node(s, 0));
     sim_kill(s, 0);
     struct disk *copy = disk_clone(sim_disk(s, 0), seed);

@@ -95,6 +95,13 @@ MUTANTS = (
     # --- Resets, deletion, drains
 
     Mutant(
+        "reset_without_base",
+        "a reset says how much of each other share it has seen",
+        "src/count/reset.c",
+        "        if (entry->seq == 0) continue;\n",
+        "        if (entry->seq > 0) continue;\n",
+        quick=True),
+    Mutant(
         "base_beyond_the_entry_counts",
         "a share whose known entry is older than what a reset has seen counts nothing",
         "src/count/entry.c",
@@ -275,6 +282,13 @@ MUTANTS = (
 
     # --- Commit
 
+    Mutant(
+        "seq_at_update",
+        "a durable entry keeps its seq, and is sent, until the commit that supersedes it is durable",
+        "src/count/keyspace_join.c",
+        "    if (now.seq == seq) return now;\n",
+        "    if (now.seq == seq && !(c->open && c->replica == replica)) return now; /* it has a new one */\n",
+        quick=True),
     Mutant(
         "claim_at_update",
         "a seq counts once it is on disk, not when it is given",
@@ -559,6 +573,13 @@ MUTANTS = (
 
     # --- Two histories of one replica
 
+    Mutant(
+        "nonce_is_forgotten",
+        "a peer's claim is of this history only if it names the boot that wrote that seq here",
+        "src/node/fork.c",
+        "        fits = fits && !nonces_differ(trail_nonce_at(trail, item->known), item->nonce);\n",
+        "        fits = fits && !nonces_differ(trail_nonce_at(trail, item->known), 0);\n",
+        always=FORKS),
     Mutant(
         "base_is_not_checked",
         "a block of another history is refused: its base is the boot that wrote what is here",

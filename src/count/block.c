@@ -532,7 +532,7 @@ enum err block_open(struct block_reader *r, struct bytes block)
     reader_expect(&in, kind == BLOCK_DELTA || head_is_bare(head));
     reader_expect(&in, head->from <= head->to && head->count <= reader_left(&in) / ENTRY_BYTES_MIN);
     if (in.failed) return ERR_CORRUPT;
-    reader_init(&r->rest, bytes_of(in.ptr, reader_left(&in))); /* a copy of all of `in` would wait for its stores */
+    reader_init(&r->rest, bytes_of(in.ptr, reader_left(&in))); /* a copy of `in` defeats store forwarding */
     r->seq_last = head->from;
     r->left = head->count;
     r->older_count = 0;

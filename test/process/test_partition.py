@@ -210,6 +210,19 @@ def test_both_sides_count_and_the_sum_is_exact_after_healing(hosts, network):
     assert len(digests) == 1
 
 
+def test_bb3_both_sides_set_the_same_counter(hosts, network):
+    """Where assigned values are added up the heal makes 20 of them; where each side keeps its own, they never agree."""
+    hosts[0].increment(100)
+    eventually(lambda: equal_on_all(hosts, 100), 5)
+    network.cable(hosts[2].number, "down")
+    for node in (hosts[0], hosts[2]):
+        assert node.http("PUT", "/v1/counters/default", {"value": 10}).status == 200
+    hosts[2].increment(1)  # which shows that the sides have met again
+    network.cable(hosts[2].number, "up")
+    eventually(lambda: equal_on_all(hosts, 11), 30)
+    assert len({node.digest() for node in hosts}) == 1
+
+
 def test_node_restarted_during_the_partition(hosts, network):
     """The side that is cut off is killed and started again while it is alone; nothing that it answered is lost."""
     alone = hosts[0]

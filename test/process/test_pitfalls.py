@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What real systems of this kind got wrong, done to real processes. Each story is named after its number in the list
-of pitfalls that the project was planned with; BB-6 needs a feature to come (docs/TESTING.md)."""
+of pitfalls that the project was planned with; BB-3 is in test_partition.py too, BB-5 in test_acks.py, and BB-6
+needs a feature to come (docs/TESTING.md)."""
 import itertools
 import shutil
 import subprocess

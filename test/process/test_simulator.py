@@ -59,5 +59,7 @@ def test_small_clusters_are_measured_with_real_and_with_played_nodes():
     run = subprocess.run([ROOT / "dev", "scale", "3", "--one", "3"], text=True, capture_output=True, check=False)
     assert run.returncode == 0, run.stderr
     assert "| 3 | 3 |" in run.stdout and "| 3 | 1 |" in run.stdout
+    loaded = run.stdout.split("visible after")[1].split("\n\n")[0].splitlines()[2:]
+    assert len(loaded) == 2 and all(int(row.split("|")[8]) > 0 for row in loaded), run.stdout
     healed = run.stdout.split("all equal after")[1].splitlines()[2:]
     assert len(healed) == 2 and "not all" not in run.stdout, run.stdout
