@@ -317,7 +317,7 @@ static bool strike_fork(struct run *r, enum fault fault, uint32_t node)
         sim_keep_image(s, node);
         return false;
     }
-    if (s->disks_old >= 2) return false;
+    if (s->disks_old >= DISKS_OLD_MAX) return false;
     sim_kill(s, node);
     sim_restore_image(s, node);
     bring_back(r, node);

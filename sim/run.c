@@ -478,6 +478,37 @@ static void live(struct run *r)
     run_agree(r, "all are healed");
 }
 
+static void add_to_some(struct run *r, uint32_t node, uint32_t count)
+{
+    char name[320];
+    for (uint32_t i = 0; i < count && sim_is_up(r->sim, node); i++) {
+        client_name(r, run_draw(r, r->counters), name);
+        client_changes(r, node, name);
+        sim_run_ms(r->sim, run_draw(r, 100));
+    }
+}
+
+/* In a cluster that is seldom written to a disk goes back, and its node is asked as often as in the time that it has
+ * lost. Where the two histories are equally long no block ever shows that they are two. */
+static void go_back_at_rest(struct run *r)
+{
+    struct sim *s = r->sim;
+    if (r->every_ms[FAULT_DISK_OLD] == 0 || s->disks_old >= DISKS_OLD_MAX) return;
+    const uint32_t node = run_draw(r, s->options.nodes), count = 1 + run_draw(r, 3);
+    if (!sim_is_up(s, node)) return;
+    sim_keep_image(s, node);
+    add_to_some(r, node, count);
+    sim_run_ms(s, run_draw(r, 3000));
+    sim_kill(s, node);
+    sim_restore_image(s, node);
+    s->tally->faults[FAULT_DISK_OLD]++;
+    sim_isolate(s, node);
+    sim_start(s, node);
+    add_to_some(r, node, count);
+    heal(r);
+    run_agree(r, "a disk went back at rest");
+}
+
 bool run_is_small(uint64_t seed)
 {
     struct run r = { .options.seed = seed };
@@ -507,6 +538,7 @@ void run_seed(const struct run_options *options)
         sim_run_ms(r.sim, run_draw(&r, FIRM_MS_MAX));
         live(&r);
     }
+    go_back_at_rest(&r);
     commands_end(&r);
     check_control(&r);
     check_memory(&r);

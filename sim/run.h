@@ -36,6 +36,7 @@ enum command {
     COMMAND_COUNT
 };
 #define TTL_MS_MAX 30000u /* of a deadline */
+#define DISKS_OLD_MAX 2u  /* in one run */
 
 struct run_options {
     uint64_t seed;
