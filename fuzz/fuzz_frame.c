@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node and a peer that says anything at all. Whatever it is: the node goes on counting, another peer's link stays
- * unless a replica was split, and bytes that come in small pieces mean what they mean in one: the same answers, the
- * same notices, the same state.
+ * unless a replica was split or that peer is said to be forgotten, and bytes that come in small pieces mean what they
+ * mean in one: the same answers, the same notices, the same state.
  *
  * Input: a byte of how, a byte of how the stream is cut, then either the bytes as they are or, with HOW_FRAMED, frames
  * to be given their heads: kind, length (two bytes), body. The mutator takes such a list apart, and forges bodies. */
@@ -62,7 +62,8 @@ static void stream_from(struct bytes input, bool framed, struct buffer *out)
     }
 }
 
-/* What was said in answer, but for that which hangs on when commits begin, and on which names were new in a step. */
+/* What was said in answer, but for that which hangs on when commits begin, on which names were new in a step, and
+ * on which steps look at the time. */
 static void collect_answers(struct lone_link *l, struct buffer *out)
 {
     struct frame frame;
@@ -71,8 +72,19 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
         bool hangs_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK || frame.kind == FRAME_TRAIL ||
                                 frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4;
-        if (!hangs_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
+        if (!hangs_on_commits && frame.kind != FRAME_MEMBERS && frame.kind != FRAME_PING)
+            buffer_bytes(out, bytes_of(rest.ptr, len));
     }
+}
+
+static void check_served(struct lone *w, struct lone_link *l)
+{
+    REQUIRE(lone_say(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
+    REQUIRE(lone_run_ms(w, 20) == ERR_OK);
+    struct frame frame;
+    bool served = false;
+    while (lone_hears(l, FRAME_BLOCK, &frame)) served |= block_check(frame.body) == ERR_OK;
+    REQUIRE(served && l->id != 0);
 }
 
 /* cut: in the pieces that this byte stands for; else whole. */
@@ -82,6 +94,7 @@ static void play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     memset(w, 0, sizeof *w);
     REQUIRE(lone_start(w, LONE_NAME, NULL, 1) == ERR_OK);
     REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
+    const link_id good_id = good->id;
     struct hello hello = peer_hello("bad:1", 3);
     REQUIRE(lone_accept(w, &l) == ERR_OK);
     if (how & HOW_HELLO) REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
@@ -94,14 +107,10 @@ static void play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     }
     collect_answers(l, answers);
     if (how & HOW_LATER) REQUIRE(lone_run_ms(w, 1500) == ERR_OK);
-    if (has_split(w)) REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
+    const bool was_forgotten = good->id != good_id && w->notices[NOTICE_PEER_LEFT] > 0; /* any member may say so */
+    if (has_split(w) && !was_forgotten) REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
     count_one(w);
-    REQUIRE(lone_say(w, good, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
-    REQUIRE(lone_run_ms(w, 20) == ERR_OK);
-    struct frame frame;
-    bool served = false;
-    while (lone_hears(good, FRAME_BLOCK, &frame)) served |= block_check(frame.body) == ERR_OK;
-    REQUIRE(served && good->id != 0);
+    if (!was_forgotten) check_served(w, good);
     const struct view *view;
     REQUIRE(node_view(w->node, w->now_ms, &view) == ERR_OK);
     view_drop(view);

@@ -23,7 +23,7 @@
 
 #define REPEAT_EVERY 50u   /* one of so many seeds runs twice */
 #define SCENARIO_EVERY 25u /* one of so many seeds runs a scenario as well, another each time */
-#define EXCUSED_PERCENT_MAX 3u
+#define EXCUSED_PERCENT_MAX 1u
 #define TABLE_COMPLETE_AT 200u /* runs from which on nothing may be missing in the table */
 
 struct place {

@@ -494,6 +494,7 @@ static void go_back_at_rest(struct run *r)
 {
     struct sim *s = r->sim;
     if (r->every_ms[FAULT_DISK_OLD] == 0 || s->disks_old >= DISKS_OLD_MAX) return;
+    if (s->options.tidies) return; /* commands_end wants every replica with its owner, and has an old disk of its own */
     const uint32_t node = run_draw(r, s->options.nodes), count = 1 + run_draw(r, 3);
     if (!sim_is_up(s, node)) return;
     sim_keep_image(s, node);

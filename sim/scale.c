@@ -331,6 +331,12 @@ static void run(struct result *r, uint32_t nodes, bool one, double limit_s)
     mesh_free(b.m);
 }
 
+static int usage(void)
+{
+    fputs("usage: scale [--limit SECONDS] [--one] N..., N from 2 to 2000\n", stderr);
+    return 2;
+}
+
 /* `scale [--limit SECONDS] [--one] N...`: seconds of real time for each phase of each N; of those behind --one one node
  * is real, as it is with 1,000 in any case. */
 int main(int argc, char **argv)
@@ -347,15 +353,13 @@ int main(int argc, char **argv)
         }
         bool is_limit = strcmp(argv[i], "--limit") == 0 && i + 1 < argc;
         unsigned long number = strtoul(argv[is_limit ? ++i : i], &end, 10);
-        if (*end != '\0' || number < 2 || number > 2000 || count == RUNS_MAX) {
-            fputs("usage: scale [--limit SECONDS] [--one] N..., N from 2 to 2000\n", stderr);
-            return 2;
-        }
+        if (*end != '\0' || number < 2 || number > 2000 || count == RUNS_MAX) return usage();
         if (is_limit)
             limit_s = (double)number;
         else
             run(&runs[count++], (uint32_t)number, one, limit_s);
     }
+    if (count == 0) return usage();
     print_start(runs, count);
     print_load(runs, count);
     print_rest(runs, count);
