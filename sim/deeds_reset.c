@@ -198,6 +198,20 @@ static bool is_own_boot(const struct parts *p, uint32_t boot)
     return false;
 }
 
+/* A self base that is taken over covers all that was before it, also what earlier boots had cleared themselves. */
+static bool cleared_take_own(struct cleared *c, const struct parts *p)
+{
+    bool has_news = false, is_covered = false;
+    for (uint32_t i = p->count; i-- > 0;) {
+        const struct part *part = &p->items[i];
+        struct cleared_boot most, own;
+        if (!part->is_own || !part_cleared(p, part, true, &own) || !part_cleared(p, part, false, &most)) continue;
+        is_covered |= most.adds > own.adds;
+        if (is_covered && most.adds > 0) has_news |= cleared_raise(c, &most);
+    }
+    return has_news;
+}
+
 /* An entry goes on saying what the boots before had cleared of others, and what others have cleared of it. What those
  * boots had cleared of their own they say themselves. */
 static bool cleared_take_over(struct cleared *c, const struct parts *p)
@@ -206,15 +220,13 @@ static bool cleared_take_over(struct cleared *c, const struct parts *p)
     uint32_t assigner = 0; /* the latest */
     for (uint32_t i = 0; i < p->count; i++) {
         const struct part *part = &p->items[i];
-        struct cleared_boot most, own;
         for (uint32_t k = 0; part->is_own && part->cleared && k < part->cleared->count; k++) {
             if (!is_own_boot(p, part->cleared->boots[k].boot)) has_news |= cleared_raise(c, &part->cleared->boots[k]);
         }
         has_news |= part->is_own && part->cleared && !p->items[p->count - 1].cleared; /* what was assigned */
         if (part->is_own && part->cleared && part->cleared->assigner > 0) assigner = part->cleared->assigner;
-        if (!part->is_own || !part_cleared(p, part, true, &own)) continue;
-        if (part_cleared(p, part, false, &most) && most.adds > own.adds) has_news |= cleared_raise(c, &most);
     }
+    has_news |= cleared_take_own(c, p);
     has_news |= c->assigner != assigner;
     c->assigner = assigner;
     return has_news;

@@ -101,9 +101,11 @@ void keyspace_free(struct keyspace *k)
 void keyspace_set_own(struct keyspace *k, uint32_t replica)
 {
     REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
+    const struct known *known = replicas_known(k->replicas, replica);
     atomic_store_explicit(&k->own, replica, memory_order_relaxed);
-    atomic_store_explicit(&k->given, replicas_known(k->replicas, replica)->known, memory_order_relaxed);
-    atomic_store_explicit(&k->gone, replicas_known(k->replicas, replica)->floor, memory_order_relaxed);
+    atomic_store_explicit(&k->given, known->known, memory_order_relaxed);
+    /* The floor may be hearsay from before the id became this node's; what was never written was not dropped. */
+    atomic_store_explicit(&k->gone, known->floor < known->known ? known->floor : known->known, memory_order_relaxed);
 }
 
 void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all)
