@@ -92,9 +92,9 @@ static void play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
 {
     struct lone_link *good, *l;
     memset(w, 0, sizeof *w);
+    w->keeps_closed = true;
     REQUIRE(lone_start(w, LONE_NAME, NULL, 1) == ERR_OK);
     REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
-    const link_id good_id = good->id;
     struct hello hello = peer_hello("bad:1", 3);
     REQUIRE(lone_accept(w, &l) == ERR_OK);
     if (how & HOW_HELLO) REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
@@ -107,7 +107,7 @@ static void play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     }
     collect_answers(l, answers);
     if (how & HOW_LATER) REQUIRE(lone_run_ms(w, 1500) == ERR_OK);
-    const bool was_forgotten = good->id != good_id && w->notices[NOTICE_PEER_LEFT] > 0; /* any member may say so */
+    const bool was_forgotten = good->id == 0 && w->notices[NOTICE_PEER_LEFT] > 0; /* any member may say so */
     if (has_split(w) && !was_forgotten) REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
     count_one(w);
     if (!was_forgotten) check_served(w, good);

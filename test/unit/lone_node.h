@@ -25,6 +25,7 @@ struct lone {
     uint64_t now_ms, appended, done, records, append_of[256]; /* by kind of record, the last append that has one */
     link_id link_last;
     struct lone_link links[LONE_LINKS_MAX];
+    bool keeps_closed; /* else a new link takes the place of one that is down */
     uint32_t links_count, dials, ordered, acks, notices[NOTICE_COUNT];
     struct notice last[NOTICE_COUNT];
     struct action order, ack; /* the last that were answered */
@@ -41,7 +42,7 @@ static inline struct lone_link *lone_link(struct lone *w, link_id id)
 
 static inline struct lone_link *lone_link_new(struct lone *w, link_id id)
 {
-    struct lone_link *l = lone_link(w, 0);
+    struct lone_link *l = w->keeps_closed ? NULL : lone_link(w, 0);
     if (!l) {
         REQUIRE(w->links_count < LONE_LINKS_MAX);
         l = &w->links[w->links_count++];

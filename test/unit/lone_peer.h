@@ -136,7 +136,7 @@ static inline enum err lone_meet(struct lone *w, const char *name, uint8_t numbe
 static inline bool lone_hears(struct lone_link *l, enum frame_kind kind, struct frame *ret_frame)
 {
     size_t len;
-    while (l->sent && frame_read(bytes_of(l->sent + l->read, l->len - l->read), ret_frame, &len) == ERR_OK) {
+    while (frame_read(bytes_of(l->sent + l->read, l->len - l->read), ret_frame, &len) == ERR_OK) {
         l->read += len;
         if (ret_frame->kind == kind) return true;
     }
