@@ -5,8 +5,7 @@
  * commit and a write to the journal, which is more than a request does. While many clients speak, a pause of a tenth of
  * a millisecond lets several of them share all that.
  *  (1) Clients are counted, not requests: those few who wait for each answer before they ask again would only lose.
- *  (2) A turn that has served enough of them is not followed by a pause, so a worker that is behind never pauses.
- *  (3) Where several workers share the clients they share the commits too, so half as many on each are a crowd. */
+ *  (2) A turn that has served enough of them is not followed by a pause, so a worker that is behind never pauses. */
 #ifndef QUIPU_SERVER_MODERATION_H
 #define QUIPU_SERVER_MODERATION_H
 
@@ -25,7 +24,6 @@ struct moderation {
     uint64_t window_began_us;
     uint32_t clients, turn_reads; /* in this window; in this turn */
     bool is_crowded;              /* the last window was */
-    bool is_one_of_several;       /* workers; set by the owner */
 };
 
 /* Something was read from a client. *heard is its own, and 0 at first. */
@@ -43,8 +41,7 @@ static inline bool moderation_pauses(struct moderation *m, uint64_t now_us)
     const uint64_t window_us = now_us - m->window_began_us;
     m->turn_reads = 0;
     if (window_us >= MODERATION_WINDOW_US) {
-        const uint64_t crowd = m->is_one_of_several ? MODERATION_CLIENTS_MIN / 2 : MODERATION_CLIENTS_MIN;
-        m->is_crowded = (uint64_t)m->clients * MODERATION_WINDOW_US >= crowd * window_us;
+        m->is_crowded = (uint64_t)m->clients * MODERATION_WINDOW_US >= MODERATION_CLIENTS_MIN * window_us;
         m->clients = 0;
         m->windows++;
         m->window_began_us = now_us;

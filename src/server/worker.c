@@ -338,7 +338,6 @@ failed:
 
 enum err worker_start(struct worker *w)
 {
-    w->connections.moderation.is_one_of_several = w->options.gate->waiters_count > 1; /* all are made by now */
     if (uv_thread_create(&w->thread, run, w) != 0) return ERR_NOMEM;
     w->is_started = true;
     return ERR_OK;

@@ -39,15 +39,6 @@ static void test_few_clients_never_wait_however_fast_they_are(void **state)
     assert_int_equal(pauses_at_first(MODERATION_CLIENTS_MIN - 1, 1, 5), 0);
 }
 
-static void test_half_a_crowd_is_one_for_each_of_several_workers(void **state)
-{
-    (void)state;
-    struct moderation crowded = { .is_one_of_several = true }, calm = crowded;
-    uint64_t now_us = 1000000;
-    assert_in_range(pauses_of(&crowded, &now_us, MODERATION_CLIENTS_MIN / 2, 1, 20), TURNS * 9 / 10, TURNS);
-    assert_int_equal(pauses_of(&calm, &now_us, MODERATION_CLIENTS_MIN / 2 - 1, 1, 20), 0);
-}
-
 static void test_many_clients_that_speak_seldom_never_wait(void **state)
 {
     (void)state;
@@ -75,7 +66,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_many_clients_that_come_one_by_one_are_gathered),
         cmocka_unit_test(test_few_clients_never_wait_however_fast_they_are),
-        cmocka_unit_test(test_half_a_crowd_is_one_for_each_of_several_workers),
         cmocka_unit_test(test_many_clients_that_speak_seldom_never_wait),
         cmocka_unit_test(test_a_worker_that_is_behind_does_not_pause),
         cmocka_unit_test(test_who_comes_after_a_crowd_has_gone_does_not_wait),
