@@ -62,8 +62,7 @@ static void stream_from(struct bytes input, bool framed, struct buffer *out)
     }
 }
 
-/* What was said in answer, but for that which hangs on when commits begin, on which names were new in a step, and
- * on which steps look at the time. */
+/* What was said in answer, but for that which hangs on when commits begin, and on which names were new in a step. */
 static void collect_answers(struct lone_link *l, struct buffer *out)
 {
     struct frame frame;
@@ -72,8 +71,7 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
         bool hangs_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK || frame.kind == FRAME_TRAIL ||
                                 frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4;
-        if (!hangs_on_commits && frame.kind != FRAME_MEMBERS && frame.kind != FRAME_PING)
-            buffer_bytes(out, bytes_of(rest.ptr, len));
+        if (!hangs_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }
 
@@ -87,8 +85,9 @@ static void check_served(struct lone *w, struct lone_link *l)
     REQUIRE(served && l->id != 0);
 }
 
-/* cut: in the pieces that this byte stands for; else whole. */
-static void play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes stream, struct buffer *answers)
+/* cut: in the pieces that this byte stands for; else whole. False if the outcome may hang on the pieces: by a fork, or
+ * because the end of the other peer's link came between two of them. */
+static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes stream, struct buffer *answers)
 {
     struct lone_link *good, *l;
     memset(w, 0, sizeof *w);
@@ -114,6 +113,7 @@ static void play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     const struct view *view;
     REQUIRE(node_view(w->node, w->now_ms, &view) == ERR_OK);
     view_drop(view);
+    return !has_fork(w) && !was_forgotten;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -123,9 +123,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer stream = { 0 }, answers[2] = { { 0 }, { 0 } };
     stream_from(bytes_of(data + 2, size - 2), (data[0] & HOW_FRAMED) != 0, &stream);
     REQUIRE(buffer_end(&stream) == ERR_OK);
-    play(&whole, data[0], NULL, buffer_view(&stream), &answers[0]);
-    play(&split, data[0], &data[1], buffer_view(&stream), &answers[1]);
-    if (!has_fork(&whole) && !has_fork(&split)) {
+    const bool is_whole_plain = play(&whole, data[0], NULL, buffer_view(&stream), &answers[0]);
+    const bool is_split_plain = play(&split, data[0], &data[1], buffer_view(&stream), &answers[1]);
+    if (is_whole_plain && is_split_plain) {
         REQUIRE(bytes_equal(buffer_view(&answers[0]), buffer_view(&answers[1])));
         REQUIRE(node_state(whole.node) == node_state(split.node));
         REQUIRE(memcmp(whole.notices, split.notices, sizeof whole.notices) == 0);
