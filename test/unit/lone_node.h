@@ -43,10 +43,8 @@ static inline struct lone_link *lone_link(struct lone *w, link_id id)
 static inline struct lone_link *lone_link_new(struct lone *w, link_id id)
 {
     struct lone_link *l = w->keeps_closed ? NULL : lone_link(w, 0);
-    if (!l) {
-        REQUIRE(w->links_count < LONE_LINKS_MAX);
-        l = &w->links[w->links_count++];
-    }
+    REQUIRE(l || w->links_count < LONE_LINKS_MAX);
+    if (!l) l = &w->links[w->links_count++];
     free(l->sent);
     *l = (struct lone_link){ .id = id };
     return l;
