@@ -64,7 +64,8 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
 
 static void run_and_repeat(const struct sim_arguments *a, struct place *p, const struct scenario *scenario)
 {
-    uint64_t trace = live(a, p->seed, scenario, &p->tally);
+    const uint64_t excused = p->tally.excused, trace = live(a, p->seed, scenario, &p->tally);
+    if (p->tally.excused > excused) fprintf(stderr, "seed %" PRIu64 " was excused by an alarm\n", p->seed);
     if (a->trace || (a->count == 1 && a->minutes == 0))
         printf("seed %" PRIu64 " trace %016" PRIx64 "\n", p->seed, trace);
     if (p->seed % REPEAT_EVERY != 0) return;
