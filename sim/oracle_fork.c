@@ -84,6 +84,7 @@ void oracle_found(struct sim *s, uint32_t node, uint64_t holes)
     const uint64_t found = replicas_known(replicas, replicas_find(replicas, &l->kept_id))->known;
     const bool is_judged = l->is_flipped && l->ended < END_LOST && holes == 0 && s->disks_old + s->disks_copied == 0;
     l->is_flipped = false;
+    if (l->ended >= END_LOST) l->kept = l->kept_before = 0; /* that was on another disk */
     if (!is_judged) return;
     s->tally->checks[CHECK_RECOVERED]++;
     if (found < l->kept_before)

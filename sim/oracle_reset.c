@@ -577,7 +577,9 @@ static void deadline_add(const struct sight *v, uint32_t counter, const struct d
         struct deadline_set *other = &f->deadlines[i];
         const bool is_later = stamp_is_later(v->s->registry.replicas, due->set, other->due.set);
         struct deadline_set *first = is_later ? other : d, *second = is_later ? d : other;
-        first->is_moved |= second->clock_ms < first->due.at_ms;
+        /* A stamp beyond its deadline's end is no time of day: it is in time for whoever hears of it in time. */
+        const uint64_t late_ms = second->due.set.time / 1000 >= second->due.at_ms ? margin_ms(v->s) : 0;
+        first->is_moved |= second->clock_ms < first->due.at_ms + late_ms;
     }
 }
 
