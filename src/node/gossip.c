@@ -268,8 +268,7 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
         link_broken(n, l, "a replica with a made-up id");
         return;
     }
-    /* Also where it is done without for now: what is in the journal must not look like all there is before it is. */
-    if (sync_is_behind(sync) || (sync->behind > 0 && item.head.to >= sync->behind)) {
+    if (sync_holds_back(sync, item.head.to)) {
         behind_block(n, l, &item, body);
         return;
     }

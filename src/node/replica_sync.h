@@ -43,6 +43,13 @@ static inline bool sync_is_behind(const struct replica_sync *sync)
     return sync->behind > 0 && !sync->goes_without;
 }
 
+/* A block that goes up to `to` waits for that. Also where it is done without for now: what is in the journal must not
+ * look like all there is before it is. Once a hole was claimed past the floor (salvage.h, (4)) it does anyway. */
+static inline bool sync_holds_back(const struct replica_sync *sync, uint64_t to)
+{
+    return sync_is_behind(sync) || (sync->accepted < sync->behind && to >= sync->behind);
+}
+
 struct node;
 /* As for a replica of which nothing is under way. */
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync);

@@ -3,6 +3,8 @@
  * the replica, what is taken in meanwhile, and what becomes of entries that nobody has any more. */
 #include "fork_stage.h"
 
+#include "journal/journal.h"
+
 #include <stdio.h>
 
 #define DEAD 9u /* the replica that all this is about; its owner is gone */
@@ -139,6 +141,24 @@ static void test_what_no_peer_has_is_done_without_until_somebody_comes(void **st
     stage_free(s);
 }
 
+/* The same node in its next life, which knows who it is and is to recover the rest. */
+static struct stage *recovering(struct stage *s)
+{
+    struct stage *again = calloc(1, sizeof *again);
+    struct record records[IDENTITY_RECORDS_MAX];
+    uint32_t count;
+    assert_non_null(again);
+    identity_records(s->w.node, records, &count, false);
+    const struct node_options options = lone_options(&again->w, LONE_NAME, NULL, 4);
+    assert_ok(node_new(&options, &again->w.node));
+    for (uint32_t i = 0; i < count; i++) {
+        const struct bytes record = bytes_of(records[i].bytes->ptr, records[i].bytes->len);
+        assert_ok(node_recover(again->w.node, records[i].kind, record));
+        shared_drop(records[i].bytes);
+    }
+    return again;
+}
+
 static void recover_entries(struct lone *w, const char *name, uint64_t from, uint64_t to, uint32_t count)
 {
     struct buffer body = entries(w, name, from, to, count);
@@ -152,8 +172,7 @@ static void recover_entries(struct lone *w, const char *name, uint64_t from, uin
 static void test_a_crash_before_it_was_looked_through_brings_nothing_back(void **state)
 {
     (void)state;
-    struct stage *s = behind_new(), *again = calloc(1, sizeof *again);
-    assert_non_null(again);
+    struct stage *s = behind_new();
     assert_ok(say_known(s, s->good, 20));
     assert_ok(live(s, NULL, 40));
     assert_ok(say_entries(s, s->good, "new", 10, 20, 10));
@@ -162,16 +181,7 @@ static void test_a_crash_before_it_was_looked_through_brings_nothing_back(void *
     assert_ok(say_known(s, other, 60));
     assert_ok(say_entries(s, other, "far", 20, 60, 4));
     const bool is_taken = value(s, "far0") == 1;
-    struct record records[IDENTITY_RECORDS_MAX];
-    uint32_t count;
-    identity_records(s->w.node, records, &count, false);
-    const struct node_options options = lone_options(&again->w, LONE_NAME, NULL, 1);
-    assert_ok(node_new(&options, &again->w.node));
-    for (uint32_t i = 0; i < count; i++) {
-        const struct bytes record = bytes_of(records[i].bytes->ptr, records[i].bytes->len);
-        assert_ok(node_recover(again->w.node, records[i].kind, record));
-        shared_drop(records[i].bytes);
-    }
+    struct stage *again = recovering(s);
     recover_entries(&again->w, "old", 0, 10, 10);
     recover_entries(&again->w, "new", 10, 20, 10);
     if (is_taken) recover_entries(&again->w, "far", 20, 60, 4);
@@ -542,6 +552,7 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     assert_ok(say_known(s, s->good, 60));
     assert_ok(live(s, NULL, 60));
     assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 0); /* the price of waiting: r173 */
     assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
     assert_ok(say_ends(s, owner));
     assert_ok(say_floor(s, owner, FLOOR));
@@ -564,6 +575,32 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     }
     assert_int_equal(value(s, "old3"), 0);
     assert_true(asked < 5);
+    stage_free(s);
+}
+
+/* The node has gone without, and claimed what stood behind a hole of its journal, which is past the floor. Then comes
+ * one who has a part, and more than is here, while a member stays away. */
+static void test_who_has_claimed_past_the_floor_takes_in_what_is_new(void **state)
+{
+    (void)state;
+    struct stage *before = stage_new(), *s = recovering(before);
+    struct lone_link *away;
+    stage_free(before);
+    recover_entries(&s->w, "old", 0, 10, 10);
+    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
+    recover_entries(&s->w, "far", 55, 60, 4);
+    assert_ok(lone_begin(&s->w));
+    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_meet(&s->w, "away:1", 3, &away));
+    assert_ok(lone_say(&s->w, away, FRAME_GOODBYE, bytes_of("", 0)));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_part_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, 10));
+    assert_ok(live(s, NULL, 40));
+    assert_ok(say_known(s, s->good, 64));
+    assert_ok(live(s, NULL, 5));
+    assert_ok(say_entries(s, s->good, "new", 60, 64, 4));
+    assert_int_equal(value(s, "new3"), 1);
     stage_free(s);
 }
 
@@ -629,6 +666,7 @@ int main(void)
         cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
         cmocka_unit_test(test_who_took_from_a_part_has_a_part),
         cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
+        cmocka_unit_test(test_who_has_claimed_past_the_floor_takes_in_what_is_new),
         cmocka_unit_test(test_who_has_nothing_is_no_witness),
         cmocka_unit_test(test_who_joins_says_little),
         cmocka_unit_test(test_who_names_a_floor_hears_who_has_a_part),
