@@ -378,24 +378,22 @@ def expect_kept_aside(node, name: str, content: bytes) -> None:
 def test_damaged_middle_of_a_lone_node_costs_what_only_it_had(cluster):
     """Each increment is of a counter of its own, so the one whose block is damaged is gone, and nothing else is."""
     node = cluster.new().start()
-    first = used_bytes(last_segment(node.data))
     for number in range(40):
-        node.increment(number + 1, f"c{number}")
+        node.increment(number + 1, f"counter{number}")
     replica = replica_of(node)
     node.kill()
     segment = last_segment(node.data)
-    at = (first + used_bytes(segment)) // 2
-    flip_bit(segment, at)
+    flip_bit(segment, segment.read_bytes().index(b"counter20"))  # not every block has an increment
     damaged = segment.read_bytes()
     node.start()
     assert_said_loudly(node, segment.name)
     assert replica_of(node) != replica
-    values = [node.count(f"c{number}") for number in range(40)]
+    values = [node.count(f"counter{number}") for number in range(40)]
     lost = [number for number in range(40) if values[number] != number + 1]
-    assert len(lost) == 1 and values[lost[0]] == 0, values
-    assert node.increment(100, "c0") == 101
+    assert lost == [20] and values[20] == 0, values
+    assert node.increment(100, "counter0") == 101
     expect_kept_aside(node, segment.name, damaged)
-    assert [node.count(f"c{number}") for number in range(40)] == [101, *values[1:]]
+    assert [node.count(f"counter{number}") for number in range(40)] == [101, *values[1:]]
 
 
 def three_with_history(cluster) -> tuple[list, dict[str, int]]:
