@@ -367,6 +367,7 @@ def expect_kept_aside(node, name: str, content: bytes) -> None:
     nothing any more."""
     aside = node.data / f"damaged-{name}"
     eventually(lambda: aside.exists() and not (node.data / name).exists(), 20, "the damaged file is set aside")
+    eventually(lambda: not (node.data / "snapshot.tmp").exists(), 20, "the snapshot has its name, which comes after")
     assert aside.read_bytes() == content
     node.kill()
     before = len(node.log_text())
