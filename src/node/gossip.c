@@ -38,14 +38,16 @@ struct replica_sync *sync_of(struct node *n, uint32_t replica)
     return &n->syncs[replica];
 }
 
-/* Which boot wrote an accepted block. */
-static enum err trail_note(struct node *n, const struct incoming *item)
+/* Which boot wrote an accepted block. Up to `noted`, and as far as anything is held, the trail stays as it is: one of
+ * the two may not know who wrote that, and a boot that is put in there would seem to have written all the rest too. */
+static enum err trail_note(struct node *n, const struct incoming *item, uint64_t noted)
 {
     const struct block_head *head = &item->head;
     struct trail *trail = replicas_trail(n->replicas, item->replica);
-    const uint64_t unclaimed = replicas_known(n->replicas, item->replica)->unclaimed;
-    const uint64_t from = head->from > unclaimed ? head->from : unclaimed; /* up to there the trail stays as it is */
-    if (head->to <= unclaimed) return ERR_OK;
+    const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
+    if (noted < reach) noted = reach;
+    if (head->to <= noted) return ERR_OK;
+    const uint64_t from = head->from > noted ? head->from : noted;
     if (trail->count > 0 && trail_nonce_at(trail, from + 1) == head->nonce) return ERR_OK;
     if (trail->count > 0 && trail->boots[trail->count - 1].start > from) return ERR_OK;
     n->trails_changed = true;
@@ -160,7 +162,7 @@ enum err gossip_join(struct node *n, struct incoming *item)
     enum err err = block_open(&reader, bytes_of(item->bytes->ptr, item->bytes->len));
     REQUIRE(err == ERR_OK || !n->started); /* it was checked when it came in */
     if (err != ERR_OK) return err;
-    if (claims) err = trail_note(n, item);
+    if (claims) err = trail_note(n, item, 0);
     if (err != ERR_OK) return err;
     err = join_all(n, item->replica, &reader, claims && !is_late ? recent : NULL);
     if (err != ERR_OK) return err;
@@ -179,7 +181,7 @@ enum err gossip_keep(struct node *n, struct incoming *item)
 {
     const struct known *known = replicas_known(n->replicas, item->replica);
     if (item->head.from <= known->known) return gossip_join(n, item);
-    enum err err = trail_note(n, item);
+    enum err err = trail_note(n, item, 0);
     if (item->head.to > known->unclaimed) replicas_set_unclaimed(n->replicas, item->replica, item->head.to);
     if (err == ERR_OK) err = gossip_join(n, item);
     if (err == ERR_OK) note_settled(n, item);
@@ -274,7 +276,7 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
     }
     if (!block_is_taken(n, l, &item, sync->accepted)) return;
     item.bytes = shared_copy(body);
-    if (!item.bytes || trail_note(n, &item) != ERR_OK || incoming_add(&n->incoming, &item) != ERR_OK) {
+    if (!item.bytes || trail_note(n, &item, sync->accepted) != ERR_OK || incoming_add(&n->incoming, &item) != ERR_OK) {
         shared_drop(item.bytes);
         n->failed = true;
         return;

@@ -35,6 +35,24 @@ static inline void say_claim(struct stage *s, struct lone_link *l, struct digest
     assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
 }
 
+/* The claim, with a fingerprint that is not the node's, until it asks for all of that replica. */
+static inline void say_other_entries(struct stage *s, struct lone_link *l, struct digest_item claim)
+{
+    struct want want = { .from = 1 };
+    struct frame frame;
+    struct reader wants;
+    claim.print = 0x1234;
+    say_claim(s, l, claim);
+    for (int i = 0; i < 10 && want.from != 0; i++) {
+        assert_ok(lone_run_ms(&s->w, 1000));
+        say_claim(s, l, claim);
+        if (!lone_hears(l, FRAME_WANT, &frame)) continue;
+        assert_ok(wants_read(frame.body, &wants));
+        assert_true(want_next(&wants, &want) && (want_is_options(&want) || id128_equal(&want.replica, &claim.replica)));
+    }
+    assert_int_equal(want.from, 0);
+}
+
 /* One boot's block of one entry, which superseded another when `older` is not 0. The nets are the seqs. */
 struct said_block {
     struct id128 replica;

@@ -34,6 +34,7 @@ unit_tests = {
   'files': { 'link': server, 'threaded': false },
   'fork': { 'link': node, 'threaded': false },
   'fork_acks': { 'link': node, 'threaded': false },
+  'fork_unknown': { 'link': node, 'threaded': false },
   'frame': { 'link': cluster, 'threaded': false },
   'fresh': { 'link': node, 'threaded': false },
   'heartbeat': { 'link': node, 'threaded': false },

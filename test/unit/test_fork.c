@@ -579,19 +579,7 @@ static void test_what_was_asked_for_since_the_entries_differ_is_taken_after_the_
     struct stage *s = stage_new();
     two_boots(s, 5);
     const struct id128 id = peer_id(THEIRS);
-    struct digest_item claim = { .replica = id, .known = 4, .durable = 4, .nonce = 8, .print = 0x1234 };
-    struct want want = { .from = 1 };
-    struct frame frame;
-    struct reader wants;
-    say_claim(s, s->good, claim);
-    for (int i = 0; i < 10 && want.from != 0; i++) {
-        assert_ok(lone_run_ms(&s->w, 1000));
-        say_claim(s, s->good, claim);
-        if (!lone_hears(s->good, FRAME_WANT, &frame)) continue;
-        assert_ok(wants_read(frame.body, &wants));
-        assert_true(want_next(&wants, &want) && (want_is_options(&want) || id128_equal(&want.replica, &id)));
-    }
-    assert_int_equal(want.from, 0);
+    say_other_entries(s, s->good, (struct digest_item){ .replica = id, .known = 4, .durable = 4, .nonce = 8 });
     say_entry(s, s->good, (struct said_block){ id, 2, 4, 0, 8, 7, 5, "theirs" });
     say_entry(s, s->good, (struct said_block){ id, 0, 1, 0, 7, 0, 5, "missing" });
     assert_int_equal(value(s, "missing"), 1);
