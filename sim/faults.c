@@ -12,17 +12,13 @@
 #define PLAN_FADED 1003u
 #define PLAN_LAST_WORDS 1004u
 
-static bool is_sure[FAULT_COUNT]; /* in every run */
+static enum fault_wish wishes[FAULT_COUNT];
 
-/* Named on the command line: every second run has it. */
-static bool is_asked[FAULT_COUNT];
-
-bool fault_allow(const char *name, bool always)
+bool fault_allow(const char *name, enum fault_wish wish)
 {
     for (uint32_t i = 0; i < FAULT_COUNT; i++) {
         if (strcmp(fault_name(i), name) != 0) continue;
-        is_asked[i] = true;
-        is_sure[i] = is_sure[i] || always;
+        if (wish > wishes[i]) wishes[i] = wish;
         return true;
     }
     return false;
@@ -30,7 +26,7 @@ bool fault_allow(const char *name, bool always)
 
 bool fault_is_sure(enum fault fault)
 {
-    return is_sure[fault];
+    return wishes[fault] >= WISH_ALWAYS;
 }
 
 /* --- drawing --- */
@@ -63,12 +59,13 @@ void faults_draw(struct run *r)
 {
     for (uint32_t i = 0; i < FAULT_COUNT; i++) {
         const bool is_rare = makes_fork(i) || is_damage(i) || i == FAULT_REMOVE_IN_DELTA;
-        uint32_t percent = is_sure[i] ? 100 : is_asked[i] ? 50 : is_rare ? 8 : 35;
+        uint32_t percent = fault_is_sure(i) ? 100 : wishes[i] == WISH_WITH ? 50 : is_rare ? 8 : 35;
         if (run_draw(r, 100) >= percent) continue;
-        r->every_ms[i] = 500u << run_draw(r, 7);
+        r->every_ms[i] = 500u << run_draw(r, wishes[i] == WISH_OFTEN ? 2 : 7);
     }
     for (uint32_t i = 0; i < FAULT_COUNT; i++) r->damages |= is_damage(i) && r->every_ms[i] > 0;
     r->damaged_once = run_draw(r, 2) == 0;
+    for (uint32_t i = 0; i < FAULT_COUNT; i++) r->damaged_once &= !is_damage(i) || wishes[i] != WISH_OFTEN;
     /* Then nothing else can take what was answered: it must be there, to the last. */
     if (r->damages && r->damaged_once) {
         r->every_ms[FAULT_REMOVE] = r->every_ms[FAULT_REMOVE_IN_DELTA] = 0;

@@ -6,8 +6,16 @@
 
 #include "sim/run.h"
 
-/* It is in every second run, or with `always` in each. False: there is none of that name. */
-bool fault_allow(const char *name, bool always);
+/* How much of a fault the command line asks for. */
+enum fault_wish {
+    WISH_NONE,
+    WISH_WITH,   /* in every second run */
+    WISH_ALWAYS, /* in each */
+    WISH_OFTEN,  /* in each, once or twice a second: what takes many in a row is rare otherwise */
+};
+
+/* False: there is none of that name. */
+bool fault_allow(const char *name, enum fault_wish wish);
 bool fault_is_sure(enum fault fault);
 void faults_draw(struct run *r);
 void faults_begin(struct run *r);

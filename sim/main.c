@@ -133,8 +133,7 @@ static void say_how_to_repeat(const struct sim_arguments *a, uint32_t job)
     if (a->nodes) fprintf(stderr, " --nodes %u", a->nodes);
     if (a->length_s) fprintf(stderr, " --length %u", a->length_s);
     if (places[job].scenario) fprintf(stderr, " --scenario %s", places[job].scenario);
-    for (uint32_t i = 0; i < a->with_count; i++)
-        fprintf(stderr, " --%s %s", a->with[i].always ? "always" : "with", a->with[i].fault);
+    for (uint32_t i = 0; i < a->with_count; i++) fprintf(stderr, " --%s %s", a->with[i].option, a->with[i].fault);
     fputc('\n', stderr);
 }
 

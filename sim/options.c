@@ -26,6 +26,7 @@ static const struct option names[] = {
     { "speed", no_argument, NULL, 'p' },
     { "with", required_argument, NULL, 'w' },
     { "always", required_argument, NULL, 'a' },
+    { "often", required_argument, NULL, 'O' },
     { "commit", required_argument, NULL, 'C' },
     { "log", required_argument, NULL, 'o' },
     { "small", no_argument, NULL, 'S' },
@@ -69,6 +70,14 @@ static bool range(const char *text, struct sim_arguments *a)
     return true;
 }
 
+static bool wish_for(struct sim_arguments *a, const char *option, enum fault_wish wish)
+{
+    if (a->with_count == WITH_MAX) return false;
+    a->with[a->with_count].option = option;
+    a->with[a->with_count++].fault = optarg;
+    return fault_allow(optarg, wish);
+}
+
 static bool take(struct sim_arguments *a, int option)
 {
     switch (option) {
@@ -88,11 +97,11 @@ static bool take(struct sim_arguments *a, int option)
         a->scenario = optarg;
         return scenario_find(optarg, &(uint32_t){ 0 }) != NULL;
     case 'w':
+        return wish_for(a, "with", WISH_WITH);
     case 'a':
-        if (a->with_count == WITH_MAX) return false;
-        a->with[a->with_count].fault = optarg;
-        a->with[a->with_count++].always = option == 'a';
-        return fault_allow(optarg, option == 'a');
+        return wish_for(a, "always", WISH_ALWAYS);
+    case 'O':
+        return wish_for(a, "often", WISH_OFTEN);
     case 'C':
         a->commit = optarg;
         return true;
@@ -137,7 +146,7 @@ static bool usage(void)
     fprintf(stderr,
             "usage: quipu-sim [--seed N | --seeds A..B] [--minutes M] [--nodes 1..%u] [--length SECONDS] [--jobs N]\n"
             "                 [--scenario NAME | --no-scenarios] [--small] [--list] [--trace] [--speed]\n"
-            "                 [--with FAULT] [--always FAULT] [--commit TEXT] [--log FILE]\n"
+            "                 [--with FAULT] [--always FAULT] [--often FAULT] [--commit TEXT] [--log FILE]\n"
             "Seeds begin at 1; --list names the scenarios, sim/report.h the faults.\n",
             RUN_NODES_MAX);
     return false;

@@ -15,8 +15,7 @@ struct sim_arguments {
     uint32_t nodes, length_s, jobs;
     const char *scenario, *commit, *log;
     struct {
-        const char *fault;
-        bool always;
+        const char *option, *fault;
     } with[WITH_MAX];
     uint32_t with_count;
     bool no_scenarios; /* random runs alone */
