@@ -604,6 +604,46 @@ static void test_who_has_claimed_past_the_floor_takes_in_what_is_new(void **stat
     stage_free(s);
 }
 
+/* It has claimed ten entries, and one of them is replaced by one that no claim reaches. Who is behind is sent neither,
+ * and must not conclude that the counter was cleared. */
+static void expect_part_after_damage(uint8_t kind, struct block_head head, int64_t shown)
+{
+    struct stage *before = stage_new(), *s = recovering(before);
+    struct buffer newer = { 0 };
+    struct block_writer writer;
+    stage_free(before);
+    recover_entries(&s->w, "old", 0, 10, 10);
+    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
+    block_begin(&writer, &newer, &head);
+    block_put(&writer, s->w.node->replicas, bytes_of_text("old3"), &(struct entry){ .seq = 60, .net = 2 });
+    block_end(&writer, 60);
+    assert_ok(node_recover(s->w.node, kind, buffer_view(&newer)));
+    buffer_release(&newer);
+    assert_ok(lone_begin(&s->w));
+    assert_int_equal(value(s, "old3"), shown);
+    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_floor(s, s->good, 5));
+    assert_true(says_part(s->good));
+    stage_free(s);
+}
+
+static void test_who_has_dropped_entries_after_damage_has_a_part(void **state)
+{
+    (void)state;
+    expect_part_after_damage(RECORD_ENTRIES, (struct block_head){ .kind = BLOCK_SNAPSHOT, .replica = peer_id(DEAD) },
+                             0);
+}
+
+static void test_who_keeps_entries_behind_a_hole_has_a_part(void **state)
+{
+    (void)state;
+    const struct block_head head = {
+        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .nonce = NONCE, .base = NONCE, .from = 55
+    };
+    expect_part_after_damage(RECORD_PEER, head, 2);
+}
+
 /* The first block is on its way to the disk when the node compares what it has with a peer that has nothing. */
 static void test_who_has_nothing_is_no_witness(void **state)
 {
@@ -666,6 +706,8 @@ int main(void)
         cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
         cmocka_unit_test(test_who_took_from_a_part_has_a_part),
         cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
+        cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
+        cmocka_unit_test(test_who_keeps_entries_behind_a_hole_has_a_part),
         cmocka_unit_test(test_who_has_claimed_past_the_floor_takes_in_what_is_new),
         cmocka_unit_test(test_who_has_nothing_is_no_witness),
         cmocka_unit_test(test_who_joins_says_little),
