@@ -129,12 +129,13 @@ static bool is_rotation(const struct recovery *r, const struct reading *s)
     return segment_synced(buffer_view(&r->image), 0, &s->place) < r->expected;
 }
 
-/* Whether what comes before this segment reaches up to it. */
+/* Whether what comes before this segment reaches up to it. Behind a hole its numbers may have been a guess, by a start
+ * that could read less than this one. */
 static enum err join_up(struct recovery *r, const struct found *f)
 {
     uint64_t first = f->head.first_block;
     bool is_gap = r->expected > 0 && first > r->expected;
-    if (r->expected > first) return recovery_blame(r, f->name, 0, ERR_CORRUPT);
+    if (r->expected > first && !r->tail_is_damaged) return recovery_blame(r, f->name, 0, ERR_CORRUPT);
     r->expected = first;
     if (!is_gap || r->tail_is_damaged) return ERR_OK; /* or it was told already */
     bool follows = r->before && r->before->kind == FOUND_SEGMENT;

@@ -6,6 +6,7 @@
 #include "count/keyspace.h"
 #include "count/replicas.h"
 #include "journal/nowhere.h"
+#include "journal/state.h"
 
 /* A storage on which the nth question fails; all else goes to the disk behind it. */
 struct unreadable {
@@ -251,6 +252,34 @@ static void test_only_sixteen_small_hex_digits_are_a_number(void **state)
 }
 
 /* A journal without a name of its own would fit into any other's place. */
+/* With nothing to go by, a start numbers its blocks from 1. At the next the snapshot's head can be read again. */
+static void test_damage_that_heals_keeps_nobody_from_starting(void **state)
+{
+    (void)state;
+    struct world w = { .disk = disk_with_snapshot() };
+    char snapshot[STORAGE_NAME_MAX], segment[STORAGE_NAME_MAX];
+    assert_ok(world_open(&w));
+    const uint64_t first = w.report.snapshot;
+    world_close(&w);
+    disk_kill(w.disk);
+    name_of(NAME_SNAPSHOT, first, snapshot);
+    disk_flip_bit(w.disk, snapshot, 40, 0);
+    for (uint64_t number = first; number < first + 8; number++) {
+        name_of(NAME_SEGMENT, number, segment);
+        const uint64_t bytes = disk_has(w.disk, segment) ? disk_content(w.disk, segment).len : 0;
+        for (uint64_t i = 0; i * DISK_SECTOR_BYTES < bytes; i++) disk_zero_sector(w.disk, segment, i);
+    }
+    for (int round = 0; round < 2; round++) {
+        assert_ok(world_open(&w));
+        assert_true(w.report.holes > 0);
+        assert_true(w.recovered >= 20 && w.lost == 0);
+        world_close(&w);
+        disk_kill(w.disk);
+        disk_flip_bit(w.disk, snapshot, 40, 0);
+    }
+    disk_free(w.disk);
+}
+
 static void test_a_journal_needs_an_id(void **state)
 {
     (void)state;
@@ -282,6 +311,7 @@ int main(void)
         cmocka_unit_test(test_a_snapshot_is_larger_than_the_window_it_is_read_through),
         cmocka_unit_test(test_a_journal_on_nothing_begins_anew_each_time),
         cmocka_unit_test(test_only_sixteen_small_hex_digits_are_a_number),
+        cmocka_unit_test(test_damage_that_heals_keeps_nobody_from_starting),
         cmocka_unit_test(test_a_journal_needs_an_id),
         cmocka_unit_test(test_numbers_near_the_end_are_refused),
     };
