@@ -13,24 +13,15 @@
 #include <unistd.h>
 
 static const struct option names[] = {
-    { "seed", required_argument, NULL, 's' },
-    { "seeds", required_argument, NULL, 'r' },
-    { "minutes", required_argument, NULL, 'm' },
-    { "nodes", required_argument, NULL, 'n' },
-    { "length", required_argument, NULL, 'l' },
-    { "scenario", required_argument, NULL, 'c' },
-    { "no-scenarios", no_argument, NULL, 'N' },
-    { "list", no_argument, NULL, 'L' },
-    { "trace", no_argument, NULL, 't' },
-    { "jobs", required_argument, NULL, 'j' },
-    { "speed", no_argument, NULL, 'p' },
-    { "with", required_argument, NULL, 'w' },
-    { "always", required_argument, NULL, 'a' },
-    { "often", required_argument, NULL, 'O' },
-    { "commit", required_argument, NULL, 'C' },
-    { "log", required_argument, NULL, 'o' },
-    { "small", no_argument, NULL, 'S' },
-    { NULL, 0, NULL, 0 },
+    { "seed", required_argument, NULL, 's' },    { "seeds", required_argument, NULL, 'r' },
+    { "minutes", required_argument, NULL, 'm' }, { "nodes", required_argument, NULL, 'n' },
+    { "length", required_argument, NULL, 'l' },  { "scenario", required_argument, NULL, 'c' },
+    { "no-scenarios", no_argument, NULL, 'N' },  { "list", no_argument, NULL, 'L' },
+    { "trace", no_argument, NULL, 't' },         { "jobs", required_argument, NULL, 'j' },
+    { "speed", no_argument, NULL, 'p' },         { "with", required_argument, NULL, 'w' },
+    { "always", required_argument, NULL, 'a' },  { "often", required_argument, NULL, 'O' },
+    { "commit", required_argument, NULL, 'C' },  { "log", required_argument, NULL, 'o' },
+    { "small", no_argument, NULL, 'S' },         { NULL, 0, NULL, 0 },
 };
 
 static bool number(const char *text, uint64_t *ret)

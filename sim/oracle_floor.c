@@ -90,15 +90,25 @@ static uint64_t known_of_boot(const struct replicas *replicas, uint64_t nonce)
     return most;
 }
 
+/* The most that the machine has of what the boot wrote, or had when its process ended. */
+static uint64_t ever_known_of_boot(const struct machine *m, uint64_t nonce)
+{
+    uint64_t most = m->node ? known_of_boot(node_replicas(m->node), nonce) : 0;
+    for (uint32_t i = 0; i < m->ledger.had_count; i++) {
+        if (m->ledger.had[i].nonce == nonce && m->ledger.had[i].to > most) most = m->ledger.had[i].to;
+    }
+    return most;
+}
+
 /* Boots that nobody remembers have nonce 0: which of them that is nobody can say. A delta leaves out what its sender
- * has superseded beyond its end, so there may be a gap until the node knows as much as any other. */
+ * has superseded beyond its end, also where damage has taken that since: so there may be a gap until the node knows as
+ * much as any other did. */
 static bool is_back(const struct sim *s, const struct replicas *replicas, const struct had *had)
 {
     const uint64_t known = had->nonce != 0 ? known_of_boot(replicas, had->nonce) : 0;
     if (known == 0 || known < had->to || is_hollow(s, had->nonce)) return false;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        const struct node *other = sim_machine(s, i)->node;
-        if (other && known_of_boot(node_replicas(other), had->nonce) > known) return false;
+        if (ever_known_of_boot(sim_machine(s, i), had->nonce) > known) return false;
     }
     return true;
 }

@@ -55,6 +55,7 @@ void oracle_damaged(struct sim *s, uint32_t node)
     if (s->options.unchecked) s->lossy = true; /* what of whom is gone is not followed any more */
     s->damaged++;
     sim_machine(s, node)->ledger.is_damaged = true;
+    sim_machine(s, node)->ledger.is_flipped = false;
     s->options.unchecked = true;
 }
 
