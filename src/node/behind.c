@@ -16,7 +16,8 @@
 #include "node/internal.h"
 
 #define BEHIND_AGAIN_MS 5000u
-#define MISSES_MAX 5u /* a peer may have to look through all its counters before it can send the first */
+#define ANSWER_MS 5000u /* for a peer to hear of a floor, and to say that it has a part */
+#define MISSES_MAX 5u   /* a peer may have to look through all its counters before it can send the first */
 #define NO_SOURCE_MS 30000u
 #define WALK_CELLS 65536u
 
@@ -68,6 +69,8 @@ void behind_floors(struct node *n, struct peer_link *l, struct bytes body)
         if (digest_claim(&l->digest, replica).gone) continue; /* it is told anew once the peer has split that off */
         const bool is_past = sync->accepted >= item.floor;
         if (replica == n->own || (is_past && !replicas_known(n->replicas, replica)->is_part)) continue;
+        if (item.floor > sync->behind && item.floor > replicas_known(n->replicas, replica)->floor)
+            sync->floor_ms = n->now_ms;
         if (!is_past && sync->sources_knew < item.floor) {
             if (item.floor > sync->behind) sync->behind = item.floor;
         } else if (item.floor > replicas_known(n->replicas, replica)->floor) {
@@ -115,6 +118,15 @@ void behind_lacks(struct node *n, uint32_t replica)
     note_part(n, replica, true);
 }
 
+/* Who knows of no floor does not say that it has a part. So its silence counts only once it has had time to hear. */
+static bool is_whole_there(const struct node *n, const struct peer_link *l, uint32_t replica)
+{
+    const struct claim claim = digest_claim(&l->digest, replica);
+    const uint64_t floor_ms = n->syncs[replica].floor_ms,
+                   since_ms = floor_ms > l->talking_ms ? floor_ms : l->talking_ms;
+    return !claim.is_part && (claim.floor > 0 || n->now_ms - since_ms >= ANSWER_MS);
+}
+
 /* Whoever lacks nothing of it has just the same. Before the floor is reached that says nothing of what is to come. */
 static void look_for_whole(struct node *n, uint32_t replica)
 {
@@ -123,7 +135,8 @@ static void look_for_whole(struct node *n, uint32_t replica)
     for (uint32_t i = 0; i < n->links_count && known->is_part && known->floor > 0; i++) {
         const struct claim claim = digest_claim(&n->links[i]->digest, replica);
         const bool is_same = claim.known == known->known && claim.print == known->print;
-        if (n->links[i]->stage == LINK_TALKING && !claim.is_part && is_same) note_part(n, replica, false);
+        if (n->links[i]->stage == LINK_TALKING && is_same && is_whole_there(n, n->links[i], replica))
+            note_part(n, replica, false);
     }
 }
 
@@ -184,12 +197,13 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
     struct replica_sync *sync = &n->syncs[replica];
     const struct peer_link *owner = owner_to_ask(n, replica);
     const uint32_t start = n->links_count ? (uint32_t)random_below(&n->random, n->links_count) : 0;
-    bool is_some = false;
+    bool is_some = false, may_be_whole = false;
     for (uint32_t i = 0; i < n->links_count && sync->behind > 0; i++) {
         struct peer_link *l = n->links[(start + i) % n->links_count];
         if (!has_enough(n, l, replica) || (owner && l != owner)) continue;
         is_some = true;
-        if (l != owner && digest_claim(&l->digest, replica).is_part) continue;
+        may_be_whole |= !digest_claim(&l->digest, replica).is_part;
+        if (l != owner && !is_whole_there(n, l, replica)) continue;
         sync->source_ms = 0;
         sync->goes_without = false;
         return l;
@@ -202,7 +216,7 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
         if (sync->behind < before) return NULL;
     }
     sync->goes_without = true;
-    if (!is_some || membership_is_somebody_away(&n->members)) return NULL; /* who may have more */
+    if (!is_some || may_be_whole || membership_is_somebody_away(&n->members)) return NULL; /* who may have more */
     replicas_raise_floor(n->replicas, replica, sync->behind);
     note_part(n, replica, true); /* what is taken in now is no more than they have */
     sync->behind = 0;

@@ -6,6 +6,7 @@
 
 #include "cluster/link.h"
 #include "cluster/recent.h"
+#include "count/replicas.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -29,6 +30,7 @@ struct replica_sync {
     uint64_t fork;
     bool is_elsewhere; /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
     uint64_t behind; /* peers have dropped entries up to there that may be here still: see behind.c; 0: they have not */
+    uint64_t floor_ms;     /* when this node last heard of a floor that was new to it */
     uint64_t source_ms;    /* since when nobody can be asked for so much */
     bool goes_without;     /* ... which is too long: what there is of it is taken in meanwhile */
     uint64_t sources_knew; /* so far at least, whoever any of it was taken from; UINT64_MAX: nothing of it is here */
@@ -44,10 +46,11 @@ static inline bool sync_is_behind(const struct replica_sync *sync)
 }
 
 /* A block that goes up to `to` waits for that. Also where it is done without for now: what is in the journal must not
- * look like all there is before it is. Once a hole was claimed past the floor (salvage.h, (4)) it does anyway. */
-static inline bool sync_holds_back(const struct replica_sync *sync, uint64_t to)
+ * look like all there is before it is. Where a hole is to be claimed past the floor (salvage.h, (4)) it will anyway. */
+static inline bool sync_holds_back(const struct replica_sync *sync, const struct known *known, uint64_t to)
 {
-    return sync_is_behind(sync) || (sync->accepted < sync->behind && to >= sync->behind);
+    const bool is_past = sync->accepted >= sync->behind || known->unclaimed >= sync->behind;
+    return sync_is_behind(sync) || (!is_past && to >= sync->behind);
 }
 
 struct node;

@@ -103,13 +103,6 @@ static inline void expect_trail(struct lone_link *l, struct id128 replica, uint6
     assert_true(item.known == known && item.gone == gone && item.asks == asks);
 }
 
-static inline void expect_no_trail(struct lone_link *l)
-{
-    struct trail_item item;
-    uint64_t nonce;
-    assert_false(hears_trail(l, &item, &nonce));
-}
-
 static inline uint64_t known_of(struct stage *s, struct id128 id)
 {
     uint32_t index = replicas_find(s->w.node->replicas, &id);

@@ -530,6 +530,30 @@ static void test_who_names_a_floor_hears_who_has_a_part(void **state)
     stage_free(s);
 }
 
+/* good:1 has the same part, and says so only when it has heard of the floor. */
+static void test_who_knows_of_no_floor_is_no_witness_at_once(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct buffer digest = { 0 };
+    assert_ok(say_ends(s, s->good));
+    assert_ok(say_entries(s, s->good, "new", 0, 60, 3));
+    const struct id128 dead = peer_id(DEAD);
+    const struct digest_item same = digest_item_of(s->w.node->replicas, replicas_find(s->w.node->replicas, &dead));
+    digest_begin(&digest, false);
+    digest_put(&digest, &same);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
+    assert_ok(live(s, NULL, 10));
+    struct lone_link *other = enemy(s);
+    assert_ok(say_ends(s, other));
+    assert_ok(say_floor(s, other, FLOOR));
+    assert_ok(live(s, other, 2));
+    assert_true(says_part(other));
+    assert_ok(live(s, other, 6)); /* it has said nothing: it lacks nothing */
+    assert_false(replicas_known(s->w.node->replicas, replicas_find(s->w.node->replicas, &dead))->is_part);
+    stage_free(s);
+}
+
 static uint64_t mixed(uint64_t seq)
 {
     seq = (seq ^ seq >> 30) * 0xbf58476d1ce4e5b9u;
@@ -578,11 +602,10 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     stage_free(s);
 }
 
-/* The node has gone without, and claimed what stood behind a hole of its journal, which is past the floor. Then comes
- * one who has a part, and more than is here, while a member stays away. */
-static void test_who_has_claimed_past_the_floor_takes_in_what_is_new(void **state)
+/* What stands behind a hole of the node's journal is past the floor. Its only peer has a part, and a member stays away.
+ * It has gone without for a while. */
+static struct stage *damaged_past_the_floor(uint64_t peer_knows)
 {
-    (void)state;
     struct stage *before = stage_new(), *s = recovering(before);
     struct lone_link *away;
     stage_free(before);
@@ -595,8 +618,24 @@ static void test_who_has_claimed_past_the_floor_takes_in_what_is_new(void **stat
     assert_ok(lone_say(&s->w, away, FRAME_GOODBYE, bytes_of("", 0)));
     assert_ok(say_options(s, s->good));
     assert_ok(say_part_floor(s, s->good, FLOOR));
-    assert_ok(say_known(s, s->good, 10));
+    assert_ok(say_known(s, s->good, peer_knows));
     assert_ok(live(s, NULL, 40));
+    return s;
+}
+
+static void test_who_is_behind_by_a_hole_alone_takes_in_what_is_new(void **state)
+{
+    (void)state;
+    struct stage *s = damaged_past_the_floor(64);
+    assert_ok(say_entries(s, s->good, "new", 10, 64, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    stage_free(s);
+}
+
+static void test_who_has_claimed_past_the_floor_takes_in_what_is_new(void **state)
+{
+    (void)state;
+    struct stage *s = damaged_past_the_floor(10);
     assert_ok(say_known(s, s->good, 64));
     assert_ok(live(s, NULL, 5));
     assert_ok(say_entries(s, s->good, "new", 60, 64, 4));
@@ -708,6 +747,8 @@ int main(void)
         cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
         cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
         cmocka_unit_test(test_who_keeps_entries_behind_a_hole_has_a_part),
+        cmocka_unit_test(test_who_knows_of_no_floor_is_no_witness_at_once),
+        cmocka_unit_test(test_who_is_behind_by_a_hole_alone_takes_in_what_is_new),
         cmocka_unit_test(test_who_has_claimed_past_the_floor_takes_in_what_is_new),
         cmocka_unit_test(test_who_has_nothing_is_no_witness),
         cmocka_unit_test(test_who_joins_says_little),

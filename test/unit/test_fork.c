@@ -3,6 +3,13 @@
  * takes in, what it splits and when; no value ever changes by that. */
 #include "fork_stage.h"
 
+static void expect_no_trail(struct lone_link *l)
+{
+    struct trail_item item;
+    uint64_t nonce;
+    assert_false(hears_trail(l, &item, &nonce));
+}
+
 static void test_who_is_behind_its_own_claims_goes_on_under_a_new_id(void **state)
 {
     (void)state;
