@@ -189,6 +189,14 @@ static struct peer_link *owner_to_ask(const struct node *n, uint32_t replica)
     return owner && owner->id != n->behind.silent && has_enough(n, owner, replica) ? owner : NULL;
 }
 
+/* Who is away may have more. But a node that had been past the floor before damage struck does not wait any longer than
+ * with its claim (salvage.h, (4)): it may be the only one left to have what its peers lack. */
+static bool waits_for_member(const struct node *n, uint32_t replica)
+{
+    const bool was_past = replicas_known(n->replicas, replica)->unclaimed >= n->syncs[replica].behind;
+    return !was_past && membership_is_somebody_away(&n->members);
+}
+
 /* Somebody who has so much of it. While there is nobody what others have is taken in, after some time; and looked
  * through later. If there are some, but none lacks nothing, then what is here may be the last there is: better that a
  * counter which was deleted returns than that one is lost. */
@@ -216,7 +224,7 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
         if (sync->behind < before) return NULL;
     }
     sync->goes_without = true;
-    if (!is_some || may_be_whole || membership_is_somebody_away(&n->members)) return NULL; /* who may have more */
+    if (!is_some || may_be_whole || waits_for_member(n, replica)) return NULL;
     replicas_raise_floor(n->replicas, replica, sync->behind);
     note_part(n, replica, true); /* what is taken in now is no more than they have */
     sync->behind = 0;

@@ -164,8 +164,7 @@ static void chase(struct node *n, uint32_t replica)
     else
         mend(n, replica);
     if (!source || moved) return;
-    const uint64_t claimed = digest_claim(&source->digest, replica).known;
-    if (sync_holds_back(sync, replicas_known(n->replicas, replica), claimed)) return; /* behind.c asks it */
+    if (sync_holds_back(sync, digest_claim(&source->digest, replica).known)) return; /* behind.c asks it */
     struct peer_link *owner = link_of_owner(n, replica);
     if (!is_time_to_ask(n, sync, owner != NULL)) return;
     const uint32_t pause = sync->asks < ASKS_COUNTED ? STALLED_ROUNDS << sync->asks++ : ASK_ROUNDS_MAX;

@@ -270,7 +270,7 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
         link_broken(n, l, "a replica with a made-up id");
         return;
     }
-    if (sync_holds_back(sync, replicas_known(n->replicas, item.replica), item.head.to)) {
+    if (sync_holds_back(sync, item.head.to)) {
         behind_block(n, l, &item, body);
         return;
     }

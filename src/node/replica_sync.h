@@ -6,7 +6,6 @@
 
 #include "cluster/link.h"
 #include "cluster/recent.h"
-#include "count/replicas.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -46,11 +45,10 @@ static inline bool sync_is_behind(const struct replica_sync *sync)
 }
 
 /* A block that goes up to `to` waits for that. Also where it is done without for now: what is in the journal must not
- * look like all there is before it is. Where a hole is to be claimed past the floor (salvage.h, (4)) it will anyway. */
-static inline bool sync_holds_back(const struct replica_sync *sync, const struct known *known, uint64_t to)
+ * look like all there is before it is. Once a hole was claimed past the floor (salvage.h, (4)) it does anyway. */
+static inline bool sync_holds_back(const struct replica_sync *sync, uint64_t to)
 {
-    const bool is_past = sync->accepted >= sync->behind || known->unclaimed >= sync->behind;
-    return sync_is_behind(sync) || (!is_past && to >= sync->behind);
+    return sync_is_behind(sync) || (sync->accepted < sync->behind && to >= sync->behind);
 }
 
 struct node;

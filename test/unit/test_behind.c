@@ -623,12 +623,19 @@ static struct stage *damaged_past_the_floor(uint64_t peer_knows)
     return s;
 }
 
-static void test_who_is_behind_by_a_hole_alone_takes_in_what_is_new(void **state)
+static void test_who_is_behind_by_a_hole_alone_takes_and_gives(void **state)
 {
     (void)state;
     struct stage *s = damaged_past_the_floor(64);
     assert_ok(say_entries(s, s->good, "new", 10, 64, 4));
     assert_int_equal(value(s, "new3"), 1);
+    struct buffer want = { 0 };
+    struct frame frame;
+    while (lone_hears(s->good, FRAME_BLOCK, &frame)) continue;
+    want_put(&want, &(struct want){ .replica = peer_id(DEAD) });
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &want));
+    assert_ok(live(s, NULL, 1));
+    assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
     stage_free(s);
 }
 
@@ -748,7 +755,7 @@ int main(void)
         cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
         cmocka_unit_test(test_who_keeps_entries_behind_a_hole_has_a_part),
         cmocka_unit_test(test_who_knows_of_no_floor_is_no_witness_at_once),
-        cmocka_unit_test(test_who_is_behind_by_a_hole_alone_takes_in_what_is_new),
+        cmocka_unit_test(test_who_is_behind_by_a_hole_alone_takes_and_gives),
         cmocka_unit_test(test_who_has_claimed_past_the_floor_takes_in_what_is_new),
         cmocka_unit_test(test_who_has_nothing_is_no_witness),
         cmocka_unit_test(test_who_joins_says_little),
