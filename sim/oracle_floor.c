@@ -90,25 +90,27 @@ static uint64_t known_of_boot(const struct replicas *replicas, uint64_t nonce)
     return most;
 }
 
-/* The most that the machine has of what the boot wrote, or had when its process ended. */
-static uint64_t ever_known_of_boot(const struct machine *m, uint64_t nonce)
+/* The most that the machine has of what the boot wrote; with_past: or had when its process ended. */
+static uint64_t machine_known_of_boot(const struct machine *m, uint64_t nonce, bool with_past)
 {
     uint64_t most = m->node ? known_of_boot(node_replicas(m->node), nonce) : 0;
-    for (uint32_t i = 0; i < m->ledger.had_count; i++) {
+    for (uint32_t i = 0; with_past && i < m->ledger.had_count; i++) {
         if (m->ledger.had[i].nonce == nonce && m->ledger.had[i].to > most) most = m->ledger.had[i].to;
     }
     return most;
 }
 
 /* Boots that nobody remembers have nonce 0: which of them that is nobody can say. A delta leaves out what its sender
- * has superseded beyond its end, also where damage has taken that since: so there may be a gap until the node knows as
- * much as any other did. */
-static bool is_back(const struct sim *s, const struct replicas *replicas, const struct had *had)
+ * has superseded beyond its end, so there may be a gap until the node knows as much as any other. A damaged sender may
+ * have dropped that since: then, for who has to fetch anything again, as much as any other did. */
+static bool is_back(const struct sim *s, const struct machine *m, const struct had *had)
 {
+    const struct replicas *replicas = node_replicas(m->node);
+    const bool with_past = s->damaged > 0 && (m->is_forked || s->disks_lost > 0);
     const uint64_t known = had->nonce != 0 ? known_of_boot(replicas, had->nonce) : 0;
     if (known == 0 || known < had->to || is_hollow(s, had->nonce)) return false;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (ever_known_of_boot(sim_machine(s, i), had->nonce) > known) return false;
+        if (machine_known_of_boot(sim_machine(s, i), had->nonce, with_past) > known) return false;
     }
     return true;
 }
@@ -116,12 +118,11 @@ static bool is_back(const struct sim *s, const struct replicas *replicas, const 
 int64_t oracle_floor(struct sim *s, uint32_t node, uint32_t counter)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
-    const struct replicas *replicas = node_replicas(sim_machine(s, node)->node);
     uint32_t back = 0;
     if (!s->options.grow_only) return 0; /* values may fall */
     /* An entry without its trail may hide one of another history (salvage.h, (6)). */
     if (s->guessed > 0 && s->disks_old + s->disks_copied > 0) return 0;
-    while (l->is_behind && back < l->had_count && is_back(s, replicas, &l->had[back])) back++;
+    while (l->is_behind && back < l->had_count && is_back(s, sim_machine(s, node), &l->had[back])) back++;
     if (back == l->had_count) l->is_behind = false;
     const int64_t before = l->is_behind ? 0 : l->shown_before[counter];
     return before > l->shown[counter] ? before : l->shown[counter];
