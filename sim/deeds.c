@@ -321,7 +321,8 @@ static void visit_hold(void *context, const struct visit *visit)
         uint64_t seq = share->entry.seq;
         if (l->s->options.tidies && !look_was_written(l, counter, share)) continue;
         const struct known *known = replicas_known(replicas, share->replica);
-        const bool is_durable = seq <= known->durable || (seq > known->known && seq <= known->unclaimed);
+        const bool is_below = seq <= known->durable || (seq > known->known && seq <= known->unclaimed);
+        const bool is_durable = is_below && !(l->is_wary && known->filling > 0);
         for (uint32_t k = l->first[share->replica]; k < l->first[share->replica + 1]; k++) {
             const struct step *step = &l->steps[k];
             if (step->from >= seq || step->boot == 0) continue;
@@ -331,22 +332,25 @@ static void visit_hold(void *context, const struct visit *visit)
     }
 }
 
-/* Adds what is on the disk of a node that is up. Returns whether all was told apart. */
-static bool hold_more(struct sim *s, uint32_t node, struct holding *holding)
+/* Adds what is on the disk of a node that is up. Returns whether all was told apart. An entry that came late, below
+ * what is durable, looks like the others until it is synced: is_wary is sure of none of its replica for that long. */
+static bool hold_more(struct sim *s, uint32_t node, bool is_wary, struct holding *holding)
 {
     struct look l;
     struct walk walk = { 0 };
     look_begin(&l, s, node);
     l.holding = holding;
+    l.is_wary = is_wary;
     while (keyspace_walk(node_keyspace(sim_node(s, node)), &walk, 1024, visit_hold, &l)) continue;
     look_end(&l);
     return l.is_whole;
 }
 
+/* What would be there after a power cut. */
 static bool hold(struct sim *s, uint32_t node, struct holding *holding)
 {
     holding_release(holding);
-    return hold_more(s, node, holding);
+    return hold_more(s, node, true, holding);
 }
 
 /* --- lives and disks --- */
@@ -461,7 +465,7 @@ void deeds_left(struct sim *s, uint32_t node)
     if (!is_exact) return;
     is_exact = hold(s, node, &mine);
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (sim_is_up(s, i) && !sim_machine(s, i)->has_left) is_exact &= hold_more(s, i, &others);
+        if (sim_is_up(s, i) && !sim_machine(s, i)->has_left) is_exact &= hold_more(s, i, false, &others);
     }
     if (s->options.tidies) cleared_hold(&s->deeds, &others);
     for (uint32_t boot = 1; boot < mine.count && is_exact; boot++) {
@@ -587,7 +591,7 @@ void deeds_check_rest(struct sim *s, uint32_t node)
 {
     struct holding held = { 0 };
     if (!deeds_are_followed(s) || may_be_gone(s)) return;
-    bool is_whole = hold(s, node, &held);
+    bool is_whole = hold_more(s, node, false, &held);
     if (s->options.tidies) cleared_hold(&s->deeds, &held);
     for (uint32_t boot = 1; boot < s->deeds.count && is_whole; boot++) {
         const struct boot_deeds *b = &s->deeds.boots[boot];

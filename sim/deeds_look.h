@@ -20,6 +20,7 @@ struct look {
     uint32_t steps_cap, first_cap;
     struct holding *holding; /* to fill, or NULL: to check */
     bool is_whole;           /* no boot was met that nobody remembers */
+    bool is_wary;            /* with holding: see deeds.c, hold_more */
 };
 
 bool deeds_are_followed(const struct sim *s);
