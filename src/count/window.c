@@ -162,9 +162,12 @@ static bool is_behind(const struct window *w, const struct share *shares, uint32
     return deadline_equal(&ends, &w->last) || !shares_exist(w->replicas, shares, count);
 }
 
-/* What is counted there must not end with a deadline that may have passed; unless its setter saw it. */
+/* What is counted there must not end with a deadline that may have passed; unless its setter saw it, or the share
+ * would stay under one that has. */
 static bool may_be_late(const struct window *w, const struct share *share)
 {
+    const struct deadline *due = due_of(share->entry.extras);
+    if (due && due->at_ms <= w->now_ms) return false;
     return w->runs && w->last.at_ms - w->now_ms <= w->later_ms && !has_seen(w, share);
 }
 

@@ -313,6 +313,26 @@ static void test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unhe
     assert_int_equal(get(f, "b").value, 100); /* nothing was counted here since */
 }
 
+/* s26. The node has just started, and nobody has told it the time. Its own deadline has passed, but was moved before.
+ * A third node never heard of that, and has opened the next window. */
+static void test_who_doubts_the_time_counts_under_no_deadline_that_has_passed(void **state)
+{
+    struct fixture *f = *state;
+    struct extras moved = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, 9000 } };
+    struct extras next = { .self_base = { 1, 0 }, .due = { { 2500000, 3 }, 20000 } };
+    keyspace_set_clock(f->keyspace, 1000000);
+    add(f, "a", 100);
+    change(f, "a", EXPIRE_AT(2000));
+    commit_all(f);
+    keyspace_correct_clock(f->keyspace, 0, 3600000, 0);
+    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(moved)));
+    keyspace_set_clock(f->keyspace, 3000000);
+    assert_int_equal(add(f, "a", 5).value, 105);
+    commit_all(f);
+    assert_ok(try_join(f, 3, "a", 1, 0, extras_new(next)));
+    assert_int_equal(get(f, "a").value, 105);
+}
+
 /* A clock is set back: the counter has a time to come again, for which there must be room. */
 static void test_a_window_that_begins_again_finds_room_among_any_number_of_others(void **state)
 {
@@ -696,6 +716,7 @@ int main(void)
         TEST(test_what_begins_after_a_drain_takes_nothing_from_others),
         TEST(test_a_delete_takes_no_deadline_from_what_it_had_not_seen),
         TEST(test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard),
+        TEST(test_who_doubts_the_time_counts_under_no_deadline_that_has_passed),
         TEST(test_a_window_that_begins_again_finds_room_among_any_number_of_others),
         TEST(test_windows_that_begin_again_all_find_room_when_they_are_read),
         TEST(test_a_window_can_be_extended_after_a_clock_was_ahead),
