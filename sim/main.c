@@ -91,6 +91,11 @@ static void run_scenario(const struct sim_arguments *a, struct place *p, uint32_
     p->scenario = NULL;
 }
 
+static bool is_picked(const struct sim_arguments *a, uint64_t seed)
+{
+    return (!a->small || run_is_small(seed)) && (!a->deadlines || run_has_deadlines(seed, a->nodes));
+}
+
 static void work(const struct sim_arguments *a, uint32_t job)
 {
     struct place *p = &places[job];
@@ -104,7 +109,7 @@ static void work(const struct sim_arguments *a, uint32_t job)
             run_scenario(a, p, only);
             continue;
         }
-        if (!a->small || run_is_small(p->seed)) run_and_repeat(a, p, NULL);
+        if (is_picked(a, p->seed)) run_and_repeat(a, p, NULL);
         if (!a->no_scenarios && p->seed % SCENARIO_EVERY == 0)
             run_scenario(a, p, (uint32_t)(p->seed / SCENARIO_EVERY % scenarios_count()));
     }
@@ -230,7 +235,7 @@ static uint64_t fresh_seed(void)
 static bool is_complete(const struct sim_arguments *a, const struct tally *total)
 {
     /* A fault that is in every run keeps others out. */
-    const bool is_narrowed = a->nodes || a->length_s || a->with_count || a->no_scenarios || a->small;
+    const bool is_narrowed = a->nodes || a->length_s || a->with_count || a->no_scenarios || a->small || a->deadlines;
     if (a->scenario) return true;
     if (total->runs == 0) {
         fputs("FAILED: no seed ran\n", stderr);

@@ -13,15 +13,25 @@
 #include <unistd.h>
 
 static const struct option names[] = {
-    { "seed", required_argument, NULL, 's' },    { "seeds", required_argument, NULL, 'r' },
-    { "minutes", required_argument, NULL, 'm' }, { "nodes", required_argument, NULL, 'n' },
-    { "length", required_argument, NULL, 'l' },  { "scenario", required_argument, NULL, 'c' },
-    { "no-scenarios", no_argument, NULL, 'N' },  { "list", no_argument, NULL, 'L' },
-    { "trace", no_argument, NULL, 't' },         { "jobs", required_argument, NULL, 'j' },
-    { "speed", no_argument, NULL, 'p' },         { "with", required_argument, NULL, 'w' },
-    { "always", required_argument, NULL, 'a' },  { "often", required_argument, NULL, 'O' },
-    { "commit", required_argument, NULL, 'C' },  { "log", required_argument, NULL, 'o' },
-    { "small", no_argument, NULL, 'S' },         { NULL, 0, NULL, 0 },
+    { "seed", required_argument, NULL, 's' },
+    { "seeds", required_argument, NULL, 'r' },
+    { "minutes", required_argument, NULL, 'm' },
+    { "nodes", required_argument, NULL, 'n' },
+    { "length", required_argument, NULL, 'l' },
+    { "scenario", required_argument, NULL, 'c' },
+    { "no-scenarios", no_argument, NULL, 'N' },
+    { "list", no_argument, NULL, 'L' },
+    { "trace", no_argument, NULL, 't' },
+    { "jobs", required_argument, NULL, 'j' },
+    { "speed", no_argument, NULL, 'p' },
+    { "with", required_argument, NULL, 'w' },
+    { "always", required_argument, NULL, 'a' },
+    { "often", required_argument, NULL, 'O' },
+    { "commit", required_argument, NULL, 'C' },
+    { "log", required_argument, NULL, 'o' },
+    { "small", no_argument, NULL, 'S' },
+    { "deadlines", no_argument, NULL, 'D' },
+    { NULL, 0, NULL, 0 },
 };
 
 static bool number(const char *text, uint64_t *ret)
@@ -105,6 +115,9 @@ static bool take(struct sim_arguments *a, int option)
     case 'S':
         a->small = true;
         return true;
+    case 'D':
+        a->deadlines = true;
+        return true;
     case 'L':
         a->list = true;
         return true;
@@ -122,13 +135,14 @@ static bool take(struct sim_arguments *a, int option)
 /* Why these would test less than they say, or something else; NULL: they fit together. */
 static const char *objection(const struct sim_arguments *a)
 {
+    const bool picks = a->small || a->deadlines;
     if (a->minutes > 0 && a->count > 1) return "--minutes goes on from one --seed, and takes no range";
-    if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || a->small))
+    if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || picks))
         return "--speed takes --seed, --length and --trace alone";
     if (!a->scenario) return NULL;
     if (!scenario_find(a->scenario, &(uint32_t){ 0 })->run) return "that scenario waits for its feature";
-    if (a->nodes || a->length_s || a->small || a->no_scenarios)
-        return "--scenario takes none of --nodes, --length, --small and --no-scenarios";
+    if (a->nodes || a->length_s || picks || a->no_scenarios)
+        return "--scenario takes none of --nodes, --length, --small, --deadlines and --no-scenarios";
     return NULL;
 }
 
@@ -136,7 +150,7 @@ static bool usage(void)
 {
     fprintf(stderr,
             "usage: quipu-sim [--seed N | --seeds A..B] [--minutes M] [--nodes 1..%u] [--length SECONDS] [--jobs N]\n"
-            "                 [--scenario NAME | --no-scenarios] [--small] [--list] [--trace] [--speed]\n"
+            "                 [--scenario NAME | --no-scenarios] [--small] [--deadlines] [--list] [--trace] [--speed]\n"
             "                 [--with FAULT] [--always FAULT] [--often FAULT] [--commit TEXT] [--log FILE]\n"
             "Seeds begin at 1; --list names the scenarios, sim/report.h the faults.\n",
             RUN_NODES_MAX);

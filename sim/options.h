@@ -20,6 +20,7 @@ struct sim_arguments {
     uint32_t with_count;
     bool no_scenarios; /* random runs alone */
     bool small;        /* of those, only such with few counters */
+    bool deadlines;    /* ... only such in which counters get a time to live */
     bool list, trace, speed;
 };
 

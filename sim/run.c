@@ -517,17 +517,32 @@ bool run_is_small(uint64_t seed)
     return r.counters <= SMALL_COUNTERS_MAX;
 }
 
+static void draw_all(struct run *r)
+{
+    draw_clients(r);
+    draw_world(r);
+    faults_draw(r);
+    forces_draw(r);
+    if (r->options.shape)
+        r->options.shape(r);
+    else
+        commands_draw(r);
+}
+
+bool run_has_deadlines(uint64_t seed, uint32_t nodes)
+{
+    struct tally unused = { 0 };
+    struct run r = { .options = { .seed = seed, .nodes = nodes, .tally = &unused } };
+    draw_all(&r);
+    const bool has_deadlines = r.sim->options.skew_ms > 0;
+    sim_free(r.sim);
+    return has_deadlines;
+}
+
 void run_seed(const struct run_options *options)
 {
     struct run r = { .options = *options, .held_before = mem_held() };
-    draw_clients(&r);
-    draw_world(&r);
-    faults_draw(&r);
-    forces_draw(&r);
-    if (options->shape)
-        options->shape(&r);
-    else
-        commands_draw(&r);
+    draw_all(&r);
     if (options->tally->tells) tell_conditions(&r);
     if (run_draw(&r, 2) == 0) r.hot_percent = 50;
     sim_plan(r.sim, planned, &r);

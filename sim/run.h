@@ -69,6 +69,8 @@ struct run {
 void run_seed(const struct run_options *options);
 /* Its run has few counters. The others, two in five, take most of the time. */
 bool run_is_small(uint64_t seed);
+/* Its run sets deadlines. These are few and short, so they get little of the time of a range. nodes: as in options. */
+bool run_has_deadlines(uint64_t seed, uint32_t nodes);
 
 enum speed_kind {
     SPEED_CHECKED,    /* increments, and all checks; that of WAIT has nothing to judge */
