@@ -374,6 +374,12 @@ static uint64_t ask_at_ms(const struct membership *m, const struct member *who)
     return UINT64_MAX;
 }
 
+/* How long others have to answer. Once the member is off the list there is no hurry, and they may be far away. */
+static uint32_t answer_wait_ms(const struct membership *m, const struct member *who)
+{
+    return who->state == MEMBER_INDIRECT || who->state == MEMBER_DOWN ? m->peer_timeout_ms : m->ask_wait_ms;
+}
+
 enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t now_ms)
 {
     struct member *who = &m->members[member];
@@ -385,7 +391,7 @@ enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t no
         who->asked_ms = now_ms;
         return VERDICT_ASK;
     }
-    if (!who->vouched && now_ms - who->asked_ms < m->ask_wait_ms) return VERDICT_NONE;
+    if (!who->vouched && now_ms - who->asked_ms < answer_wait_ms(m, who)) return VERDICT_NONE;
     who->asking = false;
     enum member_state state = who->vouched ? MEMBER_INDIRECT : MEMBER_DOWN;
     if (state == who->state) return VERDICT_NONE;
@@ -397,7 +403,8 @@ enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t no
 void membership_nobody_asked(struct membership *m, uint32_t member)
 {
     struct member *who = &m->members[member];
-    who->asked_ms = who->asked_ms > m->ask_wait_ms ? who->asked_ms - m->ask_wait_ms : 0;
+    const uint32_t wait_ms = answer_wait_ms(m, who);
+    who->asked_ms = who->asked_ms > wait_ms ? who->asked_ms - wait_ms : 0;
 }
 
 uint64_t membership_wake_at_ms(const struct membership *m, uint64_t now_ms)
@@ -405,7 +412,7 @@ uint64_t membership_wake_at_ms(const struct membership *m, uint64_t now_ms)
     uint64_t wake = UINT64_MAX;
     for (uint32_t i = 0; i < m->members_count; i++) {
         const struct member *who = &m->members[i];
-        uint64_t at = who->asking ? who->asked_ms + m->ask_wait_ms : ask_at_ms(m, who);
+        uint64_t at = who->asking ? who->asked_ms + answer_wait_ms(m, who) : ask_at_ms(m, who);
         if (who->asking && who->vouched) at = now_ms;
         if (at < wake) wake = at;
     }

@@ -90,7 +90,7 @@ static void test_silence_with_nobody_vouching_is_down(void **state)
     /* It is asked about now and then, and said again only when it changes. */
     assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS - 1), VERDICT_NONE);
     assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS + ASK_WAIT), VERDICT_NONE);
+    assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS + TIMEOUT), VERDICT_NONE);
     rig_release(&r);
 }
 
@@ -112,10 +112,33 @@ static void test_one_who_hears_it_makes_it_indirect_until_nobody_does(void **sta
     membership_vouch(&r.m, a);
     assert_int_equal(membership_judge(&r.m, a, now + TIMEOUT + 1), VERDICT_NONE); /* as before */
     assert_int_equal(membership_judge(&r.m, a, now + 2 * TIMEOUT), VERDICT_ASK);
-    assert_int_equal(membership_judge(&r.m, a, now + 2 * TIMEOUT + ASK_WAIT), VERDICT_DOWN);
+    assert_int_equal(membership_judge(&r.m, a, now + 3 * TIMEOUT), VERDICT_DOWN);
     assert_int_equal(membership_judge(&r.m, a, now + 2 * TIMEOUT + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
     membership_vouch(&r.m, a);
     assert_int_equal(membership_judge(&r.m, a, now + 2 * TIMEOUT + DOWN_ASK_AGAIN_MS), VERDICT_INDIRECT);
+    rig_release(&r);
+}
+
+/* s27. The way to the others and back takes longer than a verdict may wait. */
+static void test_witnesses_that_are_far_away_are_heard_the_next_time(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r, 1);
+    const uint32_t a = add_alive(&r, "a:1", 2, START);
+    uint64_t now = START + TIMEOUT + 1;
+    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
+    assert_int_equal(membership_judge(&r.m, a, now + ASK_WAIT), VERDICT_DOWN);
+    now += DOWN_ASK_AGAIN_MS;
+    for (uint32_t round = 0; round < 3; round++, now += TIMEOUT) {
+        assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
+        assert_int_equal(membership_judge(&r.m, a, now + 2 * ASK_WAIT), VERDICT_NONE);
+        membership_vouch(&r.m, a);
+        assert_int_equal(membership_judge(&r.m, a, now + 2 * ASK_WAIT), round == 0 ? VERDICT_INDIRECT : VERDICT_NONE);
+    }
+    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
+    membership_nobody_asked(&r.m, a);
+    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_DOWN);
     rig_release(&r);
 }
 
@@ -605,6 +628,7 @@ int main(void)
         cmocka_unit_test(test_a_member_is_alive_up_to_the_timeout_and_asked_about_after_it),
         cmocka_unit_test(test_silence_with_nobody_vouching_is_down),
         cmocka_unit_test(test_one_who_hears_it_makes_it_indirect_until_nobody_does),
+        cmocka_unit_test(test_witnesses_that_are_far_away_are_heard_the_next_time),
         cmocka_unit_test(test_with_nobody_to_ask_the_verdict_comes_at_once),
         cmocka_unit_test(test_a_word_while_others_are_asked_ends_the_matter),
         cmocka_unit_test(test_a_goodbye_is_down_at_once_and_nobody_is_asked_for_a_while),
