@@ -31,7 +31,9 @@ static bool vector_agrees(struct sim *s, uint32_t one, uint32_t other, char prob
     for (uint32_t i = 1; i < replicas_count(a); i++) {
         uint32_t at = replicas_find(b, replicas_id(a, i));
         const struct known *here = replicas_known(a, i), *there = at == REPLICA_NONE ? &none : replicas_known(b, at);
-        bool same = here->known == there->known && here->print == there->print;
+        /* Two histories may be equally long, and even have counted the same. */
+        const bool is_forked = here->known > 0 && nonces_differ(here->nonce, there->nonce) && s->guessed == 0;
+        const bool same = here->known == there->known && here->print == there->print && !is_forked;
         if (same && here->known == here->durable && there->known == there->durable) continue;
         char id[33];
         id128_hex(replicas_id(a, i), id);
