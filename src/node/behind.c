@@ -190,11 +190,13 @@ static struct peer_link *owner_to_ask(const struct node *n, uint32_t replica)
 }
 
 /* Who is away may have more. But a node that had been past the floor before damage struck does not wait any longer than
- * with its claim (salvage.h, (4)): it may be the only one left to have what its peers lack. */
+ * with its claim (salvage.h, (4)): it may be the only one left to have what its peers lack. And what a member has
+ * whom others hear comes to those: it is waited for until they have had their time, and get no more. */
 static bool waits_for_member(const struct node *n, uint32_t replica)
 {
     const bool was_past = replicas_known(n->replicas, replica)->unclaimed >= n->syncs[replica].behind;
-    return !was_past && membership_is_somebody_away(&n->members);
+    if (was_past || !membership_is_somebody_away(&n->members)) return false;
+    return n->now_ms - n->tidy.unheard_ms < NO_SOURCE_MS || n->now_ms - n->syncs[replica].claimed_ms < NO_SOURCE_MS;
 }
 
 /* Somebody who has so much of it. While there is nobody what others have is taken in, after some time; and looked
@@ -341,6 +343,7 @@ static void look_begin(struct node *n, struct peer_link *l, uint32_t replica)
 void behind_round(struct node *n)
 {
     struct behind *b = &n->behind;
+    if (membership_is_somebody_unheard(&n->members)) n->tidy.unheard_ms = n->now_ms;
     const bool is_due = b->replica != REPLICA_NONE && n->syncs[b->replica].behind > 0; /* else it was split meanwhile */
     struct peer_link *asked = is_due ? link_find(n, b->link) : NULL;
     const uint32_t patience = b->has_come ? 0 : b->misses;

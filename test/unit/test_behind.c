@@ -561,6 +561,43 @@ static uint64_t mixed(uint64_t seq)
     return seq ^ seq >> 31;
 }
 
+/* For so long good:1 says that it hears far:1, whenever it is asked. */
+static void live_beside_a_witness(struct stage *s, uint32_t seconds)
+{
+    struct frame frame;
+    for (uint32_t i = 0; i < seconds; i++) {
+        assert_ok(live(s, NULL, 1));
+        if (!lone_hears(s->good, FRAME_ASK, &frame)) continue;
+        struct buffer answer = { 0 };
+        heard_write(&answer, bytes_of_text("far:1"), true);
+        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_HEARD, &answer));
+    }
+}
+
+/* s28. What far:1 has, good:1 gets from it: that may take a while, but it is no reason to wait for ever. */
+static void test_a_member_that_others_hear_is_waited_for_while_they_get_more(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *far;
+    assert_ok(lone_meet(&s->w, "far:1", 9, &far));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
+    assert_ok(lone_say(&s->w, far, FRAME_GOODBYE, bytes_of("", 0)));
+    assert_ok(say_part_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, 59));
+    assert_ok(live(s, NULL, 60));
+    live_beside_a_witness(s, 25);
+    assert_ok(say_known(s, s->good, 60));
+    live_beside_a_witness(s, 25);
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 0);
+    live_beside_a_witness(s, 10);
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    stage_free(s);
+}
+
 /* The owner was only away for a minute. */
 static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **state)
 {
@@ -751,6 +788,7 @@ int main(void)
         cmocka_unit_test(test_who_has_looked_through_is_still_being_told),
         cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
         cmocka_unit_test(test_who_took_from_a_part_has_a_part),
+        cmocka_unit_test(test_a_member_that_others_hear_is_waited_for_while_they_get_more),
         cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
         cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
         cmocka_unit_test(test_who_keeps_entries_behind_a_hole_has_a_part),
