@@ -580,7 +580,7 @@ static void test_a_member_that_others_hear_is_waited_for_while_they_get_more(voi
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *far;
-    assert_ok(lone_meet(&s->w, "far:1", 9, &far));
+    assert_ok(lone_meet(&s->w, "far:1", 7, &far));
     assert_ok(say_options(s, s->good));
     assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
     assert_ok(lone_say(&s->w, far, FRAME_GOODBYE, bytes_of("", 0)));
