@@ -189,13 +189,16 @@ static struct peer_link *owner_to_ask(const struct node *n, uint32_t replica)
     return owner && owner->id != n->behind.silent && has_enough(n, owner, replica) ? owner : NULL;
 }
 
-/* Who is away may have more. But a node that had been past the floor before damage struck does not wait any longer than
- * with its claim (salvage.h, (4)): it may be the only one left to have what its peers lack. And what a member has
- * whom others hear comes to those: it is waited for until they have had their time, and get no more. */
+/* Who is away may know which of the entries here were cleared. Not waited for:
+ *  - where there are none;
+ *  - by a node that had been past the floor before damage struck, any longer than with its claim (salvage.h, (4)): it
+ *    may be the only one left to have what its peers lack;
+ *  - a member that others hear, once they have had the time to get what it has, and get no more. */
 static bool waits_for_member(const struct node *n, uint32_t replica)
 {
-    const bool was_past = replicas_known(n->replicas, replica)->unclaimed >= n->syncs[replica].behind;
-    if (was_past || !membership_is_somebody_away(&n->members)) return false;
+    const struct known *known = replicas_known(n->replicas, replica);
+    const bool was_past = known->unclaimed >= n->syncs[replica].behind;
+    if (known->print == 0 || was_past || !membership_is_somebody_away(&n->members)) return false;
     return n->now_ms - n->tidy.unheard_ms < NO_SOURCE_MS || n->now_ms - n->syncs[replica].claimed_ms < NO_SOURCE_MS;
 }
 

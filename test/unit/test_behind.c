@@ -639,16 +639,10 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     stage_free(s);
 }
 
-/* What stands behind a hole of the node's journal is past the floor. Its only peer has a part, and a member stays away.
- * It has gone without for a while. */
-static struct stage *damaged_past_the_floor(uint64_t peer_knows)
+/* The node starts. Its only peer has a part, and a member stays away. It has gone without for a while. */
+static void begin_beside_a_part(struct stage *s, uint64_t peer_knows)
 {
-    struct stage *before = stage_new(), *s = recovering(before);
     struct lone_link *away;
-    stage_free(before);
-    recover_entries(&s->w, "old", 0, 10, 10);
-    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
-    recover_entries(&s->w, "far", 55, 60, 4);
     assert_ok(lone_begin(&s->w));
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
     assert_ok(lone_meet(&s->w, "away:1", 3, &away));
@@ -657,7 +651,31 @@ static struct stage *damaged_past_the_floor(uint64_t peer_knows)
     assert_ok(say_part_floor(s, s->good, FLOOR));
     assert_ok(say_known(s, s->good, peer_knows));
     assert_ok(live(s, NULL, 40));
+}
+
+/* What stands behind a hole of the node's journal is past the floor. */
+static struct stage *damaged_past_the_floor(uint64_t peer_knows)
+{
+    struct stage *before = stage_new(), *s = recovering(before);
+    stage_free(before);
+    recover_entries(&s->w, "old", 0, 10, 10);
+    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
+    recover_entries(&s->w, "far", 55, 60, 4);
+    begin_beside_a_part(s, peer_knows);
     return s;
+}
+
+/* s29. It knows of the replica, and has no entry of it that could have been cleared. */
+static void test_who_holds_nothing_of_it_waits_for_nobody(void **state)
+{
+    (void)state;
+    struct stage *before = stage_new(), *s = recovering(before);
+    stage_free(before);
+    recover_entries(&s->w, "none", 0, 10, 0);
+    begin_beside_a_part(s, 64);
+    assert_ok(say_entries(s, s->good, "new", 0, 64, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    stage_free(s);
 }
 
 static void test_who_is_behind_by_a_hole_alone_takes_and_gives(void **state)
@@ -788,6 +806,7 @@ int main(void)
         cmocka_unit_test(test_who_has_looked_through_is_still_being_told),
         cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
         cmocka_unit_test(test_who_took_from_a_part_has_a_part),
+        cmocka_unit_test(test_who_holds_nothing_of_it_waits_for_nobody),
         cmocka_unit_test(test_a_member_that_others_hear_is_waited_for_while_they_get_more),
         cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
         cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
