@@ -93,9 +93,9 @@ static inline struct standing member_standing(const struct member *who)
 {
     return (struct standing){ who->epoch, !member_counts(who) };
 }
-bool membership_has_members(const struct membership *m);         /* others, that did not leave */
-bool membership_is_somebody_away(const struct membership *m);    /* one of those, without a link */
-bool membership_is_somebody_unheard(const struct membership *m); /* ... whom no other member hears */
+bool membership_has_members(const struct membership *m);             /* others, that did not leave */
+bool membership_is_somebody_away(const struct membership *m);        /* one of those, without a link */
+const struct member *membership_unheard(const struct membership *m); /* ... whom no other hears; or NULL */
 /* True if there is nobody to dial or to wait for. */
 bool membership_is_alone(const struct membership *m);
 

@@ -202,6 +202,17 @@ static bool waits_for_member(const struct node *n, uint32_t replica)
     return n->now_ms - n->tidy.unheard_ms < NO_SOURCE_MS || n->now_ms - n->syncs[replica].claimed_ms < NO_SOURCE_MS;
 }
 
+/* That may be for as long as nobody does anything about it. */
+static void tell_wait(struct node *n, uint32_t replica)
+{
+    const struct member *who = membership_unheard(&n->members);
+    char id[33];
+    if (!who || n->syncs[replica].is_wait_told) return;
+    n->syncs[replica].is_wait_told = true;
+    id128_hex(replicas_id(n->replicas, replica), id);
+    node_notice(n, NOTICE_HELD_BACK, who->name, 0, id);
+}
+
 /* Somebody who has so much of it. While there is nobody what others have is taken in, after some time; and looked
  * through later. If there are some, but none lacks nothing, then what is here may be the last there is: better that a
  * counter which was deleted returns than that one is lost. */
@@ -218,7 +229,7 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
         may_be_whole |= !digest_claim(&l->digest, replica).is_part;
         if (l != owner && !is_whole_there(n, l, replica)) continue;
         sync->source_ms = 0;
-        sync->goes_without = false;
+        sync->goes_without = sync->is_wait_told = false;
         return l;
     }
     if (sync->source_ms == 0) sync->source_ms = n->now_ms;
@@ -229,7 +240,12 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
         if (sync->behind < before) return NULL;
     }
     sync->goes_without = true;
-    if (!is_some || may_be_whole || waits_for_member(n, replica)) return NULL;
+    if (!is_some || may_be_whole) return NULL;
+    if (waits_for_member(n, replica)) {
+        tell_wait(n, replica);
+        return NULL;
+    }
+    sync->is_wait_told = false;
     replicas_raise_floor(n->replicas, replica, sync->behind);
     note_part(n, replica, true); /* what is taken in now is no more than they have */
     sync->behind = 0;
@@ -346,7 +362,7 @@ static void look_begin(struct node *n, struct peer_link *l, uint32_t replica)
 void behind_round(struct node *n)
 {
     struct behind *b = &n->behind;
-    if (membership_is_somebody_unheard(&n->members)) n->tidy.unheard_ms = n->now_ms;
+    if (membership_unheard(&n->members)) n->tidy.unheard_ms = n->now_ms;
     const bool is_due = b->replica != REPLICA_NONE && n->syncs[b->replica].behind > 0; /* else it was split meanwhile */
     struct peer_link *asked = is_due ? link_find(n, b->link) : NULL;
     const uint32_t patience = b->has_come ? 0 : b->misses;

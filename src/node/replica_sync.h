@@ -30,6 +30,7 @@ struct replica_sync {
     uint64_t fork;
     bool is_elsewhere; /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
     uint64_t behind; /* peers have dropped entries up to there that may be here still: see behind.c; 0: they have not */
+    bool is_wait_told;     /* NOTICE_HELD_BACK */
     uint64_t floor_ms;     /* when this node last heard of a floor that was new to it */
     uint64_t source_ms;    /* since when nobody can be asked for so much */
     bool goes_without;     /* ... which is too long: what there is of it is taken in meanwhile */

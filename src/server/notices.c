@@ -31,6 +31,9 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_GUESSED] =
         ("the damage has left counts without their history; they are kept, and are right unless this data "
          "directory was also copied or restored: then compare them"),
+    [NOTICE_HELD_BACK] =
+        ("counts of replica %d may differ from other nodes' until member %n returns or is forgotten: no "
+         "peer can tell which of them were deleted"),
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] =
         "this node's clock is %u s %d those of its peers: no counter gets a time to live until it is right",

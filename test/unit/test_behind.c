@@ -614,6 +614,7 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     assert_ok(live(s, NULL, 60));
     assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
     assert_int_equal(value(s, "new3"), 0); /* the price of waiting: r173 */
+    assert_int_equal(s->w.notices[NOTICE_HELD_BACK], 1);
     assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
     assert_ok(say_ends(s, owner));
     assert_ok(say_floor(s, owner, FLOOR));
