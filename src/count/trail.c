@@ -26,6 +26,15 @@ uint64_t trail_nonce_at(const struct trail *t, uint64_t seq)
     return count > 0 ? t->boots[count - 1].nonce : 0;
 }
 
+bool trail_names_other(const struct trail *t, uint64_t from, uint64_t to, uint64_t nonce)
+{
+    for (uint32_t i = boots_below(t, to); i > 0; i--) {
+        if (nonces_differ(t->boots[i - 1].nonce, nonce)) return true;
+        if (t->boots[i - 1].start <= from) break;
+    }
+    return false;
+}
+
 bool trail_is_firm_at(const struct trail *t, uint64_t seq)
 {
     uint32_t count = boots_below(t, seq);

@@ -45,6 +45,8 @@ void trail_release(struct trail *t);
 uint64_t trail_nonce_at(const struct trail *t, uint64_t seq);
 /* Up to where the boot that wrote seq + 1 wrote; UINT64_MAX for the last one. */
 uint64_t trail_end_after(const struct trail *t, uint64_t seq);
+/* It says of some seq in (from, to] that another boot than `nonce` wrote it. */
+bool trail_names_other(const struct trail *t, uint64_t from, uint64_t to, uint64_t nonce);
 /* The boot that wrote seq stays with the replica for good. */
 bool trail_is_firm_at(const struct trail *t, uint64_t seq);
 /* The boot that begins exactly there, or NULL. */

@@ -39,7 +39,9 @@ struct replica_sync *sync_of(struct node *n, uint32_t replica)
 }
 
 /* Which boot wrote an accepted block. Up to `noted`, and as far as anything is held, the trail stays as it is: one of
- * the two may not know who wrote that, and a boot that is put in there would seem to have written all the rest too. */
+ * the two may not know who wrote that, and a boot that is put in there would seem to have written all the rest too.
+ * Beyond that it may name boots of blocks that were accepted and then lost, with the power or in a split: those may
+ * have been another history's. */
 static enum err trail_note(struct node *n, const struct incoming *item, uint64_t noted)
 {
     const struct block_head *head = &item->head;
@@ -48,6 +50,10 @@ static enum err trail_note(struct node *n, const struct incoming *item, uint64_t
     if (noted < reach) noted = reach;
     if (head->to <= noted) return ERR_OK;
     const uint64_t from = head->from > noted ? head->from : noted;
+    if (trail_names_other(trail, from, head->to, head->nonce)) {
+        trail_cut(trail, from);
+        n->trails_changed = true;
+    }
     if (trail->count > 0 && trail_nonce_at(trail, from + 1) == head->nonce) return ERR_OK;
     if (trail->count > 0 && trail->boots[trail->count - 1].start > from) return ERR_OK;
     n->trails_changed = true;
