@@ -346,11 +346,17 @@ static bool hold_more(struct sim *s, uint32_t node, bool is_wary, struct holding
     return l.is_whole;
 }
 
-/* What would be there after a power cut. */
 static bool hold(struct sim *s, uint32_t node, struct holding *holding)
 {
     holding_release(holding);
-    return hold_more(s, node, true, holding);
+    return hold_more(s, node, false, holding);
+}
+
+/* What a start on this disk has to find. */
+static void hold_for_start(struct sim *s, uint32_t node, struct holding *holding)
+{
+    holding_release(holding);
+    hold_more(s, node, true, holding);
 }
 
 /* --- lives and disks --- */
@@ -415,7 +421,7 @@ void deeds_end(struct sim *s, uint32_t node)
 {
     struct deeds_page *p = page_of(s, node);
     if (!deeds_are_followed(s)) return;
-    hold(s, node, &p->disk);
+    hold_for_start(s, node, &p->disk);
     for (uint32_t i = 0; i < p->pending_cap; i++) p->pending[i] = (struct pending_deed){ .changed = false };
     p->changed_count = p->appends_count = 0;
 }
@@ -485,7 +491,7 @@ static void hold_of(struct sim *s, uint32_t node, struct holding *holding)
 {
     if (!deeds_are_followed(s)) return;
     if (sim_is_up(s, node))
-        hold(s, node, holding);
+        hold_for_start(s, node, holding);
     else
         holding_copy(holding, &page_of(s, node)->disk);
 }
@@ -591,7 +597,7 @@ void deeds_check_rest(struct sim *s, uint32_t node)
 {
     struct holding held = { 0 };
     if (!deeds_are_followed(s) || may_be_gone(s)) return;
-    bool is_whole = hold_more(s, node, false, &held);
+    bool is_whole = hold(s, node, &held);
     if (s->options.tidies) cleared_hold(&s->deeds, &held);
     for (uint32_t boot = 1; boot < s->deeds.count && is_whole; boot++) {
         const struct boot_deeds *b = &s->deeds.boots[boot];

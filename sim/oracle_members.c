@@ -141,6 +141,7 @@ static void check_verdict(struct sim *s, uint32_t node, uint32_t peer, const str
     if (o->up && now_ms - m->listens_ms < SIM_PEER_TIMEOUT_MS)
         oracle_fail(s, node, "VERDICT_FAIR", "it judges %s after it has listened for %llu ms", notice->node,
                     (unsigned long long)(now_ms - m->listens_ms));
+    /* About who is off the list already others have a whole timeout to answer. */
     bool asked = o->asked_ms > 0 && now_ms - o->asked_ms < (o->up ? 1 : 2) * SIM_PEER_TIMEOUT_MS;
     if (!asked && could_ask(s, node, peer))
         oracle_fail(s, node, "VERDICT_FAIR", "it judges %s and has asked nobody", notice->node);

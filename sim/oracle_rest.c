@@ -38,10 +38,10 @@ static bool vector_agrees(struct sim *s, uint32_t one, uint32_t other, char prob
         char id[33];
         id128_hex(replicas_id(a, i), id);
         snprintf(problem, PROBLEM_BYTES,
-                 "of %.8s n%u has %llu (%llu on disk, print %llx), n%u %llu (%llu on disk, print %llx)", id, one,
+                 "of %.8s n%u has %llu (%llu on disk, print %llx), n%u %llu (%llu on disk, print %llx)%s", id, one,
                  (unsigned long long)here->known, (unsigned long long)here->durable, (unsigned long long)here->print,
                  other, (unsigned long long)there->known, (unsigned long long)there->durable,
-                 (unsigned long long)there->print);
+                 (unsigned long long)there->print, is_forked ? ", by another boot" : "");
         return false;
     }
     return true;

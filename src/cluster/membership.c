@@ -386,7 +386,8 @@ static uint64_t ask_at_ms(const struct membership *m, const struct member *who)
 /* How long others have to answer. Once the member is off the list there is no hurry, and they may be far away. */
 static uint32_t answer_wait_ms(const struct membership *m, const struct member *who)
 {
-    return who->state == MEMBER_INDIRECT || who->state == MEMBER_DOWN ? m->peer_timeout_ms : m->ask_wait_ms;
+    if (who->state != MEMBER_INDIRECT && who->state != MEMBER_DOWN) return m->ask_wait_ms;
+    return m->peer_timeout_ms < DOWN_ASK_AGAIN_MS ? m->peer_timeout_ms : DOWN_ASK_AGAIN_MS;
 }
 
 enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t now_ms)
@@ -398,9 +399,10 @@ enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t no
         who->asking = true;
         who->vouched = false;
         who->asked_ms = now_ms;
+        who->answer_by_ms = now_ms + answer_wait_ms(m, who);
         return VERDICT_ASK;
     }
-    if (!who->vouched && now_ms - who->asked_ms < answer_wait_ms(m, who)) return VERDICT_NONE;
+    if (!who->vouched && now_ms < who->answer_by_ms) return VERDICT_NONE;
     who->asking = false;
     enum member_state state = who->vouched ? MEMBER_INDIRECT : MEMBER_DOWN;
     if (state == who->state) return VERDICT_NONE;
@@ -412,8 +414,7 @@ enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t no
 void membership_nobody_asked(struct membership *m, uint32_t member)
 {
     struct member *who = &m->members[member];
-    const uint32_t wait_ms = answer_wait_ms(m, who);
-    who->asked_ms = who->asked_ms > wait_ms ? who->asked_ms - wait_ms : 0;
+    who->answer_by_ms = who->asked_ms;
 }
 
 uint64_t membership_wake_at_ms(const struct membership *m, uint64_t now_ms)
@@ -421,7 +422,7 @@ uint64_t membership_wake_at_ms(const struct membership *m, uint64_t now_ms)
     uint64_t wake = UINT64_MAX;
     for (uint32_t i = 0; i < m->members_count; i++) {
         const struct member *who = &m->members[i];
-        uint64_t at = who->asking ? who->asked_ms + answer_wait_ms(m, who) : ask_at_ms(m, who);
+        uint64_t at = who->asking ? who->answer_by_ms : ask_at_ms(m, who);
         if (who->asking && who->vouched) at = now_ms;
         if (at < wake) wake = at;
     }

@@ -41,17 +41,17 @@ struct member {
     struct id128 replica;    /* zero while unknown */
     enum member_state state; /* MEMBER_LEFT: it left under this epoch */
     uint32_t epoch;
-    uint64_t told_as;      /* the number of its last change that others are to hear of */
-    link_id told_by;       /* the link that told of that change; 0: none did */
-    link_id link;          /* 0: none */
-    uint64_t heard_ms;     /* last time; when it was added if never */
-    uint64_t asked_ms;     /* when others were asked last */
-    bool asking, vouched;  /* an answer is awaited; somebody hears it */
-    bool met;              /* heard at least once in this process's life */
-    uint64_t confirmed;    /* seq up to which it has said to hold this node's entries on its disk */
-    uint64_t lag_since_ms; /* since when that is less than what there is; 0: it is not */
-    bool checked;          /* what it has of this node's replica was compared with what is here */
-    uint64_t pledged;      /* of this node's replica, as it says */
+    uint64_t told_as;                /* the number of its last change that others are to hear of */
+    link_id told_by;                 /* the link that told of that change; 0: none did */
+    link_id link;                    /* 0: none */
+    uint64_t heard_ms;               /* last time; when it was added if never */
+    uint64_t asked_ms, answer_by_ms; /* when others were asked last, and until when they are waited for */
+    bool asking, vouched;            /* an answer is awaited; somebody hears it */
+    bool met;                        /* heard at least once in this process's life */
+    uint64_t confirmed;              /* seq up to which it has said to hold this node's entries on its disk */
+    uint64_t lag_since_ms;           /* since when that is less than what there is; 0: it is not */
+    bool checked;                    /* what it has of this node's replica was compared with what is here */
+    uint64_t pledged;                /* of this node's replica, as it says */
 };
 
 enum contact_kind { CONTACT_MEMBER, CONTACT_SEED, CONTACT_STRANGER };
@@ -95,7 +95,7 @@ static inline struct standing member_standing(const struct member *who)
 }
 bool membership_has_members(const struct membership *m);             /* others, that did not leave */
 bool membership_is_somebody_away(const struct membership *m);        /* one of those, without a link */
-const struct member *membership_unheard(const struct membership *m); /* ... whom no other hears; or NULL */
+const struct member *membership_unheard(const struct membership *m); /* ... and not `indirect`; or NULL */
 /* True if there is nobody to dial or to wait for. */
 bool membership_is_alone(const struct membership *m);
 

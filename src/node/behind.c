@@ -199,7 +199,19 @@ static bool waits_for_member(const struct node *n, uint32_t replica)
     const struct known *known = replicas_known(n->replicas, replica);
     const bool was_past = known->unclaimed >= n->syncs[replica].behind;
     if (known->print == 0 || was_past || !membership_is_somebody_away(&n->members)) return false;
-    return n->now_ms - n->tidy.unheard_ms < NO_SOURCE_MS || n->now_ms - n->syncs[replica].claimed_ms < NO_SOURCE_MS;
+    return n->now_ms - n->tidy.unheard_ms < NO_SOURCE_MS || n->now_ms - n->syncs[replica].claims_ms < NO_SOURCE_MS;
+}
+
+static void watch_claims(struct node *n, uint32_t replica)
+{
+    struct replica_sync *sync = &n->syncs[replica];
+    uint64_t claims = 0;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
+        if (n->links[i]->stage == LINK_TALKING) claims += claim.known + claim.print;
+    }
+    if (claims != sync->claims) sync->claims_ms = n->now_ms;
+    sync->claims = claims;
 }
 
 /* That may be for as long as nobody does anything about it. */
@@ -232,6 +244,7 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
         sync->goes_without = sync->is_wait_told = false;
         return l;
     }
+    watch_claims(n, replica);
     if (sync->source_ms == 0) sync->source_ms = n->now_ms;
     if (n->now_ms - sync->source_ms < NO_SOURCE_MS) return NULL;
     if (!is_some) { /* whoever said so may have split that off since */

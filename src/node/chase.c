@@ -41,10 +41,7 @@ void chase_heard(struct node *n, uint32_t replica, uint64_t claimed)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
-    if (claimed > sync->claimed) {
-        sync->claimed = claimed;
-        sync->claimed_ms = n->now_ms;
-    }
+    if (claimed > sync->claimed) sync->claimed = claimed;
     sync->compared = false;
 }
 

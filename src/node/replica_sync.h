@@ -18,7 +18,6 @@ struct replica_sync {
     uint64_t want_ms, want_accepted; /* when this replica was asked for last, and how far it was known then */
     uint64_t seen_accepted;          /* at the last round of gossip */
     uint64_t claimed;                /* no peer that is linked claims more */
-    uint64_t claimed_ms;             /* when that rose last */
     uint32_t stalled_rounds;
     uint32_t spent_rounds;    /* in a row, at which no peer had more of it, and some of it was unclaimed */
     uint32_t ask_round, asks; /* at which of those a peer is asked; so often one was */
@@ -30,10 +29,11 @@ struct replica_sync {
     uint64_t fork;
     bool is_elsewhere; /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
     uint64_t behind; /* peers have dropped entries up to there that may be here still: see behind.c; 0: they have not */
-    bool is_wait_told;     /* NOTICE_HELD_BACK */
-    uint64_t floor_ms;     /* when this node last heard of a floor that was new to it */
-    uint64_t source_ms;    /* since when nobody can be asked for so much */
-    bool goes_without;     /* ... which is too long: what there is of it is taken in meanwhile */
+    bool is_wait_told;          /* NOTICE_HELD_BACK */
+    uint64_t claims, claims_ms; /* while behind: a sum of what peers say that they have, and when that changed */
+    uint64_t floor_ms;          /* when this node last heard of a floor that was new to it */
+    uint64_t source_ms;         /* since when nobody can be asked for so much */
+    bool goes_without;          /* ... which is too long: what there is of it is taken in meanwhile */
     uint64_t sources_knew; /* so far at least, whoever any of it was taken from; UINT64_MAX: nothing of it is here */
     uint64_t pledge_due, firm_due; /* for the trail, once that is on disk */
     uint64_t pledge_append;        /* by which it is; 0: it is to be written */

@@ -585,10 +585,14 @@ static void test_a_member_that_others_hear_is_waited_for_while_they_get_more(voi
     assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
     assert_ok(lone_say(&s->w, far, FRAME_GOODBYE, bytes_of("", 0)));
     assert_ok(say_part_floor(s, s->good, FLOOR));
-    assert_ok(say_known(s, s->good, 59));
+    assert_ok(say_known(s, s->good, 60));
     assert_ok(live(s, NULL, 60));
     live_beside_a_witness(s, 25);
-    assert_ok(say_known(s, s->good, 60));
+    struct buffer digest = { 0 }; /* good:1 knows no more than before, and has entries that it had lacked */
+    digest_begin(&digest, false);
+    digest_put(&digest, &(struct digest_item){
+                            .replica = peer_id(DEAD), .known = 60, .durable = 60, .nonce = NONCE, .print = 1 });
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
     live_beside_a_witness(s, 25);
     assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
     assert_int_equal(value(s, "new3"), 0);

@@ -142,6 +142,24 @@ static void test_witnesses_that_are_far_away_are_heard_the_next_time(void **stat
     rig_release(&r);
 }
 
+static void test_a_long_timeout_makes_nobody_ask_more_often_or_less(void **state)
+{
+    (void)state;
+    struct rig r;
+    rig_init(&r, 1);
+    r.m.peer_timeout_ms = 6 * DOWN_ASK_AGAIN_MS;
+    const uint32_t a = add_alive(&r, "a:1", 2, START);
+    membership_goodbye(&r.m, a, START);
+    const uint64_t now = START + DOWN_ASK_AGAIN_MS;
+    assert_int_equal(membership_judge(&r.m, a, now), VERDICT_ASK);
+    membership_nobody_asked(&r.m, a);
+    for (uint32_t i = 0; i < 3; i++) assert_int_equal(membership_judge(&r.m, a, now + i), VERDICT_NONE);
+    assert_int_equal(membership_judge(&r.m, a, now + DOWN_ASK_AGAIN_MS), VERDICT_ASK);
+    assert_int_equal(membership_judge(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_NONE); /* nobody hears it */
+    assert_int_equal(membership_judge(&r.m, a, now + 2 * DOWN_ASK_AGAIN_MS), VERDICT_ASK);
+    rig_release(&r);
+}
+
 static void test_with_nobody_to_ask_the_verdict_comes_at_once(void **state)
 {
     (void)state;
@@ -628,6 +646,7 @@ int main(void)
         cmocka_unit_test(test_a_member_is_alive_up_to_the_timeout_and_asked_about_after_it),
         cmocka_unit_test(test_silence_with_nobody_vouching_is_down),
         cmocka_unit_test(test_one_who_hears_it_makes_it_indirect_until_nobody_does),
+        cmocka_unit_test(test_a_long_timeout_makes_nobody_ask_more_often_or_less),
         cmocka_unit_test(test_witnesses_that_are_far_away_are_heard_the_next_time),
         cmocka_unit_test(test_with_nobody_to_ask_the_verdict_comes_at_once),
         cmocka_unit_test(test_a_word_while_others_are_asked_ends_the_matter),
