@@ -260,6 +260,7 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
         }
         link_close(n, old, "replaced by a newer link");
     }
+    roster_name_replica(n, l, &hello->replica);
     begin_to_talk(n, l);
 }
 

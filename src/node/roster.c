@@ -35,9 +35,13 @@ enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *h
     uint64_t before = n->members.told_as;
     enum err err = membership_admit(&n->members, hello->node, n->now_ms, ret_member, &news);
     if (err != ERR_OK) return err;
-    membership_name_replica(&n->members, *ret_member, &hello->replica);
     if (n->members.told_as > before) take_news(n, *ret_member, news, 0, l->remote);
     return ERR_OK;
+}
+
+void roster_name_replica(struct node *n, const struct peer_link *l, const struct id128 *replica)
+{
+    if (membership_name_replica(&n->members, l->member, replica)) take_news(n, l->member, NEWS_NONE, 0, l->remote);
 }
 
 enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct member_item *item)

@@ -15,6 +15,8 @@ void roster_tell_members(struct node *n, struct peer_link *l); /* all of them */
 void roster_tell_changes(struct node *n, struct peer_link *l);
 /* A node said hello on this link. ERR_TOO_LONG: too many members; ERR_RANGE: its name cannot come back; ERR_NOMEM. */
 MUST_USE enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *hello, uint32_t *ret_member);
+/* Only for the link that is to talk: on another one a hello may come late, with an id that its node has given up. */
+void roster_name_replica(struct node *n, const struct peer_link *l, const struct id128 *replica);
 /* Hearsay; l: where from, NULL from a command. */
 MUST_USE enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct member_item *item);
 /* Frames. */

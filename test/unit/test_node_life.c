@@ -560,11 +560,35 @@ static void test_many_counters_that_end_at_once_do_so_in_several_steps(void **st
     lone_end(&w);
 }
 
+/* --- Two links with one peer --- */
+
+/* s31. The peer has gone on under a new id. What it said before that, on a link that it has closed since, comes late.
+ */
+static void test_a_hello_on_a_link_that_is_closed_names_no_replica(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *late;
+    struct hello now = peer_hello("z:1", 7), before = now;
+    before.replica = peer_id(6);
+    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_SEED, .as.seed.address = "z:1" }));
+    struct lone_link *l = dialled_link(&s->w);
+    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_LINK_UP, .as.link.link = l->id }));
+    assert_ok(lone_say_hello(&s->w, l, &now));
+    assert_ok(lone_accept(&s->w, &late));
+    assert_ok(lone_say_hello(&s->w, late, &before));
+    assert_true(is_over(late) && !is_over(l));
+    const struct membership *m = &s->w.node->members;
+    assert_true(id128_equal(&m->members[membership_find(m, now.node)].replica, &now.replica));
+    stage_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_options_that_make_no_sense_are_refused),
         cmocka_unit_test(test_an_address_of_its_own_is_not_dialled_again),
+        cmocka_unit_test(test_a_hello_on_a_link_that_is_closed_names_no_replica),
         cmocka_unit_test(test_a_configured_peer_that_is_itself_is_tried_again),
         cmocka_unit_test(test_a_node_that_got_another_name_does_not_take_its_record_for_a_peer),
         cmocka_unit_test(test_a_snapshot_that_failed_is_tried_again_before_the_same_segment),
