@@ -391,6 +391,13 @@ static bool is_from_before(const struct parts *p, const struct part *part)
     return part->cleared->assigned.has_value;
 }
 
+/* Two histories of a replica can assign at the same stamp: then "none" holds, or else the larger value. */
+static bool beats(const struct sim *s, const struct assignment *a, const struct assignment *b)
+{
+    if (!stamp_equal(a->stamp, b->stamp)) return stamp_is_later(s->registry.replicas, a->stamp, b->stamp);
+    return b->has_value && (!a->has_value || a->value > b->value);
+}
+
 static bool is_somebody_outside(const struct sim *s)
 {
     for (uint32_t i = 0; i < s->options.nodes; i++) {
@@ -418,8 +425,8 @@ void cleared_check(const struct look *l, uint32_t counter, const struct visit *v
         const struct cleared *c = p.items[i].cleared;
         if (c && c->assigns) return;
         const bool holds = p.items[i].is_latest || !s->options.tidies;
-        if (c && holds && c->assigned.stamp.time > 0 &&
-            stamp_is_later(s->registry.replicas, c->assigned.stamp, assigned.stamp) && !is_from_before(&p, &p.items[i]))
+        if (c && holds && c->assigned.stamp.time > 0 && beats(s, &c->assigned, &assigned) &&
+            !is_from_before(&p, &p.items[i]))
             assigned = c->assigned;
         struct cleared_boot most;
         if (!part_cleared(&p, &p.items[i], false, &most)) return;

@@ -132,10 +132,12 @@ int128 shares_part(const struct share *shares, uint32_t count, uint32_t which)
     return entry_part(&shares[which].entry, shares_base(shares, count, which, &is_foreign));
 }
 
-/* At the same stamp "none" wins: a SET that has ended is gone. */
+/* At the same stamp "none" wins: a SET that has ended is gone. Two histories of one replica can have set two
+ * values at it: the larger one wins. */
 static bool assignment_is_later(const struct replicas *replicas, const struct assignment *a, const struct assignment *b)
 {
-    return stamp_equal(a->stamp, b->stamp) ? !a->has_value : stamp_is_later(replicas, a->stamp, b->stamp);
+    if (!stamp_equal(a->stamp, b->stamp)) return stamp_is_later(replicas, a->stamp, b->stamp);
+    return !a->has_value || (b->has_value && a->value > b->value);
 }
 
 struct assignment shares_assigned(const struct replicas *replicas, const struct share *shares, uint32_t count)

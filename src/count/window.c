@@ -20,6 +20,12 @@ static bool deadline_equal(const struct deadline *a, const struct deadline *b)
     return stamp_equal(a->set, b->set) && a->at_ms == b->at_ms;
 }
 
+/* Two histories of one replica can have set two at the same stamp: the longer one holds. */
+static bool deadline_is_later(const struct replicas *replicas, const struct deadline *a, const struct deadline *b)
+{
+    return stamp_equal(a->set, b->set) ? a->at_ms > b->at_ms : stamp_is_later(replicas, a->set, b->set);
+}
+
 static struct window window_last(const struct replicas *replicas, const struct share *shares, uint32_t count,
                                  uint64_t now_ms)
 {
@@ -27,8 +33,8 @@ static struct window window_last(const struct replicas *replicas, const struct s
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = shares[i].entry.extras;
         if (!x || x->due.set.time == 0) continue;
-        if (window_is_meant(x) && stamp_is_later(replicas, x->due.set, w.last.set)) w.last = x->due;
-        if (x->due.at_ms > now_ms && stamp_is_later(replicas, x->due.set, w.known.set)) w.known = x->due;
+        if (window_is_meant(x) && deadline_is_later(replicas, &x->due, &w.last)) w.last = x->due;
+        if (x->due.at_ms > now_ms && deadline_is_later(replicas, &x->due, &w.known)) w.known = x->due;
     }
     w.runs = w.last.at_ms > now_ms;
     for (uint32_t i = 0; i < count && w.runs; i++) {

@@ -333,6 +333,27 @@ static void test_who_doubts_the_time_counts_under_no_deadline_that_has_passed(vo
     assert_int_equal(get(f, "a").value, 105);
 }
 
+/* s32. While the hybrid clock is ahead of the wall's it only counts on, so two histories of one replica come to the
+ * same stamp. One of them is replica 3 by now. It must not matter which is heard of first. */
+static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(void **state)
+{
+    struct fixture *f = *state;
+    static const char *const names[] = { "a", "b" };
+    const struct stamp stamp = { 1500000, 2 };
+    keyspace_set_clock(f->keyspace, 1000000);
+    for (uint32_t i = 0; i < 4; i++) {
+        const uint32_t name = i / 2, replica = 2 + (i + name) % 2;
+        const struct extras theirs = { .self_base = { 1, 0 },
+                                       .assigned = { stamp, true, 10 * replica },
+                                       .due = { stamp, 3000 * replica } };
+        assert_ok(try_join(f, replica, names[name], 1 + name, 0, extras_new(theirs)));
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        assert_int_equal(get(f, names[i]).value, 30);
+        assert_int_equal(get(f, names[i]).expires_ms, 9000);
+    }
+}
+
 /* A clock is set back: the counter has a time to come again, for which there must be room. */
 static void test_a_window_that_begins_again_finds_room_among_any_number_of_others(void **state)
 {
@@ -717,6 +738,7 @@ int main(void)
         TEST(test_a_delete_takes_no_deadline_from_what_it_had_not_seen),
         TEST(test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard),
         TEST(test_who_doubts_the_time_counts_under_no_deadline_that_has_passed),
+        TEST(test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order),
         TEST(test_a_window_that_begins_again_finds_room_among_any_number_of_others),
         TEST(test_windows_that_begin_again_all_find_room_when_they_are_read),
         TEST(test_a_window_can_be_extended_after_a_clock_was_ahead),
