@@ -189,7 +189,7 @@ MUTANTS = (
         "longest_deadline_wins",
         "of two deadlines the one that was set last holds, be it shorter or longer",
         "src/count/window.c",
-        "        if (window_is_meant(x) && stamp_is_later(replicas, x->due.set, w.last.set)) w.last = x->due;\n",
+        "        if (window_is_meant(x) && deadline_is_later(replicas, &x->due, &w.last)) w.last = x->due;\n",
         "        if (window_is_meant(x) && x->due.at_ms > w.last.at_ms) w.last = x->due;\n"),
     Mutant(
         "deadline_is_not_followed",
