@@ -406,6 +406,29 @@ static bool is_somebody_outside(const struct sim *s)
     return false;
 }
 
+static bool clears_its_own(const struct deeds *d, const struct boot_deeds *b, const struct cleared *c, uint32_t boot)
+{
+    for (uint32_t i = 0; c && i < c->count; i++) {
+        if (c->boots[i].boot == boot) return d->boots[boot].machine == b->machine;
+    }
+    return false;
+}
+
+/* A reset lets go of a base once every disk has the owner's entry that says the same. If that entry has gone with the
+ * last of these disks, and an old one has the share as it was before, nothing says any more that it was cleared. */
+static bool is_owners_word_gone(const struct sim *s, uint32_t counter, const struct parts *p)
+{
+    if (!s->options.tidies || s->disks_old + s->disks_copied == 0) return false;
+    for (uint32_t boot = 1; boot < s->deeds.count; boot++) {
+        const struct boot_deeds *b = &s->deeds.boots[boot];
+        const struct deed *last = deed_at(b, counter, b->answered);
+        for (uint32_t i = 0; last && last->gone && i < p->count; i++) {
+            if (clears_its_own(&s->deeds, b, last->cleared, p->items[i].boot)) return true;
+        }
+    }
+    return false;
+}
+
 void cleared_check(const struct look *l, uint32_t counter, const struct visit *visit)
 {
     struct sim *s = l->s;
@@ -437,7 +460,9 @@ void cleared_check(const struct look *l, uint32_t counter, const struct visit *v
     if (assigned.has_value) value += assigned.value;
     exists |= assigned.has_value;
     s->tally->checks[CHECK_READ_RESET]++;
-    if (visit->value != value_shown(value) || visit->exists != exists) explain(l, &p, visit);
+    if (visit->value == value_shown(value) && visit->exists == exists) return;
+    if (is_owners_word_gone(s, counter, &p)) return;
+    explain(l, &p, visit);
     if (visit->value != value_shown(value))
         oracle_fail(s, l->node, "READ_RESET", "%s shows %lld, its deeds come to %lld", s->registry.fates[counter].name,
                     (long long)visit->value, (long long)value);

@@ -524,11 +524,12 @@ uint64_t past_assigned(struct sim *s, uint32_t node, uint32_t counter)
 }
 
 /* A node puts its own entry under a deadline that a third one told of, and that one may have let go of it since: no
- * other entry need speak of it any more. */
+ * other entry need speak of it any more. And a stamp that it has let go of does not bind its next one. */
 void past_look(struct sim *s, uint32_t node, uint32_t counter)
 {
-    if (s->options.skew_ms > 0 && !s->options.unchecked)
-        own_past(s, node, counter)->stamp = own_stamp(s, node, counter);
+    if (s->options.unchecked || (s->options.skew_ms == 0 && !s->options.tidies)) return;
+    const uint64_t stamp = own_stamp(s, node, counter);
+    if (s->options.skew_ms > 0 || stamp == 0) own_past(s, node, counter)->stamp = stamp;
 }
 
 /* As keyspace_change says: later than all that the node knows of the counter, and even for a deadline. Its clock may be
