@@ -3,15 +3,15 @@
 #include "sim/cell.h"
 #include "sim/world.h"
 
-/* What the entry added to its counter. */
-static int128 delta_of(const struct line *l, uint64_t seq)
+/* The one that it superseded; all zeroes if it is the first of its counter. */
+static struct line_entry entry_before(const struct line *l, uint64_t seq)
 {
     const struct line_entry *entry = line_entry_at(l, seq);
     for (uint64_t before = seq - 1; before > 0; before--) {
         const struct line_entry *e = line_entry_at(l, before);
-        if (e->counter == entry->counter) return entry->net - e->net;
+        if (e->counter == entry->counter) return *e;
     }
-    return entry->net;
+    return (struct line_entry){ 0 };
 }
 
 static bool held_by_another(const struct sim *s, uint32_t node, uint32_t line, uint64_t seq)
@@ -32,8 +32,10 @@ static void may_be_gone(struct sim *s, uint32_t node, uint64_t kept)
     const struct line *l = &s->registry.lines[ledger->own];
     for (uint64_t seq = kept + 1; seq <= l->count; seq++) {
         if (held_by_another(s, node, ledger->own, seq)) continue;
-        struct fate *f = &s->registry.fates[line_entry_at(l, seq)->counter];
-        int128 delta = delta_of(l, seq);
+        const struct line_entry *entry = line_entry_at(l, seq), before = entry_before(l, seq);
+        struct fate *f = &s->registry.fates[entry->counter];
+        const int128 delta = entry->net - before.net;
+        s->lossy |= s->options.drains_only && entry->resets > before.resets; /* what it drained, no net tells */
         if (delta > 0)
             f->maybe_min -= delta;
         else
