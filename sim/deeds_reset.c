@@ -105,13 +105,13 @@ static void parts_find(const struct look *l, uint32_t counter, const struct visi
     if (pending->cleared) now->cleared = pending->cleared;
 }
 
-/* The most that any reset has cleared of the part, or any of the node's own. False: what it saw lies behind a fork in
+/* The most that any reset has cleared of the part, or any of its own replica. False: what it saw lies behind a fork in
  * the middle of the boot, which this node has not settled yet. */
 static bool part_cleared(const struct parts *p, const struct part *part, bool by_own, struct cleared_boot *ret_most)
 {
     *ret_most = (struct cleared_boot){ .boot = part->boot };
     for (uint32_t i = 0; i < p->count; i++) {
-        const struct cleared *c = by_own && !p->items[i].is_own ? NULL : p->items[i].cleared;
+        const struct cleared *c = by_own && p->items[i].replica != part->replica ? NULL : p->items[i].cleared;
         for (uint32_t k = 0; c && k < c->count; k++) {
             if (c->boots[k].boot != part->boot) continue;
             if (c->boots[k].seq > part->to) return false;
@@ -406,27 +406,53 @@ static bool is_somebody_outside(const struct sim *s)
     return false;
 }
 
-static bool clears_its_own(const struct deeds *d, const struct boot_deeds *b, const struct cleared *c, uint32_t boot)
+struct shown {
+    int128 value;
+    bool exists;
+};
+
+static void shown_add(struct shown *sum, const struct part *part, const struct cleared_boot *most)
 {
-    for (uint32_t i = 0; c && i < c->count; i++) {
-        if (c->boots[i].boot == boot) return d->boots[boot].machine == b->machine;
+    if (most->adds >= part->adds) return;
+    sum->value += part->total - most->total;
+    sum->exists = true;
+}
+
+/* Its owner has said that more of it is cleared than its entry here does, and that has gone with the last disk. */
+static bool is_owners_word_gone(const struct deeds *d, uint32_t counter, const struct cleared_boot *said)
+{
+    for (uint32_t boot = 1; boot < d->count; boot++) {
+        const struct boot_deeds *b = &d->boots[boot];
+        const struct deed *last = deed_at(b, counter, b->answered);
+        if (!last || !last->gone || !last->cleared || b->machine != d->boots[said->boot].machine) continue;
+        for (uint32_t i = 0; i < last->cleared->count; i++) {
+            const struct cleared_boot *c = &last->cleared->boots[i];
+            if (c->boot == said->boot && c->adds > said->adds) return true;
+        }
     }
     return false;
 }
 
-/* A reset lets go of a base once every disk has the owner's entry that says the same. If that entry has gone with the
- * last of these disks, and an old one has the share as it was before, nothing says any more that it was cleared. */
-static bool is_owners_word_gone(const struct sim *s, uint32_t counter, const struct parts *p)
+/* Whether the parts from `from` on bring the sum to what is shown, if some replicas are cleared by their own entry
+ * alone. A reset lets go of a base once every disk has the owner's entry that says the same. If that entry goes with
+ * the last of these disks, and an old one has the share as it was before, nothing says any more that it was cleared. */
+static bool is_without_bases(const struct look *l, uint32_t counter, const struct parts *p, uint32_t from,
+                             struct shown sum, const struct visit *visit)
 {
-    if (!s->options.tidies || s->disks_old + s->disks_copied == 0) return false;
-    for (uint32_t boot = 1; boot < s->deeds.count; boot++) {
-        const struct boot_deeds *b = &s->deeds.boots[boot];
-        const struct deed *last = deed_at(b, counter, b->answered);
-        for (uint32_t i = 0; last && last->gone && i < p->count; i++) {
-            if (clears_its_own(&s->deeds, b, last->cleared, p->items[i].boot)) return true;
-        }
+    if (from == p->count) return visit->value == value_shown(sum.value) && visit->exists == sum.exists;
+    struct shown without = sum;
+    bool is_gone = false;
+    uint32_t end = from;
+    for (; end < p->count && p->items[end].replica == p->items[from].replica; end++) {
+        const struct part *part = &p->items[end];
+        struct cleared_boot most, own;
+        if (!part_cleared(p, part, false, &most) || !part_cleared(p, part, true, &own)) return false;
+        shown_add(&sum, part, &most);
+        shown_add(&without, part, &own);
+        is_gone |= own.adds < most.adds && is_owners_word_gone(&l->s->deeds, counter, &own);
     }
-    return false;
+    return is_without_bases(l, counter, p, end, sum, visit) ||
+           (is_gone && is_without_bases(l, counter, p, end, without, visit));
 }
 
 void cleared_check(const struct look *l, uint32_t counter, const struct visit *visit)
@@ -434,8 +460,7 @@ void cleared_check(const struct look *l, uint32_t counter, const struct visit *v
     struct sim *s = l->s;
     struct parts p;
     struct assignment assigned = { 0 };
-    int128 value = 0;
-    bool exists = false;
+    struct shown sum = { 0 };
     if (s->options.skew_ms > 0 || s->registry.fates[counter].is_beyond) return;
     if (s->histories) return; /* an alarm was given: what a reset saw of one history covers the other's as well */
     /* Until it has caught up, a node with an old disk holds resets of what others have let go of. */
@@ -453,15 +478,15 @@ void cleared_check(const struct look *l, uint32_t counter, const struct visit *v
             assigned = c->assigned;
         struct cleared_boot most;
         if (!part_cleared(&p, &p.items[i], false, &most)) return;
-        if (most.adds >= p.items[i].adds) continue;
-        value += p.items[i].total - most.total;
-        exists = true;
+        shown_add(&sum, &p.items[i], &most);
     }
-    if (assigned.has_value) value += assigned.value;
-    exists |= assigned.has_value;
+    const struct shown set = { assigned.has_value ? assigned.value : 0, assigned.has_value };
+    const int128 value = sum.value + set.value;
+    const bool exists = sum.exists || set.exists;
     s->tally->checks[CHECK_READ_RESET]++;
     if (visit->value == value_shown(value) && visit->exists == exists) return;
-    if (is_owners_word_gone(s, counter, &p)) return;
+    const bool may_lack_bases = s->options.tidies && s->disks_old + s->disks_copied > 0;
+    if (may_lack_bases && is_without_bases(l, counter, &p, 0, set, visit)) return;
     explain(l, &p, visit);
     if (visit->value != value_shown(value))
         oracle_fail(s, l->node, "READ_RESET", "%s shows %lld, its deeds come to %lld", s->registry.fates[counter].name,

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #define LINK_QUEUES_BYTES (96u << 10) /* the node's window and the socket's buffer */
+#define FAST_BYTES_PER_MS 800u        /* at least: a window of 32 KiB for each late word that it has left (network.c) */
 
 struct node *sim_node(struct sim *s, uint32_t node)
 {
@@ -83,10 +84,10 @@ uint64_t sim_bytes_to_fill(struct sim *s, uint32_t node)
 uint64_t sim_carry_ms(struct sim *s)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < s->options.nodes && s->options.link_bytes_per_ms > 0; i++) {
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (sim_is_up(s, i) && !sim_machine(s, i)->outside) bytes += LINK_QUEUES_BYTES + sim_bytes_to_fill(s, i);
     }
-    return bytes > 0 ? bytes / s->options.link_bytes_per_ms : 0;
+    return bytes / (s->options.link_bytes_per_ms > 0 ? s->options.link_bytes_per_ms : FAST_BYTES_PER_MS);
 }
 
 uint32_t sim_notices(const struct sim *s, uint32_t node, enum notice_kind kind)

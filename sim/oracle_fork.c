@@ -35,7 +35,7 @@ static void may_be_gone(struct sim *s, uint32_t node, uint64_t kept)
         const struct line_entry *entry = line_entry_at(l, seq), before = entry_before(l, seq);
         struct fate *f = &s->registry.fates[entry->counter];
         const int128 delta = entry->net - before.net;
-        s->lossy |= s->options.drains_only && entry->resets > before.resets; /* what it drained, no net tells */
+        f->may_lack_drain |= entry->resets > before.resets;
         if (delta > 0)
             f->maybe_min -= delta;
         else

@@ -99,7 +99,7 @@ static bool values_agree(struct sim *s, uint32_t first, char problem[PROBLEM_BYT
     for (uint32_t c = 0; c < s->registry.fates_count; c++) {
         const struct fate *f = &s->registry.fates[c];
         const struct seen here = sim_look(s, first, f->name);
-        if (sums_up && !value_allowed(s, f, here.value, all)) {
+        if (sums_up && !f->may_lack_drain && !value_allowed(s, f, here.value, all)) {
             snprintf(problem, PROBLEM_BYTES, "n%u shows %.99s as %lld; answered %lld, never answered %lld to %lld",
                      first, f->name, (long long)here.value, (long long)f->answered, (long long)f->maybe_min,
                      (long long)f->maybe_max);

@@ -18,7 +18,8 @@ struct fate {
     int128 maybe_min, maybe_max;    /* of those never answered */
     struct deadline_set *deadlines; /* oracle_reset.c */
     uint32_t deadlines_count, deadlines_cap;
-    bool is_beyond; /* a drain took all that 64 bits can say, and left the rest: what is there is not followed */
+    bool is_beyond;      /* a drain took all that 64 bits can say, and left the rest: what is there is not followed */
+    bool may_lack_drain; /* damage may have taken one from the only disk that had it; no net tells how much it was */
 };
 
 struct line_entry {

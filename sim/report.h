@@ -35,10 +35,10 @@
     X(CONDITION, "5: a command with a condition or bounds is done if these hold, and else changes nothing")            \
     X(STAMP_LATER, "5: an assignment is later than all that its node knew of")                                         \
     X(READ_GROWS, "7: a grow-only counter shown is never shown smaller")                                               \
-    X(IDS_BOUNDED, "8: replica ids are bounded")                                                                       \
-    X(MEMORY_BOUNDED, "8: memory for peers is bounded")                                                                \
-    X(NOTHING_LEFT, "8: when all is deleted nothing is left of any counter")                                           \
-    X(CONTROL_CONSTANT, "8: control traffic at rest is constant")                                                      \
+    X(IDS_BOUNDED, "9: replica ids are bounded")                                                                       \
+    X(MEMORY_BOUNDED, "10: memory for peers is bounded")                                                               \
+    X(NOTHING_LEFT, "10: when all is deleted nothing is left of any counter")                                          \
+    X(CONTROL_CONSTANT, "10: control traffic at rest is constant")                                                     \
     X(CONVERGED, "liveness: healed nodes agree in bounded time")                                                       \
     X(MEMBERS_TRUE, "... also on who is there, and who has what of it on disk")                                        \
     X(FOUND_AGAIN, "all start again, or one with an empty disk, without seeds, and are what they were")                \

@@ -278,12 +278,14 @@ void run_agree(struct run *r, const char *who)
     struct sim *s = r->sim;
     uint64_t began = s->now_ms;
     sim_moment(s, 0, who, 0, 0);
-    uint64_t limit_ms = RUN_AGREE_MS_FOR(s->options.backoff_ms_max), carry_ms = sim_carry_ms(s);
+    uint64_t limit_ms = RUN_AGREE_MS_FOR(s->options.backoff_ms_max);
+    const uint64_t carry_ms =
+        s->options.link_bytes_per_ms > 0 ? sim_carry_ms(s) : 0;                  /* of fast ones it seldom counts */
     if (s->options.skew_ms > 0) limit_ms += TTL_MS_MAX + 2 * s->options.skew_ms; /* near a deadline clocks disagree */
     if (s->damaged) limit_ms += (s->options.tidies ? 2 : 1) * AWAITED_MS;
     bool agreed = sim_run_until(s, is_agreed, limit_ms + carry_ms);
-    const uint64_t carry_all_ms = sim_carry_ms(s); /* two histories that met are more than either was */
-    if (!agreed && carry_all_ms > carry_ms) agreed = sim_run_until(s, is_agreed, carry_all_ms - carry_ms);
+    const uint64_t carry_all_ms = agreed ? 0 : sim_carry_ms(s); /* two histories that met are more than either was */
+    if (carry_all_ms > carry_ms) agreed = sim_run_until(s, is_agreed, carry_all_ms - carry_ms);
     oracle_check_rest(s);
     oracle_check_members(s);
     REQUIRE(agreed);
@@ -319,7 +321,7 @@ static void rest_for_a_while(struct sim *s, uint64_t *sent)
     *sent = after - before;
 }
 
-/* Invariant (8): what nodes hold beside their counters is bounded by links and replica ids, and by the recent places,
+/* Invariant (10): what nodes hold beside their counters is bounded by links and replica ids, and by the recent places,
  * of which a replica has at most as many as entries. */
 static void check_memory(struct run *r)
 {
@@ -345,7 +347,7 @@ static void check_memory(struct run *r)
                     (unsigned long long)most);
 }
 
-/* Invariant (8): what is said at rest does not grow with what was said before. */
+/* Invariant (10): what is said at rest does not grow with what was said before. */
 static void check_control(struct run *r)
 {
     struct sim *s = r->sim;

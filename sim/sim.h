@@ -124,8 +124,8 @@ uint64_t sim_bytes_sent(const struct sim *s, uint32_t node);
 /* So many it would hand to a link to fill a node that has nothing. That can be many times what its counters hold in
  * memory: the versions of an entry that stood when a loose boot began go out as well, each with the counter's name. */
 uint64_t sim_bytes_to_fill(struct sim *s, uint32_t node);
-/* How long a slow link takes at most for what lies in its queues and all that a node can lack, if no two have anything
- * in common; 0: links are fast. */
+/* How long a link takes at most for what lies in its queues and all that a node can lack, if no two have anything in
+ * common. It walks all keyspaces. */
 uint64_t sim_carry_ms(struct sim *s);
 
 struct node *sim_node(struct sim *s, uint32_t node);
