@@ -327,8 +327,8 @@ MUTANTS = (
         "one_slice_of_the_list",
         "a commit takes the whole dirty list, however long it is",
         "src/count/keyspace_commit.c",
-        "    while (err == ERR_OK && more) err = shard_encode_slice(k, s, taking, &more);\n",
-        "    if (err == ERR_OK && more) err = shard_encode_slice(k, s, taking, &more);\n",
+        "    while (err == ERR_OK && s->taken > 0) {",
+        "    if (err == ERR_OK && s->taken > 0) {",
         large=True),
     Mutant(
         "sync_counts_for_all",

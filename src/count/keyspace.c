@@ -10,6 +10,7 @@
 #include "count/keyspace_form.h"
 #include "count/keyspace_held.h"
 #include "count/keyspace_own.h"
+#include "count/keyspace_piece.h"
 #include "count/keyspace_ref.h"
 #include "count/keyspace_table.h"
 #include "count/keyspace_tidy.h"
@@ -33,7 +34,9 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     struct held *held = held_new(options);
     struct feed *feed = mem_alloc_zero(1, sizeof *feed);
     _Atomic(uint64_t) *marks = mem_alloc_zero(marks_words(options->shards), sizeof *marks);
-    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks) {
+    struct pieces *pieces = pieces_new(options->shards);
+    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks || !pieces) {
+        pieces_free(pieces, options->shards);
         mem_free(marks);
         mem_free(feed);
         mem_free(held);
@@ -52,6 +55,7 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     k->held = held;
     k->feed = feed;
     k->marks = marks;
+    k->pieces = pieces;
     atomic_init(&k->next, 1);
     k->untidy = untidy;
     k->replicas = options->replicas;
@@ -87,6 +91,7 @@ void keyspace_free(struct keyspace *k)
         older_release(&k->olders[i]);
         ends_release(&k->ends[i]);
     }
+    pieces_free(k->pieces, k->count);
     feed_release(k->feed);
     mem_free(k->feed);
     mem_free(k->marks);

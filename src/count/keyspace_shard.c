@@ -235,12 +235,12 @@ void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c)
     if (s->dirty == 0) shard_begin_list(k, s);
     if (c->kind & dirty_bit(s->number)) return;
     c->kind |= dirty_bit(s->number);
+    s->dirty_count++;
     if (c->kind & listed_bit(s->number)) return;
     c->kind |= listed_bit(s->number);
     const bool has_extras = cell_is_full(c) && c->full->has_extras;
     const struct entry entry = { .extras = has_extras ? c->full->shares[c->full->own].entry.extras : NULL };
     shard_open_record(s, c->open)->next[s->number % 2] = s->dirty;
     s->dirty = c->open;
-    s->dirty_count++;
     s->dirty_bytes += block_put_bytes(cell_name(c), &entry);
 }

@@ -43,9 +43,9 @@ struct shard {
     struct pool opens;
 
     _Alignas(LINE_BYTES) size_t dirty_bytes; /* about so many bytes in a block */
-    uint32_t dirty_count;
-    uint32_t taken;      /* the rest of the list that a commit has taken, until it is encoded */
-    uint32_t opens_free; /* linked by next[0] */
+    uint32_t dirty_count;                    /* cells on the list that are dirty */
+    uint32_t taken;                          /* the rest of the list that a commit has taken, until it is encoded */
+    uint32_t opens_free;                     /* linked by next[0] */
     uint32_t cells_free;
     struct table before; /* while the table grows */
     uint32_t moved;      /* slots of `before` whose homes are no longer there */
@@ -67,6 +67,7 @@ struct keyspace {
     atomic_uint foreseen;        /* a shard will have so many sixteenths of its cells; 0: nobody knows */
     bool has_steps;              /* there may be some behind bases; the replica thread's (keyspace_steps.h) */
     struct held *held;           /* keyspace_held.h */
+    struct pieces *pieces;       /* keyspace_piece.h */
     struct feed *feed;           /* feed.h */
     struct replicas *replicas;
     uint64_t hash_seed;

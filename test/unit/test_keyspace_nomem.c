@@ -110,17 +110,17 @@ static void test_a_commit_without_memory_is_finished_by_a_second_call(void **sta
     block_begin(&c.block, &c.out, &head);
     uint32_t calls = 0, rose = 0, last = 0;
     for (enum err err = ERR_NOMEM; err != ERR_OK; calls++) {
-        mem_fail_at(calls % 3 + 1);
+        mem_fail_at(calls % 2 + 1);
         err = commit_take_again(f, &c);
         mem_fail_at(0);
         rose += c.batch.count > last;
         last = c.batch.count;
         if (err == ERR_OK) break;
         assert_true(keyspace_is_dirty(f->keyspace));
-        /* In a shard that was drained these are the next commit's. */
+        /* All shards were drained by the first call. */
         for (int i = 0; i < 300; i += 7) {
             snprintf(name, sizeof name, "%d", i);
-            assert_in_range(add(f, name, 1).commit, 1, 2);
+            assert_int_equal(add(f, name, 1).commit, 2);
         }
         assert_false(c.out.failed);
         assert_true(calls < 100);
