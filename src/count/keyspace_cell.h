@@ -120,11 +120,13 @@ __attribute__((always_inline)) static inline void cell_prefetch(const struct cel
     __builtin_prefetch((const uint8_t *)(c + 1) - 1, 1);
 }
 
-/* What it points to, once it is there. */
+/* What it points to, once it is there: 24 bytes are most names, and the shares of three nodes. */
 __attribute__((always_inline)) static inline void cell_prefetch_heap(const struct cell *c)
 {
     if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
+    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes + NAME_INLINE_MAX);
     if (cell_is_packed(c)) __builtin_prefetch(c->packed);
+    if (cell_is_packed(c)) __builtin_prefetch((const uint8_t *)c->packed + 16);
 }
 
 #endif

@@ -296,6 +296,11 @@ void packed_count(struct packed *p, uint32_t replica, uint64_t seq, int64_t net)
 
 bool packed_find(const struct packed *p, uint32_t replica, struct extras *room, struct entry *ret_entry)
 {
+    struct plain_share plain;
+    if (packed_find_plain(p, replica, &plain)) {
+        *ret_entry = (struct entry){ .seq = plain.seq, .net = plain.net };
+        return true;
+    }
     struct place place;
     struct share share = { 0 };
     (void)find_place(p, replica, &place);
@@ -318,6 +323,11 @@ int128 packed_value(const struct packed *p)
 {
     const uint8_t *at = p->bytes, *end = p->bytes + p->len;
     int128 value = 0;
+    while (at < end && !(*at & 1)) { /* plain ones, the short way */
+        (void)skip_number(&at);
+        (void)skip_number(&at);
+        value += unzigzag(get_number(&at));
+    }
     while (at < end) {
         struct share share;
         struct extras extras;
