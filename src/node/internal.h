@@ -38,7 +38,7 @@
 #include "node/tidy.h"
 
 #define LINK_WINDOW_BYTES (32u << 10) /* bulk waits while more than this has not left the process */
-#define PACE_MS 10u                   /* a busy link gets at most one burst of fresh blocks in this time, */
+#define PACE_MS 8u                    /* a busy link gets at most one burst of fresh blocks in this time, */
 #define CONFIRM_MS 50u                /* and one digest that says what of them is on disk */
 /* Larger entries of peers are refused. A block is cut after the entry that reaches the goal, so whatever came in can go
  * out again in one frame. */

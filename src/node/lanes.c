@@ -10,7 +10,7 @@
 
 #define SWEEP_CELLS 2048u
 #define FRAME_BODY_BYTES_TINY 64u /* forced: the head and an entry or three */
-#define AS_IS_BYTES_MIN 2048u     /* of a commit's frame: its heads are 4 % then */
+#define AS_IS_BYTES_MIN 2048u     /* of commits' frames on average: their heads are 4 % then */
 #define SWEEP_STEPS 8u            /* without a break, so that the thread stays open for others */
 
 void lanes_release(struct peer_link *l)
@@ -148,11 +148,12 @@ static struct shared *delta_frame(struct node *n, uint32_t replica, uint64_t *cu
     return frame;
 }
 
-/* To merge commits costs time, and saves their heads and the entries that were written anew since. */
+/* To merge commits costs time, and saves their heads and the entries that were written anew since. A merged frame does
+ * not end where a commit does, so that all behind it is merged too: one small commit among large ones is no reason. */
 static bool goes_as_it_is(const struct node *n, const struct fresh_frame *f)
 {
     if (f->is_merged || f->to == own_top(n)) return true;
-    if (f->frame->len < AS_IS_BYTES_MIN && !FORCE(COMMIT_AS_IT_IS)) return false;
+    if (n->fresh.bytes < n->fresh.count * AS_IS_BYTES_MIN && !FORCE(COMMIT_AS_IT_IS)) return false;
     const uint64_t live = recent_count_live(&n->syncs[n->own].recent, f->from, f->to);
     return 4 * live >= 3 * (f->to - f->from);
 }

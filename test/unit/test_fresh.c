@@ -60,6 +60,22 @@ static void test_commits_of_different_counters_go_to_all_as_they_are(void **stat
     stage_free(s);
 }
 
+static void test_a_small_commit_among_large_ones_does_not_have_them_merged(void **state)
+{
+    (void)state;
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, OPTION_LZ4);
+    struct frame frame;
+    const uint32_t counts[] = { NAMES, 1, NAMES, NAMES };
+    for (uint32_t i = 0; i < 4; i++) commit_names(&s->w, i * NAMES, counts[i]);
+    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    for (uint32_t i = 0; i < 4; i++) {
+        assert_true(lone_hears(other, FRAME_BLOCK, &frame));
+        assert_int_equal(head_of(frame.body).count, counts[i]);
+    }
+    stage_free(s);
+}
+
 static void expect_merged(bool is_watched)
 {
     struct lone_link *other;
@@ -228,6 +244,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_commits_of_different_counters_go_to_all_as_they_are),
+        cmocka_unit_test(test_a_small_commit_among_large_ones_does_not_have_them_merged),
         cmocka_unit_test(test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it),
         cmocka_unit_test(test_who_asks_again_gets_what_is_there_now),
         cmocka_unit_test(test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing),
