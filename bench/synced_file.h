@@ -11,11 +11,12 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define SYNC_MS 10
+#define SYNC_MS 8 /* as a node has it */
 
 static int file = -1; /* -1: none */
 static off_t written;
 static bool is_syncing, is_dirty;
+static void (*sync_begins)(void), (*sync_has_ended)(void); /* NULL: nobody is to be told */
 
 static void file_open(const char *name)
 {
@@ -41,12 +42,14 @@ static void on_synced(uv_work_t *work, int status)
     (void)work;
     REQUIRE(status == 0);
     is_syncing = false;
+    if (sync_has_ended) sync_has_ended();
 }
 
 static void on_sync_timer(uv_timer_t *timer)
 {
     static uv_work_t work;
     if (is_syncing || !is_dirty) return;
+    if (sync_begins) sync_begins();
     REQUIRE(uv_queue_work(timer->loop, &work, sync_file, on_synced) == 0);
     is_syncing = true;
     is_dirty = false;

@@ -193,6 +193,7 @@ server_sources = files(
   'server/settings_rows.c',
   'server/serving.c',
   'server/sniff.c',
+  'server/stand_in.c',
   'server/tar.c',
   'server/text.c',
   'server/tls.c',

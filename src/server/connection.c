@@ -378,7 +378,7 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     }
     stats_add(c->set->options.service.stats, STAT_bytes_in, (uint64_t)got);
     if (c->phase != PHASE_OPEN) return; /* lingering */
-    moderation_note(&c->set->moderation, &c->heard);
+    moderation_note(&c->set->moderation, &c->heard, c->protocol == PROTOCOL_RESP && got >= MODERATION_BULK_BYTES_MIN);
     const struct bytes came = bytes_of(buf->base, (size_t)got);
     if (c->protocol == PROTOCOL_UNKNOWN && speaks_tls(c, came) && !connection_begin_tls(c)) return;
     if (c->tls) {

@@ -13,12 +13,12 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define SYNC_PERIOD_MS 10
+#define SYNC_PERIOD_MS 8      /* the timer may be late by one, and a sync takes one: 10 are promised */
 #define SYNC_SLOW_NS 50000000 /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
 #define SLICE_CELLS 4096 /* of a snapshot: half a millisecond */
 #define REST_NS_MAX 50000000
-#define SNAPSHOT_UNSYNCED_BYTES_MAX (2u << 20) /* a sync of the journal may have to wait for so much */
+#define SNAPSHOT_UNSYNCED_BYTES_MAX (512u << 10) /* a sync of the journal may have to wait for so much */
 
 struct keeper {
     struct keeper_options options;
@@ -84,10 +84,8 @@ static void retry_later(struct keeper *k)
     REQUIRE(uv_timer_start(&k->retry_timer, on_retry, FULL_RETRY_MS, 0) == 0);
 }
 
-/* Whoever is told that the disk is full hands out no appends any more, so that trying again is up to us. */
-static void tell(struct keeper *k)
+static void report(struct keeper *k)
 {
-    k->progress.is_full = journal_is_full(k->journal) || k->is_stuck;
     k->progress.bytes = journal_bytes(k->journal);
     k->progress.snapshot_bytes = journal_snapshot_bytes(k->journal);
     atomic_store_explicit(&k->bytes, k->progress.bytes, memory_order_relaxed);
@@ -95,6 +93,13 @@ static void tell(struct keeper *k)
     k->options.progress(k->options.context, &k->progress);
     k->progress.has_rotated = false;
     k->progress.has_snapshot_ended = false;
+}
+
+/* Whoever is told that the disk is full hands out no appends any more, so that trying again is up to us. */
+static void tell(struct keeper *k)
+{
+    k->progress.is_full = journal_is_full(k->journal) || k->is_stuck;
+    report(k);
     if (k->progress.is_full) retry_later(k);
 }
 
@@ -214,20 +219,19 @@ static void snapshot_end(struct keeper *k, enum err result)
     tell(k);
 }
 
-/* A snapshot takes half of a core and of the disk at most: after each piece of work it rests for as long. Returns when
- * the next piece begins. */
-static uint64_t snapshot_rest(const struct keeper *k, uint64_t began_ns)
+/* A snapshot takes a quarter of a core: after each piece of work it rests three times as long. */
+static void snapshot_rest(const struct keeper *k, uint64_t began_ns)
 {
-    const uint64_t worked_ns = uv_hrtime() - began_ns;
-    const struct timespec rest = { .tv_nsec = (long)(worked_ns < REST_NS_MAX ? worked_ns : REST_NS_MAX) };
+    const uint64_t rest_ns = 3 * (uv_hrtime() - began_ns);
+    const struct timespec rest = { .tv_nsec = (long)(rest_ns < REST_NS_MAX ? rest_ns : REST_NS_MAX) };
     if (!atomic_load(&k->is_snapshot_called_off)) (void)nanosleep(&rest, NULL); /* a signal may cut it short */
-    return uv_hrtime();
 }
 
 static void in_pool_remove(uv_work_t *work)
 {
     const struct keeper *k = work->data;
-    for (uint64_t began_ns = uv_hrtime(); snapshot_remove_next(k->snapshot);) began_ns = snapshot_rest(k, began_ns);
+    for (uint64_t began_ns = uv_hrtime(); snapshot_remove_next(k->snapshot); began_ns = uv_hrtime())
+        snapshot_rest(k, began_ns);
 }
 
 static void after_remove(uv_work_t *work, int status)
@@ -245,13 +249,13 @@ static void in_pool_walk(uv_work_t *work)
 {
     struct keeper *k = work->data;
     enum err err = ERR_OK;
-    uint64_t began_ns = uv_hrtime();
     for (bool is_walked = false; !is_walked && err == ERR_OK;) {
+        const uint64_t began_ns = uv_hrtime();
         err =
             atomic_load(&k->is_snapshot_called_off) ? ERR_CLOSED : snapshot_step(k->snapshot, SLICE_CELLS, &is_walked);
         const bool is_due = is_walked || snapshot_unsynced_bytes(k->snapshot) >= SNAPSHOT_UNSYNCED_BYTES_MAX;
-        if (err == ERR_OK && is_due) err = snapshot_sync(k->snapshot);
-        if (!is_walked) began_ns = snapshot_rest(k, began_ns);
+        if (!is_walked) snapshot_rest(k, began_ns);
+        if (err == ERR_OK && is_due) err = snapshot_sync(k->snapshot); /* no work: a slow disk is slow enough */
     }
     k->snapshot_result = err;
 }
@@ -482,9 +486,9 @@ static bool may_write_here(struct keeper *k)
     return !has_jobs && !is_slow && k->progress.written == k->appended && !k->progress.is_full;
 }
 
-bool keeper_append_here(struct keeper *k, const struct action *action)
+bool keeper_append_here(struct keeper *k, const struct action *action, bool may_sync)
 {
-    if (k->options.durability_sync || uv_mutex_trylock(&k->turn) != 0) return false;
+    if ((k->options.durability_sync && !may_sync) || uv_mutex_trylock(&k->turn) != 0) return false;
     const bool may = may_write_here(k);
     if (may) append(k, action->as.append.number, action->as.append.records, action->as.append.count);
     uv_mutex_unlock(&k->turn);
@@ -501,7 +505,9 @@ static bool write_fitting(struct keeper *k)
     k->progress.written = k->appended;
     atomic_store_explicit(&k->written_here, k->appended, memory_order_release);
     atomic_store_explicit(&k->bytes, journal_bytes(k->journal), memory_order_relaxed);
+    if (k->options.durability_sync) sync_now(k);
     gate_raise(k->options.gate, k->progress.written);
+    if (k->options.durability_sync) report(k);
     return true;
 }
 
@@ -510,7 +516,7 @@ bool keeper_write_here(struct keeper *k)
     bool is_written = false, is_looked_after = false;
     if (uv_mutex_trylock(&k->turn) == 0) {
         is_written = write_fitting(k);
-        is_looked_after = k->is_sync_due || k->is_syncing;
+        is_looked_after = k->options.durability_sync || k->is_sync_due || k->is_syncing;
         if (!is_looked_after) k->is_sync_due = true;
         uv_mutex_unlock(&k->turn);
     }

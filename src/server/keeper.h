@@ -6,9 +6,9 @@
  *
  *  (1) All appends that wait are written with one journal_write.
  *  (2) `sync`: each write is synced at once, and only then raises the gate. `async`: the write raises the gate; the
- *      sync runs in libuv's pool beside later writes, at once if none began in the last 10 ms, else when they are over.
+ *      sync runs in libuv's pool beside later writes, at once if none began in the last 8 ms, else when they are over.
  *      Or whoever gives an append writes it, in its own thread, if this one has nothing to do: a write to the page
- *      cache takes less than to wake somebody for it.
+ *      cache takes less than to wake somebody for it. Under `sync` he may if he syncs it, too.
  *  (3) A full disk stops nothing but the write: what is appended is kept and tried again every 500 ms.
  *  (4) A failed write or sync ends the process on the spot, with nothing more answered by anybody.
  *  (5) A snapshot is walked, written and synced in libuv's pool, and what it replaces is removed there. Appends wait
@@ -45,7 +45,7 @@ struct keeper_options {
     const struct replicas *replicas;
     bool durability_sync;
     struct gate *gate;
-    /* On the journal thread. */
+    /* On the journal thread, or on one that has synced here. */
     void (*progress)(void *context, const struct keeper_progress *progress);
     void *context;
 };
@@ -58,10 +58,11 @@ void keeper_free(struct keeper *k);
 /* Any thread that has the turn at the node. ACTION_APPEND, _ROTATE or _SNAPSHOT; takes the records out of the action.
  * ERR_NOMEM: they are still there. */
 MUST_USE enum err keeper_give(struct keeper *k, struct action *action);
-/* Under `async` the caller may write an append itself, in two steps, so that it holds no lock of its own while the disk
- * may make it wait. keeper_append_here takes a copy; false: that cannot be done now, and nothing was. After it
- * keeper_write_here must follow; it raises the gate. False: the journal thread writes it, and tells. */
-bool keeper_append_here(struct keeper *k, const struct action *append);
+/* The caller may write an append itself, in two steps, so that it holds no lock of its own while the disk may make it
+ * wait; under `sync` only one that may_sync. keeper_append_here takes a copy; false: that cannot be done now, and
+ * nothing was. After it keeper_write_here must follow; it raises the gate, and tells of a sync. False: the journal
+ * thread writes it, and tells. */
+bool keeper_append_here(struct keeper *k, const struct action *append, bool may_sync);
 bool keeper_write_here(struct keeper *k);
 /* The last append that was written so. */
 uint64_t keeper_written_here(const struct keeper *k);

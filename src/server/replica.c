@@ -71,6 +71,7 @@ struct replica {
     /* Under the turn. */
     uv_mutex_t turn;
     bool is_visited;             /* another thread than the replica's has it */
+    bool visitor_syncs;          /* ... and may wait for the disk afterwards */
     struct actions actions;      /* not carried out yet */
     struct keeper_progress told; /* to the node */
     bool has_appended;           /* what is to be written once the turn was given back */
@@ -122,7 +123,7 @@ static enum err carry_out_link(struct replica *r, struct action *a)
 /* The replica thread never waits for a disk: heartbeats go on while that hangs. */
 static enum err carry_out_append(struct replica *r, struct action *a)
 {
-    if (!r->is_visited || !keeper_append_here(r->keeper, a)) return keeper_give(r->keeper, a);
+    if (!r->is_visited || !keeper_append_here(r->keeper, a, r->visitor_syncs)) return keeper_give(r->keeper, a);
     r->has_appended = true;
     return ERR_OK;
 }
@@ -291,7 +292,7 @@ static bool has_news(struct replica *r)
 }
 
 /* Another thread than the replica's. That one goes first, and gets what is left when others bring news all the time. */
-static void visit(struct replica *r)
+static void visit(struct replica *r, bool may_sync)
 {
     for (uint32_t i = 0; has_news(r); i++) {
         if (i == VISIT_STEPS_MAX) {
@@ -300,6 +301,7 @@ static void visit(struct replica *r)
         }
         if (atomic_load(&r->is_turn_wanted) || uv_mutex_trylock(&r->turn) != 0) return;
         r->is_visited = true;
+        r->visitor_syncs = may_sync && i == 0; /* once: his clients wait */
         step_news(r);
         r->is_visited = false;
         const bool has_appended = r->has_appended;
@@ -595,7 +597,14 @@ void replica_commit(void *replica)
 {
     struct replica *r = replica;
     atomic_store(&r->inbox.dirty, true);
-    visit(r);
+    visit(r, false);
+}
+
+void replica_commit_and_sync(void *replica)
+{
+    struct replica *r = replica;
+    atomic_store(&r->inbox.dirty, true);
+    visit(r, true);
 }
 
 void replica_note_progress(void *replica, const struct keeper_progress *progress)
@@ -615,7 +624,7 @@ void replica_note_progress(void *replica, const struct keeper_progress *progress
     }
     uv_mutex_unlock(&in->lock);
     atomic_store(&in->has_progress, true);
-    visit(r);
+    visit(r, false);
 }
 
 static void inbox_post(struct replica *r, struct post *post)

@@ -3,7 +3,7 @@
  * the replica thread, which has its links, its clock and an inbox. But to wake a thread costs more than a small commit,
  * so who has news of the journal or changed counters, and finds the turn free, steps the node itself:
  *
- *   worker: some commands --> [turn: commit] --> journal file, under `async` --> replies
+ *   worker: some commands --> [turn: commit] --> journal file, and under `sync` to a quick disk --> replies
  *   keeper: synced --> replies (gate) --> [turn: publish, next commit] --> what is for peers: replica thread
  *
  *  (1) Only the replica thread touches links and timers. What a step of others wants of these it is woken for, and does
@@ -49,9 +49,11 @@ void replica_free(struct replica *r);
 /* --- Any thread, from start to quit --- */
 
 /* Some counter has changes that no commit has taken. Takes a struct replica. replica_commit:
- * when it returns they may be in the journal already, and the gate raised. */
+ * when it returns they may be in the journal already, and the gate raised. Under `sync` that takes
+ * replica_commit_and_sync, which may wait for the disk for any time. */
 void replica_note_dirty(void *replica);
 void replica_commit(void *replica);
+void replica_commit_and_sync(void *replica);
 /* Takes a struct replica and what the keeper reports. */
 void replica_note_progress(void *replica, const struct keeper_progress *progress);
 /* A peer that connected; takes over fd and tls (NULL: it speaks without). */

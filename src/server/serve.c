@@ -21,6 +21,7 @@
 #include "server/listener.h"
 #include "server/log.h"
 #include "server/service.h"
+#include "server/stand_in.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -51,6 +52,7 @@ struct serve {
     struct boot boot;
     struct listener *listener;
     struct discovery *discovery;
+    struct stand_in *stand_in;
     uv_loop_t loop;
     uv_async_t report;
     uv_signal_t sigterm, sigint, sighup;
@@ -426,12 +428,14 @@ static enum err make_worker(struct serve *s, uint32_t number)
         .random_seed = entropy_u64(),
         .gate = &server->gate,
         .waiter = &server->gate.waiters[number],
+        .stand_in = s->stand_in,
         .traffic = &server->traffic,
         .tls = server->tls,
         .peer = replica_take_peer,
         .peer_context = server->replica,
         .dirty = replica_note_dirty,
         .commit = replica_commit,
+        .commit_and_sync = replica_commit_and_sync,
         .dirty_context = server->replica,
         .changed = report_changed,
         .changed_context = s,
@@ -453,6 +457,7 @@ static enum err make_threads(struct serve *s)
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
     if (err == ERR_OK) err = serving_new(wanted, &server->serving);
     if (err == ERR_OK) err = make_replica_and_keeper(s);
+    if (err == ERR_OK && server->settings->durability_sync) err = stand_in_new(&s->stand_in);
     server->workers = mem_alloc_zero(wanted, sizeof(struct worker *));
     server->gate.waiters = aligned_alloc(_Alignof(struct gate_waiter), wanted * sizeof(struct gate_waiter));
     if (!server->workers || !server->gate.waiters) err = ERR_NOMEM;
@@ -513,6 +518,7 @@ static void release(struct serve *s)
     struct server *server = &s->server;
     for (uint32_t i = 0; i < server->workers_count; i++) worker_free(server->workers[i]);
     mem_free(server->workers);
+    stand_in_free(s->stand_in);
     logins_free(server->logins);
     resp_shared_free(server->resp);
     serving_free(server->serving);

@@ -8,6 +8,7 @@
 #include "resp/shared.h"
 #include "server/clock.h"
 #include "server/log.h"
+#include "server/stand_in.h"
 #include "server/turns.h"
 #include "server/verifier.h"
 
@@ -21,8 +22,9 @@
 #define VALUES_ALIVE_MS 15000
 #define COMMIT_HERE_BYTES (256u << 10) /* of commands: more would keep the others waiting for milliseconds */
 #define AWAIT_BYTES_MAX (16u << 10)    /* of commands in a turn: who sends more has more on its way */
+#define HELP_CELLS_MAX 4096u           /* of another's commit at a time: a quarter of a millisecond */
 #define SYNC_QUICK_US 1000u
-#define STAND_US_MAX 1000u
+#define AWAIT_US_MAX 1000u
 
 struct arrival {
     int fd;
@@ -47,7 +49,7 @@ struct worker {
     uv_prepare_t prepare;
     uv_thread_t thread;
     bool is_started;
-    /* The worker's thread only. */
+    /* Who runs the loop only. */
     struct connections connections;
     struct verifier verifier;
     struct turns turns;
@@ -142,11 +144,25 @@ static void arm_heralds(struct worker *w)
 /* When nobody got an answer in this turn, what there is waits for the disk. If that is quick, it is the best time to
  * look away: what comes in meanwhile is committed together, which takes fewer syncs and wake-ups. A disk that is slow
  * this time, or hangs, makes nobody else wait for more than a moment. */
-static void await_sync(struct worker *w, uint64_t wanted)
+static bool may_await_sync(const struct worker *w)
 {
     const unsigned sync_us = atomic_load_explicit(&w->options.gate->sync_us, memory_order_relaxed);
-    if (wanted == GATE_NOTHING || sync_us == 0 || sync_us > SYNC_QUICK_US) return;
-    gate_stand(w->options.gate, w->options.waiter, wanted, STAND_US_MAX * 1000);
+    const bool is_quick = sync_us > 0 && sync_us <= SYNC_QUICK_US;
+    return is_quick && !w->connections.answered && w->turn_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
+}
+
+/* Between two turns, where the loop can be left to the stand-in. To sync here saves two wake-ups, and the journal
+ * thread does not have to find a core. */
+static void sync_fed(struct worker *w)
+{
+    const struct worker_options *o = &w->options;
+    if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(o->keyspace)) return;
+    if (!stand_in_claim(o->stand_in)) return;
+    (void)gate_look_away(o->waiter); /* whoever has the loop next passes the gate, and says anew what he waits for */
+    stand_in_leave(o->stand_in, &w->async, AWAIT_US_MAX);
+    o->commit_and_sync(o->dirty_context);
+    stand_in_return(o->stand_in);
+    connections_pass_gate(&w->connections);
 }
 
 /* What was fed is committed here, where its counters are still in the cache and nobody has to be woken; then its
@@ -155,21 +171,23 @@ static void commit_fed(struct worker *w, bool is_turn_over)
 {
     struct connections *set = &w->connections;
     const bool is_small = set->fed_bytes <= COMMIT_HERE_BYTES;
+    const bool may_stand = is_turn_over && may_await_sync(w);
     w->turn_bytes += set->fed_bytes;
     set->fed_bytes = 0;
-    const bool may_stand = is_turn_over && !set->answered && w->turn_bytes <= AWAIT_BYTES_MAX;
     if (is_turn_over) {
         set->fed = set->answered = false;
         w->turn_bytes = 0;
     }
     if (!keyspace_is_dirty(w->options.keyspace)) return;
+    (void)keyspace_help(w->options.keyspace, HELP_CELLS_MAX); /* its own commit comes after that one */
     if (!is_small) {
         w->options.dirty(w->options.dirty_context);
         return;
     }
     const uint64_t wanted = gate_look_away(w->options.waiter);
     w->options.commit(w->options.dirty_context);
-    if (may_stand) await_sync(w, wanted);
+    if (may_stand && wanted != GATE_NOTHING)
+        gate_stand(w->options.gate, w->options.waiter, wanted, AWAIT_US_MAX * 1000);
     if (!gate_wait_anew(w->options.gate, w->options.waiter, wanted)) connections_pass_gate(set);
 }
 
@@ -193,8 +211,8 @@ static void on_prepare(uv_prepare_t *prepare)
         w->noted = feed_last(feed); /* what is read may turn out to have ended */
         w->options.changed(w->options.changed_context);
     }
-    /* Never while replies wait: they would wait for the pause as well. */
-    if (moderation_pauses(&w->connections.moderation, clock_us()) && !w->connections.waiting) moderation_pause();
+    const uint32_t pause_us = moderation_pause_us(&w->connections.moderation, clock_us());
+    if (!w->connections.waiting) moderation_pause(pause_us); /* replies that wait would wait for the pause as well */
 }
 
 static void take_arrivals(struct worker *w, uint32_t count)
@@ -230,7 +248,7 @@ static void on_async(uv_async_t *async)
 static void run(void *context)
 {
     struct worker *w = context;
-    (void)uv_run(&w->loop, UV_RUN_DEFAULT);
+    while (uv_run(&w->loop, UV_RUN_ONCE)) sync_fed(w);
 }
 
 /* Life */

@@ -283,6 +283,25 @@ def test_who_only_reads_does_not_wait_for_a_disk_that_hangs(cluster):
         assert waiting.result(10) == 101
 
 
+def test_a_node_that_is_to_stop_while_a_sync_hangs_answers_what_it_took_and_ends_well(cluster):
+    """The sync is the worker's own if the disk was quick, and the end then finds the stand-in at its loop."""
+    powered = PoweredNode(cluster, "--workers", "1")
+    node = powered.node.start()
+    writer = node.redis()
+    for _ in range(100):
+        writer.incr("written")
+    with ThreadPoolExecutor(1) as pool:
+        with powered.stuck():
+            waiting = pool.submit(writer.incr, "written")
+            eventually(lambda: node.metric("quipu_increments_total") == 101, 5, "the increment was taken")
+            node.process.signal(signal.SIGTERM)
+            eventually(lambda: "SIGTERM: stopping" in node.log_text(), 5, "it begins to stop")
+            always(lambda: not waiting.done(), 0.5, "nothing is answered that is not on disk")
+        assert waiting.result(10) == 101
+    assert node.wait_end(10) == 0
+    assert node.start().redis().get("written") == b"101"
+
+
 def is_silent(node: Node) -> bool:
     try:
         return node.new_http(0.3).get("/livez").status != 200

@@ -78,7 +78,7 @@ static void test_a_disk_that_was_full_for_a_moment_is_not_full_for_ever(void **s
     assert_ok(keeper_new(&options, &k));
     assert_ok(keeper_start(k));
     struct action first = append_of(1), second = append_of(2);
-    assert_true(keeper_append_here(k, &first));
+    assert_true(keeper_append_here(k, &first, false));
     atomic_store(&is_full_now, true);
     assert_ok(keeper_give(k, &second)); /* or whatever else wakes it */
     assert_true(is_told(true));
