@@ -52,23 +52,31 @@ def visible(durability):
 
 
 def visible_at_half_load(names):
-    """Half of what the three take together when they are asked for all they can."""
+    """Half of what the three take together when they are asked for all they can. Three floor programs get as much."""
     def measure(place, scope):
-        with place.three_nodes("async") as nodes:
+        with place.three_nodes("async") as nodes, place.three_floors() as floors:
             fill_nodes(place, nodes, names)
+            for floor in floors:
+                fill(place, floor, names)
             full, _ = parse_increments(output_of(start(Steady(nodes, names, scope.seconds).words(place))))
-            load = Steady(nodes, names, scope.seconds * 1000, full / 2)
-            times, rates = [], []
-            for _ in range(scope.pairs):
-                program = start(load.words(place))
-                try:
-                    times.append(p99_ms(nodes, scope.arrivals, POLL_SECONDS))
-                finally:
-                    program.terminate()
-                    rates.append(parse_increments(output_of(program))[0])
-        return [Figure("p99", times, note=f"half load is {full / 2000:.0f} k increments/s", wants_idle=True,
-                       doubt=doubt_of_rate(min(rates), full / 2))]
+            taken = [[p99_ms_under(Steady(three, names, scope.seconds * 1000, full / 2), place, scope)
+                      for three in (nodes, floors)] for _ in range(scope.pairs)]
+        (times, rates), (floor_times, _) = (zip(*runs) for runs in zip(*taken))
+        return [Figure("p99", list(times), note=f"half load is {full / 2000:.0f} k increments/s", wants_idle=True,
+                       doubt=doubt_of_rate(min(rates), full / 2)),
+                Figure("p99", list(times), "floor", list(floor_times))]
     return measure
+
+
+def p99_ms_under(load, place, scope):
+    """And the rate that the load had meanwhile."""
+    program = start(load.words(place))
+    try:
+        p99 = p99_ms(load.servers, scope.arrivals, POLL_SECONDS)
+    finally:
+        program.terminate()
+        rate, _ = parse_increments(output_of(program))
+    return p99, rate
 
 
 def p99_ms(nodes, samples, poll_seconds):

@@ -2,7 +2,7 @@
 /* What an HTTP request costs when nothing is done for it: reads it on a loop of libuv, as a node does, finds its end
  * with llhttp, and writes an answer that was made before. So the kernel's share and the loop's, and a parser. With a
  * file the answer may say that something was counted: it leaves when the new value is in the file, which is synced
- * every 10 ms.
+ * within 10 ms.
  *
  *   http_floor PORT ANSWER [FILE]      listens on 127.0.0.1; ANSWER is a file with the bytes of one answer */
 #include "bench/synced_file.h"

@@ -13,6 +13,7 @@ from servers import BenchError, HOST, NODES, wait_until_told
 
 CONNECTIONS_OF_CURVE = (1, 10, 50, 100, 1000)
 COUNTERS_OF_CURVE_MIN = 1000
+FLOOR_TELL_SECONDS = 0.05  # several of its syncs
 HTTP_ROUNDS_MAX = 3  # wrk runs for a second at least
 
 
@@ -70,27 +71,39 @@ def two_workers(load):
     return measure
 
 
+def three_against_one(three, one, one_title, load, scope, settle=lambda: None):
+    """Three generators in both cases: one for each of the three, or all for the one."""
+    ours, theirs = in_turn([load.runner(three, scope.round_seconds, settle),
+                            load.runner([one] * NODES, scope.round_seconds)], scope)
+    return compared(ours, theirs, one_title)
+
+
 def three_nodes(load):
-    """Three generators in both cases: one for each node, or all three for the one."""
     def measure(place, scope):
         with place.three_nodes("async") as nodes, place.quipu("async") as one:
             fill_nodes(place, nodes, load.names)
             fill(place, one, load.names)
-            ours, theirs = in_turn([load.runner(nodes, scope.round_seconds, lambda: wait_until_told(nodes)),
-                                    load.runner([one] * len(nodes), scope.round_seconds)], scope)
-            return compared(ours, theirs, "1 node")
+            return three_against_one(nodes, one, "1 node", load, scope, lambda: wait_until_told(nodes))
     return measure
 
 
-def three_apart(start, load, one_title):
+def three_apart(load):
     """The same load on three that know nothing of each other: what remains of the cost when nothing is told."""
     def measure(place, scope):
         with contextlib.ExitStack() as stack:
-            one, *three = [stack.enter_context(start(place)) for _ in range(1 + NODES)]
+            one, *three = [stack.enter_context(place.quipu("async")) for _ in range(1 + NODES)]
             fill_for(place, (one, *three), load)
-            ours, theirs = in_turn([load.runner(three, scope.round_seconds),
-                                    load.runner([one] * NODES, scope.round_seconds)], scope)
-            return compared(ours, theirs, one_title)
+            return three_against_one(three, one, "1 node", load, scope)
+    return measure
+
+
+def three_floors(load):
+    """What three that do the least there is to do need, against one of them."""
+    def measure(place, scope):
+        with place.three_floors() as three, place.resp_floor("async") as one:
+            fill_for(place, (one, *three), load)
+            return three_against_one(three, one, "1 floor program", load, scope,
+                                     lambda: one.let_run(FLOOR_TELL_SECONDS))
     return measure
 
 

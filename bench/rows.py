@@ -63,11 +63,10 @@ ROWS = [
     Row("http", "POST /increment", rates.http, {"cpu": at_most(1.15)}),
 
     Row("nodes-hot", "3 nodes, INCR of 1,000", rates.three_nodes(Load(1000)), {"cpu": at_most(1.25)}),
-    Row("nodes-apart", "3 nodes that do not know each other, INCR of 1,000",
-        rates.three_apart(lambda place: place.quipu("async"), Load(1000), "1 node")),
-    Row("nodes-floor", "3 floor programs, INCR of 1,000",
-        rates.three_apart(lambda place: place.resp_floor("async"), Load(1000), "1 floor program")),
+    Row("nodes-hot-floor", "3 floor programs, INCR of 1,000", rates.three_floors(Load(1000))),
+    Row("nodes-apart", "3 nodes that do not know each other, INCR of 1,000", rates.three_apart(Load(1000))),
     Row("nodes-random", "3 nodes, INCR of 1 M", rates.three_nodes(RANDOM), {"cpu": at_most(2.5)}),
+    Row("nodes-random-floor", "3 floor programs, INCR of 1 M", rates.three_floors(RANDOM)),
     Row("bytes-hot", "between 3 nodes, 500 k/s on 1,000", cluster.bytes_between(1000), {"bytes": at_most(5)}),
     Row("bytes-random", "between 3 nodes, 500 k/s on 1 M", cluster.bytes_between(MILLION), {"bytes": at_most(40)}),
     Row("visible-async", "shown by both others, idle", cluster.visible("async"), {"p99": at_most(5)}),
@@ -83,7 +82,10 @@ ROWS = [
     Row("memory-nodes-many", "{many}, written on 3 nodes", storage.memory(many, 3), {"memory": at_most(1.5)}),
 
     Row("start", "start with {many} on disk", storage.start_time, {"time": at_most(1.0)}),
-    Row("snapshot", "INCR while a snapshot of {many} is written", storage.snapshot, {"p99.9": at_most(2.0)}),
+    Row("snapshot", "2,000 INCR/s while a snapshot of {many} is written", storage.snapshot(2000),
+        {"p99.9": at_most(2.0)}),
+    Row("snapshot-busy", "5,000 INCR/s while a snapshot of {many} is written", storage.snapshot(5000),
+        {"p99.9": at_most(2.0)}),
     Row("catch-up", "an empty node is told {many}", storage.catch_up, {"load": at_least(0.5)}),
 
     Row("over-counters", "INCR", rates.over_counters),

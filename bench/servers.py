@@ -4,6 +4,7 @@
 import contextlib
 import ctypes
 import errno
+import functools
 import http.client
 import os
 import shlex
@@ -212,6 +213,14 @@ class Floor(Server):
         return False
 
 
+@contextlib.contextmanager
+def three_of(make):
+    """make(port, the ports of the others) is a server."""
+    ports = free_ports(NODES)
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(make(port, [other for other in ports if other != port])) for port in ports]
+
+
 class Workplace:
     """Where the data directories are, and how each kind of server is started."""
 
@@ -239,10 +248,7 @@ class Workplace:
 
     @contextlib.contextmanager
     def three_nodes(self, durability):
-        ports = free_ports(NODES)
-        with contextlib.ExitStack() as stack:
-            nodes = [stack.enter_context(self.quipu(durability, port, [p for p in ports if p != port]))
-                     for port in ports]
+        with three_of(functools.partial(self.quipu, durability)) as nodes:
             for node in nodes:
                 node.wait_for(lambda: node.metrics()["quipu_peers_up"] == NODES - 1, JOIN_SECONDS, "cluster")
             yield nodes
@@ -260,10 +266,15 @@ class Workplace:
                 "--appendonly", *file]))
         return servers
 
-    def resp_floor(self, durability):
+    def resp_floor(self, durability, port=None, peers=()):
         """Does what the answer to an INCR promises, and nothing else."""
-        port, directory = free_ports(1)[0], self.directory("floor")
-        return Server("floor", port, directory, [self.tool("resp_floor"), str(port), durability, "values"])
+        port, directory = port or free_ports(1)[0], self.directory("floor")
+        return Server("floor", port, directory,
+                      [self.tool("resp_floor"), str(port), durability, "values", *map(str, peers)])
+
+    def three_floors(self):
+        """Each tells the others what it has counted, once that is on its disk."""
+        return three_of(functools.partial(self.resp_floor, "async"))
 
     def http_floor(self, answer, *values):
         """Answers each HTTP request with these bytes; with a file, once that has something new."""

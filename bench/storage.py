@@ -17,9 +17,8 @@ LOAD_SECONDS_MAX = 600
 # Shares of the wanted number of counters at which memory is read. A table doubles, so the fullest, the emptiest and one
 # that is just growing are among them.
 FILLS = [2 ** (step / 9 - 1) for step in range(10)]
-CLIENTS_RATE = 5000  # increments a second, without a pipeline, whose latency is watched
 QUIET_SECONDS = 2
-SYNCED_BYTES = bytes(2 << 20)  # at a time, as in a snapshot
+SYNCED_BYTES = bytes(512 << 10)  # at a time, as in a snapshot
 REPLIES_MIN = 1000  # fewer have no p99.9
 PUSH_NAMES, PUSH_NAME_BYTES, PUSH_PAUSE_SECONDS = 50, 1000, 0.001  # so gently that no client waits for it
 
@@ -115,20 +114,19 @@ def latencies_ms(path, began, ended):
             if due < ended * 1e9 and answered > began * 1e9]
 
 
-def write_a_snapshots_worth(place, quipu):
-    """What any snapshot has to do, by another process: as many bytes are written, synced and removed."""
+def write_a_snapshots_worth(place, quipu, seconds):
+    """What any snapshot has to do, by another process: as many bytes are written and synced in as long, and removed."""
     size = sum(entry.stat().st_size for entry in os.scandir(quipu.directory) if entry.name.startswith("snapshot-"))
-    path = os.path.join(place.folder, "bytes")
+    path, writes, began = os.path.join(place.folder, "bytes"), size // len(SYNCED_BYTES) + 1, time.monotonic()
     with open(path, "wb", buffering=0) as file:
-        for _ in range(size // len(SYNCED_BYTES) + 1):
-            began = time.monotonic()
+        for done in range(1, writes + 1):
             file.write(SYNCED_BYTES)
             os.fdatasync(file.fileno())
-            quipu.let_run(time.monotonic() - began)
+            quipu.let_run(began + seconds * done / writes - time.monotonic())
     os.unlink(path)
 
 
-def latencies_without_and_with(place, quipu, names):
+def latencies_without_and_with(place, quipu, names, rate):
     """Three lists: with nothing else, with a snapshot, and with another process that writes as much."""
     path = os.path.join(place.folder, "times")
 
@@ -137,7 +135,7 @@ def latencies_without_and_with(place, quipu, names):
     quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot")
     os.sync()
     quipu.let_run(SETTLE_SECONDS)  # a disk is slow for a while after much was removed
-    program = start(Steady([quipu], names, LOAD_SECONDS_MAX, CLIENTS_RATE, 1).words(place, "--times", path))
+    program = start(Steady([quipu], names, LOAD_SECONDS_MAX, rate, 1).words(place, "--times", path))
     try:
         quipu.let_run(QUIET_SECONDS / 4)
         quiet = time.monotonic()
@@ -148,7 +146,7 @@ def latencies_without_and_with(place, quipu, names):
         quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot", 0.001)
         quipu.wait_for(lambda: quipu.metrics()["quipu_snapshots_total"] > snapshots, LOAD_SECONDS_MAX, "its end")
         ended = time.monotonic()
-        write_a_snapshots_worth(place, quipu)
+        write_a_snapshots_worth(place, quipu, ended - began)
         written = time.monotonic()
     finally:
         program.terminate()
@@ -156,15 +154,18 @@ def latencies_without_and_with(place, quipu, names):
     return latencies_ms(path, quiet, pushed), latencies_ms(path, began, ended), latencies_ms(path, ended, written)
 
 
-def snapshot(place, scope):
-    with place.quipu("async") as quipu:
-        fill(place, quipu, scope.many)
-        taken = [latencies_without_and_with(place, quipu, scope.many) for _ in range(scope.pairs)]
-    fewest = min(len(during) for _, during, _ in taken)
-    quiet, during, beside = ([quantile(times, 0.999) for times in kind] for kind in zip(*taken))
-    return [Figure("p99.9", during, "no snapshot", quiet, allowance=2, wants_idle=True,
-                   doubt=f"only {fewest} replies came during a snapshot" * (fewest < REPLIES_MIN)),
-            Figure("p99.9", during, "floor: another writes as much", beside)]
+def snapshot(rate):
+    """Of so many increments a second, without a pipeline, the latency is watched."""
+    def measure(place, scope):
+        with place.quipu("async") as quipu:
+            fill(place, quipu, scope.many)
+            taken = [latencies_without_and_with(place, quipu, scope.many, rate) for _ in range(scope.pairs)]
+        fewest = min(len(during) for _, during, _ in taken)
+        quiet, during, beside = ([quantile(times, 0.999) for times in kind] for kind in zip(*taken))
+        return [Figure("p99.9", during, "no snapshot", quiet, allowance=2, wants_idle=True,
+                       doubt=f"only {fewest} replies came during a snapshot" * (fewest < REPLIES_MIN)),
+                Figure("p99.9", during, "floor: another writes as much", beside)]
+    return measure
 
 
 # --- Catching up
