@@ -104,13 +104,17 @@ static void test_a_commit_without_memory_is_finished_by_a_second_call(void **sta
     for (int i = 0; i < 300; i++) {
         snprintf(name, sizeof name, "%d", i);
         add(f, name, 1);
+        const struct bytes bytes = bytes_of_text(name);
+        const struct change set = { .kind = CHANGE_SET }; /* to encode that takes memory, in the middle of a list */
+        struct changed changed;
+        if (i % 50 == 1) assert_ok(keyspace_change(f->keyspace, hash_of(f, bytes), bytes, &set, &changed));
     }
     struct commit c = { .number = 1, .seq_first = 1 };
     struct block_head head = { .kind = BLOCK_DELTA, .replica = fixture_id(OWN), .from = 0 };
     block_begin(&c.block, &c.out, &head);
     uint32_t calls = 0, rose = 0, last = 0;
     for (enum err err = ERR_NOMEM; err != ERR_OK; calls++) {
-        mem_fail_at(calls % 2 + 1);
+        mem_fail_at(calls % 3 + 1);
         err = commit_take_again(f, &c);
         mem_fail_at(0);
         rose += c.batch.count > last;
@@ -126,7 +130,7 @@ static void test_a_commit_without_memory_is_finished_by_a_second_call(void **sta
         assert_true(calls < 100);
     }
     assert_true(calls > 2);
-    assert_true(rose > 1); /* whole shards were kept from one call to the next */
+    assert_true(rose > 1); /* entries were kept from one call to the next */
     assert_int_equal(c.batch.count, 300);
     assert_ok(block_check(buffer_view(&c.out)));
     for (uint32_t i = 0; i < 300; i++) assert_int_equal(c.batch.items[i].seq, i + 1);
