@@ -223,7 +223,9 @@ static bool strike_life(struct run *r, enum fault fault)
     if (fault == FAULT_START) return start(r, run_draw(r, nodes_of(r)));
     if (fault == FAULT_ADD) {
         if (nodes_of(r) >= r->nodes_max) return false;
-        return start(r, sim_add_node(s));
+        const uint32_t added = sim_add_node(s);
+        machine_of(r, added)->is_newcomer = s->options.tidies;
+        return start(r, added);
     }
     uint32_t node = any_up(r);
     if (node == UINT32_MAX) return false;

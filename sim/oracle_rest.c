@@ -137,7 +137,8 @@ bool oracle_is_at_rest(struct sim *s, char problem[PROBLEM_BYTES])
 
 bool oracle_catches_up(const struct sim *s, uint32_t node)
 {
-    return !s->rests && (s->options.catches_up || sim_machine(s, node)->catches_up);
+    const struct machine *m = sim_machine(s, node);
+    return !s->rests && (s->options.catches_up || m->catches_up || m->is_newcomer);
 }
 
 /* --- once it is at rest --- */

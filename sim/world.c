@@ -132,6 +132,7 @@ static void carry_out_one(struct sim *s, uint32_t node, struct action *a)
         break;
     case ACTION_NOTICE:
         note(s, node, &a->as.notice);
+        if (a->as.notice.kind == NOTICE_CAUGHT_UP) sim_machine(s, node)->is_newcomer = false;
         break;
     case ACTION_ORDERED:
         sim_machine(s, node)->orders_answered++;

@@ -46,6 +46,7 @@ struct machine {
     struct disk *disk, *image; /* image: an earlier state of the disk, kept to go back to */
     struct restored restored, image_restored;
     bool catches_up;      /* it began with an empty disk: until all agree it may show what others have let go of */
+    bool is_newcomer;     /* it was added: the same holds until it has caught up for the first time */
     bool is_forked;       /* it went back to that, its disk was copied or is a copy, or was damaged */
     uint32_t lives_apart; /* that began since then, or since the image: each may leave a replica id of its own */
     struct node *node;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keyspace, the replica thread's side: commits go out, foreign entries come in, replicas are split. Nobody else calls
- * this; keyspace.h has the invariants. */
+ * this, but who has the turn at the node in its place; keyspace.h has the invariants. */
 #ifndef QUIPU_COUNT_KEYSPACE_REPLICA_H
 #define QUIPU_COUNT_KEYSPACE_REPLICA_H
 

@@ -17,7 +17,7 @@
  *      at each start, with the same outcome, until a snapshot stands in the place of all that was before it; then it
  *      is kept under another name, for whoever wants to look at it.
  *
- * Owned by one thread, the journal thread, except where noted. No file handle, no clock: see storage.h. */
+ * For one thread at a time, mostly the journal thread, except where noted. No file, no clock: see storage.h. */
 #ifndef QUIPU_JOURNAL_JOURNAL_H
 #define QUIPU_JOURNAL_JOURNAL_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* jobs: what the replica thread wants of the journal thread, in order. Not locked: its users are. */
+/* jobs: what the node wants of the journal thread, in order. Not locked: its users are. */
 #ifndef QUIPU_SERVER_JOBS_H
 #define QUIPU_SERVER_JOBS_H
 

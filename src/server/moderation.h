@@ -7,8 +7,8 @@
  *  (1) Clients are counted, not requests: those few who wait for each answer before they ask again would only lose.
  *  (2) A turn that has served enough of them is not followed by a pause, so a worker that is behind never pauses.
  *  (3) Who sends long pipelines has chosen throughput. While nobody else speaks, fewer of these are enough and the
- *      pause is a quarter of a millisecond; but only if each takes about a millisecond anyway to come again. That may
- * be because of this worker, who then finds most of them in each turn: half of them are enough for (2). */
+ *      pause is a quarter of a millisecond; but only if each takes about a millisecond anyway to come again. For them a
+ *      turn that has served half of the clients is enough for (2). */
 #ifndef QUIPU_SERVER_MODERATION_H
 #define QUIPU_SERVER_MODERATION_H
 
