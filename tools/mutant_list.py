@@ -664,7 +664,8 @@ MUTANTS = (
         "a peer is counted for a write once it has the counter, not once it knows of a later seq",
         "src/node/acks.c",
         "return m->checked && l->whole >= mark.seq;\n",
-        "return m->checked && m->confirmed >= mark.seq;\n"),
+        "return m->checked && m->confirmed >= mark.seq;\n",
+        always=("SLOW",), large=True),
     Mutant(
         "leave_before_it_is_safe",
         "a node leaves when peers have its entries on disk, not when they have heard of them",
