@@ -110,8 +110,7 @@ uint64_t journal_snapshot_bytes(const struct journal *j);
 #define JOURNAL_WHOLE UINT64_MAX
 typedef void journal_file_visitor(void *context, const char *name, const char *name_damaged, uint64_t written);
 void journal_files(const struct journal *j, journal_file_visitor *visitor, void *context);
-/* Whether a recovery reads files of this name. */
-bool journal_reads(const char *name);
+bool journal_reads(const char *name); /* whether a recovery reads files of this name */
 
 /* --- Snapshots: fuzzy, written in slices while others go on ---
  * journal_rotate: what is appended from now on goes to a new segment, whose number is returned. When all that was
@@ -145,5 +144,6 @@ MUST_USE enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *re
 uint64_t snapshot_unsynced_bytes(const struct snapshot *s);
 MUST_USE enum err snapshot_sync(struct snapshot *s);
 bool snapshot_remove_next(struct snapshot *s); /* a file that it has replaced; false: not to be called again */
+bool snapshot_next_replaced(const struct snapshot *s, char ret_name[STORAGE_NAME_MAX]); /* which; false: none is left */
 
 #endif

@@ -214,17 +214,30 @@ enum err snapshot_finish(struct snapshot *s)
     return ERR_OK;
 }
 
+bool snapshot_next_replaced(const struct snapshot *s, char ret_name[STORAGE_NAME_MAX])
+{
+    REQUIRE(s->is_finished);
+    if (s->replaced.snapshot > 0)
+        name_of(NAME_SNAPSHOT, s->replaced.snapshot, ret_name);
+    else
+        name_of(NAME_SEGMENT, s->replaced.segment, ret_name);
+    return s->replaced.snapshot > 0 || s->replaced.segments > 0;
+}
+
 /* Does what it can: snapshot_free finds out what is gone, and what is not. */
 bool snapshot_remove_next(struct snapshot *s)
 {
-    REQUIRE(s->is_finished);
-    const struct journal *j = s->options.journal; /* for its storage alone */
-    const uint64_t snapshot = s->replaced.snapshot;
-    s->replaced.snapshot = 0;
-    if (snapshot > 0) return remove_numbered(j, NAME_SNAPSHOT, snapshot) == ERR_OK;
-    if (s->replaced.segments == 0) return false;
-    s->replaced.segments--;
-    return remove_numbered(j, NAME_SEGMENT, s->replaced.segment++) == ERR_OK;
+    char name[STORAGE_NAME_MAX];
+    if (!snapshot_next_replaced(s, name)) return false;
+    if (s->replaced.snapshot > 0) {
+        s->replaced.snapshot = 0;
+    } else {
+        s->replaced.segments--;
+        s->replaced.segment++;
+    }
+    const struct storage *storage = &s->options.journal->storage;
+    const enum err err = storage->ops->remove(storage->disk, name);
+    return err == ERR_OK || err == ERR_NOT_FOUND;
 }
 
 void snapshot_free(struct snapshot *s)
