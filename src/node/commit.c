@@ -273,16 +273,26 @@ static void commit_offer(struct node *n, struct commit *c)
     (void)fresh_add(&n->fresh, shared_hold(c->frame), c->seq_from, c->seq_to, false);
 }
 
-static void commit_publish(struct node *n, struct commit *c)
+/* A node that knows of nobody keeps no places: whoever comes has nothing, and needs a sweep anyway. */
+static void note_places(struct node *n, const struct commit *c)
 {
-    keyspace_publish(n->keyspace, &c->batch);
-    acks_synced(n, c->number, c->seq_to);
     struct recent *recent = &sync_of(n, n->own)->recent;
+    if (c->batch.count > 0 && n->links_count == 0 && membership_is_alone(&n->members)) {
+        recent_forget(recent, c->seq_to);
+        return;
+    }
     for (uint32_t i = 0; i < c->batch.count; i++) {
         const struct batch_item *item = &c->batch.items[i];
         recent_add(recent, item->seq, item->cell);
         if (n->links_count > 0) recent_supersede(recent, item->superseded);
     }
+}
+
+static void commit_publish(struct node *n, struct commit *c)
+{
+    keyspace_publish(n->keyspace, &c->batch);
+    acks_synced(n, c->number, c->seq_to);
+    note_places(n, c);
     if (c->batch.count > 0) {
         replicas_raise_known(n->replicas, n->own, c->seq_to, n->nonce);
         replicas_raise_durable(n->replicas, n->own, c->seq_to);

@@ -38,8 +38,8 @@
 #include "node/tidy.h"
 
 #define LINK_WINDOW_BYTES (32u << 10) /* bulk waits while more than this has not left the process */
-#define PACE_MS 8u                    /* a busy link gets at most one burst of fresh blocks in this time, */
-#define CONFIRM_MS 50u                /* and one digest that says what of them is on disk */
+#define PACE_MS 8u                    /* under `sync` a busy link gets at most one burst of fresh blocks in this time */
+#define CONFIRM_MS 50u                /* it gets at most one digest in this time that says what of them is on disk */
 /* Larger entries of peers are refused. A block is cut after the entry that reaches the goal, so whatever came in can go
  * out again in one frame. */
 #define PEER_ENTRY_BYTES_MAX (FRAME_BODY_BYTES_MAX - (64u << 10))

@@ -368,6 +368,11 @@ bool node_takes_bytes(const struct node *n)
     return waiting < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
 }
 
+bool node_awaits_snapshot(const struct node *n)
+{
+    return n->splits_due || n->salvage.is_unrepaired;
+}
+
 uint64_t node_view_version(const struct node *n)
 {
     return n->view_version + n->members.version;

@@ -62,6 +62,8 @@ MUST_USE enum err node_step(struct node *n, const struct event *event, struct ac
 uint64_t node_wake_at_ms(const struct node *n);
 /* False while so much from peers waits to be written that no more should be read from links. */
 bool node_takes_bytes(const struct node *n);
+/* More than room on the disk depends on the end of a snapshot: a split cannot be made before, or damage is mended. */
+bool node_awaits_snapshot(const struct node *n);
 
 /* Rises whenever the peer list, a member's state, readiness or stopping changed. */
 uint64_t node_view_version(const struct node *n);

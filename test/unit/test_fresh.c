@@ -144,6 +144,38 @@ static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_not
     stage_free(s);
 }
 
+static void test_under_async_each_sync_is_followed_by_its_burst_at_once(void **state)
+{
+    (void)state;
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, 0);
+    struct frame frame;
+    commit_names(&s->w, 0, NAMES);
+    assert_false(lone_hears(other, FRAME_BLOCK, &frame));
+    s->w.node->durability_sync = false;
+    commit_names(&s->w, NAMES, NAMES);
+    assert_true(lone_hears(other, FRAME_BLOCK, &frame));
+    stage_free(s);
+}
+
+static void test_a_node_that_was_alone_has_kept_no_places_and_tells_all(void **state)
+{
+    (void)state;
+    struct stage *s = calloc(1, sizeof *s);
+    struct frame frame;
+    uint64_t entries = 0;
+    assert_non_null(s);
+    assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
+    commit_names(&s->w, 0, NAMES);
+    assert_null(sync_of(s->w.node, s->w.node->own)->recent.places);
+    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_run_ms(&s->w, 10 * PACE_MS));
+    while (lone_hears(s->good, FRAME_BLOCK, &frame)) entries += head_of(frame.body).count;
+    assert_int_equal(entries, NAMES);
+    check_serves(s);
+    stage_free(s);
+}
+
 /* --- Compressed frames that come in --- */
 
 static struct shared *compressed_block(void)
@@ -248,6 +280,8 @@ int main(void)
         cmocka_unit_test(test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it),
         cmocka_unit_test(test_who_asks_again_gets_what_is_there_now),
         cmocka_unit_test(test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing),
+        cmocka_unit_test(test_under_async_each_sync_is_followed_by_its_burst_at_once),
+        cmocka_unit_test(test_a_node_that_was_alone_has_kept_no_places_and_tells_all),
         cmocka_unit_test(test_a_compressed_block_counts_and_a_cut_one_ends_its_link),
         cmocka_unit_test(test_a_compressed_block_cut_anywhere_or_of_another_length_is_damage),
         cmocka_unit_test(test_what_gains_nothing_is_not_compressed_and_no_memory_is_an_error),
