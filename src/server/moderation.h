@@ -7,8 +7,9 @@
  *  (1) Clients are counted, not requests: those few who wait for each answer before they ask again would only lose.
  *  (2) A turn that has served enough of them is not followed by a pause, so a worker that is behind never pauses.
  *  (3) Who sends long pipelines has chosen throughput. While nobody else speaks, fewer of these are enough and the
- *      pause is a quarter of a millisecond; but only if each takes about a millisecond anyway to come again. For them a
- *      turn that has served half of the clients is enough for (2). */
+ *      pause is as long as eight of them need to come, up to 0.6 ms: so each of several workers has as much to commit
+ *      as one would. But only if each takes about a millisecond anyway to come again. For them a turn that has served
+ *      half of the clients is enough for (2). */
 #ifndef QUIPU_SERVER_MODERATION_H
 #define QUIPU_SERVER_MODERATION_H
 
@@ -22,7 +23,8 @@
 #define MODERATION_PAUSE_US 50u         /* to which Linux adds up to 50 */
 #define MODERATION_BULK_BYTES_MIN 1024u /* of a read: some thirty commands */
 #define MODERATION_BULK_CLIENTS_MIN 6u
-#define MODERATION_BULK_PAUSE_US 200u
+#define MODERATION_BULK_AWAITED 8u
+#define MODERATION_BULK_PAUSE_US_MAX 550u
 
 /* Zero-initialised is ready for use. */
 struct moderation {
@@ -44,12 +46,20 @@ static inline void moderation_note(struct moderation *m, uint64_t *heard, bool i
     m->turn_reads++;
 }
 
+/* clients: in a window. */
+static inline uint32_t moderation_bulk_pause_us(uint64_t clients)
+{
+    const uint64_t us = MODERATION_BULK_AWAITED * MODERATION_WINDOW_US / clients;
+    return us < MODERATION_BULK_PAUSE_US_MAX ? (uint32_t)us : MODERATION_BULK_PAUSE_US_MAX;
+}
+
 static inline void moderation_judge(struct moderation *m, uint64_t window_us)
 {
     const uint64_t clients = (uint64_t)m->clients * MODERATION_WINDOW_US / window_us;
     const bool are_leisurely = m->reads - m->clients <= m->clients / 4;
     const bool is_bulk = m->bulk_reads == m->reads && are_leisurely && clients >= MODERATION_BULK_CLIENTS_MIN;
-    m->pause_us = is_bulk ? MODERATION_BULK_PAUSE_US : clients >= MODERATION_CLIENTS_MIN ? MODERATION_PAUSE_US : 0;
+    m->pause_us = clients >= MODERATION_CLIENTS_MIN ? MODERATION_PAUSE_US : 0;
+    if (is_bulk) m->pause_us = moderation_bulk_pause_us(clients);
     m->enough = is_bulk && m->clients / 2 < MODERATION_TURN_READS ? m->clients / 2 : MODERATION_TURN_READS;
 }
 

@@ -75,11 +75,13 @@ static void test_who_comes_after_a_crowd_has_gone_does_not_wait(void **state)
     assert_int_equal(paused_by(&m, &now_us, (struct crowd){ 1, 0, 1, 20 }), 0);
 }
 
-static void test_long_pipelines_are_gathered_for_longer(void **state)
+static void test_long_pipelines_are_gathered_for_longer_the_fewer_come(void **state)
 {
     (void)state;
-    const uint32_t always_us = TURNS * MODERATION_BULK_PAUSE_US;
-    assert_in_range(paused_at_first((struct crowd){ 10, 10, 1, 100 }), always_us * 9 / 10, always_us);
+    const uint32_t longest_us = TURNS * MODERATION_BULK_PAUSE_US_MAX;
+    const uint32_t of_forty_us = TURNS * MODERATION_BULK_AWAITED * MODERATION_WINDOW_US / 40;
+    assert_in_range(paused_at_first((struct crowd){ 10, 10, 1, 100 }), longest_us * 9 / 10, longest_us);
+    assert_in_range(paused_at_first((struct crowd){ 40, 40, 1, 25 }), of_forty_us * 9 / 10, of_forty_us);
 }
 
 static void test_one_client_without_a_pipeline_does_not_wait_for_those_with(void **state)
@@ -108,7 +110,7 @@ int main(void)
         cmocka_unit_test(test_many_clients_that_speak_seldom_never_wait),
         cmocka_unit_test(test_a_worker_that_is_behind_does_not_pause),
         cmocka_unit_test(test_who_comes_after_a_crowd_has_gone_does_not_wait),
-        cmocka_unit_test(test_long_pipelines_are_gathered_for_longer),
+        cmocka_unit_test(test_long_pipelines_are_gathered_for_longer_the_fewer_come),
         cmocka_unit_test(test_one_client_without_a_pipeline_does_not_wait_for_those_with),
         cmocka_unit_test(test_pipelines_that_come_again_at_once_do_not_wait),
         cmocka_unit_test(test_pipelines_that_are_slow_because_of_the_worker_do_not_wait),
