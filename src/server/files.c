@@ -140,6 +140,11 @@ void files_close(struct files *f)
     mem_free(f);
 }
 
+int files_directory(const struct files *f)
+{
+    return f->directory;
+}
+
 int files_last_error(const struct files *f)
 {
     return atomic_load_explicit(&f->last_error, memory_order_relaxed);

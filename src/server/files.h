@@ -30,6 +30,8 @@ struct storage files_storage(struct files *f);
 struct storage files_storage_to_look(struct files *f);
 /* Any thread: a descriptor to read a file with, and its length. Below 0: an error of libuv. */
 int files_descriptor(const struct files *f, const char *name, uint64_t *ret_bytes);
+/* The descriptor of the directory, which stays its own. */
+int files_directory(const struct files *f);
 /* errno of the operation that failed last, on any thread; 0 if none did. */
 int files_last_error(const struct files *f);
 

@@ -6,6 +6,8 @@
 #include "server/histogram.h"
 #include "server/jobs.h"
 #include "server/log.h"
+#include "server/remains.h"
+#include "server/syncer.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -13,10 +15,12 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define SYNC_PERIOD_MS 8      /* the timer may be late by one, and a sync takes one: 10 are promised */
-#define SYNC_SLOW_NS 50000000 /* a disk on which even a write may have to wait */
+#define SYNC_PERIOD_NS 8000000 /* the syncer may be late by a millisecond, and a sync takes one: 10 are promised */
+#define SYNC_SLOW_NS 50000000  /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
-#define SLICE_CELLS 4096 /* of a snapshot: half a millisecond */
+#define SLICE_CELLS 2048 /* of a snapshot: a quarter of a millisecond */
+#define REST_LONG 15u    /* times as long as the work before it */
+#define REST_SHORT 1u
 #define REST_NS_MAX 50000000
 #define SNAPSHOT_UNSYNCED_BYTES_MAX (512u << 10) /* a sync of the journal may have to wait for so much */
 
@@ -27,32 +31,30 @@ struct keeper {
     uv_async_t async;
     uv_thread_t thread;
     bool is_started;
+    struct syncer *syncer; /* NULL under `sync` */
 
     uv_mutex_t lock;
     struct jobs given;  /* under the lock */
     bool is_quit_asked; /* under the lock */
 
-    /* The rest belongs to whoever has the turn: the journal thread in each of its callbacks, or who writes here.
-     * Handles are touched by the journal thread only. */
+    /* The rest belongs to whoever has the turn: the journal thread in each of its callbacks, who writes here, or
+     * the syncer. Handles are touched by the journal thread only. */
     uv_mutex_t turn;
     struct jobs jobs;  /* taken from given and not done yet */
     uint64_t appended; /* last append handed to the journal */
     bool is_stuck;     /* there was no room to write it */
     struct keeper_progress progress;
-    uv_timer_t sync_timer, retry_timer;
-    uv_work_t sync_work;
-    struct journal_sync sync; /* while is_syncing: read by the pool's thread */
-    enum err sync_result;
-    uint64_t sync_append, sync_began_ns, sync_ended_ns;
-    bool is_syncing, is_quitting, has_synced;
-    bool is_sync_due;          /* the journal thread will look what is to be synced */
+    bool has_reported; /* in this turn, and nobody has heeded it */
+    uv_timer_t retry_timer;
+    uint64_t sync_began_ns; /* 0: the syncer has none under way */
+    bool is_quitting;
     struct snapshot *snapshot; /* the pool's, but for the moments between its stages */
     uv_work_t snapshot_work;
     enum err snapshot_result;
-    atomic_bool is_snapshot_called_off;
+    atomic_bool is_snapshot_called_off, is_snapshot_awaited, is_room_awaited;
     bool was_all_durable;
 
-    /* Written by the journal thread, read by all. */
+    /* Written under the turn, read by all. */
     atomic_uint_fast64_t bytes, snapshot_bytes, written_here;
     struct histogram sync_times;
     struct stats stats;
@@ -93,12 +95,23 @@ static void report(struct keeper *k)
     k->options.progress(k->options.context, &k->progress);
     k->progress.has_rotated = false;
     k->progress.has_snapshot_ended = false;
+    k->has_reported = true;
+}
+
+/* What comes of a report may take a millisecond, in which others can write and sync. */
+static void turn_give(struct keeper *k, bool may_work)
+{
+    const bool has_reported = k->has_reported;
+    k->has_reported = false;
+    uv_mutex_unlock(&k->turn);
+    if (has_reported) k->options.heed(k->options.context, may_work);
 }
 
 /* Whoever is told that the disk is full hands out no appends any more, so that trying again is up to us. */
 static void tell(struct keeper *k)
 {
     k->progress.is_full = journal_is_full(k->journal) || k->is_stuck;
+    atomic_store(&k->is_room_awaited, k->progress.is_full);
     report(k);
     if (k->progress.is_full) retry_later(k);
 }
@@ -125,62 +138,32 @@ static void sync_now(struct keeper *k)
     k->progress.synced = k->progress.written;
 }
 
-static void sync_beside(struct keeper *k);
-static void quit_if_done(struct keeper *k);
-
-static void in_pool_sync(uv_work_t *work)
+/* On the syncer's thread, while others go on writing. What it makes durable is for the peers, so that is left to the
+ * thread that has the links. */
+static bool sync_beside(void *context)
 {
-    struct keeper *k = work->data;
-    k->sync_result = k->options.storage.ops->sync(k->sync.file);
-    k->sync_ended_ns = uv_hrtime();
-    if (k->sync_result != ERR_OK) keeper_die(k, "fdatasync", k->sync_result); /* here, where errno was kept */
-}
-
-static void after_sync(uv_work_t *work, int status)
-{
-    struct keeper *k = work->data;
-    REQUIRE(status == 0);
+    struct keeper *k = context;
+    struct journal_sync sync;
     uv_mutex_lock(&k->turn);
-    k->is_syncing = false;
-    journal_sync_end(k->journal, &k->sync);
-    note_sync_time(k, k->sync_began_ns, k->sync_ended_ns);
-    if (k->sync_append > k->progress.synced) k->progress.synced = k->sync_append;
-    tell(k);
-    sync_beside(k);
-    quit_if_done(k);
-    uv_mutex_unlock(&k->turn);
-}
-
-static void on_sync_timer(uv_timer_t *timer)
-{
-    struct keeper *k = timer->data;
-    uv_mutex_lock(&k->turn);
-    sync_beside(k);
-    uv_mutex_unlock(&k->turn);
-}
-
-/* Begins a sync in the pool when the time has come, or arms the timer for it. */
-static void sync_beside(struct keeper *k)
-{
-    k->is_sync_due = false;
-    if (k->is_syncing || k->is_quitting || k->progress.synced == k->progress.written) return;
-    uint64_t since_ms = (uv_hrtime() - k->sync_began_ns) / 1000000;
-    if (k->has_synced && since_ms < SYNC_PERIOD_MS) {
-        uv_update_time(&k->loop);
-        REQUIRE(uv_timer_start(&k->sync_timer, on_sync_timer, SYNC_PERIOD_MS - since_ms, 0) == 0);
-        k->is_sync_due = true;
-        return;
+    const uint64_t written = k->progress.written;
+    const bool has_blocks = journal_sync_begin(k->journal, &sync); /* or a rotation has synced them */
+    if (has_blocks) {
+        k->sync_began_ns = uv_hrtime();
+        uv_mutex_unlock(&k->turn);
+        const enum err err = k->options.storage.ops->sync(sync.file);
+        if (err != ERR_OK) keeper_die(k, "fdatasync", err);
+        const uint64_t ended_ns = uv_hrtime();
+        uv_mutex_lock(&k->turn);
+        journal_sync_end(k->journal, &sync);
+        note_sync_time(k, k->sync_began_ns, ended_ns);
+        k->sync_began_ns = 0;
     }
-    k->sync_append = k->progress.written;
-    k->sync_began_ns = uv_hrtime();
-    k->has_synced = true;
-    if (!journal_sync_begin(k->journal, &k->sync)) { /* a rotation has synced it all */
-        k->progress.synced = k->sync_append;
-        tell(k);
-        return;
+    if (written > k->progress.synced) {
+        k->progress.synced = written;
+        report(k);
     }
-    k->is_syncing = true;
-    REQUIRE(uv_queue_work(&k->loop, &k->sync_work, in_pool_sync, after_sync) == 0);
+    turn_give(k, false);
+    return has_blocks;
 }
 
 /* Write */
@@ -199,16 +182,19 @@ static bool write_appended(struct keeper *k)
     tell(k);
     if (err != ERR_OK) return false;
     if (k->options.durability_sync) {
+        k->options.heed(k->options.context, true); /* what peers have sent is shown, however long the disk takes */
         sync_now(k);
         gate_raise(k->options.gate, k->progress.synced);
         tell(k);
     } else {
-        sync_beside(k);
+        syncer_ask(k->syncer);
     }
     return true;
 }
 
 /* Snapshot */
+
+static void quit_if_done(struct keeper *k);
 
 static void snapshot_end(struct keeper *k, enum err result)
 {
@@ -219,19 +205,51 @@ static void snapshot_end(struct keeper *k, enum err result)
     tell(k);
 }
 
-/* A snapshot takes a quarter of a core: after each piece of work it rests three times as long. */
-static void snapshot_rest(const struct keeper *k, uint64_t began_ns)
+/* How far a stage of a snapshot is, against the journal. */
+struct pace {
+    uint64_t journal_bytes; /* ever written, when it began */
+    uint64_t done_bytes;
+    uint64_t began_ns; /* the present piece of work */
+};
+
+static struct pace pace_begin(const struct keeper *k)
 {
-    const uint64_t rest_ns = 3 * (uv_hrtime() - began_ns);
+    return (struct pace){ .journal_bytes = stats_get(&k->stats, STAT_journal_bytes), .began_ns = uv_hrtime() };
+}
+
+/* A snapshot takes a sixteenth of a core; but half of one while something waits for it, or while it has not done twice
+ * as many bytes as the journal has grown by: no deleted counter is dropped meanwhile, so there must be time between. */
+static void pace_rest(const struct keeper *k, struct pace *p)
+{
+    const uint64_t grown_bytes = stats_get(&k->stats, STAT_journal_bytes) - p->journal_bytes;
+    const bool is_awaited = atomic_load(&k->is_snapshot_awaited) || atomic_load(&k->is_room_awaited);
+    const bool hurries = is_awaited || p->done_bytes < 2 * grown_bytes;
+    const uint64_t rest_ns = (hurries ? REST_SHORT : REST_LONG) * (uv_hrtime() - p->began_ns);
     const struct timespec rest = { .tv_nsec = (long)(rest_ns < REST_NS_MAX ? rest_ns : REST_NS_MAX) };
     if (!atomic_load(&k->is_snapshot_called_off)) (void)nanosleep(&rest, NULL); /* a signal may cut it short */
+    p->began_ns = uv_hrtime();
+}
+
+/* A byte that is removed counts as an eighth of one that is written. */
+static void pace_removed(const struct keeper *k, struct pace *p)
+{
+    p->done_bytes += REMAINS_PIECE_BYTES / 8;
+    pace_rest(k, p);
 }
 
 static void in_pool_remove(uv_work_t *work)
 {
     const struct keeper *k = work->data;
-    for (uint64_t began_ns = uv_hrtime(); snapshot_remove_next(k->snapshot); began_ns = uv_hrtime())
-        snapshot_rest(k, began_ns);
+    struct pace pace = pace_begin(k);
+    char name[STORAGE_NAME_MAX];
+    for (bool is_gone = true; is_gone && snapshot_next_replaced(k->snapshot, name);) {
+        struct remains remains = { .fd = -1 };
+        if (k->options.files) remains = remains_hold(files_directory(k->options.files), name);
+        is_gone = snapshot_remove_next(k->snapshot);
+        while (remains_shrink(&remains)) pace_removed(k, &pace);
+        remains_release(&remains);
+        pace_removed(k, &pace);
+    }
 }
 
 static void after_remove(uv_work_t *work, int status)
@@ -241,21 +259,24 @@ static void after_remove(uv_work_t *work, int status)
     uv_mutex_lock(&k->turn);
     snapshot_end(k, ERR_OK);
     quit_if_done(k);
-    uv_mutex_unlock(&k->turn);
+    turn_give(k, true);
 }
 
 /* All of it reaches the disk bit by bit while appends go on; snapshot_finish, for which they wait, has little to do. */
 static void in_pool_walk(uv_work_t *work)
 {
     struct keeper *k = work->data;
+    struct pace pace = pace_begin(k);
     enum err err = ERR_OK;
     for (bool is_walked = false; !is_walked && err == ERR_OK;) {
-        const uint64_t began_ns = uv_hrtime();
+        const uint64_t before = snapshot_unsynced_bytes(k->snapshot);
         err =
             atomic_load(&k->is_snapshot_called_off) ? ERR_CLOSED : snapshot_step(k->snapshot, SLICE_CELLS, &is_walked);
-        const bool is_due = is_walked || snapshot_unsynced_bytes(k->snapshot) >= SNAPSHOT_UNSYNCED_BYTES_MAX;
-        if (!is_walked) snapshot_rest(k, began_ns);
-        if (err == ERR_OK && is_due) err = snapshot_sync(k->snapshot); /* no work: a slow disk is slow enough */
+        const uint64_t unsynced = snapshot_unsynced_bytes(k->snapshot);
+        pace.done_bytes += unsynced - before;
+        if (!is_walked) pace_rest(k, &pace);
+        if (err == ERR_OK && (is_walked || unsynced >= SNAPSHOT_UNSYNCED_BYTES_MAX)) err = snapshot_sync(k->snapshot);
+        pace.began_ns = uv_hrtime(); /* to wait is no work: a slow disk is slow enough */
     }
     k->snapshot_result = err;
 }
@@ -278,7 +299,7 @@ static void after_walk(uv_work_t *work, int status)
         snapshot_end(k, err);
     }
     quit_if_done(k);
-    uv_mutex_unlock(&k->turn);
+    turn_give(k, true);
 }
 
 static enum err snapshot_start(struct keeper *k, const struct job *job)
@@ -335,6 +356,7 @@ static bool do_job(struct keeper *k, const struct job *job)
         return true;
     }
     if (!write_appended(k)) return false;
+    if (k->has_reported) k->options.heed(k->options.context, false); /* what follows waits for the disk */
     if (job->kind == ACTION_ROTATE) {
         rotate(k);
         return true;
@@ -362,11 +384,10 @@ static void on_async(uv_async_t *async)
     uv_mutex_unlock(&k->lock);
     if (err != ERR_OK) keeper_die(k, "queue", err);
     do_jobs(k);
-    if (!k->options.durability_sync) sync_beside(k); /* others may have written here */
     if (asked_to_quit) k->is_quitting = true;
     if (asked_to_quit) atomic_store(&k->is_snapshot_called_off, true);
     quit_if_done(k);
-    uv_mutex_unlock(&k->turn);
+    turn_give(k, true);
 }
 
 static void on_retry(uv_timer_t *timer)
@@ -377,7 +398,7 @@ static void on_retry(uv_timer_t *timer)
     if (err != ERR_OK && err != ERR_FULL) keeper_die(k, "reservation", err);
     do_jobs(k);
     tell(k);
-    uv_mutex_unlock(&k->turn);
+    turn_give(k, true);
 }
 
 /* Life */
@@ -385,13 +406,12 @@ static void on_retry(uv_timer_t *timer)
 static void handles_close(struct keeper *k)
 {
     uv_close((uv_handle_t *)&k->async, NULL);
-    uv_close((uv_handle_t *)&k->sync_timer, NULL);
     uv_close((uv_handle_t *)&k->retry_timer, NULL);
 }
 
 static void quit_if_done(struct keeper *k)
 {
-    if (!k->is_quitting || k->is_syncing || k->snapshot || uv_is_closing((uv_handle_t *)&k->async)) return;
+    if (!k->is_quitting || k->snapshot || uv_is_closing((uv_handle_t *)&k->async)) return;
     sync_now(k);
     k->was_all_durable = k->progress.synced == k->appended && jobs_is_empty(&k->jobs);
     handles_close(k);
@@ -410,12 +430,9 @@ static enum err loop_init(struct keeper *k)
         REQUIRE(uv_loop_close(&k->loop) == 0);
         return ERR_NOMEM;
     }
-    REQUIRE(uv_timer_init(&k->loop, &k->sync_timer) == 0);
     REQUIRE(uv_timer_init(&k->loop, &k->retry_timer) == 0);
     k->async.data = k;
-    k->sync_timer.data = k;
     k->retry_timer.data = k;
-    k->sync_work.data = k;
     k->snapshot_work.data = k;
     return ERR_OK;
 }
@@ -443,6 +460,8 @@ failed:
 
 enum err keeper_start(struct keeper *k)
 {
+    if (!k->options.durability_sync && syncer_new(SYNC_PERIOD_NS, sync_beside, k, &k->syncer) != ERR_OK)
+        return ERR_NOMEM;
     if (uv_thread_create(&k->thread, run, k) != 0) return ERR_NOMEM;
     k->is_started = true;
     return ERR_OK;
@@ -451,6 +470,7 @@ enum err keeper_start(struct keeper *k)
 void keeper_free(struct keeper *k)
 {
     if (!k) return;
+    syncer_free(k->syncer);
     if (!k->is_started) {
         handles_close(k);
         run(k);
@@ -482,7 +502,7 @@ static bool may_write_here(struct keeper *k)
     uv_mutex_lock(&k->lock);
     const bool has_jobs = !jobs_is_empty(&k->given) || !jobs_is_empty(&k->jobs) || k->is_quit_asked;
     uv_mutex_unlock(&k->lock);
-    const bool is_slow = k->is_syncing && uv_hrtime() - k->sync_began_ns > SYNC_SLOW_NS;
+    const bool is_slow = k->sync_began_ns > 0 && uv_hrtime() - k->sync_began_ns > SYNC_SLOW_NS;
     return !has_jobs && !is_slow && k->progress.written == k->appended && !k->progress.is_full;
 }
 
@@ -513,14 +533,15 @@ static bool write_fitting(struct keeper *k)
 
 bool keeper_write_here(struct keeper *k)
 {
-    bool is_written = false, is_looked_after = false;
+    bool is_written = false;
     if (uv_mutex_trylock(&k->turn) == 0) {
         is_written = write_fitting(k);
-        is_looked_after = k->options.durability_sync || k->is_sync_due || k->is_syncing;
-        if (!is_looked_after) k->is_sync_due = true;
-        uv_mutex_unlock(&k->turn);
+        turn_give(k, true);
     }
-    if (!is_written || !is_looked_after) uv_async_send(&k->async);
+    if (!is_written)
+        uv_async_send(&k->async);
+    else if (k->syncer)
+        syncer_ask(k->syncer);
     return is_written;
 }
 
@@ -529,9 +550,15 @@ uint64_t keeper_written_here(const struct keeper *k)
     return atomic_load_explicit(&k->written_here, memory_order_acquire);
 }
 
+void keeper_hurry(struct keeper *k, bool is_snapshot_awaited)
+{
+    atomic_store_explicit(&k->is_snapshot_awaited, is_snapshot_awaited, memory_order_relaxed);
+}
+
 bool keeper_quit(struct keeper *k)
 {
     if (!k->is_started) return true;
+    if (k->syncer) syncer_end(k->syncer); /* the last sync is the journal thread's */
     uv_mutex_lock(&k->lock);
     k->is_quit_asked = true;
     uv_mutex_unlock(&k->lock);

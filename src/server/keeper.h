@@ -6,13 +6,14 @@
  *
  *  (1) All appends that wait are written with one journal_write.
  *  (2) `sync`: each write is synced at once, and only then raises the gate. `async`: the write raises the gate; the
- *      sync runs in libuv's pool beside later writes, at once if none began in the last 8 ms, else when they are over.
+ *      syncer syncs beside later writes, at once if it did not begin to in the last 8 ms, else when they are over.
  *      Or whoever gives an append writes it, in its own thread, if the journal thread is idle: a write to the page
  *      cache takes less than to wake somebody for it. Under `sync` he may if he syncs it, too.
  *  (3) A full disk stops nothing but the write: what is appended is kept and tried again every 500 ms.
  *  (4) A failed write or sync ends the process on the spot, with nothing more answered by anybody.
  *  (5) A snapshot is walked, written and synced in libuv's pool, and what it replaces is removed there. Appends wait
- *      only while its file is made and while that gets its name. */
+ *      only while its file is made and while that gets its name. It takes a sixteenth of a core, and up to half
+ *      of one when the journal grows fast, the disk is full, or the node waits for it. */
 #ifndef QUIPU_SERVER_KEEPER_H
 #define QUIPU_SERVER_KEEPER_H
 
@@ -45,8 +46,10 @@ struct keeper_options {
     const struct replicas *replicas;
     bool durability_sync;
     struct gate *gate;
-    /* On the journal thread, or on one that has synced here. */
+    /* On any thread, one at a time and in order; only to be noted. */
     void (*progress)(void *context, const struct keeper_progress *progress);
+    /* Follows on the same thread, which may do what comes of it, or has to leave that to another. */
+    void (*heed)(void *context, bool may_work);
     void *context;
 };
 
@@ -66,6 +69,8 @@ bool keeper_append_here(struct keeper *k, const struct action *append, bool may_
 bool keeper_write_here(struct keeper *k);
 /* The last append that was written so. */
 uint64_t keeper_written_here(const struct keeper *k);
+/* Any thread: node_awaits_snapshot. */
+void keeper_hurry(struct keeper *k, bool is_snapshot_awaited);
 /* Does the jobs it has, gives up a snapshot, syncs, and ends the thread. Waits for it. False: not all is durable. */
 MUST_USE bool keeper_quit(struct keeper *k);
 

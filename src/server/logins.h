@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* logins: passwords on their way to being verified. That takes a processor tens of milliseconds, so it is done in
- * libuv's pool, by LOGINS_AT_ONCE threads at most: syncs of the journal have to find one, too.
+ * libuv's pool, by LOGINS_AT_ONCE threads at most: snapshots and lookups have to find one, too.
  *
  *   a loop: logins_begin ---> [new] ---> is it who was here before? ---> done, on the same loop
  *                                                  | no

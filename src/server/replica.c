@@ -343,6 +343,7 @@ static void turn_give(struct replica *r)
     r->options.changed(r->options.context);
     if (node_view_version(r->node) != r->view_version || views_is_wanted(&r->views)) publish_view(r);
     arm_wake(r);
+    keeper_hurry(r->keeper, node_awaits_snapshot(r->node));
     const bool takes_bytes = r->takes_bytes = node_takes_bytes(r->node);
     uv_mutex_unlock(&r->turn);
     links_flush(r->links);
@@ -624,7 +625,15 @@ void replica_note_progress(void *replica, const struct keeper_progress *progress
     }
     uv_mutex_unlock(&in->lock);
     atomic_store(&in->has_progress, true);
-    visit(r, false);
+}
+
+void replica_heed_progress(void *replica, bool may_work)
+{
+    struct replica *r = replica;
+    if (may_work)
+        visit(r, false);
+    else
+        uv_async_send(&r->async);
 }
 
 static void inbox_post(struct replica *r, struct post *post)

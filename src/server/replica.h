@@ -5,6 +5,7 @@
  *
  *   worker: some commands --> [turn: commit] --> journal file, and under `sync` to a quick disk --> replies
  *   keeper: synced --> replies (gate) --> [turn: publish, next commit] --> what is for peers: replica thread
+ *   under `async`, syncer: synced --> replica thread: [turn: publish] --> peers
  *
  *  (1) Only the replica thread touches links and timers. What a step of others wants of these it is woken for, and does
  *      before anything else, in order.
@@ -54,8 +55,9 @@ void replica_free(struct replica *r);
 void replica_note_dirty(void *replica);
 void replica_commit(void *replica);
 void replica_commit_and_sync(void *replica);
-/* Takes a struct replica and what the keeper reports. */
+/* Take a struct replica: `progress` and `heed` of struct keeper_options. */
 void replica_note_progress(void *replica, const struct keeper_progress *progress);
+void replica_heed_progress(void *replica, bool may_work);
 /* A peer that connected; takes over fd and tls (NULL: it speaks without). */
 void replica_take_peer(void *replica, int fd, struct tls *tls, struct bytes first, const char *address);
 /* ERR_NOMEM. */

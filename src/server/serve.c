@@ -35,8 +35,8 @@
 #define END_MS 2000
 #define HOUSEKEEPING_MS 5000
 #define HOLD_MS 200 /* a peer that is there tells the time within some 10 */
-/* libuv's own 4 would not do: lookups that hang take half of them and passwords two (LOGINS_AT_ONCE), and syncs of the
- * journal have to find one at any time. */
+/* libuv's own 4 would not do: lookups that hang take half of them and passwords two (LOGINS_AT_ONCE), and snapshots
+ * have to find one at any time. */
 #define POOL_THREADS "16"
 /* Descriptors that connections of clients must leave to others: the journal's files, backups, what loops and lookups
  * need; each worker's; links with peers, of which few processes have as many. */
@@ -395,6 +395,7 @@ static enum err make_replica_and_keeper(struct serve *s)
         .durability_sync = server->settings->durability_sync,
         .gate = &server->gate,
         .progress = replica_note_progress,
+        .heed = replica_heed_progress,
         .context = server->replica,
     };
     err = keeper_new(&keeper, &server->keeper);

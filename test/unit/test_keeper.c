@@ -35,6 +35,11 @@ static void on_progress(void *context, const struct keeper_progress *progress)
     uv_mutex_unlock(&told_lock);
 }
 
+static void on_heed(void *context, bool may_work)
+{
+    (void)context, (void)may_work;
+}
+
 static struct action append_of(uint64_t number)
 {
     struct action a = { .kind = ACTION_APPEND };
@@ -71,7 +76,7 @@ static void test_a_disk_that_was_full_for_a_moment_is_not_full_for_ever(void **s
     storage.ops = &ops;
     struct journal_report report;
     struct gate gate = { 0 };
-    struct keeper_options options = { .storage = storage, .gate = &gate, .progress = on_progress };
+    struct keeper_options options = { .storage = storage, .gate = &gate, .progress = on_progress, .heed = on_heed };
     const struct journal_options journal = { .storage = storage, .id = { { 1 } } };
     struct keeper *k;
     assert_ok(journal_open(&journal, nothing_comes, NULL, &options.journal, &report));
