@@ -2,18 +2,20 @@
 """What three nodes tell each other, and how soon one shows what another has counted."""
 
 import contextlib
+import os
 import random
 import time
 
 from load import Steady, fill, fill_nodes, output_of, parse_increments, start
 from report import Figure, quantile
-from servers import BenchError, Client, wait_until_told
+from servers import BenchError, Client, pinned, wait_until_told
 
 RATE_OF_BYTES = 500000
 RATE_SHARE_MIN = 0.95  # of what was wanted
 PAUSE_SECONDS = 0.015  # on average, between two increments that are watched
 POLL_SECONDS = 0.0002  # between two looks beside other load; on idle nodes there is no pause
 ARRIVAL_SECONDS_MAX = 30
+TICK_US = 1000  # of the load beside which increments are watched
 
 
 def bytes_between(names):
@@ -51,31 +53,37 @@ def visible(durability):
     return measure
 
 
+def half_load(place, three, names, scope):
+    """Half of what they take together when they are asked for all they can; for as long as anybody wants."""
+    full, _ = parse_increments(output_of(start(Steady(three, names, scope.seconds).words(place))))
+    return Steady(three, names, scope.seconds * 1000, full / 2)
+
+
 def visible_at_half_load(names):
-    """Half of what the three take together when they are asked for all they can. Three floor programs get as much."""
+    """Of three nodes, and in turn with them of three floor programs at half of what those can take."""
     def measure(place, scope):
         with place.three_nodes("async") as nodes, place.three_floors() as floors:
             fill_nodes(place, nodes, names)
             for floor in floors:
                 fill(place, floor, names)
-            full, _ = parse_increments(output_of(start(Steady(nodes, names, scope.seconds).words(place))))
-            taken = [[p99_ms_under(Steady(three, names, scope.seconds * 1000, full / 2), place, scope)
-                      for three in (nodes, floors)] for _ in range(scope.pairs)]
-        (times, rates), (floor_times, _) = (zip(*runs) for runs in zip(*taken))
-        return [Figure("p99", list(times), note=f"half load is {full / 2000:.0f} k increments/s", wants_idle=True,
-                       doubt=doubt_of_rate(min(rates), full / 2)),
-                Figure("p99", list(times), "floor", list(floor_times))]
+            loads = [half_load(place, three, names, scope) for three in (nodes, floors)]
+            taken = [[p99_ms_under(load, place, scope) for load in loads] for _ in range(1 + scope.pairs)]
+        del taken[0]  # it has warmed them up
+        return [Figure("p99", [p99 for p99, _ in runs], note=f"half load is {load.rate / 1000:.0f} k increments/s",
+                       wants_idle=True, doubt=doubt_of_rate(min(rate for _, rate in runs), load.rate), of=of)
+                for load, runs, of in zip(loads, zip(*taken), ("", "3 floor programs"))]
     return measure
 
 
 def p99_ms_under(load, place, scope):
-    """And the rate that the load had meanwhile."""
-    program = start(load.words(place))
-    try:
-        p99 = p99_ms(load.servers, scope.arrivals, POLL_SECONDS)
-    finally:
-        program.terminate()
-        rate, _ = parse_increments(output_of(program))
+    """And the rate that the load had meanwhile. That has the cores of who watches."""
+    with pinned(os.getpid(), *(server.process.pid for server in load.servers)):
+        program = start(load.words(place, "--tick-us", str(TICK_US)))
+        try:
+            p99 = p99_ms(load.servers, scope.arrivals, POLL_SECONDS)
+        finally:
+            program.terminate()
+            rate, _ = parse_increments(output_of(program))
     return p99, rate
 
 

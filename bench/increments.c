@@ -6,8 +6,9 @@
  *
  * Names are "k:", or what --prefix says, and twelve digits, as redis-benchmark has them. A pipeline is due at its time,
  * whether or not a connection is free then, and its latency counts from there: a server that stops for a moment is seen
- * by all that would have come meanwhile. SIGTERM ends a run early. --times FILE gets two 64-bit numbers for each
- * pipeline: when it was due and when its last reply was there, in nanoseconds of CLOCK_MONOTONIC. Prints how many
+ * by all that would have come meanwhile. With --tick-us it wakes only so often, for all that is due and all replies,
+ * and leaves more of the machine to the servers. SIGTERM ends a run early. --times FILE gets two 64-bit numbers for
+ * each pipeline: when it was due and when its last reply was there, in nanoseconds of CLOCK_MONOTONIC. Prints how many
  * increments were answered, and in how many seconds. */
 #include "base/random.h"
 
@@ -44,7 +45,7 @@ struct connection {
 
 struct load {
     uint32_t ports[PORTS_MAX], ports_count;
-    uint64_t connections_count, pipeline, names, first, rate, seconds;
+    uint64_t connections_count, pipeline, names, first, rate, seconds, tick_us;
     bool each;
     const char *prefix;
     FILE *times;
@@ -188,6 +189,13 @@ static void read_until(struct load *l, uint64_t until)
     for (int i = 0; i < count; i++) read_replies(l, events[i].data.ptr);
 }
 
+static void sleep_until_tick(const struct load *l)
+{
+    const uint64_t tick_ns = l->tick_us * 1000, left = tick_ns - (now_ns() - l->began) % tick_ns;
+    const struct timespec rest = { .tv_sec = (time_t)(left / NS), .tv_nsec = (long)(left % NS) };
+    if (nanosleep(&rest, NULL) != 0 && errno != EINTR) fail("nanosleep");
+}
+
 static void run(struct load *l)
 {
     l->began = now_ns();
@@ -196,7 +204,14 @@ static void run(struct load *l)
         uint64_t due = next_due(l);
         for (; l->free_count > 0 && due <= now_ns(); due = next_due(l)) send_pipeline(l, due);
         if (due == UINT64_MAX && l->free_count == l->connections_count) return;
-        read_until(l, l->free_count > 0 ? due : UINT64_MAX);
+        if (l->free_count == 0 || due == UINT64_MAX) {
+            read_until(l, UINT64_MAX);
+        } else if (l->tick_us > 0) {
+            sleep_until_tick(l);
+            read_until(l, 0);
+        } else {
+            read_until(l, due);
+        }
     }
 }
 
@@ -211,24 +226,17 @@ static void take_ports(struct load *l, char *list)
 static bool take_options(struct load *l, int argc, char **argv)
 {
     static const struct option options[] = {
-        { "ports", required_argument, NULL, 'p' },
-        { "connections", required_argument, NULL, 'c' },
-        { "pipeline", required_argument, NULL, 'P' },
-        { "names", required_argument, NULL, 'n' },
-        { "first", required_argument, NULL, 'f' },
-        { "rate", required_argument, NULL, 'r' },
-        { "seconds", required_argument, NULL, 's' },
-        { "each", no_argument, NULL, 'e' },
-        { "times", required_argument, NULL, 't' },
-        { "prefix", required_argument, NULL, 'x' },
-        { NULL, 0, NULL, 0 },
+        { "ports", required_argument, NULL, 'p' },    { "connections", required_argument, NULL, 'c' },
+        { "pipeline", required_argument, NULL, 'P' }, { "names", required_argument, NULL, 'n' },
+        { "first", required_argument, NULL, 'f' },    { "rate", required_argument, NULL, 'r' },
+        { "seconds", required_argument, NULL, 's' },  { "tick-us", required_argument, NULL, 'k' },
+        { "each", no_argument, NULL, 'e' },           { "times", required_argument, NULL, 't' },
+        { "prefix", required_argument, NULL, 'x' },   { NULL, 0, NULL, 0 },
     };
-    uint64_t *const numbers[] = { ['c'] = &l->connections_count,
-                                  ['P'] = &l->pipeline,
-                                  ['n'] = &l->names,
-                                  ['f'] = &l->first,
-                                  ['r'] = &l->rate,
-                                  ['s'] = &l->seconds };
+    uint64_t *const numbers[] = {
+        ['c'] = &l->connections_count, ['P'] = &l->pipeline, ['n'] = &l->names, ['f'] = &l->first, ['r'] = &l->rate,
+        ['s'] = &l->seconds,           ['k'] = &l->tick_us
+    };
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (option == '?') return false;
         if (option == 'e') {
@@ -253,7 +261,7 @@ int main(int argc, char **argv)
     static struct load load = { .connections_count = 50, .pipeline = 64, .prefix = "k:" };
     if (!take_options(&load, argc, argv)) {
         fputs("usage: increments --ports PORT,... --names N (--each [--first N] | --seconds S [--rate A_SECOND])\n"
-              "                  [--connections N] [--pipeline N] [--prefix TEXT] [--times FILE]\n",
+              "                  [--connections N] [--pipeline N] [--prefix TEXT] [--times FILE] [--tick-us N]\n",
               stderr);
         return 2;
     }

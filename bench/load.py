@@ -4,6 +4,7 @@
 import contextlib
 import csv
 import io
+import math
 import os
 import resource
 import subprocess
@@ -140,7 +141,9 @@ def post_increments(server, seconds, folder):
     script = os.path.join(folder, "increment.lua")
     with open(script, "w", encoding="ascii") as file:
         file.write(WRK_SCRIPT)
-    words = ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{max(1, round(seconds))}s", "-s", script,
+    # It knows whole seconds only, but ends as well when it is interrupted.
+    words = ["timeout", "--foreground", "--preserve-status", "--signal=INT", str(seconds),
+             "wrk", "-t1", f"-c{CONNECTIONS}", f"-d{math.ceil(seconds) + 1}s", "-s", script,
              f"http://{HOST}:{server.port}"]
     return measure([server], [words], parse_wrk)
 
@@ -160,6 +163,9 @@ class Steady:
         return [place.tool("increments"), "--ports", ",".join(str(server.port) for server in self.servers),
                 "--names", str(self.names), "--pipeline", str(self.pipeline), "--rate", str(round(self.rate)),
                 "--seconds", str(max(1, round(self.seconds))), *more]
+
+    def run(self, place):
+        return measure(self.servers, [self.words(place)], parse_increments)
 
 
 def parse_increments(text):

@@ -4,17 +4,19 @@ falls on all of them."""
 
 import contextlib
 import dataclasses
+import functools
+import math
 import socket
 import statistics
 
-from load import Load, Sample, fill, fill_nodes, post_increments
+from load import Load, Sample, Steady, fill, fill_nodes, post_increments
 from report import Figure
 from servers import BenchError, HOST, NODES, wait_until_told
 
 CONNECTIONS_OF_CURVE = (1, 10, 50, 100, 1000)
 COUNTERS_OF_CURVE_MIN = 1000
 FLOOR_TELL_SECONDS = 0.05  # several of its syncs
-HTTP_ROUNDS_MAX = 3  # wrk runs for a second at least
+CLOSE_ROUNDS = 2.5  # times as many, where a figure is so close to its target that it takes more to tell
 
 
 def in_turn(runners, scope):
@@ -26,6 +28,11 @@ def in_turn(runners, scope):
         for taken, runs in zip(samples, zip(*rounds)):
             taken.append(Sample(*map(statistics.mean, zip(*map(dataclasses.astuple, runs)))))
     return samples
+
+
+def for_close(scope):
+    rounds = int(scope.rounds * CLOSE_ROUNDS) if scope.rounds > 1 else 1
+    return dataclasses.replace(scope, seconds=scope.round_seconds * rounds, rounds=rounds)
 
 
 def compared(ours, theirs, against, point=None):
@@ -62,12 +69,19 @@ def beside_rivals(durability, load):
     return measure
 
 
+def beside_redis_by_lean_generator(place, scope):
+    """Without a pipeline redis-benchmark needs more CPU than either server, so that the rates are its own."""
+    with place.quipu("async") as quipu, place.rivals("async")[0] as redis:
+        runners = [functools.partial(Steady([server], 1, 1, pipeline=1).run, place) for server in (quipu, redis)]
+        return compared(*in_turn(runners, dataclasses.replace(scope, rounds=math.ceil(scope.seconds))), redis.title)
+
+
 def two_workers(load):
     def measure(place, scope):
         with place.quipu("async", workers=2) as two, place.quipu("async") as one:
             fill_for(place, (two, one), load)
             one.title = "1 worker"
-            return compare_servers([two, one], load, scope)
+            return compare_servers([two, one], load, for_close(scope))
     return measure
 
 
@@ -130,7 +144,7 @@ def http(place, scope):
         with place.http_floor(answer) as floor, place.http_floor(answer, "values") as kept:
             ours, *theirs = in_turn([lambda server=server: post_increments(server, scope.round_seconds, place.folder)
                                      for server in (quipu, floor, kept)],
-                                    dataclasses.replace(scope, rounds=min(scope.rounds, HTTP_ROUNDS_MAX)))
+                                    for_close(scope))
     return compared(ours, theirs[0], floor.title) + compared(ours, theirs[1], kept.title)
 
 

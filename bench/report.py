@@ -61,6 +61,7 @@ class Figure:
     against: str = ""
     theirs: list = field(default_factory=list)
     point: tuple | None = None  # of a curve: (1000, "counters")
+    of: str = ""     # what `ours` is of, if that is not what the row is about
     note: str = ""   # for below the table
     doubt: str = ""  # a note that takes away the verdict
     allowance: float = 0  # ours may be so much more than theirs, whatever the ratio

@@ -56,6 +56,8 @@ ROWS = [
     Row("random-sync", "INCR of 1 M, sync", rates.beside_rivals("sync", RANDOM), {"rate": at_least(2.5)}),
     Row("single-async", "INCR, no pipeline", rates.beside_rivals("async", SINGLE),
         {"cpu": at_most(1.0), "rate": at_least(1.0)}),
+    Row("single-async-lean", "INCR, no pipeline, by a lean generator", rates.beside_redis_by_lean_generator,
+        {"rate": at_least(1.0)}),
     Row("single-sync", "INCR, no pipeline, sync", rates.beside_rivals("sync", SINGLE), {"rate": at_least(1.0)}),
 
     Row("workers-hot", "2 workers, INCR of one", rates.two_workers(HOT), {"cpu": at_most(1.18)}),
@@ -82,9 +84,7 @@ ROWS = [
     Row("memory-nodes-many", "{many}, written on 3 nodes", storage.memory(many, 3), {"memory": at_most(1.5)}),
 
     Row("start", "start with {many} on disk", storage.start_time, {"time": at_most(1.0)}),
-    Row("snapshot", "2,000 INCR/s while a snapshot of {many} is written", storage.snapshot(2000),
-        {"p99.9": at_most(2.0)}),
-    Row("snapshot-busy", "5,000 INCR/s while a snapshot of {many} is written", storage.snapshot(5000),
+    Row("snapshot", "5,000 INCR/s while a snapshot of {many} is written", storage.snapshot(5000),
         {"p99.9": at_most(2.0)}),
     Row("catch-up", "an empty node is told {many}", storage.catch_up, {"load": at_least(0.5)}),
 
@@ -102,5 +102,6 @@ def figures_of(row, place, scope):
     figures, targets = row.measure(place, scope), dict(row.targets)
     for figure in figures:
         figure.row, figure.title = row.name, row.title.format(many=short(scope.many))
+        figure.title += f": {figure.of}" * bool(figure.of)
         figure.target = targets.pop(figure.kind, None)
     return figures

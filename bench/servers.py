@@ -214,6 +214,27 @@ class Floor(Server):
 
 
 @contextlib.contextmanager
+def pinned(*pids):
+    """Each process with all its threads on its share of the cores, in order; on few cores neighbours share one. Some
+    kernels keep a core idle while several threads wait for the other."""
+    cores = sorted(os.sched_getaffinity(0))
+
+    def pin(pid, to):
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with contextlib.suppress(ProcessLookupError):
+                os.sched_setaffinity(int(thread), to)
+    try:
+        for place, pid in enumerate(pids):
+            first, end = (len(cores) * at // len(pids) for at in (place, place + 1))
+            pin(pid, cores[first:max(end, first + 1)])
+        yield
+    finally:
+        for pid in pids:
+            with contextlib.suppress(FileNotFoundError):  # that it has ended is said by who waits for it
+                pin(pid, cores)
+
+
+@contextlib.contextmanager
 def three_of(make):
     """make(port, the ports of the others) is a server."""
     ports = free_ports(NODES)

@@ -17,7 +17,8 @@ LOAD_SECONDS_MAX = 600
 # Shares of the wanted number of counters at which memory is read. A table doubles, so the fullest, the emptiest and one
 # that is just growing are among them.
 FILLS = [2 ** (step / 9 - 1) for step in range(10)]
-QUIET_SECONDS = 2
+QUIET_SECONDS = 4
+FLOOR_SECONDS = 4
 SYNCED_BYTES = bytes(512 << 10)  # at a time, as in a snapshot
 REPLIES_MIN = 1000  # fewer have no p99.9
 PUSH_NAMES, PUSH_NAME_BYTES, PUSH_PAUSE_SECONDS = 50, 1000, 0.001  # so gently that no client waits for it
@@ -114,10 +115,12 @@ def latencies_ms(path, began, ended):
             if due < ended * 1e9 and answered > began * 1e9]
 
 
-def write_a_snapshots_worth(place, quipu, seconds):
-    """What any snapshot has to do, by another process: as many bytes are written and synced in as long, and removed."""
+def write_as_a_snapshot_does(place, quipu, seconds):
+    """What any snapshot of so many seconds has to do, by another process and for a part of the time: bytes are written
+    and synced as fast, and removed."""
     size = sum(entry.stat().st_size for entry in os.scandir(quipu.directory) if entry.name.startswith("snapshot-"))
-    path, writes, began = os.path.join(place.folder, "bytes"), size // len(SYNCED_BYTES) + 1, time.monotonic()
+    size, seconds = size * min(1, FLOOR_SECONDS / seconds), min(seconds, FLOOR_SECONDS)
+    path, writes, began = os.path.join(place.folder, "bytes"), int(size) // len(SYNCED_BYTES) + 1, time.monotonic()
     with open(path, "wb", buffering=0) as file:
         for done in range(1, writes + 1):
             file.write(SYNCED_BYTES)
@@ -127,7 +130,7 @@ def write_a_snapshots_worth(place, quipu, seconds):
 
 
 def latencies_without_and_with(place, quipu, names, rate):
-    """Three lists: with nothing else, with a snapshot, and with another process that writes as much."""
+    """Three lists: with nothing else, with a snapshot, and with another process that writes as fast."""
     path = os.path.join(place.folder, "times")
 
     def is_writing():
@@ -137,7 +140,7 @@ def latencies_without_and_with(place, quipu, names, rate):
     quipu.let_run(SETTLE_SECONDS)  # a disk is slow for a while after much was removed
     program = start(Steady([quipu], names, LOAD_SECONDS_MAX, rate, 1).words(place, "--times", path))
     try:
-        quipu.let_run(QUIET_SECONDS / 4)
+        quipu.let_run(QUIET_SECONDS / 8)
         quiet = time.monotonic()
         quipu.let_run(QUIET_SECONDS)
         pushed, snapshots = time.monotonic(), quipu.metrics()["quipu_snapshots_total"]
@@ -146,7 +149,7 @@ def latencies_without_and_with(place, quipu, names, rate):
         quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot", 0.001)
         quipu.wait_for(lambda: quipu.metrics()["quipu_snapshots_total"] > snapshots, LOAD_SECONDS_MAX, "its end")
         ended = time.monotonic()
-        write_a_snapshots_worth(place, quipu, ended - began)
+        write_as_a_snapshot_does(place, quipu, ended - began)
         written = time.monotonic()
     finally:
         program.terminate()
@@ -164,7 +167,7 @@ def snapshot(rate):
         quiet, during, beside = ([quantile(times, 0.999) for times in kind] for kind in zip(*taken))
         return [Figure("p99.9", during, "no snapshot", quiet, allowance=2, wants_idle=True,
                        doubt=f"only {fewest} replies came during a snapshot" * (fewest < REPLIES_MIN)),
-                Figure("p99.9", during, "floor: another writes as much", beside)]
+                Figure("p99.9", during, "floor: another writes as fast", beside)]
     return measure
 
 
