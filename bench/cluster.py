@@ -15,6 +15,7 @@ RATE_SHARE_MIN = 0.95  # of what was wanted
 PAUSE_SECONDS = 0.015  # on average, between two increments that are watched
 POLL_SECONDS = 0.0002  # between two looks beside other load; on idle nodes there is no pause
 ARRIVAL_SECONDS_MAX = 30
+FULL_RUNS = 3  # the best counts: the first may meet the snapshots of the filling
 TICK_US = 1000  # of the load beside which increments are watched
 
 
@@ -55,7 +56,7 @@ def visible(durability):
 
 def half_load(place, three, names, scope):
     """Half of what they take together when they are asked for all they can; for as long as anybody wants."""
-    full, _ = parse_increments(output_of(start(Steady(three, names, scope.seconds).words(place))))
+    full = max(Steady(three, names, scope.seconds).run(place).rate for _ in range(min(scope.rounds, FULL_RUNS)))
     return Steady(three, names, scope.seconds * 1000, full / 2)
 
 

@@ -25,6 +25,7 @@
 #include <sys/epoll.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -56,7 +57,7 @@ struct load {
     struct random random;
     char command[COMMAND_BYTES_MAX]; /* for the name whose digits are 0 */
     size_t command_bytes;
-    int poll;
+    int poll, ticks;
     uint64_t began, ends, sent, answered;
 };
 
@@ -189,15 +190,23 @@ static void read_until(struct load *l, uint64_t until)
     for (int i = 0; i < count; i++) read_replies(l, events[i].data.ptr);
 }
 
-static void sleep_until_tick(const struct load *l)
+static void start_ticks(struct load *l)
 {
-    const uint64_t tick_ns = l->tick_us * 1000, left = tick_ns - (now_ns() - l->began) % tick_ns;
-    const struct timespec rest = { .tv_sec = (time_t)(left / NS), .tv_nsec = (long)(left % NS) };
-    if (nanosleep(&rest, NULL) != 0 && errno != EINTR) fail("nanosleep");
+    const struct timespec tick = { .tv_sec = (time_t)(l->tick_us / 1000000),
+                                   .tv_nsec = (long)(l->tick_us % 1000000 * 1000) };
+    l->ticks = timerfd_create(CLOCK_MONOTONIC, 0);
+    if (l->ticks < 0 || timerfd_settime(l->ticks, 0, &(struct itimerspec){ tick, tick }, NULL) != 0) fail("timerfd");
+}
+
+static void await_tick(const struct load *l)
+{
+    uint64_t count;
+    if (read(l->ticks, &count, sizeof count) < 0 && errno != EINTR) fail("a tick");
 }
 
 static void run(struct load *l)
 {
+    if (l->tick_us > 0) start_ticks(l);
     l->began = now_ns();
     l->ends = l->began + l->seconds * NS;
     for (;;) {
@@ -207,7 +216,7 @@ static void run(struct load *l)
         if (l->free_count == 0 || due == UINT64_MAX) {
             read_until(l, UINT64_MAX);
         } else if (l->tick_us > 0) {
-            sleep_until_tick(l);
+            await_tick(l);
             read_until(l, 0);
         } else {
             read_until(l, due);
