@@ -48,7 +48,7 @@ CORE_HEADERS_FOR = {
         "src/base/bytes.c", "src/journal/journal.c",  # numbers as text, in memory
     },
     "lz4.h": {"src/cluster/frame.c"},  # from memory to memory
-    "threads.h": {"src/base/lock.c"},  # thrd_yield
+    "threads.h": {"src/base/lock.c"},  # thrd_yield, thrd_sleep
 }
 
 # --- Calls that are not made, with what is used instead.

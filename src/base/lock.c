@@ -5,6 +5,8 @@
 #include <threads.h>
 
 #define SPINS_MAX 100 /* some microseconds: longer than any section, so the holder is likely to be asleep */
+#define YIELDS_MAX 2  /* Linux may come back from each at once, until the holder has a better claim to the core */
+#define SLEEP_NS 20000
 
 static inline void core_pause(void)
 {
@@ -23,8 +25,11 @@ void spinlock_wait(struct spinlock *l)
         if (looks_free && atomic_exchange_explicit(&l->held, 1, memory_order_acquire) == 0) return;
         if (spins < SPINS_MAX) {
             core_pause();
-        } else {
+        } else if (spins < SPINS_MAX + YIELDS_MAX) {
             thrd_yield();
+        } else {
+            (void)thrd_sleep(&(struct timespec){ .tv_nsec = SLEEP_NS }, NULL); /* cut short it is as good */
+            spins = 0; /* who takes it again and again leaves only short gaps */
         }
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lock: a spin lock for sections of at most some microseconds. It spins, then yields the core to a holder that was
- * put to sleep; the yield is the one call that this header makes outside of C11. */
+/* lock: a spin lock for sections of at most some microseconds. It spins, then leaves the core to a holder that was
+ * put to sleep: by a yield, and if that does not help by a short sleep. */
 #ifndef QUIPU_BASE_LOCK_H
 #define QUIPU_BASE_LOCK_H
 
