@@ -12,7 +12,8 @@
 #include <string.h>
 #include <uv.h>
 
-#define SHARDS_PER_WORKER 16
+#define SHARDS_PER_WORKER 8 /* the fewer, the more a commit finds under each lock */
+#define SHARDS_MIN 16
 #define SHARDS_MAX 4096
 
 static enum err open_directory(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
@@ -58,7 +59,7 @@ static enum err refuse_unfinished(const struct settings *s, const struct boot *b
 /* Enough that workers seldom meet in one. */
 static uint32_t shards_for(uint32_t workers)
 {
-    uint32_t shards = SHARDS_PER_WORKER;
+    uint32_t shards = SHARDS_MIN;
     while (shards < SHARDS_MAX && shards < workers * SHARDS_PER_WORKER) shards *= 2;
     return shards;
 }
