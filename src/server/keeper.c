@@ -230,10 +230,10 @@ static void pace_rest(const struct keeper *k, struct pace *p)
     p->began_ns = uv_hrtime();
 }
 
-/* A byte that is removed counts as an eighth of one that is written. */
+/* A byte that is removed counts as a quarter of one that is written. */
 static void pace_removed(const struct keeper *k, struct pace *p)
 {
-    p->done_bytes += REMAINS_PIECE_BYTES / 8;
+    p->done_bytes += REMAINS_PIECE_BYTES / 4;
     pace_rest(k, p);
 }
 

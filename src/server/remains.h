@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* remains: the room of a file that is removed, given back in pieces. A file system frees all of it at once, and where
- * it tells the disk so (`discard`), syncs of other files wait for that: some 10 ms for 8 MB.
+ * it tells the disk so (`discard`), syncs of other files wait for that: about a millisecond for each MB.
  *
  *   remains_hold -> the name is removed, by whoever -> remains_shrink ... -> remains_release
  *
@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define REMAINS_PIECE_BYTES (8u << 20) /* smaller ones were no gain */
+#define REMAINS_PIECE_BYTES (1u << 20) /* each costs half a millisecond more than its bytes */
 
 struct remains {
     int fd; /* -1: there is nothing to do */
