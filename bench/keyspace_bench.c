@@ -122,8 +122,8 @@ static void measure_adds(const char *title, uint32_t counters, uint32_t commit_a
         for (uint32_t i = 0; i < BATCH; i++) {
             name[i] = bytes_of(names[counters > 1 ? random_below(&random, counters) : 0], NAME_BYTES);
             hash[i] = keyspace_hash(b.keyspace, name[i]);
-            keyspace_prefetch(b.keyspace, hash[i]);
         }
+        if (counters > 1) keyspace_prefetch(b.keyspace, hash, BATCH, NULL);
         for (uint32_t i = 0; i < BATCH; i++) add(&b, name[i], hash[i]);
         if (done % commit_adds != 0) continue;
         double commit_start_ns = now_ns();

@@ -713,8 +713,7 @@ static void call_restart(struct world *w)
 static void call_prefetch(struct world *w, uint32_t which)
 {
     uint64_t hash = keyspace_hash(w->keyspace, name_of(which));
-    keyspace_prefetch(w->keyspace, hash);
-    keyspace_prefetch_counters(w->keyspace, &hash, 1);
+    keyspace_prefetch(w->keyspace, &hash, 1, NULL);
 }
 
 static void call_rare(struct world *w, uint32_t which, uint32_t replica, uint8_t dice)

@@ -23,7 +23,7 @@ uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct s
     static struct unpacked all;
     if (!c || cell_is_compact(c)) return 0;
     if (cell_is_packed(c)) {
-        packed_read(c->packed, true, &all);
+        packed_read(cell_packed(c), true, &all);
         *ret_shares = all.shares;
         return all.count;
     }

@@ -83,7 +83,7 @@ MUTANTS = (
         "packed_seals_what_is_durable",
         "a commit takes the increments since the one before along, also where they are not in the share so far",
         "src/count/keyspace_commit.c",
-        "    own.net += c->net - packed_value(c->packed);\n",
+        "    own.net += c->net - packed_value(cell_packed(c));\n",
         ""),
     Mutant(
         "self_base_wins_tie",
@@ -195,7 +195,7 @@ MUTANTS = (
         "deadline_is_not_followed",
         "a share goes under a deadline that its owner hears of",
         "src/node/gossip.c",
-        "    if (err == ERR_OK) return moves_deadlines ? keyspace_follow(n->keyspace, *ret_cell) : ERR_OK;\n",
+        "    if (err == ERR_OK) return moves_deadlines ? keyspace_follow(n->keyspace, a->cells[which]) : ERR_OK;\n",
         "    (void)moves_deadlines;\n    if (err == ERR_OK) return ERR_OK;\n"),
     Mutant(
         "old_window_goes_on",

@@ -33,6 +33,10 @@ static inline bool varint_get(const uint8_t **at, const uint8_t *end, uint64_t *
 {
     uint64_t value = 0;
     const uint8_t *next = *at;
+    if (next < end && *next < 0x80) {
+        *ret_value = *(*at)++;
+        return true;
+    }
     for (unsigned shift = 0; next < end && shift < 63; shift += 7) {
         const uint8_t byte = *next++;
         value |= (uint64_t)(byte & 0x7f) << shift;

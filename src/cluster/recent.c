@@ -68,6 +68,7 @@ void recent_add(struct recent *r, uint64_t seq, cell_ref cell)
     }
     r->count++;
     *place_at(r, r->count - 1) = (struct recent_place){ seq, cell };
+    __builtin_prefetch(place_at(r, r->count + PLACES_AHEAD), 1); /* the ring is larger than the cache */
     r->top = seq;
 }
 

@@ -75,10 +75,10 @@ static void shard_release(struct shard *s)
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         struct cell *c = shard_cell(s, number);
         if (cell_is_full(c)) full_free(c->full);
-        if (cell_is_packed(c)) mem_free(c->packed);
+        slab_unpack(&s->cells, c);
         if (cell_has_long_name(c)) mem_free(c->name_long.bytes);
     }
-    pool_release(&s->cells);
+    slab_release(&s->cells);
     pool_release(&s->opens);
     table_release(s);
 }
@@ -125,63 +125,6 @@ uint64_t keyspace_hash(const struct keyspace *k, struct bytes name)
     return XXH3_64bits_withSeed(name.ptr, name.len, k->hash_seed);
 }
 
-/* The slot of the newest table: while a shard grows that may be the wrong one, and the two fields may be of different
- * tables. So the address is only a number here, and nothing is read from it. */
-void keyspace_prefetch(const struct keyspace *k, uint64_t hash)
-{
-    const struct shard *s = keyspace_shard(k, hash);
-    uintptr_t slots = (uintptr_t)atomic_load_explicit(&s->table.slots, memory_order_relaxed);
-    uint32_t cap = atomic_load_explicit(&s->table.cap, memory_order_relaxed);
-    __builtin_prefetch((const void *)(slots + table_home(cap, hash) * sizeof(uint32_t)));
-}
-
-/* Starts loading the cell, if there is such a one. True: it may point to more. */
-static inline bool shard_prefetch_cell(const struct shard *s, uint32_t number)
-{
-    if (number == 0 || number > s->cells.used) return false;
-    cell_prefetch(shard_cell(s, number));
-    return s->heap_bytes > 0;
-}
-
-static void cells_prefetch_heap(const struct keyspace *k, const cell_ref *cells, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        struct shard *s = cell_ref_shard(k, cells[i]);
-        spinlock_take(&s->lock);
-        if ((uint32_t)cells[i] <= s->cells.used) cell_prefetch_heap(shard_cell(s, (uint32_t)cells[i]));
-        spinlock_give(&s->lock);
-    }
-}
-
-void keyspace_prefetch_counters(const struct keyspace *k, const uint64_t *hashes, uint32_t count)
-{
-    cell_ref more[PREFETCH_COUNT_MAX];
-    uint32_t more_count = 0;
-    REQUIRE(count <= PREFETCH_COUNT_MAX);
-    for (uint32_t i = 0; i < count; i++) {
-        struct shard *s = keyspace_shard(k, hashes[i]);
-        spinlock_take(&s->lock);
-        const uint32_t number = table_guess(s, hashes[i]);
-        if (shard_prefetch_cell(s, number)) more[more_count++] = cell_ref_of(k, s, number);
-        spinlock_give(&s->lock);
-    }
-    cells_prefetch_heap(k, more, more_count);
-}
-
-void keyspace_prefetch_cells(const struct keyspace *k, const cell_ref *cells, uint32_t count)
-{
-    cell_ref more[PREFETCH_COUNT_MAX];
-    uint32_t more_count = 0;
-    REQUIRE(count <= PREFETCH_COUNT_MAX);
-    for (uint32_t i = 0; i < count; i++) {
-        struct shard *s = cell_ref_shard(k, cells[i]);
-        spinlock_take(&s->lock);
-        if (shard_prefetch_cell(s, (uint32_t)cells[i])) more[more_count++] = cells[i];
-        spinlock_give(&s->lock);
-    }
-    cells_prefetch_heap(k, more, more_count);
-}
-
 void keyspace_refuse_writes(struct keyspace *k, enum err reason)
 {
     atomic_store_explicit(&k->refused, (int)reason, memory_order_relaxed);
@@ -224,7 +167,7 @@ static enum err shard_add_first(struct keyspace *k, struct shard *s, uint64_t ha
     }
     struct cell *c = shard_cell(s, number);
     c->replica = (uint16_t)own;
-    if (packed) shard_set_packed(s, c, packed);
+    if (packed) slab_adopt(&s->cells, number, packed);
     shard_open(s, number, c);
     c->net = delta;
     s->existing++;
@@ -292,7 +235,7 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
         return ERR_RANGE;
     }
     enum err err = c->open ? ERR_OK : shard_open_reserve(s);
-    if (err == ERR_OK && c->replica != own) err = shard_begin_count(k, s, c, own);
+    if (err == ERR_OK && c->replica != own) err = shard_begin_count(k, s, number, own);
     if (err == ERR_TOO_LONG) return shard_add_full(k, s, number, delta, own, by, ret_seen);
     if (err != ERR_OK) return err;
     if (!c->open) shard_open(s, number, c);
@@ -435,9 +378,10 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
     uint32_t count = left < cells_max ? left : cells_max;
     /* The cells of the next slice, and what those of this one point to. */
     for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(shard_cell(s, from + i));
-    for (uint32_t i = 1; i <= count && s->heap_bytes > 0; i++) cell_prefetch_heap(shard_cell(s, from + i));
+    if (slab_points_much(&s->cells, s->heap_bytes))
+        for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(shard_cell(s, from + i));
     for (uint32_t i = 1; i <= count; i++) {
-        if (!(shard_cell(s, from + i)->kind & CELL_FREE)) shard_visit(k, s, from + i, by, visitor, context);
+        if (!cell_is_free(shard_cell(s, from + i))) shard_visit(k, s, from + i, by, visitor, context);
     }
     spinlock_give(&s->lock);
     return count;

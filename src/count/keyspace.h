@@ -12,7 +12,7 @@
  *      of the commit that has taken the change and is not on disk yet, is what `commit` in a result says. It always
  *      comes.
  *  (5) Several commits may be under way; they are published in order.
- * A counter never moves: a cell reference stays good for the life of the process.
+ * A counter keeps its cell: a cell reference stays good for the life of the process.
  * Any thread may call what is here; what only the replica thread may is in keyspace_replica.h. */
 #ifndef QUIPU_COUNT_KEYSPACE_H
 #define QUIPU_COUNT_KEYSPACE_H
@@ -39,12 +39,6 @@ MUST_USE enum err keyspace_new(const struct keyspace_options *options, struct ke
 void keyspace_free(struct keyspace *k);
 
 uint64_t keyspace_hash(const struct keyspace *k, struct bytes name);
-/* Start loading what an operation on a hash will touch; hints only. For a batch: keyspace_prefetch for each of its
- * hashes, which loads the table's slot and takes no lock; then keyspace_prefetch_counters, which reads the slots to
- * load the cells, and these to load what they point to; then the operations. */
-#define PREFETCH_COUNT_MAX 64u
-void keyspace_prefetch(const struct keyspace *k, uint64_t hash);
-void keyspace_prefetch_counters(const struct keyspace *k, const uint64_t *hashes, uint32_t count);
 
 /* What an operation saw. commit: the reply must not leave before this commit was written or synced; 0 if it need not
  * wait. */
@@ -83,6 +77,11 @@ bool keyspace_help(struct keyspace *k, uint32_t cells_max);
 /* Where a counter is: shard and cell. */
 typedef uint64_t cell_ref;
 #define CELL_REF_NONE ((cell_ref)0) /* cells are numbered from 1 */
+
+/* Starts loading what operations on these hashes will touch, side by side; a hint. ret_guesses, unless NULL: where each
+ * counter seems to be, or CELL_REF_NONE. */
+#define PREFETCH_COUNT_MAX 64u
+void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_t count, cell_ref *ret_guesses);
 
 /* A slow pass over everything, in slices, while others go on. Each counter that is there throughout is visited exactly
  * once. The visitor runs under the shard's lock: it must be brief and must not call the keyspace.

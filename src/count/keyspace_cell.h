@@ -20,6 +20,7 @@
 #include "count/keyspace_packed.h"
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #define NAME_INLINE_MAX 16
@@ -29,10 +30,10 @@ enum cell_kind {
     CELL_DIRTY_EVEN = 1, /* has changes for an even commit number that no commit has encoded */
     CELL_DIRTY_ODD = 2,
     CELL_FULL = 4,         /* `full` holds the counter; seq and replica mean nothing */
-    CELL_PACKED = 8,       /* `packed` holds the shares */
+    CELL_PACKED = 8,       /* cell_packed has the shares */
     CELL_LISTED_EVEN = 16, /* on the dirty list of an even commit number */
     CELL_LISTED_ODD = 32,
-    CELL_FREE = 64,    /* no counter's; net is the number of the next free one */
+    CELL_INSIDE = 64,  /* packed, and they are in the cell, a wide one (keyspace_slab.h) */
     CELL_MARKED = 128, /* see keyspace_mark */
     CELL_DIRTY = CELL_DIRTY_EVEN | CELL_DIRTY_ODD,
     CELL_LISTED = CELL_LISTED_EVEN | CELL_LISTED_ODD,
@@ -43,17 +44,13 @@ enum cell_kind {
  * of another replica makes the one the other; all else needs a full one. */
 struct cell {
     union {
-        uint64_t seq; /* durable; 0: nothing is */
-        struct packed *packed;
-    };
-    union {
-        int64_t net; /* with everything pending */
+        int64_t net; /* with everything pending; of a free cell the number of the next */
         struct full *full;
     };
     uint32_t open;    /* the number of its open record; 0: nothing is pending */
     uint16_t replica; /* of a packed one: the own one if it has a share, else REPLICA_NONE */
     uint8_t kind;
-    uint8_t name_len; /* or NAME_IS_LONG */
+    uint8_t name_len; /* or NAME_IS_LONG; 0: the cell is free */
     union {
         uint8_t name[NAME_INLINE_MAX];
         struct {
@@ -62,8 +59,14 @@ struct cell {
             uint16_t len;
         } name_long;
     };
+    union {
+        uint64_t seq;           /* durable; 0: nothing is */
+        struct packed *outside; /* shares that are inside begin here, too */
+    };
 };
 _Static_assert(sizeof(struct cell) == 40, "a cell is what most of the memory goes to");
+#define CELL_WIDE_BYTES ((size_t)64)
+#define CELL_INSIDE_BYTES (CELL_WIDE_BYTES - offsetof(struct cell, outside))
 
 /* in_flight counts the commits that encoded the counter and were not published yet. The low halves of two numbers are
  * enough: the shard's number is not far above the one, the seq that was published last not far from the other. */
@@ -87,9 +90,24 @@ static inline bool cell_is_packed(const struct cell *c)
     return c->kind & CELL_PACKED;
 }
 
+static inline bool cell_is_free(const struct cell *c)
+{
+    return c->name_len == 0;
+}
+
 static inline bool cell_is_compact(const struct cell *c)
 {
-    return !(c->kind & (CELL_FULL | CELL_PACKED | CELL_FREE));
+    return !(c->kind & (CELL_FULL | CELL_PACKED)) && !cell_is_free(c);
+}
+
+static inline bool cell_has_shares_outside(const struct cell *c)
+{
+    return (c->kind & (CELL_PACKED | CELL_INSIDE)) == CELL_PACKED;
+}
+
+static inline struct packed *cell_packed(const struct cell *c)
+{
+    return c->kind & CELL_INSIDE ? (struct packed *)((uintptr_t)c + offsetof(struct cell, outside)) : c->outside;
 }
 
 static inline bool cell_has_long_name(const struct cell *c)
@@ -110,23 +128,6 @@ static inline uint8_t listed_bit(uint64_t number)
 static inline struct bytes cell_name(const struct cell *c)
 {
     return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len) : bytes_of(c->name, c->name_len);
-}
-
-/* Half of all cells lie on two lines. Always inline: a function that does nothing but this has no effect in GCC's eyes,
- * and it drops the calls. */
-__attribute__((always_inline)) static inline void cell_prefetch(const struct cell *c)
-{
-    __builtin_prefetch(c, 1);
-    __builtin_prefetch((const uint8_t *)(c + 1) - 1, 1);
-}
-
-/* What it points to, once it is there: 24 bytes are most names, and the shares of three nodes. */
-__attribute__((always_inline)) static inline void cell_prefetch_heap(const struct cell *c)
-{
-    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
-    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes + NAME_INLINE_MAX);
-    if (cell_is_packed(c)) __builtin_prefetch(c->packed);
-    if (cell_is_packed(c)) __builtin_prefetch((const uint8_t *)c->packed + 16);
 }
 
 #endif

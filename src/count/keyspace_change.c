@@ -203,7 +203,7 @@ static bool change_finds_own(const struct changing *ch)
     if (cell_is_packed(c)) {
         struct extras room;
         struct entry entry;
-        return packed_find(c->packed, own, &room, &entry) && (c->open || entry_has_counted(&entry));
+        return packed_find(cell_packed(c), own, &room, &entry) && (c->open || entry_has_counted(&entry));
     }
     const struct share *share = full_find(c->full, own);
     return share && share_exists(c->full->shares, c->full->count, (uint32_t)(share - c->full->shares));

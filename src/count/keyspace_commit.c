@@ -98,13 +98,14 @@ static enum err packed_seal(struct shard *s, struct cell *c, struct batch_item *
 {
     struct extras extras;
     struct entry own;
-    (void)packed_find(c->packed, c->replica, &extras, &own);
-    own.net += c->net - packed_value(c->packed);
+    (void)packed_find(cell_packed(c), c->replica, &extras, &own);
+    own.net += c->net - packed_value(cell_packed(c));
     own.seq = item->seq;
     if (!net_is_narrow(own.net)) return ERR_TOO_LONG;
-    const size_t before = packed_bytes(c->packed);
-    enum err err = packed_widen(&c->packed, c->replica, own.seq, (int64_t)own.net);
-    s->heap_bytes += packed_bytes(c->packed) - before;
+    struct packed_draft draft;
+    packed_copy(cell_packed(c), &draft);
+    enum err err = packed_widen(&draft, c->replica, own.seq, (int64_t)own.net);
+    if (err == ERR_OK) err = slab_pack(&s->cells, (uint32_t)item->cell, packed_of(&draft));
     if (err != ERR_OK) return err;
     item->net = (int64_t)own.net;
     *ret_entry = own;
@@ -181,7 +182,7 @@ static inline bool cell_encode_plain(const struct keyspace *k, const struct shar
     const struct bytes name = cell_name(c);
     if (out->cap - out->len < block_put_bytes(name, &(struct entry){ .extras = NULL })) return false;
     int64_t net = c->net;
-    if (cell_is_packed(c) && (__builtin_add_overflow(c->net - packed_value(c->packed), own.net, &net) ||
+    if (cell_is_packed(c) && (__builtin_add_overflow(c->net - packed_value(cell_packed(c)), own.net, &net) ||
                               !packed_plain_fits(&own, item->seq, net)))
         return false;
     item->net = net;
@@ -240,7 +241,8 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
         cell_prefetch(cells[count]);
         open = records[count]->next[taking->commit % 2];
     }
-    for (uint32_t i = 0; i < count && s->heap_bytes > 0; i++) cell_prefetch_heap(cells[i]);
+    if (slab_points_much(&s->cells, s->heap_bytes))
+        for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(cells[i]);
     for (uint32_t i = 0; i < count; i++) {
         struct cell *c = cells[i];
         enum err err = c->kind & dirty_bit(taking->commit) ? shard_encode_cell(k, s, c, records[i], taking) : ERR_OK;
@@ -480,7 +482,7 @@ static inline bool cell_publish_plain(const struct keyspace *k, struct cell *c, 
     replicas_note_entry(k->replicas, c->replica, own.seq, item->seq);
     item->superseded = own.seq;
     if (cell_is_packed(c)) {
-        packed_put_plain(c->packed, &own, item->seq, item->net);
+        packed_put_plain(cell_packed(c), &own, item->seq, item->net);
     } else {
         c->seq = item->seq;
         record->net_durable = item->net;
@@ -506,7 +508,7 @@ static void cell_publish(const struct keyspace *k, struct shard *s, struct cell 
         item->wide = NULL;
         shard_resized(s, c->full, before);
     } else if (cell_is_packed(c)) {
-        packed_count(c->packed, c->replica, item->seq, item->net);
+        packed_count(cell_packed(c), c->replica, item->seq, item->net);
         item_release(item);
     } else {
         REQUIRE(item->seq > c->seq);
@@ -531,7 +533,7 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         REQUIRE(cells[i]->open);
         records[i] = shard_open_record(s, cells[i]->open);
         __builtin_prefetch(records[i], 1);
-        if (cell_is_packed(cells[i])) __builtin_prefetch(cells[i]->packed, 1);
+        if (cell_has_shares_outside(cells[i])) __builtin_prefetch(cells[i]->outside, 1);
     }
     const bool is_plain = shard_is_plain(k, s);
     for (uint32_t i = 0; i < count; i++) {
@@ -540,8 +542,9 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         records[i]->in_flight--;
         if (!is_plain || !cell_publish_plain(k, c, records[i], &items[i])) cell_publish(k, s, c, records[i], &items[i]);
         shard_settle(s, c);
-        if (cell_is_full(c)) shard_fold(k, s, c);
+        if (cell_is_full(c)) shard_fold(k, s, (uint32_t)items[i].cell);
     }
+    shard_arrange(k, s);
     spinlock_give(&s->lock);
     return count;
 }

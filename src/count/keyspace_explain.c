@@ -30,10 +30,9 @@ static enum err shard_explain(const struct keyspace *k, struct shard *s, uint32_
     shard_see(k, s, number, keyspace_view(k), &e->seen);
     const struct cell *c = shard_cell(s, number);
     if (!e->seen.exists) return ERR_OK;
-    e->bytes = sizeof(struct cell) + sizeof(uint32_t);
+    e->bytes = slab_cell_bytes(&s->cells, number) + sizeof(uint32_t);
     if (cell_has_long_name(c)) e->bytes += c->name_long.len;
     if (cell_is_full(c)) e->bytes += full_bytes(c->full);
-    if (cell_is_packed(c)) e->bytes += packed_bytes(c->packed);
     if (cell_is_full(c)) return explain_full(k, c->full, e);
     struct full *f;
     enum err err = cell_unfold(k, s, c, &f);

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "count/keyspace_held.h"
 #include "count/keyspace_own.h"
 #include "count/replicas.h"
 #include "count/reset.h"
@@ -14,7 +15,7 @@ struct entry cell_durable(const struct shard *s, const struct cell *c, struct ex
     struct entry entry = { .seq = c->seq };
     if (cell_is_full(c)) return full_durable(c->full, c->full->own);
     if (cell_is_packed(c))
-        (void)packed_find(c->packed, c->replica, room, &entry);
+        (void)packed_find(cell_packed(c), c->replica, room, &entry);
     else
         entry.net = c->open ? shard_open_record(s, c->open)->net_durable : c->net;
     return entry;
@@ -28,14 +29,14 @@ struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t re
         return share ? full_durable(c->full, (uint32_t)(share - c->full->shares)) : entry;
     }
     if (!cell_is_packed(c)) return c->replica == replica ? cell_durable(s, c, room) : entry;
-    (void)packed_find(c->packed, replica, room, &entry);
+    (void)packed_find(cell_packed(c), replica, room, &entry);
     return entry;
 }
 
 void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret_unpacked)
 {
     if (cell_is_packed(c)) {
-        packed_read(c->packed, false, ret_unpacked);
+        packed_read(cell_packed(c), false, ret_unpacked);
         return;
     }
     ret_unpacked->shares[0] = (struct share){ c->replica, cell_durable(s, c, NULL) };
@@ -71,7 +72,7 @@ enum err cell_unfold(const struct keyspace *k, const struct shard *s, const stru
 {
     struct unpacked all = { .count = 1 };
     if (cell_is_packed(c))
-        packed_read(c->packed, true, &all);
+        packed_read(cell_packed(c), true, &all);
     else
         all.shares[0] = (struct share){ c->replica, cell_durable(s, c, NULL) };
     struct full *f = full_new(all.count + 1);
@@ -100,18 +101,12 @@ enum err cell_unfold(const struct keyspace *k, const struct shard *s, const stru
     return err;
 }
 
-static size_t cell_heap_bytes(const struct cell *c)
-{
-    if (cell_is_full(c)) return full_bytes(c->full);
-    return cell_is_packed(c) ? packed_bytes(c->packed) : 0;
-}
-
 void shard_set_full(struct shard *s, struct cell *c, struct full *f)
 {
-    s->heap_bytes -= cell_heap_bytes(c);
-    if (cell_is_packed(c)) mem_free(c->packed);
+    if (cell_is_full(c)) s->heap_bytes -= full_bytes(c->full);
+    slab_unpack(&s->cells, c);
     c->full = f;
-    c->kind = (uint8_t)((c->kind & ~CELL_PACKED) | CELL_FULL);
+    c->kind |= CELL_FULL;
     s->heap_bytes += full_bytes(f);
 }
 
@@ -131,24 +126,36 @@ static bool full_folds(const struct full *f)
            net_is_narrow(f->shown);
 }
 
-static void cell_set_packed(struct cell *c, struct packed *packed, int64_t value, uint32_t own)
+/* The cell has these shares from now on, and that value. ERR_NOMEM changes nothing. */
+static enum err shard_pack(const struct keyspace *k, struct shard *s, uint32_t number, struct packed_draft *draft,
+                           int64_t value)
 {
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    struct cell *c = shard_cell(s, number);
     struct extras room;
     struct entry entry;
-    c->packed = packed;
+    const enum err err = slab_pack(&s->cells, number, packed_of(draft));
+    if (err != ERR_OK) return err;
     c->net = value;
-    c->replica = packed_find(packed, own, &room, &entry) ? (uint16_t)own : REPLICA_NONE;
-    c->kind |= CELL_PACKED;
+    c->replica = packed_find(packed_of(draft), own, &room, &entry) ? (uint16_t)own : REPLICA_NONE;
+    return ERR_OK;
 }
 
-void shard_fold(const struct keyspace *k, struct shard *s, struct cell *c)
+static enum err shard_pack_full(const struct keyspace *k, struct shard *s, uint32_t number, const struct full *f)
 {
-    struct packed *packed = NULL;
+    struct packed_draft draft;
+    const enum err err = packed_make(f->shares, f->count, &draft);
+    return err == ERR_OK ? shard_pack(k, s, number, &draft, (int64_t)f->shown) : err;
+}
+
+void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
+{
+    struct cell *c = shard_cell(s, number);
     if (!cell_is_full(c) || c->open || !full_folds(c->full) || FORCE(SPILL)) return;
     struct full *f = c->full;
     const struct share only = f->shares[0];
     const bool is_compact = f->count == 1 && !only.entry.extras && net_is_narrow(only.entry.net);
-    enum err err = is_compact ? ERR_OK : packed_new(f->shares, f->count, &packed);
+    enum err err = is_compact ? ERR_OK : shard_pack_full(k, s, number, f);
     if (err == ERR_NOMEM) mem_forgive();
     if (err != ERR_OK) return;
     s->heap_bytes -= full_bytes(f);
@@ -157,38 +164,32 @@ void shard_fold(const struct keyspace *k, struct shard *s, struct cell *c)
         c->seq = only.entry.seq;
         c->net = (int64_t)only.entry.net;
         c->replica = (uint16_t)only.replica;
-    } else {
-        cell_set_packed(c, packed, (int64_t)f->shown, atomic_load_explicit(&k->own, memory_order_relaxed));
-        s->heap_bytes += packed_bytes(packed);
     }
     full_free(f);
 }
 
 /* Between the others */
 
-/* Puts the entry into the cell, which changes its value by so much. */
-static enum err cell_put(const struct keyspace *k, struct shard *s, struct cell *c, uint32_t replica,
-                         const struct entry *entry, int64_t value)
+void shard_arrange(const struct keyspace *k, struct shard *s)
 {
-    const size_t before = cell_heap_bytes(c);
-    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    /* A transaction may go beyond the limit, but not for this. */
+    const bool may_widen = !keyspace_is_held(k) && held_has_room(k, slab_widening_bytes(&s->cells));
+    if (slab_arrange(&s->cells, may_widen)) held_weigh(k, s);
+}
+
+/* Puts the entry into the cell, which has that value then. */
+static enum err shard_put(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                          const struct entry *entry, int64_t value)
+{
+    const struct cell *c = shard_cell(s, number);
+    struct packed_draft draft;
     enum err err = ERR_OK;
-    if (cell_is_packed(c)) {
-        err = packed_put(&c->packed, replica, entry);
-        if (err == ERR_OK && replica == own) c->replica = (uint16_t)own;
-        if (err == ERR_OK) c->net = value;
-    } else {
-        const struct share only = { c->replica, { .seq = c->seq, .net = c->net } };
-        struct packed *packed = NULL;
-        err = packed_new(&only, 1, &packed);
-        if (err == ERR_OK) err = packed_put(&packed, replica, entry);
-        if (err == ERR_OK)
-            cell_set_packed(c, packed, value, own);
-        else
-            mem_free(packed);
-    }
-    s->heap_bytes += cell_heap_bytes(c) - before;
-    return err;
+    if (cell_is_packed(c))
+        packed_copy(cell_packed(c), &draft);
+    else
+        err = packed_make(&(struct share){ c->replica, { .seq = c->seq, .net = c->net } }, 1, &draft);
+    if (err == ERR_OK) err = packed_put(&draft, replica, entry);
+    return err == ERR_OK ? shard_pack(k, s, number, &draft, value) : err;
 }
 
 /* What the own share is before its first commit. */
@@ -201,39 +202,29 @@ static struct entry entry_begin(const struct keyspace *k, struct extras *room)
 enum err packed_new_own(const struct keyspace *k, uint32_t own, struct packed **ret_packed)
 {
     struct extras room;
-    struct packed *packed = NULL;
+    struct packed_draft draft = { .bytes = { 0 } };
     const struct entry entry = entry_begin(k, &room);
-    enum err err = packed_new(NULL, 0, &packed);
-    if (err == ERR_OK) err = packed_put(&packed, own, &entry);
-    if (err == ERR_OK)
-        *ret_packed = packed;
-    else
-        mem_free(packed);
-    return err;
+    const enum err err = packed_put(&draft, own, &entry);
+    return err == ERR_OK ? shares_copy(packed_of(&draft), ret_packed) : err;
 }
 
-void shard_set_packed(struct shard *s, struct cell *c, struct packed *packed)
+enum err shard_begin_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
 {
-    c->packed = packed;
-    c->kind |= CELL_PACKED;
-    s->heap_bytes += packed_bytes(packed);
-}
-
-enum err shard_begin_count(const struct keyspace *k, struct shard *s, struct cell *c, uint32_t own)
-{
+    struct cell *c = shard_cell(s, number);
     struct extras room;
     struct entry entry;
-    if (cell_is_packed(c) && packed_find(c->packed, own, &room, &entry)) {
+    if (cell_is_packed(c) && packed_find(cell_packed(c), own, &room, &entry)) {
         c->replica = (uint16_t)own;
         return ERR_OK;
     }
     entry = entry_begin(k, &room);
-    return cell_put(k, s, c, own, &entry, c->net);
+    return shard_put(k, s, number, own, &entry, c->net);
 }
 
-enum err shard_join_count(const struct keyspace *k, struct shard *s, struct cell *c, uint32_t replica,
+enum err shard_join_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
                           const struct entry *old, const struct entry *entry)
 {
+    struct cell *c = shard_cell(s, number);
     /* Of two assignments the later holds, and without any somebody must have counted, or there is no counter. */
     const bool was_assigned = old->extras && old->extras->assigned.stamp.time > 0;
     const bool is_plain =
@@ -247,7 +238,7 @@ enum err shard_join_count(const struct keyspace *k, struct shard *s, struct cell
     }
     /* A full one keeps in mind that nobody was told of the counter yet; and what is pending in a compact cell has no
      * place in a packed one. */
-    const bool is_news = c->open && (!cell_is_packed(c) || !packed_is_durable(c->packed));
+    const bool is_news = c->open && (!cell_is_packed(c) || !packed_is_durable(cell_packed(c)));
     if (is_news || (!cell_is_packed(c) && c->replica == replica)) return ERR_TOO_LONG;
-    return cell_put(k, s, c, replica, entry, (int64_t)value);
+    return shard_put(k, s, number, replica, entry, (int64_t)value);
 }

@@ -19,7 +19,7 @@ void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret
  * what is pending. */
 static inline bool cell_find_plain(const struct cell *c, uint32_t replica, struct plain_share *ret_share)
 {
-    if (cell_is_packed(c)) return packed_find_plain(c->packed, replica, ret_share);
+    if (cell_is_packed(c)) return packed_find_plain(cell_packed(c), replica, ret_share);
     *ret_share = (struct plain_share){ .seq = c->seq, .net = c->net };
     return cell_is_compact(c) && c->replica == replica;
 }
@@ -39,18 +39,19 @@ MUST_USE enum err shard_spill(const struct keyspace *k, struct shard *s, struct 
 void shard_set_full(struct shard *s, struct cell *c, struct full *f);
 /* Gives the memory of a full counter back that needs none, if there is any to be had for the other form. Not while a
  * change is under way: the full one is gone then. */
-void shard_fold(const struct keyspace *k, struct shard *s, struct cell *c);
+void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number);
+/* A step towards the width of cells that suits, within the limit on memory. Pointers to cells are stale then. */
+void shard_arrange(const struct keyspace *k, struct shard *s);
 
-/* For a counter that begins anew with increments of this node, which nothing is durable of. ERR_NOMEM. */
+/* For a counter that begins anew with increments of this node, which nothing is durable of; see slab_adopt.
+ * ERR_NOMEM. */
 MUST_USE enum err packed_new_own(const struct keyspace *k, uint32_t own, struct packed **ret_packed);
-/* Gives it to a cell that has no entry so far. */
-void shard_set_packed(struct shard *s, struct cell *c, struct packed *packed);
 /* Makes room for increments of this node in a cell that is not full and has only others' so far. ERR_TOO_LONG: it has
  * to be a full one. ERR_NOMEM. Both change nothing. */
-MUST_USE enum err shard_begin_count(const struct keyspace *k, struct shard *s, struct cell *c, uint32_t own);
+MUST_USE enum err shard_begin_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t own);
 /* Joins an entry that is newer than `old`, which the cell, not a full one, has of the replica; its extras stay the
  * caller's. Errors as above. */
-MUST_USE enum err shard_join_count(const struct keyspace *k, struct shard *s, struct cell *c, uint32_t replica,
+MUST_USE enum err shard_join_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
                                    const struct entry *old, const struct entry *entry);
 
 #endif

@@ -41,7 +41,7 @@ static enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t n
 {
     struct cell *c = shard_cell(s, number);
     REQUIRE(replica != atomic_load_explicit(&k->own, memory_order_relaxed) || !c->open);
-    enum err err = cell_is_full(c) ? ERR_TOO_LONG : shard_join_count(k, s, c, replica, old, entry);
+    enum err err = cell_is_full(c) ? ERR_TOO_LONG : shard_join_count(k, s, number, replica, old, entry);
     if (err == ERR_TOO_LONG) return shard_join_full(k, s, number, replica, by, entry);
     if (err == ERR_OK) extras_free(entry->extras);
     return err;
@@ -140,7 +140,7 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
         shard_tell_joined(k, s, *number, by, &seen, events);
     else
         shard_tell_nobody(s, *number);
-    shard_fold(k, s, shard_cell(s, *number));
+    shard_fold(k, s, *number);
     return ERR_OK;
 }
 
@@ -158,7 +158,7 @@ static bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t numbe
     if (entry->seq <= old.seq || __builtin_add_overflow((int128)c->net - old.net, net, &value)) return false;
     if (cell_is_packed(c) && !packed_plain_fits(&old, entry->seq, net)) return false;
     if (cell_is_packed(c))
-        packed_put_plain(c->packed, &old, entry->seq, net);
+        packed_put_plain(cell_packed(c), &old, entry->seq, net);
     else
         c->seq = entry->seq;
     c->net = value;
@@ -176,6 +176,7 @@ static enum err shard_join_versions(struct keyspace *k, struct shard *s, uint32_
     enum err err = older_rows_make(k, s, *number, replica, older, older_count, &rows);
     if (err == ERR_OK) err = shard_join_any(k, s, replica, hash, name, entry, number, &is_new, ret_retired);
     if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), *number, replica, &rows);
+    if (err == ERR_OK) shard_arrange(k, s);
     older_rows_drop(&rows, older);
     for (uint32_t i = 0; i < older_count && err == ERR_OK; i++) {
         if (!is_new) extras_free(older[i].extras);
@@ -185,7 +186,7 @@ static enum err shard_join_versions(struct keyspace *k, struct shard *s, uint32_
 }
 
 enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
-                             struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *ret_cell)
+                             struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell)
 {
     REQUIRE(name.len > 0 && name.len <= NAME_BYTES_MAX);
     REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
@@ -194,20 +195,21 @@ enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash
     void *retired = NULL;
     enum err err = ERR_OK;
     spinlock_take(&s->lock);
-    uint32_t number = table_find(s, hash, name);
+    uint32_t number = table_find_guessed(s, hash, name, (uint32_t)*cell);
     if (number == 0 || older_count > 0 || !shard_join_plain(k, s, number, replica, entry))
         err = shard_join_versions(k, s, replica, hash, name, entry, older, older_count, &number, &retired);
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
     if (err != ERR_OK) return err;
     entry->extras = NULL; /* the counter's now, or gone */
-    *ret_cell = cell_ref_of(k, s, number);
+    *cell = cell_ref_of(k, s, number);
     return ERR_OK;
 }
 
 enum err keyspace_join(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,
                        cell_ref *ret_cell)
 {
+    *ret_cell = CELL_REF_NONE;
     return keyspace_join_older(k, replica, hash, name, entry, NULL, 0, ret_cell);
 }
 

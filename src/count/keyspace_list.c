@@ -33,7 +33,7 @@ bool keyspace_look(struct keyspace *k, const struct feed_record *record, struct 
     const uint32_t number = (uint32_t)record->cell;
     spinlock_take(&s->lock);
     const struct cell *c = number <= s->cells.used ? shard_cell(s, number) : NULL;
-    const bool is_there = c && !(c->kind & CELL_FREE) && (uint32_t)keyspace_hash(k, cell_name(c)) == record->hash;
+    const bool is_there = c && !cell_is_free(c) && (uint32_t)keyspace_hash(k, cell_name(c)) == record->hash;
     if (is_there) shard_look(k, s, number, ret_listed);
     spinlock_give(&s->lock);
     return is_there;

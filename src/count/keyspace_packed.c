@@ -1,34 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "count/keyspace_packed.h"
 
-#include "base/alloc.h"
+#include "base/little_endian.h"
 #include "base/varint.h"
 
 #include <string.h>
 
 #define BYTES_MAX 255u
-#define SHARE_MAX 80u /* seven varints and a byte */
-#define ROOM_MIN 24u  /* what malloc gives at least, and then in steps of: */
-#define ROOM_STEP 16u
+#define SHARE_MAX 80u    /* seven varints and a byte */
+#define SEQ_WIDTH_MIN 4u /* seqs soon need that many, and then all counters would have to be written anew */
 
 enum extra { HAS_BASE = 1, IS_AFTER = 2, HAS_VALUE = 4 };
-
-struct packed {
-    uint8_t len;
-    uint8_t bytes[];
-};
-
-/* By its length alone, so that it need not be written down. */
-static size_t room_for(size_t len)
-{
-    const size_t bytes = sizeof(struct packed) + len;
-    return bytes <= ROOM_MIN ? ROOM_MIN : ROOM_MIN + (bytes - ROOM_MIN + ROOM_STEP - 1) / ROOM_STEP * ROOM_STEP;
-}
-
-size_t packed_bytes(const struct packed *p)
-{
-    return room_for(p->len);
-}
 
 /* Numbers */
 
@@ -57,6 +39,22 @@ static inline uint64_t get_number(const uint8_t **at)
     }
 }
 
+/* The same, with the first bytes at once. */
+static inline uint64_t get_seq(const uint8_t **at)
+{
+    const uint64_t bits = little_endian_load(*at, SEQ_WIDTH_MIN);
+    const uint64_t low = (bits & 0x7f) | (bits >> 1 & 0x7f << 7) | (bits >> 2 & 0x7f << 14) | (bits >> 3 & 0x7f << 21);
+    *at += SEQ_WIDTH_MIN;
+    return bits >> 31 ? low | get_number(at) << 28 : low;
+}
+
+static inline uint8_t *put_seq(uint8_t *to, uint64_t seq, uint32_t width)
+{
+    const uint64_t bits = (seq & 0x7f) | (seq << 1 & 0x7f00) | (seq << 2 & 0x7f0000) | 0x808080;
+    little_endian_store(to, bits, SEQ_WIDTH_MIN);
+    return put_number(to + SEQ_WIDTH_MIN - 1, seq >> 21, width - (SEQ_WIDTH_MIN - 1));
+}
+
 /* Shares */
 
 /* Where in the bytes one is, and how wide the numbers are that increments change. */
@@ -70,6 +68,12 @@ static uint32_t skip_number(const uint8_t **at)
     const uint8_t *from = *at;
     while (*(*at)++ >= 0x80) continue;
     return (uint32_t)(*at - from);
+}
+
+static inline void skip_seq(const uint8_t **at)
+{
+    *at += SEQ_WIDTH_MIN - 1;
+    (void)skip_number(at);
 }
 
 static const uint8_t *get_extras(const uint8_t *at, struct extras *x)
@@ -93,7 +97,7 @@ static const uint8_t *get_share(const uint8_t *at, struct extras *room, struct s
 {
     const uint64_t head = get_number(&at);
     ret_share->replica = (uint32_t)(head >> 1);
-    ret_share->entry = (struct entry){ .seq = get_number(&at) };
+    ret_share->entry = (struct entry){ .seq = get_seq(&at) };
     ret_share->entry.net = unzigzag(get_number(&at));
     if (!(head & 1)) return at;
     ret_share->entry.extras = room;
@@ -123,7 +127,7 @@ static uint8_t *put_share(uint8_t *to, uint32_t replica, const struct entry *ent
     const struct extras *x = entry->extras;
     const uint64_t net = zigzag((int64_t)entry->net);
     to = varint_put(to, (uint64_t)replica << 1 | (x != NULL));
-    to = put_number(to, entry->seq, widest(as->seq, entry->seq));
+    to = put_seq(to, entry->seq, widest(as->seq > 0 ? as->seq : SEQ_WIDTH_MIN, entry->seq));
     to = put_number(to, net, widest(as->net, net));
     return x ? put_extras(to, x, widest(as->add_seq, x->add_seq)) : to;
 }
@@ -136,7 +140,8 @@ static uint32_t find_place(const struct packed *p, uint32_t replica, struct plac
     for (; at < end; before++) {
         const uint32_t from = (uint32_t)(at - p->bytes);
         const uint64_t head = get_number(&at);
-        struct place place = { .from = from, .seq = skip_number(&at), .net = skip_number(&at) };
+        struct place place = { .from = from, .seq = skip_number(&at) };
+        place.net = skip_number(&at);
         if (head & 1) {
             struct extras x;
             const uint8_t *add_seq = at + 1;
@@ -151,24 +156,17 @@ static uint32_t find_place(const struct packed *p, uint32_t replica, struct plac
     return before;
 }
 
-static enum err packed_replace(struct packed **p, const struct place *place, uint32_t replica,
-                               const struct entry *entry)
+static enum err packed_replace(struct packed *p, const struct place *place, uint32_t replica, const struct entry *entry)
 {
     uint8_t bytes[BYTES_MAX + SHARE_MAX];
-    const struct packed *old = *p;
-    const uint32_t behind = old->len - place->to;
-    memcpy(bytes, old->bytes, place->from);
+    const uint32_t behind = p->len - place->to;
+    memcpy(bytes, p->bytes, place->from);
     uint8_t *end = put_share(bytes + place->from, replica, entry, place);
-    memcpy(end, old->bytes + place->to, behind);
+    memcpy(end, p->bytes + place->to, behind);
     const size_t len = (size_t)(end - bytes) + behind;
     if (len > BYTES_MAX) return ERR_TOO_LONG;
-    if (room_for(len) != room_for(old->len)) {
-        struct packed *moved = mem_resize(*p, room_for(len));
-        if (!moved) return ERR_NOMEM;
-        *p = moved;
-    }
-    (*p)->len = (uint8_t)len;
-    memcpy((*p)->bytes, bytes, len);
+    p->len = (uint8_t)len;
+    memcpy(p->bytes, bytes, len);
     return ERR_OK;
 }
 
@@ -181,12 +179,12 @@ bool packed_find_plain(const struct packed *p, uint32_t replica, struct plain_sh
         const uint64_t head = get_number(&at);
         if (head & 1) return false;
         if (head >> 1 != replica) {
-            (void)skip_number(&at);
+            skip_seq(&at);
             (void)skip_number(&at);
             continue;
         }
         const uint8_t *const seq_at = at;
-        ret_share->seq = get_number(&at);
+        ret_share->seq = get_seq(&at);
         const uint8_t *const net_at = at;
         ret_share->net = unzigzag(get_number(&at));
         ret_share->at = (uint8_t)(seq_at - p->bytes);
@@ -205,7 +203,7 @@ bool packed_plain_fits(const struct plain_share *share, uint64_t seq, int64_t ne
 void packed_put_plain(struct packed *p, const struct plain_share *share, uint64_t seq, int64_t net)
 {
     REQUIRE(packed_plain_fits(share, seq, net));
-    (void)put_number(put_number(p->bytes + share->at, seq, share->seq_width), zigzag(net), share->net_width);
+    (void)put_number(put_seq(p->bytes + share->at, seq, share->seq_width), zigzag(net), share->net_width);
 }
 
 /* The rest */
@@ -235,7 +233,7 @@ int128 entry_sum(const struct entry *entry)
     return x->self_base.seq > entry->seq ? 0 : entry->net - x->self_base.net;
 }
 
-enum err packed_new(const struct share *shares, uint32_t count, struct packed **ret_packed)
+enum err packed_make(const struct share *shares, uint32_t count, struct packed_draft *ret_draft)
 {
     static const struct place none;
     uint8_t bytes[BYTES_MAX + SHARE_MAX], *end = bytes;
@@ -249,25 +247,30 @@ enum err packed_new(const struct share *shares, uint32_t count, struct packed **
         if (end > bytes + BYTES_MAX) return ERR_TOO_LONG;
     }
     const size_t len = (size_t)(end - bytes);
-    struct packed *p = mem_alloc(room_for(len));
-    if (!p) return ERR_NOMEM;
+    struct packed *p = packed_of(ret_draft);
     p->len = (uint8_t)len;
     memcpy(p->bytes, bytes, len);
-    *ret_packed = p;
     return ERR_OK;
 }
 
-enum err packed_put(struct packed **p, uint32_t replica, const struct entry *entry)
+void packed_copy(const struct packed *p, struct packed_draft *ret_draft)
 {
+    memcpy(ret_draft->bytes, p, packed_bytes(p));
+}
+
+enum err packed_put(struct packed_draft *draft, uint32_t replica, const struct entry *entry)
+{
+    struct packed *p = packed_of(draft);
     struct place place;
-    const uint32_t before = find_place(*p, replica, &place);
+    const uint32_t before = find_place(p, replica, &place);
     return before < PACKED_SHARES_MAX ? packed_replace(p, &place, replica, entry) : ERR_TOO_LONG;
 }
 
-enum err packed_widen(struct packed **p, uint32_t replica, uint64_t seq, int64_t net)
+enum err packed_widen(struct packed_draft *draft, uint32_t replica, uint64_t seq, int64_t net)
 {
+    struct packed *p = packed_of(draft);
     struct place place;
-    (void)find_place(*p, replica, &place);
+    (void)find_place(p, replica, &place);
     REQUIRE(place.from < place.to);
     struct place wide = place;
     wide.seq = widest(place.seq, seq);
@@ -276,7 +279,7 @@ enum err packed_widen(struct packed **p, uint32_t replica, uint64_t seq, int64_t
     if (wide.seq == place.seq && wide.net == place.net && wide.add_seq == place.add_seq) return ERR_OK;
     struct share share;
     struct extras extras;
-    (void)get_share((*p)->bytes + place.from, &extras, &share);
+    (void)get_share(p->bytes + place.from, &extras, &share);
     if (place.add_seq > 0) share.entry.extras = &extras;
     return packed_replace(p, &wide, replica, &share.entry);
 }
@@ -287,7 +290,7 @@ void packed_count(struct packed *p, uint32_t replica, uint64_t seq, int64_t net)
     (void)find_place(p, replica, &place);
     REQUIRE(place.from < place.to && width_of(seq) <= place.seq && width_of(zigzag(net)) <= place.net);
     uint8_t *at = p->bytes + place.from + width_of((uint64_t)replica << 1);
-    at = put_number(put_number(at, seq, place.seq), zigzag(net), place.net);
+    at = put_number(put_seq(at, seq, place.seq), zigzag(net), place.net);
     if (place.add_seq == 0) return;
     REQUIRE(width_of(seq) <= place.add_seq);
     if (*at & HAS_BASE) *at |= IS_AFTER;
@@ -325,7 +328,7 @@ int128 packed_value(const struct packed *p)
     int128 value = 0;
     while (at < end && !(*at & 1)) { /* plain ones, the short way */
         (void)skip_number(&at);
-        (void)skip_number(&at);
+        skip_seq(&at);
         value += unzigzag(get_number(&at));
     }
     while (at < end) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* packed: the shares of a counter that several nodes write to, in few bytes: 15 to 25 for three nodes, where a full
+/* packed: the shares of a counter that several nodes write to, in few bytes: 19 to 31 for three nodes, where a full
  * counter (keyspace_full.h) has 300. Private to the keyspace; always used under the shard's lock.
  *
  * It is for counters that are only added to, which is almost all of them at almost any time: their value is a sum, and
@@ -12,7 +12,7 @@
  *   length of what follows, 1 byte
  *   for each share:
  *     replica index * 2 + whether extras follow, varint
- *     seq, varint
+ *     seq, varint of 4 bytes or more
  *     net, zigzag varint                          varints may be longer than they have to be
  *     extras: what follows, 1 byte; add_seq, varint; self base: seq, varint; net, zigzag varint;
  *             assigned value: stamp's time, varint; stamp's replica, varint; value, zigzag varint */
@@ -27,10 +27,26 @@
 
 #define PACKED_SHARES_MAX 32u
 
-struct packed; /* mem_free frees it */
+/* As long as it has to be. Whose memory that is: keyspace_slab.h. */
+struct __attribute__((may_alias)) packed {
+    uint8_t len;
+    uint8_t bytes[];
+};
 
-/* As the allocator was asked. */
-size_t packed_bytes(const struct packed *p);
+/* Room for the longest, in which it is made or changed. */
+struct packed_draft {
+    uint8_t bytes[sizeof(struct packed) + UINT8_MAX];
+};
+
+static inline struct packed *packed_of(struct packed_draft *draft)
+{
+    return (struct packed *)draft->bytes;
+}
+
+static inline size_t packed_bytes(const struct packed *p)
+{
+    return sizeof *p + p->len;
+}
 
 /* Whether the entry can be packed: beside its net it has a self base or a value that it assigned, and that is all. */
 bool packed_takes(const struct entry *entry);
@@ -39,13 +55,14 @@ bool entry_has_counted(const struct entry *entry);
 /* What an entry that can be packed adds to the value, beside what it assigned. */
 int128 entry_sum(const struct entry *entry);
 
-/* Packs them all but those with seq 0. ERR_TOO_LONG: they do not fit, or one cannot be packed. ERR_NOMEM. */
-MUST_USE enum err packed_new(const struct share *shares, uint32_t count, struct packed **ret_packed);
-/* Puts the entry, one that can be packed, in the place of the replica's, or beside the others. May move it. An entry
- * with seq 0 keeps the place for the first commit. ERR_TOO_LONG: it does not fit. ERR_NOMEM. */
-MUST_USE enum err packed_put(struct packed **p, uint32_t replica, const struct entry *entry);
-/* Makes sure that packed_count can write these numbers. May move it. ERR_TOO_LONG, ERR_NOMEM as above. */
-MUST_USE enum err packed_widen(struct packed **p, uint32_t replica, uint64_t seq, int64_t net);
+/* Packs them all but those with seq 0. ERR_TOO_LONG: they do not fit, or one cannot be packed. */
+MUST_USE enum err packed_make(const struct share *shares, uint32_t count, struct packed_draft *ret_draft);
+void packed_copy(const struct packed *p, struct packed_draft *ret_draft);
+/* Puts the entry, one that can be packed, in the place of the replica's, or beside the others. An entry with seq 0
+ * keeps the place for the first commit. ERR_TOO_LONG: it does not fit, and nothing has changed. */
+MUST_USE enum err packed_put(struct packed_draft *draft, uint32_t replica, const struct entry *entry);
+/* Makes sure that packed_count can write these numbers. ERR_TOO_LONG as above. */
+MUST_USE enum err packed_widen(struct packed_draft *draft, uint32_t replica, uint64_t seq, int64_t net);
 /* The replica's share has come to this by increments. */
 void packed_count(struct packed *p, uint32_t replica, uint64_t seq, int64_t net);
 

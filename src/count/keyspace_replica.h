@@ -55,10 +55,9 @@ MUST_USE enum err keyspace_join(struct keyspace *k, uint32_t replica, uint64_t h
  * shards know of, so their tables can grow at once to about what they will have. */
 void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all);
 /* The same with the older versions that came along, falling in seq, which take the place of those kept so far. They
- * too are taken over, and zeroed. */
+ * too are taken over, and zeroed. *cell is a guess at first (keyspace_prefetch), which may be wrong. */
 MUST_USE enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
-                                      struct entry *entry, struct entry *older, uint32_t older_count,
-                                      cell_ref *ret_cell);
+                                      struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell);
 
 /* After a join of an entry with a deadline or an assignment, but not at recovery: the own share may have to go by them,
  * which is a change for the next commit. ERR_NOMEM: call it again. */

@@ -43,7 +43,7 @@ static void shard_pass(const struct keyspace *k, struct shard *s, uint32_t numbe
 void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, struct seen *ret_seen)
 {
     const struct cell *c = shard_cell(s, number);
-    *ret_seen = (struct seen){ .value = c->net, .exists = !(c->kind & CELL_FREE), .commit = shard_commit_of(s, c) };
+    *ret_seen = (struct seen){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
     if (!cell_is_full(c)) return;
     const struct full *f = c->full;
     if (!full_is_fresh(f, by)) shard_pass(k, s, number, by);
@@ -82,7 +82,7 @@ static enum err cell_set_name(struct cell *c, uint64_t hash, struct bytes name)
 static uint32_t shard_take_cell(const struct keyspace *k, struct shard *s)
 {
     const uint32_t number = s->cells_free;
-    if (number == 0) return pool_take(&s->cells);
+    if (number == 0) return slab_take(&s->cells);
     s->cells_free = (uint32_t)shard_cell(s, number)->net;
     k->untidy[s - k->shards].free_count--;
     return number;
@@ -93,7 +93,7 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
 {
     *ret_retired = NULL;
     enum err err = table_reserve(k, s, ret_retired);
-    if (err == ERR_OK && s->cells_free == 0) err = pool_reserve(&s->cells, pool_of_cells);
+    if (err == ERR_OK && s->cells_free == 0) err = slab_reserve(&s->cells);
     struct cell cell = { 0 };
     if (err == ERR_OK) err = cell_set_name(&cell, hash, name);
     if (err != ERR_OK) return err;

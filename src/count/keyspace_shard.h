@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shard: a part of the keyspace under one lock. Private to the keyspace. What a counter costs, with a 14-byte name:
  *
- *   cell            40    never moves; numbers are handed out in rising order; free ones are used again
+ *   cell            40    64 with the shares of three nodes (keyspace_slab.h); free ones are used again
  *   slot            6.4   4 bytes each, 0.45 to 0.9 full, see keyspace_table.c; shards grow at different times
- *   chunk not full  0.3   half of 64 cells, at 4,000 counters a shard
- *   chunk list      0.2
+ *   chunks          0.4   their list, and what aligns them
  *
  * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
  * slot's line and the cell (16 of 40 bytes are the name; half of all cells lie on two lines). The first change since a
@@ -15,10 +14,10 @@
 
 #include "base/lock.h"
 #include "count/keyspace.h"
-#include "count/keyspace_cell.h"
 #include "count/keyspace_ends.h"
 #include "count/keyspace_older.h"
 #include "count/keyspace_pool.h"
+#include "count/keyspace_slab.h"
 
 #include <stdatomic.h>
 
@@ -39,7 +38,7 @@ struct shard {
     uint32_t dirty;                                /* head of the dirty list, an open record */
     uint64_t number;                               /* of the commit that will take the dirty list, if there is one */
     struct table table;
-    struct pool cells;
+    struct slab cells;
     struct pool opens;
 
     _Alignas(LINE_BYTES) size_t dirty_bytes; /* about so many bytes in a block */
@@ -88,9 +87,7 @@ struct keyspace {
     _Atomic(uint64_t) gone;   /* the highest of an own entry that was dropped; changes with a shard's lock held */
 };
 
-/* What a shard has not filled yet is small: half a chunk of cells is 1.3 KB, of records 1 KB. Smaller chunks would
- * spread the records over more pages than a processor keeps addresses of. */
-static const struct pool_shape pool_of_cells = { sizeof(struct cell), 6 };
+/* Smaller chunks would spread the records over more pages than a processor keeps addresses of. */
 static const struct pool_shape pool_of_opens = { sizeof(struct open_record), 6 };
 
 static inline uint32_t marks_words(uint32_t shards)
@@ -100,7 +97,7 @@ static inline uint32_t marks_words(uint32_t shards)
 
 static inline struct cell *shard_cell(const struct shard *s, uint32_t number)
 {
-    return pool_at(&s->cells, number, pool_of_cells);
+    return slab_at(&s->cells, number);
 }
 
 static inline struct open_record *shard_open_record(const struct shard *s, uint32_t number)

@@ -231,7 +231,7 @@ static enum err shard_split_cell(const struct split *split, struct shard *s, uin
     const struct entry entry = cell_entry(s, c, split->from, &room);
     if (entry.seq <= split->fork) return ERR_OK;
     err = cell_split(split, s, number, c, &entry);
-    if (err == ERR_OK) shard_fold(split->k, s, c);
+    if (err == ERR_OK) shard_fold(split->k, s, number);
     return err;
 }
 

@@ -20,7 +20,6 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
-#include "base/short.h"
 
 #define CAP_FIRST 64u
 #define CAP_MAX (1u << 31)
@@ -70,12 +69,6 @@ static const struct table *table_of(const struct shard *s, uint64_t hash)
 {
     if (!s->table.is_growing) return &s->table;
     return table_home(table_cap(&s->before), hash) < s->moved ? &s->table : &s->before;
-}
-
-static inline bool cell_is(const struct cell *c, uint64_t hash, struct bytes name)
-{
-    if (!cell_has_long_name(c)) return c->name_len == name.len && short_equal(c->name, name.ptr, name.len);
-    return c->name_long.hash == (uint32_t)hash && bytes_equal(cell_name(c), name);
 }
 
 static inline uint32_t slot_of(const struct table *t, uint64_t hash, uint32_t number)

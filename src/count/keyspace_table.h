@@ -3,6 +3,7 @@
 #ifndef QUIPU_COUNT_KEYSPACE_TABLE_H
 #define QUIPU_COUNT_KEYSPACE_TABLE_H
 
+#include "base/short.h"
 #include "count/keyspace_shard.h"
 
 /* Where a hash begins to look. It rises with the hash's low half, whatever the size: growing rests on that. */
@@ -27,5 +28,18 @@ void table_insert(struct shard *s, uint64_t hash, uint32_t number);
 
 /* The counter goes. False: not yet, since the table is growing; each call lets it go on. *ret_retired as above. */
 bool table_erase(const struct keyspace *k, struct shard *s, uint64_t hash, uint32_t number, void **ret_retired);
+
+static inline bool cell_is(const struct cell *c, uint64_t hash, struct bytes name)
+{
+    if (!cell_has_long_name(c)) return c->name_len == name.len && short_equal(c->name, name.ptr, name.len);
+    return c->name_long.hash == (uint32_t)hash && bytes_equal(cell_name(c), name);
+}
+
+/* As table_find, and quicker if it has that number; any will do. */
+static inline uint32_t table_find_guessed(const struct shard *s, uint64_t hash, struct bytes name, uint32_t number)
+{
+    const bool is_right = number > 0 && number <= s->cells.used && cell_is(shard_cell(s, number), hash, name);
+    return is_right ? number : table_find(s, hash, name);
+}
 
 #endif

@@ -50,7 +50,7 @@ void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t nu
     const struct cell *c = shard_cell(s, number);
     if (!cell_is_full(c)) {
         if (!feed_is_on(k->feed)) return;
-        const bool was_there = cell_is_packed(c) ? packed_is_durable(c->packed) : c->seq > 0;
+        const bool was_there = cell_is_packed(c) ? packed_is_durable(cell_packed(c)) : c->seq > 0;
         shard_note(k, s, number, was_there ? FEED_INCRBY : FEED_NEW | FEED_INCRBY);
         return;
     }

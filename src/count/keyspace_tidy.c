@@ -84,7 +84,7 @@ static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, 
 static void shard_empty(const struct keyspace *k, struct shard *s)
 {
     REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
-    pool_release(&s->cells);
+    slab_release(&s->cells);
     pool_release(&s->opens);
     s->opens_free = s->cells_free = 0;
     table_release(s);
@@ -108,7 +108,7 @@ static bool shard_drop(struct keyspace *k, struct shard *s, uint32_t number, voi
         s->heap_bytes -= c->name_long.len;
         mem_free(c->name_long.bytes);
     }
-    *c = (struct cell){ .kind = CELL_FREE, .net = s->cells_free };
+    *c = (struct cell){ .net = s->cells_free };
     s->cells_free = number;
     return true;
 }
@@ -248,7 +248,7 @@ static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *
         f = shard_cell(s, number)->full; /* it may have moved */
         f->is_untidy = false;
         if (outcome == OUTCOME_WAITS) list_push(s, &u->waiting, number);
-        if (outcome == OUTCOME_DONE) shard_fold(k, s, shard_cell(s, number));
+        if (outcome == OUTCOME_DONE) shard_fold(k, s, number);
         if (outcome != OUTCOME_AGAIN) continue;
         list_push(s, &u->now, number);
         t->cells_max--; /* it took as long */

@@ -85,10 +85,11 @@ void gossip_settle(struct node *n, const struct incoming *item)
 
 /* Entries that were read ahead, so that their counters come from memory side by side. Only the last may have older
  * versions, which the reader has. */
-#define AHEAD_ENTRIES 32u
+#define AHEAD_ENTRIES PREFETCH_COUNT_MAX
 struct ahead {
     struct bytes names[AHEAD_ENTRIES];
     uint64_t hashes[AHEAD_ENTRIES];
+    cell_ref cells[AHEAD_ENTRIES]; /* a guess, until it is joined */
     struct entry entries[AHEAD_ENTRIES];
     uint32_t count;
 };
@@ -102,19 +103,20 @@ static enum err ahead_read(struct ahead *a, struct node *n, struct block_reader 
         err = block_next(reader, n->replicas, &a->names[a->count], &a->entries[a->count]);
         if (err != ERR_OK) break;
         a->hashes[a->count] = keyspace_hash(n->keyspace, a->names[a->count]);
-        keyspace_prefetch(n->keyspace, a->hashes[a->count++]);
+        a->count++;
     }
-    keyspace_prefetch_counters(n->keyspace, a->hashes, a->count);
+    keyspace_prefetch(n->keyspace, a->hashes, a->count, a->cells);
     return err;
 }
 
 static void ahead_release(struct ahead *a)
 {
-    for (uint32_t i = 0; i < a->count; i++) extras_free(a->entries[i].extras);
+    for (uint32_t i = 0; i < a->count; i++)
+        if (a->entries[i].extras) extras_free(a->entries[i].extras);
 }
 
 static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint32_t replica,
-                           const struct block_reader *reader, cell_ref *ret_cell)
+                           const struct block_reader *reader)
 {
     struct entry *entry = &a->entries[which], older[BLOCK_OLDER_MAX];
     uint32_t older_count = 0;
@@ -129,8 +131,8 @@ static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint
         kept = older_select(older, older_count, entry->seq, replicas_trail(n->replicas, replica));
     while (older_count > kept) extras_free(older[--older_count].extras);
     err = keyspace_join_older(n->keyspace, replica, a->hashes[which], a->names[which], entry, older, older_count,
-                              ret_cell);
-    if (err == ERR_OK) return moves_deadlines ? keyspace_follow(n->keyspace, *ret_cell) : ERR_OK;
+                              &a->cells[which]);
+    if (err == ERR_OK) return moves_deadlines ? keyspace_follow(n->keyspace, a->cells[which]) : ERR_OK;
     for (uint32_t i = 0; i < older_count; i++) extras_free(older[i].extras);
     return err;
 }
@@ -143,10 +145,9 @@ static enum err join_all(struct node *n, uint32_t replica, struct block_reader *
     while (read == ERR_OK && err == ERR_OK) {
         read = ahead_read(&ahead, n, reader);
         for (uint32_t i = 0; i < ahead.count && err == ERR_OK; i++) {
-            cell_ref cell;
             const uint64_t seq = ahead.entries[i].seq;
-            err = ahead_join(&ahead, i, n, replica, reader, &cell);
-            if (err == ERR_OK && recent && seq > recent->top) recent_add(recent, seq, cell);
+            err = ahead_join(&ahead, i, n, replica, reader);
+            if (err == ERR_OK && recent && seq > recent->top) recent_add(recent, seq, ahead.cells[i]);
         }
         ahead_release(&ahead);
     }

@@ -157,10 +157,8 @@ static void visit_all(struct resp_session *s, const struct request *q, seen_visi
     uint64_t hashes[AHEAD];
     for (uint32_t i = 1; i < q->argc; i += AHEAD) {
         uint32_t here = q->argc - i < AHEAD ? q->argc - i : AHEAD;
-        for (uint32_t j = 0; j < here; j++) {
-            hashes[j] = keyspace_hash(s->keyspace, request_arg(q, i + j));
-            keyspace_prefetch(s->keyspace, hashes[j]);
-        }
+        for (uint32_t j = 0; j < here; j++) hashes[j] = keyspace_hash(s->keyspace, request_arg(q, i + j));
+        if (here > 1) keyspace_prefetch(s->keyspace, hashes, here, NULL);
         for (uint32_t j = 0; j < here; j++) {
             struct seen seen;
             keyspace_get(s->keyspace, hashes[j], request_arg(q, i + j), &seen);

@@ -64,7 +64,7 @@ static inline struct bytes request_arg(const struct request *q, uint32_t index)
     return bytes_of(q->base + q->spans[index].at, q->spans[index].len);
 }
 
-/* Finds the command, and starts loading the counter that it is about. */
+/* Finds the command, and the hash of the counter that it is about. */
 static inline void request_prepare(struct resp_session *s, struct request *q, const struct span *spans)
 {
     q->spans = spans;
@@ -73,7 +73,6 @@ static inline void request_prepare(struct resp_session *s, struct request *q, co
     bool one_counter = q->command && q->command->key_first == 1 && q->command->key_last == 1 && q->argc > 1;
     if (!one_counter || spans[1].len > NAME_BYTES_MAX) return;
     q->hash = keyspace_hash(s->keyspace, request_arg(q, 1));
-    keyspace_prefetch(s->keyspace, q->hash);
 }
 
 /* The same of one that differs from `like` only in the bytes of its last argument. */
@@ -89,7 +88,6 @@ static inline void request_prepare_alike(struct resp_session *s, struct request 
     q->hash = like->hash;
     if (q->argc > 2) return; /* the name stands before it */
     q->hash = keyspace_hash(s->keyspace, request_arg(q, 1));
-    if (q->hash != like->hash) keyspace_prefetch(s->keyspace, q->hash);
 }
 
 /* Case does not matter; word is in lower case. */

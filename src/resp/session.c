@@ -362,8 +362,6 @@ static inline bool is_another(const struct pipeline *p, uint32_t i)
     return hash != 0 && (i == 0 || hash != p->requests[i - 1].hash);
 }
 
-/* Misses stand in a row before a counter: the table's slot, the cell, what the cell points to. By now the slots are
- * there. */
 static void pipeline_prefetch(const struct resp_session *s, const struct pipeline *p)
 {
     uint64_t hashes[PIPELINE_COMMANDS_MAX];
@@ -372,7 +370,7 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
     for (uint32_t i = 0; i < p->count; i++) {
         if (is_another(p, i)) hashes[count++] = p->requests[i].hash;
     }
-    if (count > 1) keyspace_prefetch_counters(s->keyspace, hashes, count);
+    if (count > 1) keyspace_prefetch(s->keyspace, hashes, count, NULL);
 }
 
 /* Returns how many commands were executed. */

@@ -98,6 +98,7 @@ unit_tests = {
   'serving': { 'link': server, 'threaded': true },
   'settings': { 'link': server, 'threaded': false },
   'short_ways': { 'link': resp, 'threaded': false },
+  'slab': { 'link': count, 'threaded': false },
   'snapshot': { 'link': sim, 'threaded': false },
   'stand_in': { 'link': server, 'threaded': true },
   'syncer': { 'link': server, 'threaded': true },

@@ -31,7 +31,7 @@ static void hear(struct fixture *f, enum boot_number boot)
 {
     const struct bytes name = bytes_of_text("visits");
     struct entry older = { .seq = FORK, .net = 10 }, entry = { .seq = FORK + 1, .net = 10 + counted(boot) };
-    cell_ref cell;
+    cell_ref cell = CELL_REF_NONE;
     assert_ok(trail_extend(replicas_trail(f->replicas, B), FORK, boot));
     assert_ok(keyspace_join_older(f->keyspace, B, hash_of(f, name), name, &entry, &older, 1, &cell));
 }
@@ -80,7 +80,7 @@ static void join_block(struct fixture *f, const struct buffer *block)
     struct block_reader r;
     struct bytes name;
     struct entry entry;
-    cell_ref cell;
+    cell_ref cell = CELL_REF_NONE;
     assert_ok(block_open(&r, buffer_view(block)));
     assert_ok(block_next(&r, f->replicas, &name, &entry));
     assert_ok(keyspace_join(f->keyspace, A, hash_of(f, name), name, &entry, &cell));

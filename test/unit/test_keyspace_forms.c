@@ -51,13 +51,13 @@ static void check_sums(const struct keyspace *k)
 {
     const struct shard *s = &k->shards[0];
     uint64_t heap = 0, existing = 0;
-    uint32_t vacant = 0, opens = 0;
+    uint32_t vacant = 0, opens = 0, packed = 0;
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         const struct cell *c = shard_cell(s, number);
-        vacant += (c->kind & CELL_FREE) != 0;
-        if (c->kind & CELL_FREE) continue;
+        vacant += cell_is_free(c);
+        if (cell_is_free(c)) continue;
         if (cell_has_long_name(c)) heap += c->name_long.len;
-        if (cell_is_packed(c)) heap += packed_bytes(c->packed);
+        packed += cell_is_packed(c);
         if (cell_is_full(c)) heap += full_bytes(c->full);
         existing += !cell_is_full(c) || c->full->exists;
         opens += c->open > 0;
@@ -65,6 +65,7 @@ static void check_sums(const struct keyspace *k)
     }
     for (uint32_t open = s->opens_free; open > 0; open = shard_open_record(s, open)->next[0]) opens++;
     assert_int_equal(heap, s->heap_bytes);
+    assert_int_equal(packed, s->cells.list ? s->cells.list->packed : 0);
     assert_int_equal(existing, s->existing);
     assert_int_equal(opens, s->opens.used);
     assert_int_equal(vacant, k->untidy[0].free_count);

@@ -66,7 +66,7 @@ static enum err join_block(struct fixture *f, struct bytes block)
     while (err == ERR_OK && (err = block_next(&r, f->replicas, &name, &entry)) == ERR_OK) {
         struct entry older[BLOCK_OLDER_MAX];
         uint32_t count = 0;
-        cell_ref cell;
+        cell_ref cell = CELL_REF_NONE;
         err = block_older(&r, f->replicas, older, &count);
         if (err == ERR_OK)
             err = keyspace_join_older(f->keyspace, replica, hash_of(f, name), name, &entry, older, count, &cell);
@@ -621,7 +621,7 @@ static struct shares split_with_reset(uint64_t reset_seq, int128 reset_net, bool
     bool is_before = reset_seq <= 8 && early;
     struct entry older = { .seq = 8, .net = 10, .extras = is_before ? extras_of(8, reset_seq, reset_net) : NULL };
     struct entry entry = { .seq = 12, .net = 15, .extras = extras_of(12, reset_seq, reset_net) };
-    cell_ref cell;
+    cell_ref cell = CELL_REF_NONE;
     assert_ok(keyspace_join_older(f.keyspace, OWN, hash_of(&f, name), name, &entry, &older, 1, &cell));
     *ret_value = get(&f, "n").value;
     uint32_t to = part_of(&f, 2);
@@ -779,7 +779,7 @@ static enum err story_of_a_long_older_version(void *context)
     }
     struct bytes name = bytes_of_text("n");
     struct entry entry = { .seq = ++f.seq, .net = 7, .extras = x };
-    cell_ref cell;
+    cell_ref cell = CELL_REF_NONE;
     while (keyspace_join(f.keyspace, OWN, hash_of(&f, name), name, &entry, &cell) != ERR_OK) failed = ERR_NOMEM;
     while (trail_extend(replicas_trail(f.replicas, OWN), f.seq, 2) != ERR_OK) failed = ERR_NOMEM;
     while (try_add(&f, "n", 1, &seen) != ERR_OK) failed = ERR_NOMEM;
@@ -827,7 +827,7 @@ static void test_any_number_of_new_counters_may_come_with_older_versions(void **
         struct entry entry = { .seq = seq, .net = 1 };
         struct entry older[] = { { .seq = seq - 1, .net = -(int128)seq }, { .seq = seq - 2, .net = (int128)seq } };
         const struct bytes bytes = bytes_of_text(name);
-        cell_ref cell;
+        cell_ref cell = CELL_REF_NONE;
         assert_ok(keyspace_join_older(f.keyspace, HELD, hash_of(&f, bytes), bytes, &entry, older, 2, &cell));
     }
     while (keyspace_walk(f.keyspace, &walk, 100, check_two_older, &counters)) continue;

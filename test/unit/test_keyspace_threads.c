@@ -90,7 +90,7 @@ static void *worker_run(void *context)
         int64_t delta = 1 + (int64_t)random_below(&random, 9);
         struct bytes name = name_of(number, text, sizeof text);
         uint64_t hash = keyspace_hash(k, name);
-        keyspace_prefetch(k, hash);
+        keyspace_prefetch(k, &hash, 1, NULL);
         w->wrong += keyspace_add(k, hash, name, delta, &seen) != ERR_OK;
         w->shared[number] += delta;
         worker_note(w, number, &seen);

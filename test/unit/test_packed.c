@@ -2,7 +2,6 @@
 /* Shares in few bytes, against an array of them. */
 #include "testing.h"
 
-#include "base/alloc.h"
 #include "base/random.h"
 #include "count/keyspace_packed.h"
 #include "count/replicas.h"
@@ -40,8 +39,9 @@ static void test_what_is_packed_is_found_again(void **state)
         { 2, { .seq = 0, .net = 5 } }, /* nothing of it is durable */
         { REPLICAS_MAX, { .seq = 9, .net = INT64_MAX, .extras = extras_of(8, (struct base){ 9, -3 }, value) } },
     };
-    struct packed *p;
-    assert_ok(packed_new(shares, 4, &p));
+    struct packed_draft draft;
+    struct packed *p = packed_of(&draft);
+    assert_ok(packed_make(shares, 4, &draft));
     struct unpacked all;
     packed_read(p, true, &all);
     assert_int_equal(all.count, 3);
@@ -49,19 +49,18 @@ static void test_what_is_packed_is_found_again(void **state)
     assert_entry(p, 300, &shares[1].entry);
     assert_entry(p, REPLICAS_MAX, &shares[3].entry);
     assert_true(packed_value(p) == (int128)1 + INT64_MIN + ((int128)INT64_MAX + 3) + INT64_MIN);
-    mem_free(p);
 }
 
-static void test_three_nodes_that_count_take_24_bytes(void **state)
+static void test_three_nodes_that_have_counted_for_long_take_half_a_line(void **state)
 {
     (void)state;
-    const struct share shares[] = { { 1, { .seq = 2000000, .net = 40 } },
-                                    { 2, { .seq = 2000000, .net = 40 } },
-                                    { 3, { .seq = 2000000, .net = 40 } } };
-    struct packed *p;
-    assert_ok(packed_new(shares, 3, &p));
-    assert_int_equal(packed_bytes(p), 24);
-    mem_free(p);
+    const struct share shares[] = { { 1, { .seq = 30000000000, .net = 100000000 } },
+                                    { 2, { .seq = 30000000000, .net = 100000000 } },
+                                    { 3, { .seq = 30000000000, .net = 100000000 } } };
+    struct packed_draft draft;
+    struct packed *p = packed_of(&draft);
+    assert_ok(packed_make(shares, 3, &draft));
+    assert_int_equal(packed_bytes(p), 31);
 }
 
 static void test_what_needs_a_full_counter_is_refused(void **state)
@@ -77,36 +76,35 @@ static void test_what_needs_a_full_counter_is_refused(void **state)
     resetter.extras = extras_of(4, (struct base){ 0 }, none);
     resetter.extras->bases = (struct base_list){ .items = &seen, .count = 1 };
     const struct entry *refused[] = { &wide, &deleted, &mortal, &resetter };
-    struct packed *p;
+    struct packed_draft draft;
     for (uint32_t i = 0; i < 4; i++) {
         const struct share share = { 1, *refused[i] };
         assert_int_equal(packed_takes(refused[i]), false);
-        assert_err(packed_new(&share, 1, &p), ERR_TOO_LONG);
+        assert_err(packed_make(&share, 1, &draft), ERR_TOO_LONG);
     }
     const struct share two[] = { { 1, { .seq = 1, .extras = extras_of(0, (struct base){ 0 }, value) } },
                                  { 2, { .seq = 1, .extras = extras_of(0, (struct base){ 0 }, value) } } };
-    assert_ok(packed_new(two, 1, &p));
-    mem_free(p);
-    assert_err(packed_new(two, 2, &p), ERR_TOO_LONG); /* which of them holds is not known here */
+    assert_ok(packed_make(two, 1, &draft));
+    assert_err(packed_make(two, 2, &draft), ERR_TOO_LONG); /* which of them holds is not known here */
 }
 
 static void test_more_shares_than_fit_are_refused_and_change_nothing(void **state)
 {
     (void)state;
     const struct entry small = { .seq = 1, .net = 1 }, large = { .seq = UINT64_MAX, .net = INT64_MIN };
-    struct packed *p;
-    assert_ok(packed_new(&(struct share){ 1, small }, 1, &p));
-    for (uint32_t i = 2; i <= PACKED_SHARES_MAX; i++) assert_ok(packed_put(&p, i, &small));
-    assert_int_equal(packed_put(&p, PACKED_SHARES_MAX + 1, &small), ERR_TOO_LONG);
+    struct packed_draft draft;
+    struct packed *p = packed_of(&draft);
+    assert_ok(packed_make(&(struct share){ 1, small }, 1, &draft));
+    for (uint32_t i = 2; i <= PACKED_SHARES_MAX; i++) assert_ok(packed_put(&draft, i, &small));
+    assert_int_equal(packed_put(&draft, PACKED_SHARES_MAX + 1, &small), ERR_TOO_LONG);
     enum err err = ERR_OK;
     uint32_t put = 0;
-    while (err == ERR_OK && put < PACKED_SHARES_MAX) err = packed_put(&p, ++put, &large);
+    while (err == ERR_OK && put < PACKED_SHARES_MAX) err = packed_put(&draft, ++put, &large);
     assert_int_equal(err, ERR_TOO_LONG);
-    assert_int_equal(packed_widen(&p, put, UINT64_MAX, INT64_MIN), ERR_TOO_LONG);
+    assert_int_equal(packed_widen(&draft, put, UINT64_MAX, INT64_MIN), ERR_TOO_LONG);
     assert_entry(p, put - 1, &large);
     assert_entry(p, put, &small);
     assert_entry(p, PACKED_SHARES_MAX, &small);
-    mem_free(p);
 }
 
 /* Numbers of all lengths. */
@@ -123,7 +121,8 @@ static void test_commits_never_need_room_after_it_was_made(void **state)
     for (int run = 0; run < 2000; run++) {
         struct entry expected[5] = { { 0 } };
         struct extras extras[5];
-        struct packed *p;
+        struct packed_draft draft;
+        struct packed *p = packed_of(&draft);
         uint64_t gone = random_below(&r, 2) * (1 + (number(&r) >> 1));
         for (uint32_t i = 1; i < 5; i++) {
             expected[i] = (struct entry){ .seq = i > 1 ? 1 + (number(&r) >> 2) : 0, .net = (int64_t)number(&r) };
@@ -133,16 +132,16 @@ static void test_commits_never_need_room_after_it_was_made(void **state)
             extras[i] = (struct extras){ .add_seq = expected[i].seq, .after = i > 1, .self_base = { .seq = gone } };
             expected[i].extras = &extras[i];
         }
-        assert_ok(packed_new(NULL, 0, &p));
-        for (uint32_t i = 1; i < 5; i++) assert_ok(packed_put(&p, i, &expected[i]));
+        assert_ok(packed_make(NULL, 0, &draft));
+        for (uint32_t i = 1; i < 5; i++) assert_ok(packed_put(&draft, i, &expected[i]));
         /* Two commits are under way, and another's entry comes in between. */
         const uint64_t seqs[2] = { gone + 1 + (number(&r) >> 2), gone + 1 + (number(&r) >> 1) };
         const int64_t nets[2] = { (int64_t)number(&r), (int64_t)(0 - number(&r)) };
-        assert_ok(packed_widen(&p, 1, seqs[0], nets[0]));
+        assert_ok(packed_widen(&draft, 1, seqs[0], nets[0]));
         assert_entry(p, 1, &expected[1]);
-        assert_ok(packed_widen(&p, 1, seqs[1], nets[1]));
+        assert_ok(packed_widen(&draft, 1, seqs[1], nets[1]));
         expected[3].net = (int64_t)number(&r);
-        assert_ok(packed_put(&p, 3, &expected[3]));
+        assert_ok(packed_put(&draft, 3, &expected[3]));
         const size_t bytes = packed_bytes(p);
         for (int i = 0; i < 2; i++) {
             packed_count(p, 1, seqs[i], nets[i]);
@@ -158,7 +157,6 @@ static void test_commits_never_need_room_after_it_was_made(void **state)
             assert_true(packed_value(p) == sum);
         }
         assert_int_equal(packed_bytes(p), bytes);
-        mem_free(p);
     }
 }
 
@@ -166,7 +164,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_what_is_packed_is_found_again),
-        cmocka_unit_test(test_three_nodes_that_count_take_24_bytes),
+        cmocka_unit_test(test_three_nodes_that_have_counted_for_long_take_half_a_line),
         cmocka_unit_test(test_what_needs_a_full_counter_is_refused),
         cmocka_unit_test(test_more_shares_than_fit_are_refused_and_change_nothing),
         cmocka_unit_test(test_commits_never_need_room_after_it_was_made),

@@ -60,7 +60,7 @@ static void take_block(struct transfer *t, struct bytes block)
     t->last[replica] = reader.head;
     t->blocks++;
     while ((err = block_next(&reader, t->receiver.replicas, &name, &entry)) == ERR_OK) {
-        cell_ref cell;
+        cell_ref cell = CELL_REF_NONE;
         assert_ok(keyspace_join(t->receiver.keyspace, replica, hash_of(&t->receiver, name), name, &entry, &cell));
     }
     assert_err(err, ERR_STALE);
@@ -177,7 +177,7 @@ static void join_bare(struct transfer *t, const char *name, uint64_t seq, struct
 {
     struct entry entry = { .seq = seq, .extras = mem_alloc_zero(1, sizeof *entry.extras) };
     const struct bytes text = bytes_of_text(name);
-    cell_ref cell;
+    cell_ref cell = CELL_REF_NONE;
     assert_non_null(entry.extras);
     entry.extras->self_base.seq = seq;
     assert_true(entry_is_bare(&entry));
