@@ -179,7 +179,7 @@ def parse_arguments():
 
 def scope_of(arguments):
     scope = (Scope(pairs=3, seconds=0.4, rounds=1, arrivals=50, many=500000) if arguments.quick else
-             Scope(pairs=7, seconds=3.0, rounds=8, arrivals=200, many=10000000))
+             Scope(pairs=7, seconds=3.0, rounds=8, arrivals=400, many=10000000))
     return dataclasses.replace(scope, pairs=arguments.pairs or scope.pairs, many=arguments.many or scope.many)
 
 

@@ -2,6 +2,8 @@
 """What three nodes tell each other, and how soon one shows what another has counted."""
 
 import contextlib
+import functools
+import math
 import os
 import random
 import time
@@ -15,6 +17,8 @@ RATE_SHARE_MIN = 0.95  # of what was wanted
 PAUSE_SECONDS = 0.015  # on average, between two increments that are watched
 POLL_SECONDS = 0.0002  # between two looks beside other load; on idle nodes there is no pause
 ARRIVAL_SECONDS_MAX = 30
+ARRIVALS_A_TURN = 100
+FLOORS = "3 floor programs"
 FULL_RUNS = 3  # the best counts: the first may meet the snapshots of the filling
 TICK_US = 1000  # of the load beside which increments are watched
 
@@ -48,10 +52,20 @@ def bytes_sent(nodes):
 # --- Visibility
 
 def visible(durability):
+    """Of three nodes, and in turn with them of three floor programs. When idle these do the same under either."""
     def measure(place, scope):
-        with place.three_nodes(durability) as nodes:
-            return [Figure("p99", [p99_ms(nodes, scope.arrivals, 0) for _ in range(scope.pairs)], wants_idle=True)]
+        with place.three_nodes(durability) as nodes, place.three_floors() as floors:
+            watchers = [functools.partial(arrival_times, three, poll_seconds=0) for three in (nodes, floors)]
+            taken = [p99s_in_turn(watchers, scope) for _ in range(scope.pairs)]
+        return [Figure("p99", list(p99s), wants_idle=True, of=of) for p99s, of in zip(zip(*taken), ("", FLOORS))]
     return measure
+
+
+def p99s_in_turn(watchers, scope):
+    """In ms, one for each; watcher(count) is so many times. They take turns, as the machine has its bad seconds."""
+    turns = math.ceil(scope.arrivals / ARRIVALS_A_TURN)
+    taken = [[watch(scope.arrivals // turns) for watch in watchers] for _ in range(turns)]
+    return [quantile(sum(times, []), 0.99) * 1000 for times in zip(*taken)]
 
 
 def half_load(place, three, names, scope):
@@ -68,27 +82,29 @@ def visible_at_half_load(names):
             for floor in floors:
                 fill(place, floor, names)
             loads = [half_load(place, three, names, scope) for three in (nodes, floors)]
-            taken = [[p99_ms_under(load, place, scope) for load in loads] for _ in range(1 + scope.pairs)]
-        del taken[0]  # it has warmed them up
-        return [Figure("p99", [p99 for p99, _ in runs], note=f"half load is {load.rate / 1000:.0f} k increments/s",
-                       wants_idle=True, doubt=doubt_of_rate(min(rate for _, rate in runs), load.rate), of=of)
-                for load, runs, of in zip(loads, zip(*taken), ("", "3 floor programs"))]
+            rates = [[] for _ in loads]
+            watchers = [functools.partial(arrival_times_under, load, place, had) for load, had in zip(loads, rates)]
+            for watch in watchers:  # to warm them up
+                watch(min(scope.arrivals, ARRIVALS_A_TURN))
+            taken = [p99s_in_turn(watchers, scope) for _ in range(scope.pairs)]
+        return [Figure("p99", list(p99s), note=f"half load is {load.rate / 1000:.0f} k increments/s",
+                       wants_idle=True, doubt=doubt_of_rate(min(had[1:]), load.rate), of=of)
+                for load, p99s, had, of in zip(loads, zip(*taken), rates, ("", FLOORS))]
     return measure
 
 
-def p99_ms_under(load, place, scope):
-    """And the rate that the load had meanwhile. That has the cores of who watches."""
+def arrival_times_under(load, place, rates, samples):
+    """Adds to rates the one that the load had meanwhile. That has the cores of who watches."""
     with pinned(os.getpid(), *(server.process.pid for server in load.servers)):
         program = start(load.words(place, "--tick-us", str(TICK_US)))
         try:
-            p99 = p99_ms(load.servers, scope.arrivals, POLL_SECONDS)
+            return arrival_times(load.servers, samples, POLL_SECONDS)
         finally:
             program.terminate()
-            rate, _ = parse_increments(output_of(program))
-    return p99, rate
+            rates.append(parse_increments(output_of(program))[0])
 
 
-def p99_ms(nodes, samples, poll_seconds):
+def arrival_times(nodes, samples, poll_seconds):
     """Increments on the first node, one at a time, and polls the others until both show it."""
     with contextlib.ExitStack() as stack:
         writer, *readers = [stack.enter_context(contextlib.closing(Client(node.port))) for node in nodes]
@@ -100,7 +116,7 @@ def p99_ms(nodes, samples, poll_seconds):
         for number in range(shown + 1, shown + samples + 1):
             nodes[0].let_run(random.uniform(0.5, 1.5) * PAUSE_SECONDS)  # no step with the heartbeats
             times.append(seconds_until_shown(nodes[0], writer, readers, number, poll_seconds))
-    return quantile(times, 0.99) * 1000
+    return times
 
 
 def seconds_until_shown(node, writer, readers, number, poll_seconds):

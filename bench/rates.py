@@ -17,6 +17,7 @@ CONNECTIONS_OF_CURVE = (1, 10, 50, 100, 1000)
 COUNTERS_OF_CURVE_MIN = 1000
 FLOOR_TELL_SECONDS = 0.05  # several of its syncs
 CLOSE_ROUNDS = 2.5  # times as many, where a figure is so close to its target that it takes more to tell
+SNAPSHOT_ROUNDS = 5  # ... and where snapshots come so seldom that a short value may have none, or two
 
 
 def in_turn(runners, scope):
@@ -30,8 +31,8 @@ def in_turn(runners, scope):
     return samples
 
 
-def for_close(scope):
-    rounds = int(scope.rounds * CLOSE_ROUNDS) if scope.rounds > 1 else 1
+def for_close(scope, times=CLOSE_ROUNDS):
+    rounds = int(scope.rounds * times) if scope.rounds > 1 else 1
     return dataclasses.replace(scope, seconds=scope.round_seconds * rounds, rounds=rounds)
 
 
@@ -58,14 +59,14 @@ def fill_for(place, servers, load):
         fill(place, server, load.names, prefix=load.prefix)
 
 
-def beside_rivals(durability, load):
+def beside_rivals(durability, load, is_close=False):
     def measure(place, scope):
         with contextlib.ExitStack() as stack:
             servers = [stack.enter_context(server)
                        for server in (place.quipu(durability), *place.rivals(durability),
                                       place.resp_floor(durability))]
             fill_for(place, servers, load)
-            return compare_servers(servers, load, scope)
+            return compare_servers(servers, load, for_close(scope) if is_close else scope)
     return measure
 
 
@@ -73,7 +74,8 @@ def beside_redis_by_lean_generator(place, scope):
     """Without a pipeline redis-benchmark needs more CPU than either server, so that the rates are its own."""
     with place.quipu("async") as quipu, place.rivals("async")[0] as redis:
         runners = [functools.partial(Steady([server], 1, 1, pipeline=1).run, place) for server in (quipu, redis)]
-        return compared(*in_turn(runners, dataclasses.replace(scope, rounds=math.ceil(scope.seconds))), redis.title)
+        seconds = math.ceil(for_close(scope).seconds)
+        return compared(*in_turn(runners, dataclasses.replace(scope, rounds=seconds)), redis.title)
 
 
 def two_workers(load):
@@ -92,11 +94,12 @@ def three_against_one(three, one, one_title, load, scope, settle=lambda: None):
     return compared(ours, theirs, one_title)
 
 
-def three_nodes(load):
+def three_nodes(load, is_close=False):
     def measure(place, scope):
         with place.three_nodes("async") as nodes, place.quipu("async") as one:
             fill_nodes(place, nodes, load.names)
             fill(place, one, load.names)
+            scope = for_close(scope, SNAPSHOT_ROUNDS) if is_close else scope
             return three_against_one(nodes, one, "1 node", load, scope, lambda: wait_until_told(nodes))
     return measure
 

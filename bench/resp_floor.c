@@ -103,6 +103,8 @@ static uint32_t add(const struct command *c)
     return ++cell->value;
 }
 
+static void tell_if_idle(void);
+
 /* All that was counted in this turn of the loop, in one write. */
 static void on_prepare(uv_prepare_t *prepare)
 {
@@ -123,6 +125,7 @@ static void on_prepare(uv_prepare_t *prepare)
         c->replied = 0;
     }
     answering = NULL;
+    if (end > entries) tell_if_idle();
     if (!is_sync) moderation_pause(moderation_pause_us(&moderation, uv_hrtime() / 1000));
 }
 
@@ -182,6 +185,20 @@ static void news_send(void)
         REQUIRE(uv_write(&news->writes[i], (uv_stream_t *)&peers[i].tcp, &buf, 1, on_news_sent) == 0);
     }
     news = NULL;
+}
+
+/* After a write. The first for a while does not wait for the timer, nor for another thread. */
+static void tell_if_idle(void)
+{
+    static uint64_t written_ms;
+    const uint64_t now_ms = uv_now(uv_default_loop());
+    const bool is_idle = now_ms - written_ms >= SYNC_MS && !is_syncing;
+    written_ms = now_ms;
+    if (!is_idle || untold_count == 0) return;
+    news_gather();
+    REQUIRE(fdatasync(file) == 0);
+    is_dirty = false;
+    news_send();
 }
 
 /* Returns where what is not whole yet begins. */

@@ -58,7 +58,8 @@ ROWS = [
         {"cpu": at_most(1.0), "rate": at_least(1.0)}),
     Row("single-async-lean", "INCR, no pipeline, by a lean generator", rates.beside_redis_by_lean_generator,
         {"rate": at_least(1.0)}),
-    Row("single-sync", "INCR, no pipeline, sync", rates.beside_rivals("sync", SINGLE), {"rate": at_least(1.0)}),
+    Row("single-sync", "INCR, no pipeline, sync", rates.beside_rivals("sync", SINGLE, is_close=True),
+        {"rate": at_least(1.0)}),
 
     Row("workers-hot", "2 workers, INCR of one", rates.two_workers(HOT), {"cpu": at_most(1.18)}),
     Row("workers-random", "2 workers, INCR of 1 M", rates.two_workers(RANDOM), {"cpu": at_most(1.18)}),
@@ -67,7 +68,7 @@ ROWS = [
     Row("nodes-hot", "3 nodes, INCR of 1,000", rates.three_nodes(Load(1000)), {"cpu": at_most(1.25)}),
     Row("nodes-hot-floor", "3 floor programs, INCR of 1,000", rates.three_floors(Load(1000))),
     Row("nodes-apart", "3 nodes that do not know each other, INCR of 1,000", rates.three_apart(Load(1000))),
-    Row("nodes-random", "3 nodes, INCR of 1 M", rates.three_nodes(RANDOM), {"cpu": at_most(2.5)}),
+    Row("nodes-random", "3 nodes, INCR of 1 M", rates.three_nodes(RANDOM, is_close=True), {"cpu": at_most(2.5)}),
     Row("nodes-random-floor", "3 floor programs, INCR of 1 M", rates.three_floors(RANDOM)),
     Row("bytes-hot", "between 3 nodes, 500 k/s on 1,000", cluster.bytes_between(1000), {"bytes": at_most(5)}),
     Row("bytes-random", "between 3 nodes, 500 k/s on 1 M", cluster.bytes_between(MILLION), {"bytes": at_most(40)}),
