@@ -2,7 +2,6 @@
 """What three nodes tell each other, and how soon one shows what another has counted."""
 
 import contextlib
-import functools
 import math
 import os
 import random
@@ -55,17 +54,20 @@ def visible(durability):
     """Of three nodes, and in turn with them of three floor programs. When idle these do the same under either."""
     def measure(place, scope):
         with place.three_nodes(durability) as nodes, place.three_floors() as floors:
-            watchers = [functools.partial(arrival_times, three, poll_seconds=0) for three in (nodes, floors)]
-            taken = [p99s_in_turn(watchers, scope) for _ in range(scope.pairs)]
+            taken = [p99s_in_turn((nodes, floors), scope) for _ in range(scope.pairs)]
         return [Figure("p99", list(p99s), wants_idle=True, of=of) for p99s, of in zip(zip(*taken), ("", FLOORS))]
     return measure
 
 
-def p99s_in_turn(watchers, scope):
-    """In ms, one for each; watcher(count) is so many times. They take turns, as the machine has its bad seconds."""
+def p99_ms(times):
+    return quantile(times, 0.99) * 1000
+
+
+def p99s_in_turn(idle_clusters, scope):
+    """One for each. They take short turns, as the machine has its bad seconds."""
     turns = math.ceil(scope.arrivals / ARRIVALS_A_TURN)
-    taken = [[watch(scope.arrivals // turns) for watch in watchers] for _ in range(turns)]
-    return [quantile(sum(times, []), 0.99) * 1000 for times in zip(*taken)]
+    taken = [[arrival_times(three, scope.arrivals // turns, 0) for three in idle_clusters] for _ in range(turns)]
+    return [p99_ms(sum(times, [])) for times in zip(*taken)]
 
 
 def half_load(place, three, names, scope):
@@ -82,26 +84,26 @@ def visible_at_half_load(names):
             for floor in floors:
                 fill(place, floor, names)
             loads = [half_load(place, three, names, scope) for three in (nodes, floors)]
-            rates = [[] for _ in loads]
-            watchers = [functools.partial(arrival_times_under, load, place, had) for load, had in zip(loads, rates)]
-            for watch in watchers:  # to warm them up
-                watch(min(scope.arrivals, ARRIVALS_A_TURN))
-            taken = [p99s_in_turn(watchers, scope) for _ in range(scope.pairs)]
-        return [Figure("p99", list(p99s), note=f"half load is {load.rate / 1000:.0f} k increments/s",
-                       wants_idle=True, doubt=doubt_of_rate(min(had[1:]), load.rate), of=of)
-                for load, p99s, had, of in zip(loads, zip(*taken), rates, ("", FLOORS))]
+            for load in loads:  # to warm them up
+                p99_ms_under(load, place, scope.arrivals // 2)
+            taken = [[p99_ms_under(load, place, scope.arrivals) for load in loads] for _ in range(scope.pairs)]
+        return [Figure("p99", [p99 for p99, _ in runs], note=f"half load is {load.rate / 1000:.0f} k increments/s",
+                       wants_idle=True, doubt=doubt_of_rate(min(rate for _, rate in runs), load.rate), of=of)
+                for load, runs, of in zip(loads, zip(*taken), ("", FLOORS))]
     return measure
 
 
-def arrival_times_under(load, place, rates, samples):
-    """Adds to rates the one that the load had meanwhile. That has the cores of who watches."""
+def p99_ms_under(load, place, samples):
+    """And the rate that the load had meanwhile. That has the cores of who watches. All at a stretch: between short
+    turns the nodes would write their snapshots unwatched."""
     with pinned(os.getpid(), *(server.process.pid for server in load.servers)):
         program = start(load.words(place, "--tick-us", str(TICK_US)))
         try:
-            return arrival_times(load.servers, samples, POLL_SECONDS)
+            times = arrival_times(load.servers, samples, POLL_SECONDS)
         finally:
             program.terminate()
-            rates.append(parse_increments(output_of(program))[0])
+            rate, _ = parse_increments(output_of(program))
+    return p99_ms(times), rate
 
 
 def arrival_times(nodes, samples, poll_seconds):

@@ -187,14 +187,14 @@ static void news_send(void)
     news = NULL;
 }
 
-/* After a write. The first for a while does not wait for the timer, nor for another thread. */
+/* After a write. A single increment, the first for a while, does not wait for the timer, nor for another thread. */
 static void tell_if_idle(void)
 {
     static uint64_t written_ms;
     const uint64_t now_ms = uv_now(uv_default_loop());
     const bool is_idle = now_ms - written_ms >= SYNC_MS && !is_syncing;
     written_ms = now_ms;
-    if (!is_idle || untold_count == 0) return;
+    if (!is_idle || untold_count != 1) return;
     news_gather();
     REQUIRE(fdatasync(file) == 0);
     is_dirty = false;

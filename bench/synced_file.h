@@ -11,10 +11,11 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define SYNC_MS 8 /* as a node has it */
+#define SYNC_MS 8 /* as a node has it, and: */
+#define RESERVED_BYTES (8 << 20)
 
 static int file = -1; /* -1: none */
-static off_t written;
+static off_t written, reserved;
 static bool is_syncing, is_dirty;
 static void (*sync_begins)(void), (*sync_has_ended)(void); /* NULL: nobody is to be told */
 
@@ -26,6 +27,8 @@ static void file_open(const char *name)
 
 static void file_write(const void *bytes, size_t len)
 {
+    for (; reserved < written + (off_t)len; reserved += RESERVED_BYTES) /* or each sync has a new size to write */
+        REQUIRE(posix_fallocate(file, reserved, RESERVED_BYTES) == 0);
     REQUIRE(pwrite(file, bytes, len, written) == (ssize_t)len);
     written += (off_t)len;
     is_dirty = true;

@@ -21,9 +21,9 @@ KERNEL = {
 PROGRAM = {
     "tables growing": r"^table_(move|step|put|zero|grow|reserve)",
     "snapshots, sweeps": r"snapshot|collect|keyspace_walk|shard_visit|cell_read|sweep|sift_down|run_sort|visit_|gather",
-    "finding counters": r"prefetch|^table_|XXH3_64bits_withSeed|spinlock|thrd_yield",
-    "peers' entries": r"join|gossip|read_plain|read_any|parse_|block_(next|open|skip)|cell_(entry|put)|_create|held_",
-    "packed shares": r"packed|(get|put)_share|find_place",
+    "finding counters": r"prefetch|ahead_load|^table_|XXH3_64bits_withSeed|spinlock|thrd_",
+    "peers' entries": r"join|gossip|read_plain|read_any|parse_|block_(next|open|skip)|cell_entry|_create|held_",
+    "packed shares": r"packed|(get|put)_share|find_place|slab_|shard_(put|pack|arrange)|put_inside",
     "sending": r"lanes|recent|fresh|frame|LZ4|put_entry|link",
     "commits": r"commit|publish|block_|settle|replicas_|journal|segment|keeper|^step|^visit|XXH3|cell_",
     "adding": r"keyspace_add|shard_(add|open|mark)|counter_",
