@@ -78,17 +78,23 @@ static void encode(struct bench *b, uint32_t count)
     }
 }
 
-/* A peer's entries, each newer than the last one of its counter. */
+/* A peer's entries, each newer than the last one of its counter; in batches, as gossip.c has them. */
 static void join(struct bench *b, uint32_t count)
 {
     static const struct id128 peer = { { 0xcd, 1 } };
     uint32_t replica;
     REQUIRE(replicas_intern(b->fixture.replicas, &peer, &replica) == ERR_OK);
-    for (uint32_t i = 0; i < count; i++) {
-        const struct name *name = &names[i % COUNTERS];
-        cell_ref cell;
-        struct entry entry = { .seq = i + 1, .net = i + 1 };
-        REQUIRE(keyspace_join(b->keyspace, replica, name->hash, name->bytes, &entry, &cell) == ERR_OK);
+    for (uint32_t first = 0; first < count; first += PREFETCH_COUNT_MAX) {
+        const struct name *name = &names[first % COUNTERS];
+        uint64_t hashes[PREFETCH_COUNT_MAX];
+        cell_ref cells[PREFETCH_COUNT_MAX];
+        for (uint32_t i = 0; i < PREFETCH_COUNT_MAX; i++) hashes[i] = name[i].hash;
+        keyspace_prefetch(b->keyspace, hashes, PREFETCH_COUNT_MAX, cells);
+        for (uint32_t i = 0; i < PREFETCH_COUNT_MAX; i++) {
+            struct entry e = { .seq = first + i + 1, .net = first + i + 1 };
+            REQUIRE(keyspace_join_older(b->keyspace, replica, hashes[i], name[i].bytes, &e, NULL, 0, &cells[i]) ==
+                    ERR_OK);
+        }
     }
 }
 

@@ -12,7 +12,7 @@
  *      of the commit that has taken the change and is not on disk yet, is what `commit` in a result says. It always
  *      comes.
  *  (5) Several commits may be under way; they are published in order.
- * A counter keeps its cell: a cell reference stays good for the life of the process.
+ * A counter keeps its cell: a cell reference stays good while the counter is there.
  * Any thread may call what is here; what only the replica thread may is in keyspace_replica.h. */
 #ifndef QUIPU_COUNT_KEYSPACE_H
 #define QUIPU_COUNT_KEYSPACE_H
@@ -78,8 +78,8 @@ bool keyspace_help(struct keyspace *k, uint32_t cells_max);
 typedef uint64_t cell_ref;
 #define CELL_REF_NONE ((cell_ref)0) /* cells are numbered from 1 */
 
-/* Starts loading what operations on these hashes will touch, side by side; a hint. ret_guesses, unless NULL: where each
- * counter seems to be, or CELL_REF_NONE. */
+/* Starts loading what operations on these hashes will touch, side by side; a hint, which takes shards' locks.
+ * At most PREFETCH_COUNT_MAX. ret_guesses, unless NULL: where each counter seems to be, or CELL_REF_NONE. */
 #define PREFETCH_COUNT_MAX 64u
 void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_t count, cell_ref *ret_guesses);
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shard: a part of the keyspace under one lock. Private to the keyspace. What a counter costs, with a 14-byte name:
  *
- *   cell            40    64 with the shares of three nodes (keyspace_slab.h); free ones are used again
+ *   cell            40    64 once a quarter of the shard's are packed (keyspace_slab.h); free ones are used again
  *   slot            6.4   4 bytes each, 0.45 to 0.9 full, see keyspace_table.c; shards grow at different times
- *   chunks          0.4   their list, and what aligns them
+ *   chunks          0.1   their list, and what aligns them
  *
  * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
- * slot's line and the cell (16 of 40 bytes are the name; half of all cells lie on two lines). The first change since a
- * commit touches an open record and the shard's second line as well. Neither asks for memory once the pool of open
- * records has reached its peak. */
+ * slot's line and the cell (16 of 40 bytes are the name; half of the narrow ones lie on two lines). The first change
+ * since a commit touches an open record and the shard's second line as well. Neither asks for memory once the pool of
+ * open records has reached its peak. */
 #ifndef QUIPU_COUNT_KEYSPACE_SHARD_H
 #define QUIPU_COUNT_KEYSPACE_SHARD_H
 

@@ -10,7 +10,7 @@
 
 _Static_assert(SLAB_CHUNK_BYTES % CELL_WIDE_BYTES == 0, "cells of either width fill a chunk");
 
-/* Chunks. Each begins with a line; the byte before it says how far back its memory begins. */
+/* Chunks. Each is aligned to a cache line; the byte before it says how far back its memory begins. */
 
 static size_t list_bytes(uint32_t cap)
 {
@@ -195,8 +195,8 @@ static enum err narrow_cell(struct slab *slab)
     if (copy) put_outside(slab, c, copy);
     memmove(slab_at_narrow(slab, number), c, sizeof *c);
     slab->narrow++;
-    const bool was_last = number == slab->used || (number + 1) / SLAB_CHUNK_WIDE > from;
-    if (was_last && from > to) chunk_release(slab->list, from);
+    const bool leaves_chunk = number == slab->used || (number + 1) / SLAB_CHUNK_WIDE > from;
+    if (leaves_chunk && from > to) chunk_release(slab->list, from);
     return ERR_OK;
 }
 

@@ -6,7 +6,7 @@
  * average. A wide one is a whole cache line, with room for the shares of three or four nodes. Cells become wide while
  * more than a quarter are packed, and narrow while less than an eighth are; a few at a time, and in the same memory:
  *
- *   [ narrow, at 40 * number ...... |narrow     gap      | wide, at 64 * number ............ |used
+ *   [ cells 1 to `narrow`, at 40 * number ]      gap      [ the others up to `used`, at 64 * number ]
  *
  *  (1) A number stays for life. An address stays until slab_arrange, which nothing else here calls.
  *  (2) Shares are inside their cell if it is wide and they fit. */
@@ -39,7 +39,7 @@ struct slab {
     uint32_t narrow; /* ... and the highest of a narrow cell */
 };
 
-/* No cell is packed any more. */
+/* Only when no cell is packed. */
 void slab_release(struct slab *slab);
 /* Cells and shares; not what is still to be filled, nor the gap. */
 size_t slab_bytes(const struct slab *slab);
@@ -86,7 +86,7 @@ __attribute__((always_inline)) static inline void cell_prefetch(const struct cel
     __builtin_prefetch((const uint8_t *)(c + 1) - 1, 1);
 }
 
-/* What it points to, once it is there: 24 bytes are most names, and the shares of three nodes. */
+/* What it points to, once it is there: its first lines. */
 __attribute__((always_inline)) static inline void cell_prefetch_heap(const struct cell *c)
 {
     if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
@@ -95,7 +95,8 @@ __attribute__((always_inline)) static inline void cell_prefetch_heap(const struc
     if (cell_has_shares_outside(c)) __builtin_prefetch((const uint8_t *)c->outside + 16);
 }
 
-/* Whether that is worth a pass over the cells, with so many other bytes that they point to: one in thirty has some. */
+/* Whether that is worth a pass over the cells: with the other bytes that they point to, full counters among them, there
+ * is one for each. At 30 bytes apiece that is one cell in thirty. */
 static inline bool slab_points_much(const struct slab *slab, uint64_t other_bytes)
 {
     return slab->list && slab->list->shares_bytes + other_bytes > slab->used;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which counters there are: SCAN, KEYS and RANDOMKEY.
  *
- * A cursor says where the walk through the keyspace goes on, and nothing is kept for it. Counters never move while the
- * process lives, so each that is there throughout is shown exactly once. */
+ * A cursor says where the walk through the keyspace goes on, and nothing is kept for it. Counters keep their cells
+ * while the process lives, so each that is there throughout is shown exactly once. */
 #include "base/random.h"
 #include "resp/counter.h"
 #include "resp/sieve.h"

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define REMAINS_PIECE_BYTES (1u << 20) /* each costs half a millisecond more than its bytes */
+#define REMAINS_PIECE_BYTES (1u << 20) /* smaller ones take hardly less time each */
 
 struct remains {
     int fd; /* -1: there is nothing to do */

@@ -140,7 +140,8 @@ def live(rig: Rig, phase: Phase, fault: Fault) -> Counter:
 def assert_all_survived(rigs: list[Rig], phase: Phase, kind: str) -> None:
     """First a life without a fault, to count the calls; then one for each of them, shared out among the rigs."""
     calls = live(rigs[0], phase, COUNT)
-    assert set(calls) == CALLS and calls.total() < CALLS_MAX, calls
+    wanted = CALLS | {"resize"} if phase.snapshots else CALLS  # what a snapshot replaces is freed in pieces
+    assert set(calls) == wanted and calls.total() < CALLS_MAX, calls
     faults = [Fault(kind, call, nth) for call, count in calls.items() for nth in range(1, count + 1)
               if kind != "SHORT" or call == "write"]
     came: list[int] = []

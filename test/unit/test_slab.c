@@ -34,7 +34,7 @@ static void add_cell(struct model *m)
     memset(c->name, (int)(number % 256), sizeof c->name);
 }
 
-/* len 0: it is packed no more. */
+/* len 0: it is packed no more. An odd one goes in by one step, an even one by two. */
 static void set_shares(struct model *m, uint32_t number, uint8_t len)
 {
     struct packed_draft draft;
@@ -156,21 +156,22 @@ static const char *name_of(uint32_t number)
 
 static void expect_shares(void *context, const struct visit *visit)
 {
-    const int64_t *own = context;
+    const int64_t own = 1 + 2 + 4;
+    ++*(uint32_t *)context;
     assert_int_equal(visit->count, 2);
     for (uint32_t i = 0; i < visit->count; i++)
-        assert_int_equal(visit->shares[i].entry.net, visit->shares[i].replica == OWN ? *own : 1000);
-    assert_int_equal(visit->value, *own + 1000);
+        assert_int_equal(visit->shares[i].entry.net, visit->shares[i].replica == OWN ? own : 1000);
+    assert_int_equal(visit->value, own + 1000);
 }
 
-/* Each counter is in a commit under way, and on the list of the next, when its cell moves. */
+/* All but the first few counters are in a commit under way, and on the list of the next, when their cells move. */
 static void test_increments_that_are_not_durable_yet_move_along(void **state)
 {
     (void)state;
     struct fixture f;
     struct commit under_way;
     struct walk walk = { 0 };
-    int64_t own = 1 + 2 + 4;
+    uint32_t visits = 0;
     assert_ok(fixture_new(1, &f));
     const struct slab *slab = &f.keyspace->shards[0].cells;
     for (uint32_t i = 0; i < CELLS; i++) add(&f, name_of(i), 1);
@@ -185,8 +186,8 @@ static void test_increments_that_are_not_durable_yet_move_along(void **state)
     assert_int_equal(slab->narrow, 0);
     commit_publish(&f, &under_way);
     commit_all(&f);
-    while (keyspace_walk(f.keyspace, &walk, CELLS, expect_shares, &own)) continue;
-    assert_int_equal(keyspace_count(f.keyspace), CELLS);
+    while (keyspace_walk(f.keyspace, &walk, CELLS, expect_shares, &visits)) continue;
+    assert_int_equal(visits, CELLS);
     fixture_release(&f);
 }
 
@@ -200,6 +201,27 @@ static void test_cells_stay_narrow_where_wide_ones_would_break_the_limit(void **
     keyspace_limit_bytes(f.keyspace, limit);
     for (uint32_t i = 0; i < CELLS / 3; i++) join(&f, 3, name_of(i), 1 + i, 1);
     assert_true(keyspace_bytes(f.keyspace) < limit);
+    assert_int_equal(f.keyspace->shards[0].cells.narrow, CELLS);
+    keyspace_limit_bytes(f.keyspace, 0);
+    for (uint32_t i = 0; i < CELLS; i++) add(&f, name_of(i), 1);
+    commit_all(&f);
+    assert_int_equal(f.keyspace->shards[0].cells.narrow, 0);
+    fixture_release(&f);
+}
+
+static void test_many_counters_of_one_writer_make_cells_narrow_again(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(fixture_new(1, &f));
+    join(&f, 2, "shared", 1, 20);
+    join(&f, 3, "shared", 1, 3);
+    assert_int_equal(f.keyspace->shards[0].cells.narrow, 0);
+    for (uint32_t i = 0; i < CELLS; i++) add(&f, name_of(i), i);
+    commit_all(&f);
+    assert_int_equal(f.keyspace->shards[0].cells.narrow, 1 + CELLS);
+    assert_int_equal(get(&f, "shared").value, 23);
+    for (uint32_t i = 0; i < CELLS; i++) assert_int_equal(get(&f, name_of(i)).value, i);
     fixture_release(&f);
 }
 
@@ -236,6 +258,7 @@ int main(void)
         cmocka_unit_test(test_increments_that_are_not_durable_yet_move_along),
         cmocka_unit_test(test_a_wrong_guess_of_a_cell_does_no_harm),
         cmocka_unit_test(test_cells_stay_narrow_where_wide_ones_would_break_the_limit),
+        cmocka_unit_test(test_many_counters_of_one_writer_make_cells_narrow_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
