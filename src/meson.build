@@ -188,6 +188,7 @@ server_sources = files(
   'server/names.c',
   'server/notices.c',
   'server/outbox.c',
+  'server/pace.c',
   'server/remains.c',
   'server/replica.c',
   'server/serve.c',

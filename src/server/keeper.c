@@ -6,6 +6,7 @@
 #include "server/histogram.h"
 #include "server/jobs.h"
 #include "server/log.h"
+#include "server/pace.h"
 #include "server/remains.h"
 #include "server/syncer.h"
 
@@ -18,10 +19,7 @@
 #define SYNC_PERIOD_NS 8000000 /* the syncer may be late by a millisecond, and a sync takes one: 10 are promised */
 #define SYNC_SLOW_NS 50000000  /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
-#define SLICE_CELLS 2048 /* of a snapshot: a quarter of a millisecond */
-#define REST_LONG 15u    /* times as long as the work before it */
-#define REST_SHORT 1u
-#define REST_NS_MAX 50000000
+#define SLICE_CELLS 2048                         /* of a snapshot: a quarter of a millisecond */
 #define SNAPSHOT_UNSYNCED_BYTES_MAX (512u << 10) /* a sync of the journal may have to wait for so much */
 
 struct keeper {
@@ -205,27 +203,16 @@ static void snapshot_end(struct keeper *k, enum err result)
     tell(k);
 }
 
-/* How far a stage of a snapshot is, against the journal. */
-struct pace {
-    uint64_t journal_bytes; /* ever written, when it began */
-    uint64_t done_bytes;
-    uint64_t began_ns; /* the present piece of work */
-};
-
 static struct pace pace_begin(const struct keeper *k)
 {
     return (struct pace){ .journal_bytes = stats_get(&k->stats, STAT_journal_bytes), .began_ns = uv_hrtime() };
 }
 
-/* A snapshot takes a sixteenth of a core; but half of one while something waits for it, or while it has not done twice
- * as many bytes as the journal has grown by: no deleted counter is dropped meanwhile, so there must be time between. */
 static void pace_rest(const struct keeper *k, struct pace *p)
 {
-    const uint64_t grown_bytes = stats_get(&k->stats, STAT_journal_bytes) - p->journal_bytes;
     const bool is_awaited = atomic_load(&k->is_snapshot_awaited) || atomic_load(&k->is_room_awaited);
-    const bool hurries = is_awaited || p->done_bytes < 2 * grown_bytes;
-    const uint64_t rest_ns = (hurries ? REST_SHORT : REST_LONG) * (uv_hrtime() - p->began_ns);
-    const struct timespec rest = { .tv_nsec = (long)(rest_ns < REST_NS_MAX ? rest_ns : REST_NS_MAX) };
+    const uint64_t rest_ns = pace_rest_ns(p, uv_hrtime(), stats_get(&k->stats, STAT_journal_bytes), is_awaited);
+    const struct timespec rest = { .tv_nsec = (long)rest_ns };
     if (!atomic_load(&k->is_snapshot_called_off)) (void)nanosleep(&rest, NULL); /* a signal may cut it short */
     p->began_ns = uv_hrtime();
 }

@@ -76,6 +76,7 @@ unit_tests = {
   'node_life': { 'link': node, 'threaded': false },
   'older': { 'link': count, 'threaded': false },
   'orders': { 'link': node, 'threaded': false },
+  'pace': { 'link': server, 'threaded': false },
   'packed': { 'link': count, 'threaded': false },
   'proof': { 'link': access, 'threaded': false },
   'protocol': { 'link': node, 'threaded': false },

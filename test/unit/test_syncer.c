@@ -86,12 +86,27 @@ static void test_nothing_to_sync_begins_no_period_and_the_end_waits_for_none(voi
     assert_int_equal(atomic_load(&f.synced), 1);
 }
 
+static enum err syncer_comes_and_goes(void *file)
+{
+    struct syncer *s = NULL;
+    const enum err err = syncer_new(0, file_sync, file, &s);
+    syncer_free(s);
+    return err;
+}
+
+static void test_without_memory_there_is_none(void **state)
+{
+    (void)state;
+    assert_true(each_allocation_fails(syncer_comes_and_goes, &(struct file){ 0 }) > 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_request_is_lost),
         cmocka_unit_test(test_one_begins_in_a_period),
         cmocka_unit_test(test_nothing_to_sync_begins_no_period_and_the_end_waits_for_none),
+        cmocka_unit_test(test_without_memory_there_is_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
