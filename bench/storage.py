@@ -4,6 +4,7 @@
 import array
 import contextlib
 import os
+import tempfile
 import time
 
 from load import Steady, fill, fill_nodes, output_of, start
@@ -17,9 +18,9 @@ LOAD_SECONDS_MAX = 600
 # Shares of the wanted number of counters at which memory is read. A table doubles, so the fullest, the emptiest and one
 # that is just growing are among them.
 FILLS = [2 ** (step / 9 - 1) for step in range(10)]
-QUIET_SECONDS = 4
-FLOOR_SECONDS = 4
-SYNCED_BYTES = bytes(512 << 10)  # at a time, as in a snapshot
+QUIET_RUNS = 7  # times the seconds of a run; in a few seconds a single stop of the machine makes the p99.9
+WATCH_SECONDS = 0.1  # between two looks at a snapshot: to look is a disturbance, too
+SYNCED_BYTES, FREED_BYTES = 512 << 10, 1 << 20  # at a time, as in a snapshot
 REPLIES_MIN = 1000  # fewer have no p99.9
 PUSH_NAMES, PUSH_NAME_BYTES, PUSH_PAUSE_SECONDS = 50, 1000, 0.001  # so gently that no client waits for it
 
@@ -115,21 +116,26 @@ def latencies_ms(path, began, ended):
             if due < ended * 1e9 and answered > began * 1e9]
 
 
-def write_as_a_snapshot_does(place, quipu, seconds):
-    """What any snapshot of so many seconds has to do, by another process and for a part of the time: bytes are written
-    and synced as fast, and removed."""
+def spread_over(quipu, seconds, steps):
+    """Each of the steps at its time."""
+    began = time.monotonic()
+    for done, step in enumerate(steps, 1):
+        yield step
+        quipu.let_run(began + seconds * done / len(steps) - time.monotonic())
+
+
+def write_as_a_snapshot_does(place, quipu, writing_seconds, freeing_seconds):
+    """What any snapshot has to do, by another process: as many bytes are written and synced, and freed again."""
     size = sum(entry.stat().st_size for entry in os.scandir(quipu.directory) if entry.name.startswith("snapshot-"))
-    size, seconds = size * min(1, FLOOR_SECONDS / seconds), min(seconds, FLOOR_SECONDS)
-    path, writes, began = os.path.join(place.folder, "bytes"), int(size) // len(SYNCED_BYTES) + 1, time.monotonic()
-    with open(path, "wb", buffering=0) as file:
-        for done in range(1, writes + 1):
-            file.write(SYNCED_BYTES)
+    with tempfile.TemporaryFile(dir=place.folder, buffering=0) as file:
+        for _ in spread_over(quipu, writing_seconds, range(0, size, SYNCED_BYTES)):
+            file.write(bytes(SYNCED_BYTES))
             os.fdatasync(file.fileno())
-            quipu.let_run(began + seconds * done / writes - time.monotonic())
-    os.unlink(path)
+        for left in spread_over(quipu, freeing_seconds, range(0, size, FREED_BYTES)[::-1]):
+            file.truncate(left)
 
 
-def latencies_without_and_with(place, quipu, names, rate):
+def latencies_without_and_with(place, quipu, scope, rate):
     """Three lists: with nothing else, with a snapshot, and with another process that writes as fast."""
     path = os.path.join(place.folder, "times")
 
@@ -138,18 +144,20 @@ def latencies_without_and_with(place, quipu, names, rate):
     quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot")
     os.sync()
     quipu.let_run(SETTLE_SECONDS)  # a disk is slow for a while after much was removed
-    program = start(Steady([quipu], names, LOAD_SECONDS_MAX, rate, 1).words(place, "--times", path))
+    program = start(Steady([quipu], scope.many, LOAD_SECONDS_MAX, rate, 1).words(place, "--times", path))
     try:
-        quipu.let_run(QUIET_SECONDS / 8)
+        quipu.let_run(scope.round_seconds)
         quiet = time.monotonic()
-        quipu.let_run(QUIET_SECONDS)
+        quipu.let_run(QUIET_RUNS * scope.seconds)
         pushed, snapshots = time.monotonic(), quipu.metrics()["quipu_snapshots_total"]
         push_until(quipu, is_writing)
         began = time.monotonic()
-        quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot", 0.001)
-        quipu.wait_for(lambda: quipu.metrics()["quipu_snapshots_total"] > snapshots, LOAD_SECONDS_MAX, "its end")
+        quipu.wait_for(lambda: not is_writing(), LOAD_SECONDS_MAX, "end of a snapshot", WATCH_SECONDS)
+        named = time.monotonic()
+        quipu.wait_for(lambda: quipu.metrics()["quipu_snapshots_total"] > snapshots, LOAD_SECONDS_MAX, "its end",
+                       WATCH_SECONDS)
         ended = time.monotonic()
-        write_as_a_snapshot_does(place, quipu, ended - began)
+        write_as_a_snapshot_does(place, quipu, named - began, ended - named)
         written = time.monotonic()
     finally:
         program.terminate()
@@ -158,16 +166,17 @@ def latencies_without_and_with(place, quipu, names, rate):
 
 
 def snapshot(rate):
-    """Of so many increments a second, without a pipeline, the latency is watched."""
+    """Of so many increments a second, without a pipeline, the latency is watched. The floor has no snapshot, but
+    another process that writes as one does."""
     def measure(place, scope):
         with place.quipu("async") as quipu:
             fill(place, quipu, scope.many)
-            taken = [latencies_without_and_with(place, quipu, scope.many, rate) for _ in range(scope.pairs)]
+            taken = [latencies_without_and_with(place, quipu, scope, rate) for _ in range(scope.pairs)]
         fewest = min(len(during) for _, during, _ in taken)
         quiet, during, beside = ([quantile(times, 0.999) for times in kind] for kind in zip(*taken))
         return [Figure("p99.9", during, "no snapshot", quiet, allowance=2, wants_idle=True,
                        doubt=f"only {fewest} replies came during a snapshot" * (fewest < REPLIES_MIN)),
-                Figure("p99.9", during, "floor: another writes as fast", beside)]
+                Figure("p99.9", beside, "no snapshot", quiet, allowance=2, of="floor")]
     return measure
 
 
