@@ -11,7 +11,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define SYNC_MS 8 /* as a node has it, and: */
+#define SYNC_MS 6 /* about as a node has it, and: */
 #define RESERVED_BYTES (8 << 20)
 
 static int file = -1; /* -1: none */

@@ -16,8 +16,10 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define SYNC_PERIOD_NS 8000000 /* the syncer may be late by a millisecond, and a sync takes one: 10 are promised */
-#define SYNC_SLOW_NS 50000000  /* a disk on which even a write may have to wait */
+/* Peers hear of a write after its sync. 8 ms would keep the promise of 10, but have them show it too late under load;
+ * below 6 a thousand hot counters cost more than 5 bytes an increment (docs/PERFORMANCE.md). */
+#define SYNC_PERIOD_NS 6500000
+#define SYNC_SLOW_NS 50000000 /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
 #define SLICE_CELLS 2048                         /* of a snapshot: a quarter of a millisecond */
 #define SNAPSHOT_UNSYNCED_BYTES_MAX (512u << 10) /* a sync of the journal may have to wait for so much */

@@ -6,7 +6,7 @@
  *
  *  (1) All appends that wait are written with one journal_write.
  *  (2) `sync`: each write is synced at once, and only then raises the gate. `async`: the write raises the gate; the
- *      syncer syncs beside later writes, at once if it did not begin to in the last 8 ms, else when they are over.
+ *      syncer syncs beside later writes, at once if it did not begin to in the last 6.5 ms, else when they are over.
  *      Or whoever gives an append writes it, in its own thread, if the journal thread is idle: a write to the page
  *      cache takes less than to wake somebody for it. Under `sync` he may if he syncs it, too.
  *  (3) A full disk stops nothing but the write: what is appended is kept and tried again every 500 ms.
