@@ -171,6 +171,7 @@ def snapshot(rate):
     def measure(place, scope):
         with place.quipu("async") as quipu:
             fill(place, quipu, scope.many)
+            latencies_without_and_with(place, quipu, scope, rate)  # a snapshot of the filling may still be freeing
             taken = [latencies_without_and_with(place, quipu, scope, rate) for _ in range(scope.pairs)]
         fewest = min(len(during) for _, during, _ in taken)
         quiet, during, beside = ([quantile(times, 0.999) for times in kind] for kind in zip(*taken))

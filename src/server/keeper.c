@@ -16,7 +16,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-/* Peers hear of a write after its sync. 8 ms would keep the promise of 10, but have them show it too late under load;
+/* Peers hear of a write after its sync. With 8 ms, which keeps the promise of 10, they show it 2 ms later (p99);
  * below 6 a thousand hot counters cost more than 5 bytes an increment (docs/PERFORMANCE.md). */
 #define SYNC_PERIOD_NS 6500000
 #define SYNC_SLOW_NS 50000000 /* a disk on which even a write may have to wait */
