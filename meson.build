@@ -6,6 +6,8 @@ project('quipu', 'c',
   default_options: ['c_std=gnu17', 'warning_level=2', 'werror=true', 'buildtype=debugoptimized'])
 
 add_project_arguments('-Wshadow', '-Wconversion', language: 'c')
+# On x86 GCC copies and clears a struct of a few hundred bytes by `rep`, which takes longer to start than libc to end.
+add_project_arguments(meson.get_compiler('c').get_supported_arguments('-mstringop-strategy=libcall'), language: 'c')
 
 subdir('src')
 subdir('packaging')

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The way out: the gate, then one uv_try_write for a batch of replies, and uv_write for what the kernel did not take.
- * For TLS a batch is encrypted in steps, each when the one before has left: what waits for a slow reader waits plain.
- */
+/* The way out: the gate, then one send for a batch of replies, and uv_write for what the kernel did not take. For TLS a
+ * batch is encrypted in steps, each when the one before has left: what waits for a slow reader waits plain. */
 #include "server/connection_private.h"
+
+#include <errno.h>
+#include <sys/socket.h>
 
 #define CODED_STEP_BYTES (64u << 10)
 #define CODED_BYTES_MAX (64u << 10) /* of answers to the other side's TLS that it does not read */
@@ -52,12 +54,14 @@ static bool write_ready_later(struct connection *c)
     return false;
 }
 
-/* How much the kernel took at once. False: the connection was closed. */
+/* How much the kernel took at once. False: the connection was closed. Not uv_try_write: its write(2) goes through the
+ * kernel's layer for files, which is a hundredth of what a request costs. */
 static bool try_write(struct connection *c, struct bytes ready, size_t *ret_wrote)
 {
-    uv_buf_t buf = { .base = (char *)(uintptr_t)ready.ptr, .len = ready.len }; /* uv_buf_init takes 32 bits */
-    int wrote = uv_try_write((uv_stream_t *)&c->tcp, &buf, 1);
-    if (wrote == UV_EAGAIN) wrote = 0;
+    uv_os_fd_t fd = -1;
+    REQUIRE(uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && !c->is_writing);
+    ssize_t wrote = send(fd, ready.ptr, ready.len, MSG_NOSIGNAL);
+    if (wrote < 0 && (errno == EAGAIN || errno == EINTR || errno == ENOBUFS)) wrote = 0;
     if (wrote < 0) {
         connection_close(c);
         return false;

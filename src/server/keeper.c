@@ -19,7 +19,9 @@
 /* Peers hear of a write after its sync. With 8 ms, which keeps the promise of 10, they show it 2 ms later (p99);
  * below 6 a thousand hot counters cost more than 5 bytes an increment (docs/PERFORMANCE.md). */
 #define SYNC_PERIOD_NS 6500000
-#define SYNC_SLOW_NS 50000000 /* a disk on which even a write may have to wait */
+#define SYNC_PERIOD_ALONE_NS 8000000
+#define SYNC_SMALL_BYTES (16u << 10) /* to publish so much takes a worker about as long as to wake somebody for it */
+#define SYNC_SLOW_NS 50000000        /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
 #define SLICE_CELLS 2048                         /* of a snapshot: a quarter of a millisecond */
 #define SNAPSHOT_UNSYNCED_BYTES_MAX (512u << 10) /* a sync of the journal may have to wait for so much */
@@ -47,11 +49,12 @@ struct keeper {
     bool has_reported; /* in this turn, and nobody has heeded it */
     uv_timer_t retry_timer;
     uint64_t sync_began_ns; /* 0: the syncer has none under way */
+    uint64_t sync_bytes;    /* of the journal ever, when its last began */
     bool is_quitting;
     struct snapshot *snapshot; /* the pool's, but for the moments between its stages */
     uv_work_t snapshot_work;
     enum err snapshot_result;
-    atomic_bool is_snapshot_called_off, is_snapshot_awaited, is_room_awaited;
+    atomic_bool is_snapshot_called_off, is_snapshot_awaited, is_room_awaited, has_links;
     bool was_all_durable;
 
     /* Written under the turn, read by all. */
@@ -138,32 +141,43 @@ static void sync_now(struct keeper *k)
     k->progress.synced = k->progress.written;
 }
 
-/* On the syncer's thread, while others go on writing. What it makes durable is for the peers, so that is left to the
- * thread that has the links. */
-static bool sync_beside(void *context)
+/* Of the syncer, which gives up the turn meanwhile. False: there was nothing to sync, or a rotation has done it. */
+static bool sync_outside_turn(struct keeper *k)
+{
+    struct journal_sync sync;
+    if (!journal_sync_begin(k->journal, &sync)) return false;
+    k->sync_began_ns = uv_hrtime();
+    uv_mutex_unlock(&k->turn);
+    const enum err err = k->options.storage.ops->sync(sync.file);
+    if (err != ERR_OK) keeper_die(k, "fdatasync", err);
+    const uint64_t ended_ns = uv_hrtime();
+    uv_mutex_lock(&k->turn);
+    journal_sync_end(k->journal, &sync);
+    note_sync_time(k, k->sync_began_ns, ended_ns);
+    k->sync_began_ns = 0;
+    return true;
+}
+
+/* On the syncer's thread, while others go on writing. What comes of it is left to the thread that has the links, so
+ * that the next sync is never late for that. (6) */
+static uint64_t sync_beside(void *context)
 {
     struct keeper *k = context;
-    struct journal_sync sync;
     uv_mutex_lock(&k->turn);
-    const uint64_t written = k->progress.written;
-    const bool has_blocks = journal_sync_begin(k->journal, &sync); /* or a rotation has synced them */
-    if (has_blocks) {
-        k->sync_began_ns = uv_hrtime();
-        uv_mutex_unlock(&k->turn);
-        const enum err err = k->options.storage.ops->sync(sync.file);
-        if (err != ERR_OK) keeper_die(k, "fdatasync", err);
-        const uint64_t ended_ns = uv_hrtime();
-        uv_mutex_lock(&k->turn);
-        journal_sync_end(k->journal, &sync);
-        note_sync_time(k, k->sync_began_ns, ended_ns);
-        k->sync_began_ns = 0;
-    }
+    const uint64_t written = k->progress.written, bytes = stats_get(&k->stats, STAT_journal_bytes);
+    const bool is_small = bytes - k->sync_bytes <= SYNC_SMALL_BYTES;
+    k->sync_bytes = bytes;
+    const bool has_synced = sync_outside_turn(k);
     if (written > k->progress.synced) {
         k->progress.synced = written;
         report(k);
     }
+    const bool is_alone = !atomic_load_explicit(&k->has_links, memory_order_relaxed);
+    const bool another_follows = k->progress.written > written;
+    if (is_alone && is_small && another_follows) k->has_reported = false;
     turn_give(k, false);
-    return has_blocks;
+    if (!has_synced) return 0;
+    return is_alone ? SYNC_PERIOD_ALONE_NS : SYNC_PERIOD_NS;
 }
 
 /* Write */
@@ -449,8 +463,7 @@ failed:
 
 enum err keeper_start(struct keeper *k)
 {
-    if (!k->options.durability_sync && syncer_new(SYNC_PERIOD_NS, sync_beside, k, &k->syncer) != ERR_OK)
-        return ERR_NOMEM;
+    if (!k->options.durability_sync && syncer_new(sync_beside, k, &k->syncer) != ERR_OK) return ERR_NOMEM;
     if (uv_thread_create(&k->thread, run, k) != 0) return ERR_NOMEM;
     k->is_started = true;
     return ERR_OK;
@@ -542,6 +555,11 @@ uint64_t keeper_written_here(const struct keeper *k)
 void keeper_hurry(struct keeper *k, bool is_snapshot_awaited)
 {
     atomic_store_explicit(&k->is_snapshot_awaited, is_snapshot_awaited, memory_order_relaxed);
+}
+
+void keeper_note_links(struct keeper *k, bool has_links)
+{
+    atomic_store_explicit(&k->has_links, has_links, memory_order_relaxed);
 }
 
 bool keeper_quit(struct keeper *k)

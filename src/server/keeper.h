@@ -13,7 +13,9 @@
  *  (4) A failed write or sync ends the process on the spot, with nothing more answered by anybody.
  *  (5) A snapshot is walked, written and synced in libuv's pool, and what it replaces is removed there. Appends wait
  *      only while its file is made and while that gets its name. It takes a sixteenth of a core, and up to half
- *      of one when the journal grows fast, the disk is full, or the node waits for it. */
+ *      of one when the journal grows fast, the disk is full, or the node waits for it.
+ *  (6) A node without links has nobody who waits to hear of its syncs. It syncs each 8 ms, and nobody is woken for a
+ *      small sync if more was written meanwhile: the next commit finds the progress, or else the next sync tells. */
 #ifndef QUIPU_SERVER_KEEPER_H
 #define QUIPU_SERVER_KEEPER_H
 
@@ -48,7 +50,7 @@ struct keeper_options {
     struct gate *gate;
     /* On any thread, one at a time and in order; only to be noted. */
     void (*progress)(void *context, const struct keeper_progress *progress);
-    /* Follows on the same thread, which may do what comes of it, or has to leave that to another. */
+    /* Follows on the same thread, but for (6); that may do what comes of it, or has to leave that to another. */
     void (*heed)(void *context, bool may_work);
     void *context;
 };
@@ -71,6 +73,8 @@ bool keeper_write_here(struct keeper *k);
 uint64_t keeper_written_here(const struct keeper *k);
 /* Any thread: node_awaits_snapshot. */
 void keeper_hurry(struct keeper *k, bool is_snapshot_awaited);
+/* Any thread: for (6). At first there are none. */
+void keeper_note_links(struct keeper *k, bool has_links);
 /* Does the jobs it has, gives up a snapshot, syncs, and ends the thread. Waits for it. False: not all is durable. */
 MUST_USE bool keeper_quit(struct keeper *k);
 

@@ -7,7 +7,6 @@
 #include <uv.h>
 
 struct syncer {
-    uint64_t period_ns;
     syncer_sync *sync;
     void *context;
     uv_thread_t thread;
@@ -35,15 +34,14 @@ static void run(void *context)
     for (uint64_t not_before_ns = 0; wait_until_due(s, not_before_ns);) {
         const uint64_t began_ns = uv_hrtime();
         atomic_store(&s->is_asked, false);
-        if (s->sync(s->context)) not_before_ns = began_ns + s->period_ns;
+        not_before_ns = began_ns + s->sync(s->context);
     }
 }
 
-enum err syncer_new(uint64_t period_ns, syncer_sync *sync, void *context, struct syncer **ret_syncer)
+enum err syncer_new(syncer_sync *sync, void *context, struct syncer **ret_syncer)
 {
     struct syncer *s = mem_alloc_zero(1, sizeof *s);
     if (!s) return ERR_NOMEM;
-    s->period_ns = period_ns;
     s->sync = sync;
     s->context = context;
     if (uv_mutex_init(&s->lock) != 0) goto failed;

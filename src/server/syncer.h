@@ -18,11 +18,11 @@
 
 struct syncer;
 
-/* On the syncer's thread. False: there was nothing to do. */
-typedef bool syncer_sync(void *context);
+/* On the syncer's thread. Returns the period that began with the call, in ns; 0: there was nothing to do. */
+typedef uint64_t syncer_sync(void *context);
 
 /* Starts its thread. ERR_NOMEM: there is no memory or thread. */
-MUST_USE enum err syncer_new(uint64_t period_ns, syncer_sync *sync, void *context, struct syncer **ret_syncer);
+MUST_USE enum err syncer_new(syncer_sync *sync, void *context, struct syncer **ret_syncer);
 /* Waits for a call that is under way; none follows. It may still be asked. Calling it again is fine. */
 void syncer_end(struct syncer *s);
 void syncer_free(struct syncer *s); /* ends it; NULL is fine */

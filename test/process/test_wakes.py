@@ -25,5 +25,5 @@ def test_an_increment_wakes_no_other_thread(cluster):
     worker, others = slept[-1], sum(slept[:-1])
     assert client.get("hits") == b"%d" % INCREMENTS
     assert worker >= INCREMENTS / 2, "the client waits for each answer"
-    # A sync each 6.5 ms and its news are the others' work; before, each increment woke three of them.
+    # A sync each 8 ms and its news are the others' work; before, each increment woke three of them.
     assert others < INCREMENTS / 2 + elapsed_ms, slept

@@ -13,17 +13,18 @@
 #define PATIENCE_NS UINT64_C(10000000000)
 
 struct file {
+    uint64_t period_ns;
     atomic_uint written, synced, calls, syncs;
 };
 
-static bool file_sync(void *context)
+static uint64_t file_sync(void *context)
 {
     struct file *f = context;
     const unsigned written = atomic_load(&f->written);
     const bool has_news = atomic_exchange(&f->synced, written) != written;
     atomic_fetch_add(&f->syncs, has_news);
     atomic_fetch_add(&f->calls, 1);
-    return has_news;
+    return has_news ? f->period_ns : 0;
 }
 
 static void await_count(atomic_uint *count, unsigned wanted)
@@ -44,7 +45,7 @@ static void test_no_request_is_lost(void **state)
     (void)state;
     struct file f = { 0 };
     struct syncer *s;
-    assert_ok(syncer_new(0, file_sync, &f, &s));
+    assert_ok(syncer_new(file_sync, &f, &s));
     for (unsigned i = 0; i < 2000; i++) {
         write_and_ask(&f, s);
         if (i % 2) sched_yield();
@@ -57,10 +58,10 @@ static void test_no_request_is_lost(void **state)
 static void test_one_begins_in_a_period(void **state)
 {
     (void)state;
-    struct file f = { 0 };
+    struct file f = { .period_ns = PERIOD_NS };
     struct syncer *s;
     const uint64_t began_ns = uv_hrtime();
-    assert_ok(syncer_new(PERIOD_NS, file_sync, &f, &s));
+    assert_ok(syncer_new(file_sync, &f, &s));
     for (unsigned syncs = 1; syncs <= 10; syncs++) {
         write_and_ask(&f, s);
         await_count(&f.syncs, syncs);
@@ -72,9 +73,9 @@ static void test_one_begins_in_a_period(void **state)
 static void test_nothing_to_sync_begins_no_period_and_the_end_waits_for_none(void **state)
 {
     (void)state;
-    struct file f = { 0 };
+    struct file f = { .period_ns = HOUR_NS };
     struct syncer *s;
-    assert_ok(syncer_new(HOUR_NS, file_sync, &f, &s));
+    assert_ok(syncer_new(file_sync, &f, &s));
     syncer_ask(s);
     await_count(&f.calls, 1);
     write_and_ask(&f, s);
@@ -89,7 +90,7 @@ static void test_nothing_to_sync_begins_no_period_and_the_end_waits_for_none(voi
 static enum err syncer_comes_and_goes(void *file)
 {
     struct syncer *s = NULL;
-    const enum err err = syncer_new(0, file_sync, file, &s);
+    const enum err err = syncer_new(file_sync, file, &s);
     syncer_free(s);
     return err;
 }
