@@ -2,6 +2,7 @@
 """What three nodes tell each other, and how soon one shows what another has counted."""
 
 import contextlib
+import dataclasses
 import math
 import os
 import random
@@ -17,6 +18,7 @@ PAUSE_SECONDS = 0.015  # on average, between two increments that are watched
 POLL_SECONDS = 0.0002  # between two looks beside other load; on idle nodes there is no pause
 ARRIVAL_SECONDS_MAX = 30
 ARRIVALS_A_TURN = 100
+LOADED_ARRIVALS = 2.5  # times as many, so that one bad moment of the machine is not the percentile
 FLOORS = "3 floor programs"
 FULL_RUNS = 3  # the best counts: the first may meet the snapshots of the filling
 TICK_US = 1000  # of the load beside which increments are watched
@@ -77,16 +79,18 @@ def half_load(place, three, names, scope):
 
 
 def visible_at_half_load(names):
-    """Of three nodes, and in turn with them of three floor programs at half of what those can take."""
+    """Of three nodes, and in turn with them of three floor programs under the same load."""
     def measure(place, scope):
         with place.three_nodes("async") as nodes, place.three_floors() as floors:
             fill_nodes(place, nodes, names)
             for floor in floors:
                 fill(place, floor, names)
-            loads = [half_load(place, three, names, scope) for three in (nodes, floors)]
+            half = half_load(place, nodes, names, scope)
+            loads = [half, dataclasses.replace(half, servers=floors)]
             for load in loads:  # to warm them up
                 p99_ms_under(load, place, scope.arrivals // 2)
-            taken = [[p99_ms_under(load, place, scope.arrivals) for load in loads] for _ in range(scope.pairs)]
+            arrivals = int(scope.arrivals * LOADED_ARRIVALS)
+            taken = [[p99_ms_under(load, place, arrivals) for load in loads] for _ in range(scope.pairs)]
         return [Figure("p99", [p99 for p99, _ in runs], note=f"half load is {load.rate / 1000:.0f} k increments/s",
                        wants_idle=True, doubt=doubt_of_rate(min(rate for _, rate in runs), load.rate), of=of)
                 for load, runs, of in zip(loads, zip(*taken), ("", FLOORS))]

@@ -7,14 +7,18 @@ import io
 import math
 import os
 import resource
+import signal
 import subprocess
 import time
 from dataclasses import dataclass
+from typing import Callable
 
 from servers import BenchError, Client, HOST, end_with_parent, wait_until_told
 
 CONNECTIONS = 50
 RUN_SECONDS_MAX = 600
+SLICE_SECONDS = 0.04  # several syncs and pipelines long, and out of step with what a host does each 0.1 s
+ENDLESS_REQUESTS = 2000000000
 
 
 @dataclass
@@ -23,6 +27,13 @@ class Sample:
     rate: float            # operations a second
     cpu_us: float          # of all servers together, an operation
     generator_busy: float  # share of one core that the load generator had
+
+
+@dataclass
+class Generator:
+    """One that goes on until it is ended."""
+    words: list
+    end: Callable  # (its process, which is halted) to how many operations there were
 
 
 def generator_seconds():
@@ -59,6 +70,36 @@ def measure(servers, commands, read, settle=lambda: None):
     cpu = sum(server.cpu_seconds() for server in servers) - cpu
     rates, operations = zip(*map(read, outputs))
     return Sample(sum(rates), cpu * 1e6 / sum(operations), busy / len(commands))
+
+
+def in_slices(servers, generators, seconds):
+    """Each server's CPU time an operation, in us, over so many seconds of its generator. Only one of these runs at a
+    time, for a moment: a shared machine changes its speed within tenths of a second, and so that falls on all alike.
+    What a server has left to do when its moment is over is charged to it all the same."""
+    slices = math.ceil(seconds / SLICE_SECONDS)
+    cpu = [server.cpu_seconds() for server in servers]
+    with contextlib.ExitStack() as stack:
+        programs = [stack.enter_context(halted(generator.words)) for generator in generators]
+        for _ in range(slices):
+            for server, program in zip(servers, programs):
+                program.send_signal(signal.SIGCONT)
+                server.let_run(SLICE_SECONDS)
+                program.send_signal(signal.SIGSTOP)
+        for program in programs:
+            if program.poll() is not None:
+                raise BenchError(f"ended too soon: {program.args}\n{output_of(program)}")
+        operations = [generator.end(program) for generator, program in zip(generators, programs)]
+    return [(server.cpu_seconds() - before) * 1e6 / done for server, before, done in zip(servers, cpu, operations)]
+
+
+@contextlib.contextmanager
+def halted(words):
+    with start(words) as program:
+        try:
+            program.send_signal(signal.SIGSTOP)
+            yield program
+        finally:
+            program.kill()
 
 
 # --- redis-benchmark
@@ -117,6 +158,12 @@ class Load:
         requests = max(first, int(rate * seconds))
         return lambda: self.run(targets, requests, settle)
 
+    def generator(self, server):
+        """It says nothing when it is ended, so the server's count has to do."""
+        before = commands_processed(server)
+        return Generator(self.words(server.port, self.connections, ENDLESS_REQUESTS),
+                         lambda _program: commands_processed(server) - before)
+
 
 # --- wrk
 
@@ -129,23 +176,31 @@ wrk.headers["Content-Type"] = "application/json"
 
 
 def parse_wrk(text):
-    rates = [float(line.split()[1]) for line in text.splitlines() if line.startswith("Requests/sec:")]
+    """How many requests were answered."""
     totals = [int(line.split()[0]) for line in text.splitlines() if " requests in " in line]
-    if len(rates) != 1 or len(totals) != 1 or "Non-2xx" in text or "Socket errors" in text:
+    if len(totals) != 1 or "Non-2xx" in text or "Socket errors" in text:
         raise BenchError(f"wrk met errors:\n{text}")
-    return rates[0], totals[0]
+    return totals[0]
 
 
-def post_increments(server, seconds, folder):
-    """POST /increment on as many connections that stay open."""
+def end_wrk(program):
+    """Interrupted it says its figures; but only if its first thread gets the signal, which is likely while it runs."""
+    program.send_signal(signal.SIGCONT)
+    for _ in range(math.ceil(RUN_SECONDS_MAX / SLICE_SECONDS)):
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            program.wait(SLICE_SECONDS)
+            break
+        program.send_signal(signal.SIGINT)
+    return parse_wrk(output_of(program))
+
+
+def post_increments(server, folder):
+    """A generator of POST /increment on as many connections that stay open."""
     script = os.path.join(folder, "increment.lua")
     with open(script, "w", encoding="ascii") as file:
         file.write(WRK_SCRIPT)
-    # It knows whole seconds only, but ends as well when it is interrupted.
-    words = ["timeout", "--foreground", "--preserve-status", "--signal=INT", str(seconds),
-             "wrk", "-t1", f"-c{CONNECTIONS}", f"-d{math.ceil(seconds) + 1}s", "-s", script,
-             f"http://{HOST}:{server.port}"]
-    return measure([server], [words], parse_wrk)
+    return Generator(["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{RUN_SECONDS_MAX}s", "--timeout", "10s", "-s", script,
+                      f"http://{HOST}:{server.port}"], end_wrk)
 
 
 # --- increments.c

@@ -9,7 +9,7 @@ import math
 import socket
 import statistics
 
-from load import Load, Sample, Steady, fill, fill_nodes, post_increments
+from load import Load, Sample, Steady, fill, fill_nodes, in_slices, post_increments
 from report import Figure
 from servers import BenchError, HOST, NODES, wait_until_told
 
@@ -17,6 +17,7 @@ CONNECTIONS_OF_CURVE = (1, 10, 50, 100, 1000)
 COUNTERS_OF_CURVE_MIN = 1000
 FLOOR_TELL_SECONDS = 0.05  # several of its syncs
 CLOSE_ROUNDS = 2.5  # times as many, where a figure is so close to its target that it takes more to tell
+SLICED_ROUNDS = 3  # ... and where it is so close that runs are cut into slices
 SNAPSHOT_ROUNDS = 5  # ... and where snapshots come so seldom that a short value may have none, or two
 
 
@@ -53,6 +54,15 @@ def compare_servers(servers, load, scope, point=None):
             for figure in compared(ours, theirs, server.title, point)]
 
 
+def compare_cpu(servers, generator_for, scope):
+    """The first of them with each of the others, to a per cent or two. A first round warms them up."""
+    def values(seconds):
+        return in_slices(servers, [generator_for(server) for server in servers], seconds)
+    values(scope.round_seconds)
+    ours, *others = map(list, zip(*[values(for_close(scope, SLICED_ROUNDS).seconds) for _ in range(scope.pairs)]))
+    return [Figure("cpu", ours, server.title, theirs) for server, theirs in zip(servers[1:], others)]
+
+
 def fill_for(place, servers, load):
     """All names are there before the first run."""
     for server in servers if load.names > 1 else ():
@@ -83,7 +93,7 @@ def two_workers(load):
         with place.quipu("async", workers=2) as two, place.quipu("async") as one:
             fill_for(place, (two, one), load)
             one.title = "1 worker"
-            return compare_servers([two, one], load, for_close(scope))
+            return compare_cpu([two, one], load.generator, scope)
     return measure
 
 
@@ -142,13 +152,9 @@ def answer_to_increment(server):
 
 def http(place, scope):
     with place.quipu("async") as quipu:
-        post_increments(quipu, scope.round_seconds, place.folder)
         answer = answer_to_increment(quipu)
         with place.http_floor(answer) as floor, place.http_floor(answer, "values") as kept:
-            ours, *theirs = in_turn([lambda server=server: post_increments(server, scope.round_seconds, place.folder)
-                                     for server in (quipu, floor, kept)],
-                                    for_close(scope))
-    return compared(ours, theirs[0], floor.title) + compared(ours, theirs[1], kept.title)
+            return compare_cpu([quipu, floor, kept], lambda server: post_increments(server, place.folder), scope)
 
 
 # --- Curves
