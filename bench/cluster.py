@@ -91,7 +91,7 @@ def visible_at_half_load(names):
                 p99_ms_under(load, place, scope.arrivals // 2)
             arrivals = int(scope.arrivals * LOADED_ARRIVALS)
             taken = [[p99_ms_under(load, place, arrivals) for load in loads] for _ in range(scope.pairs)]
-        return [Figure("p99", [p99 for p99, _ in runs], note=f"half load is {load.rate / 1000:.0f} k increments/s",
+        return [Figure("p99", [p99 for p99, _ in runs], note=f"the nodes' half load is {load.rate / 1000:.0f} k increments/s",
                        wants_idle=True, doubt=doubt_of_rate(min(rate for _, rate in runs), load.rate), of=of)
                 for load, runs, of in zip(loads, zip(*taken), ("", FLOORS))]
     return measure

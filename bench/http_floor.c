@@ -5,6 +5,7 @@
  * within 10 ms.
  *
  *   http_floor PORT ANSWER [FILE]      listens on 127.0.0.1; ANSWER is a file with the bytes of one answer */
+#include "bench/reply.h"
 #include "bench/synced_file.h"
 
 #include <llhttp.h>
@@ -30,11 +31,9 @@ static void on_closed(uv_handle_t *handle)
     free(handle->data);
 }
 
-/* So small a write always fits: the client waits for the answer before it asks again. */
 static int answer_write(struct connection *c)
 {
-    const uv_buf_t buf = uv_buf_init(answer, (unsigned)answer_bytes);
-    return uv_try_write((uv_stream_t *)&c->tcp, &buf, 1) == (int)answer_bytes ? 0 : -1;
+    return reply_send(&c->tcp, answer, answer_bytes) ? 0 : -1;
 }
 
 static int on_request(llhttp_t *parser)
@@ -97,7 +96,7 @@ int main(int argc, char **argv)
     }
     if (argc == 4) {
         file_open(argv[3]);
-        file_sync_always(loop);
+        file_sync_always(loop, false);
         REQUIRE(uv_prepare_init(loop, &prepare) == 0 && uv_prepare_start(&prepare, on_prepare) == 0);
     }
     answer_bytes = fread(answer, 1, sizeof answer, made);

@@ -11,6 +11,7 @@
  * What a sync has made durable is sent to each peer, who adds it and writes it to his file. That is less than
  * replication takes: it is a name and by how much it rose, so nothing may be lost or come twice, and no shares are
  * kept. */
+#include "bench/reply.h"
 #include "bench/synced_file.h"
 #include "server/moderation.h"
 
@@ -119,9 +120,8 @@ static void on_prepare(uv_prepare_t *prepare)
     entries_end = entries;
     if (end > entries) file_write(entries, (size_t)(end - entries));
     if (end > entries && is_sync) REQUIRE(fdatasync(file) == 0);
-    for (struct connection *c = answering; c; c = c->next) { /* it fits: whoever asks reads */
-        const uv_buf_t buf = uv_buf_init(c->out, (unsigned)c->replied);
-        REQUIRE(uv_try_write((uv_stream_t *)&c->tcp, &buf, 1) == (int)c->replied);
+    for (struct connection *c = answering; c; c = c->next) {
+        REQUIRE(reply_send(&c->tcp, c->out, c->replied));
         c->replied = 0;
     }
     answering = NULL;
@@ -192,7 +192,7 @@ static void tell_if_idle(void)
 {
     static uint64_t written_ms;
     const uint64_t now_ms = uv_now(uv_default_loop());
-    const bool is_idle = now_ms - written_ms >= SYNC_MS && !is_syncing;
+    const bool is_idle = now_ms - written_ms >= SYNC_TOLD_MS && !is_syncing;
     written_ms = now_ms;
     if (!is_idle || untold_count != 1) return;
     news_gather();
@@ -361,7 +361,7 @@ int main(int argc, char **argv)
     sync_has_ended = news_send;
     cells = calloc(CELLS, sizeof *cells);
     REQUIRE(cells);
-    if (!is_sync) file_sync_always(loop);
+    if (!is_sync) file_sync_always(loop, peers_count > 0);
     REQUIRE(uv_ip4_addr("127.0.0.1", (int)strtol(argv[1], NULL, 10), &address) == 0);
     REQUIRE(uv_prepare_init(loop, &prepare) == 0 && uv_prepare_start(&prepare, on_prepare) == 0);
     REQUIRE(uv_tcp_init(loop, &listener) == 0);

@@ -11,12 +11,14 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define SYNC_MS 6 /* about as a node has it, and: */
+#define SYNC_MS 8u /* about as a node has these */
+#define SYNC_TOLD_MS 6u
 #define RESERVED_BYTES (8 << 20)
 
 static int file = -1; /* -1: none */
 static off_t written, reserved;
 static bool is_syncing, is_dirty;
+static uv_timer_t sync_timer;                              /* stands still while nothing is written */
 static void (*sync_begins)(void), (*sync_has_ended)(void); /* NULL: nobody is to be told */
 
 static void file_open(const char *name)
@@ -32,6 +34,7 @@ static void file_write(const void *bytes, size_t len)
     REQUIRE(pwrite(file, bytes, len, written) == (ssize_t)len);
     written += (off_t)len;
     is_dirty = true;
+    if (sync_timer.loop && !uv_is_active((uv_handle_t *)&sync_timer)) REQUIRE(uv_timer_again(&sync_timer) == 0);
 }
 
 static void sync_file(uv_work_t *work)
@@ -51,6 +54,7 @@ static void on_synced(uv_work_t *work, int status)
 static void on_sync_timer(uv_timer_t *timer)
 {
     static uv_work_t work;
+    if (!is_dirty) REQUIRE(uv_timer_stop(timer) == 0);
     if (is_syncing || !is_dirty) return;
     if (sync_begins) sync_begins();
     REQUIRE(uv_queue_work(timer->loop, &work, sync_file, on_synced) == 0);
@@ -58,10 +62,10 @@ static void on_sync_timer(uv_timer_t *timer)
     is_dirty = false;
 }
 
-static void file_sync_always(uv_loop_t *loop)
+static void file_sync_always(uv_loop_t *loop, bool has_peers)
 {
-    static uv_timer_t timer;
-    REQUIRE(uv_timer_init(loop, &timer) == 0 && uv_timer_start(&timer, on_sync_timer, SYNC_MS, SYNC_MS) == 0);
+    const unsigned ms = has_peers ? SYNC_TOLD_MS : SYNC_MS;
+    REQUIRE(uv_timer_init(loop, &sync_timer) == 0 && uv_timer_start(&sync_timer, on_sync_timer, ms, ms) == 0);
 }
 
 #endif

@@ -16,10 +16,10 @@
 #include <unistd.h>
 #include <uv.h>
 
-/* Peers hear of a write after its sync. With 8 ms, which keeps the promise of 10, they show it 2 ms later (p99);
- * below 6 a thousand hot counters cost more than 5 bytes an increment (docs/PERFORMANCE.md). */
-#define SYNC_PERIOD_NS 6500000
-#define SYNC_PERIOD_ALONE_NS 8000000
+#define SYNC_PERIOD_NS 8000000 /* keeps the promise of 10 ms */
+/* Peers hear of a write after its sync, and with this show it 2 ms sooner (p99); below 6 ms a thousand hot counters
+ * cost more than 5 bytes an increment (docs/PERFORMANCE.md). */
+#define SYNC_PERIOD_AWAITED_NS 6500000
 #define SYNC_SMALL_BYTES (16u << 10) /* to publish so much takes a worker about as long as to wake somebody for it */
 #define SYNC_SLOW_NS 50000000        /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
@@ -54,7 +54,7 @@ struct keeper {
     struct snapshot *snapshot; /* the pool's, but for the moments between its stages */
     uv_work_t snapshot_work;
     enum err snapshot_result;
-    atomic_bool is_snapshot_called_off, is_snapshot_awaited, is_room_awaited, has_links;
+    atomic_bool is_snapshot_called_off, is_snapshot_awaited, is_room_awaited, are_syncs_awaited;
     bool was_all_durable;
 
     /* Written under the turn, read by all. */
@@ -172,12 +172,12 @@ static uint64_t sync_beside(void *context)
         k->progress.synced = written;
         report(k);
     }
-    const bool is_alone = !atomic_load_explicit(&k->has_links, memory_order_relaxed);
+    const bool is_awaited = atomic_load(&k->are_syncs_awaited); /* after the report: see keeper_await_syncs */
     const bool another_follows = k->progress.written > written;
-    if (is_alone && is_small && another_follows) k->has_reported = false;
+    if (!is_awaited && is_small && another_follows) k->has_reported = false;
     turn_give(k, false);
     if (!has_synced) return 0;
-    return is_alone ? SYNC_PERIOD_ALONE_NS : SYNC_PERIOD_NS;
+    return is_awaited ? SYNC_PERIOD_AWAITED_NS : SYNC_PERIOD_NS;
 }
 
 /* Write */
@@ -557,9 +557,9 @@ void keeper_hurry(struct keeper *k, bool is_snapshot_awaited)
     atomic_store_explicit(&k->is_snapshot_awaited, is_snapshot_awaited, memory_order_relaxed);
 }
 
-void keeper_note_links(struct keeper *k, bool has_links)
+void keeper_await_syncs(struct keeper *k, bool are_awaited)
 {
-    atomic_store_explicit(&k->has_links, has_links, memory_order_relaxed);
+    atomic_store(&k->are_syncs_awaited, are_awaited);
 }
 
 bool keeper_quit(struct keeper *k)

@@ -6,7 +6,7 @@
  *
  *  (1) All appends that wait are written with one journal_write.
  *  (2) `sync`: each write is synced at once, and only then raises the gate. `async`: the write raises the gate; the
- *      syncer syncs beside later writes, at once if it did not begin to in the last 6.5 ms, else when they are over.
+ *      syncer syncs beside later writes, at once if it did not begin to in the last 8 ms, else when they are over.
  *      Or whoever gives an append writes it, in its own thread, if the journal thread is idle: a write to the page
  *      cache takes less than to wake somebody for it. Under `sync` he may if he syncs it, too.
  *  (3) A full disk stops nothing but the write: what is appended is kept and tried again every 500 ms.
@@ -14,8 +14,8 @@
  *  (5) A snapshot is walked, written and synced in libuv's pool, and what it replaces is removed there. Appends wait
  *      only while its file is made and while that gets its name. It takes a sixteenth of a core, and up to half
  *      of one when the journal grows fast, the disk is full, or the node waits for it.
- *  (6) A node without links has nobody who waits to hear of its syncs. It syncs each 8 ms, and nobody is woken for a
- *      small sync if more was written meanwhile: the next commit finds the progress, or else the next sync tells. */
+ *  (6) While peers or clients wait for syncs, there is one each 6.5 ms. While nobody does, nobody is woken for a small
+ *      one if more was written meanwhile: the next commit finds the progress, or else the next sync tells. */
 #ifndef QUIPU_SERVER_KEEPER_H
 #define QUIPU_SERVER_KEEPER_H
 
@@ -73,8 +73,8 @@ bool keeper_write_here(struct keeper *k);
 uint64_t keeper_written_here(const struct keeper *k);
 /* Any thread: node_awaits_snapshot. */
 void keeper_hurry(struct keeper *k, bool is_snapshot_awaited);
-/* Any thread: for (6). At first there are none. */
-void keeper_note_links(struct keeper *k, bool has_links);
+/* Any thread: for (6). Progress that is noted from now on is heeded; what was before, the caller has to look for. */
+void keeper_await_syncs(struct keeper *k, bool are_awaited);
 /* Does the jobs it has, gives up a snapshot, syncs, and ends the thread. Waits for it. False: not all is durable. */
 MUST_USE bool keeper_quit(struct keeper *k);
 

@@ -313,11 +313,6 @@ void links_set_reading(struct links *l, bool is_reading)
     }
 }
 
-uint32_t links_count(const struct links *l)
-{
-    return l->count;
-}
-
 void links_stop(struct links *l, void (*stopped)(void *context))
 {
     l->stopped = stopped;

@@ -36,9 +36,6 @@ void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, 
 MUST_USE enum err links_send(struct links *l, link_id id, struct shared *bytes);
 void links_close(struct links *l, link_id id);
 
-/* Those that are being made are among them. */
-uint32_t links_count(const struct links *l);
-
 /* Starts writing what was queued since the last call: once for all actions of a turn. */
 void links_flush(struct links *l);
 /* Whether links are read from. */

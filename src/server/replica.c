@@ -344,7 +344,7 @@ static void turn_give(struct replica *r)
     if (node_view_version(r->node) != r->view_version || views_is_wanted(&r->views)) publish_view(r);
     arm_wake(r);
     keeper_hurry(r->keeper, node_awaits_snapshot(r->node));
-    keeper_note_links(r->keeper, links_count(r->links) > 0);
+    keeper_await_syncs(r->keeper, node_awaits_syncs(r->node));
     const bool takes_bytes = r->takes_bytes = node_takes_bytes(r->node);
     uv_mutex_unlock(&r->turn);
     links_flush(r->links);
