@@ -20,7 +20,7 @@ ARRIVAL_SECONDS_MAX = 30
 ARRIVALS_A_TURN = 100
 LOADED_ARRIVALS = 2.5  # times as many, so that one bad moment of the machine is not the percentile
 FLOORS = "3 floor programs"
-FULL_RUNS = 3  # the best counts: the first may meet the snapshots of the filling
+WARM_ARRIVALS_SHARE = 0.1  # more, which are not counted: the nodes may still have work from their full load
 TICK_US = 1000  # of the load beside which increments are watched
 
 
@@ -74,27 +74,32 @@ def p99s_in_turn(idle_clusters, scope):
 
 def half_load(place, three, names, scope):
     """Half of what they take together when they are asked for all they can; for as long as anybody wants."""
-    full = max(Steady(three, names, scope.seconds).run(place).rate for _ in range(min(scope.rounds, FULL_RUNS)))
-    return Steady(three, names, scope.seconds * 1000, full / 2)
+    return Steady(three, names, scope.seconds * 1000, Steady(three, names, scope.seconds).run(place).rate / 2)
 
 
 def visible_at_half_load(names):
-    """Of three nodes, and in turn with them of three floor programs under the same load."""
+    """Of three nodes, and in turn with them of three floor programs: under the same load, and under half of what those
+    can take. Half load is found anew for each value, since within minutes the machine's speed changes by half."""
     def measure(place, scope):
+        def watch(load):
+            return load.rate, *p99_ms_under(load, place, int(scope.arrivals * LOADED_ARRIVALS))
         with place.three_nodes("async") as nodes, place.three_floors() as floors:
             fill_nodes(place, nodes, names)
             for floor in floors:
                 fill(place, floor, names)
-            half = half_load(place, nodes, names, scope)
-            loads = [half, dataclasses.replace(half, servers=floors)]
-            for load in loads:  # to warm them up
-                p99_ms_under(load, place, scope.arrivals // 2)
-            arrivals = int(scope.arrivals * LOADED_ARRIVALS)
-            taken = [[p99_ms_under(load, place, arrivals) for load in loads] for _ in range(scope.pairs)]
-        return [Figure("p99", [p99 for p99, _ in runs], note=f"the nodes' half load is {load.rate / 1000:.0f} k increments/s",
-                       wants_idle=True, doubt=doubt_of_rate(min(rate for _, rate in runs), load.rate), of=of)
-                for load, runs, of in zip(loads, zip(*taken), ("", FLOORS))]
+            taken = []
+            for _ in range(scope.pairs):
+                half = half_load(place, nodes, names, scope)
+                taken.append([watch(half), watch(dataclasses.replace(half, servers=floors)),
+                              watch(half_load(place, floors, names, scope))])
+        whose = ("", f"{FLOORS}, the same load", f"{FLOORS}, their own half")
+        return [loaded_figure(of, *zip(*runs)) for of, runs in zip(whose, zip(*taken))]
     return measure
+
+
+def loaded_figure(of, rates_wanted, p99s, rates):
+    return Figure("p99", list(p99s), of=of, wants_idle=True, doubt=max(map(doubt_of_rate, rates, rates_wanted)),
+                  note=f"{min(rates_wanted) / 1000:.0f} to {max(rates_wanted) / 1000:.0f} k increments/s")
 
 
 def p99_ms_under(load, place, samples):
@@ -103,7 +108,7 @@ def p99_ms_under(load, place, samples):
     with pinned(os.getpid(), *(server.process.pid for server in load.servers)):
         program = start(load.words(place, "--tick-us", str(TICK_US)))
         try:
-            times = arrival_times(load.servers, samples, POLL_SECONDS)
+            times = arrival_times(load.servers, int(samples * (1 + WARM_ARRIVALS_SHARE)), POLL_SECONDS)[-samples:]
         finally:
             program.terminate()
             rate, _ = parse_increments(output_of(program))

@@ -3,8 +3,9 @@
  * no clock.
  *
  *  (1) It works a sixteenth of the time.
- *  (2) But half of it while something waits for the snapshot, or while it has not done twice as many bytes as the
- *      journal has grown by: no deleted counter is dropped during a snapshot, so there must be time between two.
+ *  (2) But half of it while something waits for the snapshot, or while it has not done as many bytes as the journal has
+ *      grown by. The next is due after twice as many, and there must be time between two: no deleted counter is
+ *      dropped during a snapshot.
  *  (3) No rest is longer than PACE_REST_NS_MAX: a piece may have taken long because the machine stood still. */
 #ifndef QUIPU_SERVER_PACE_H
 #define QUIPU_SERVER_PACE_H

@@ -123,6 +123,21 @@ def test_the_test_above_fails_without_fdatasync(cluster):
     assert wrong != [], f"{machine.answers} answers and no fdatasync, but nothing was lost"
 
 
+def test_async_keeps_what_waitaof_has_confirmed(cluster):
+    """On a node without peers, where another client's commits bring the news of a sync along."""
+    powered = PoweredNode(cluster, "--durability", "async")
+    node = powered.node.start()
+    load = Load(node, 0, 1, {})
+    load.start()
+    client = node.redis()
+    for _ in range(30):
+        client.incr("waited")
+        assert client.execute_command("WAITAOF", 1, 0, 5000) == [1, 0]
+    powered.lose_power(None)
+    load.join(10)
+    assert node.start().redis().get("waited") == b"30"
+
+
 @pytest.mark.parametrize("seed", [None, 1, 2, 3, 4, 5, 6])
 def test_async_keeps_what_was_answered_a_moment_before(cluster, seed):
     """`async` promises fdatasync within 10 ms; what is younger may be lost, but the node always starts by itself."""

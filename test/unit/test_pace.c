@@ -26,16 +26,16 @@ static void test_beside_a_slow_journal_it_takes_a_sixteenth(void **state)
 {
     (void)state;
     assert_int_equal(snapshot_ns(0, false), 16 * WORK_NS);
-    assert_int_equal(snapshot_ns(6, false), 16 * WORK_NS);
+    assert_int_equal(snapshot_ns(12, false), 16 * WORK_NS);
 }
 
-static void test_a_faster_journal_grows_by_half_the_snapshot(void **state)
+static void test_a_faster_journal_grows_by_as_much_as_the_snapshot(void **state)
 {
     (void)state;
-    const uint64_t half_bytes = PIECES * PIECE_BYTES / 2;
-    for (uint64_t bytes_a_us = 7; bytes_a_us <= 50; bytes_a_us++) {
+    const uint64_t bytes = PIECES * PIECE_BYTES;
+    for (uint64_t bytes_a_us = 13; bytes_a_us <= 100; bytes_a_us++) {
         const uint64_t grown_bytes = snapshot_ns(bytes_a_us, false) / 1000 * bytes_a_us;
-        assert_in_range(grown_bytes, half_bytes * 99 / 100, half_bytes * 101 / 100);
+        assert_in_range(grown_bytes, bytes * 99 / 100, bytes * 101 / 100);
     }
 }
 
@@ -56,7 +56,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_beside_a_slow_journal_it_takes_a_sixteenth),
-        cmocka_unit_test(test_a_faster_journal_grows_by_half_the_snapshot),
+        cmocka_unit_test(test_a_faster_journal_grows_by_as_much_as_the_snapshot),
         cmocka_unit_test(test_in_a_hurry_it_takes_half_and_no_more),
         cmocka_unit_test(test_a_machine_that_stood_still_is_not_made_up_for),
     };
