@@ -20,7 +20,7 @@
 /* Peers hear of a write after its sync, and with this show it 2 ms sooner (p99); below 6 ms a thousand hot counters
  * cost more than 5 bytes an increment (docs/PERFORMANCE.md). */
 #define SYNC_PERIOD_AWAITED_NS 6500000
-#define SYNC_SMALL_BYTES (16u << 10) /* to publish so much takes a worker about as long as to wake somebody for it */
+#define SYNC_SMALL_BYTES (16u << 10) /* a guess at what a worker publishes in the time of a wake-up */
 #define SYNC_SLOW_NS 50000000        /* a disk on which even a write may have to wait */
 #define FULL_RETRY_MS 500
 #define SLICE_CELLS 2048                         /* of a snapshot: a quarter of a millisecond */
