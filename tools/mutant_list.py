@@ -527,7 +527,8 @@ MUTANTS = (
         "what a damaged snapshot claims is not believed",
         "src/node/identity.c",
         "        if (!n->salvage.is_damaged) replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
-        "        replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n"),
+        "        replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
+        always=DAMAGE),
     Mutant(
         "hole_is_claimed_at_once",
         "what stands behind a hole is not claimed before the peers have given what they have of the hole",
