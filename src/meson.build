@@ -208,6 +208,7 @@ server_sources = files(
   'server/users_file.c',
   'server/verifier.c',
   'server/views.c',
+  'server/wakeup.c',
   'server/worker.c',
 )
 

@@ -9,6 +9,7 @@
 #include "server/pace.h"
 #include "server/remains.h"
 #include "server/syncer.h"
+#include "server/wakeup.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -30,7 +31,7 @@ struct keeper {
     struct keeper_options options;
     struct journal *journal;
     uv_loop_t loop;
-    uv_async_t async;
+    struct wakeup wakeup;
     uv_thread_t thread;
     bool is_started;
     struct syncer *syncer; /* NULL under `sync` */
@@ -377,9 +378,9 @@ static void do_jobs(struct keeper *k)
     (void)write_appended(k); /* when full, the timer tries again */
 }
 
-static void on_async(uv_async_t *async)
+static void on_wakeup(void *context)
 {
-    struct keeper *k = async->data;
+    struct keeper *k = context;
     uv_mutex_lock(&k->turn);
     uv_mutex_lock(&k->lock);
     enum err err = jobs_move(&k->jobs, &k->given);
@@ -408,13 +409,13 @@ static void on_retry(uv_timer_t *timer)
 
 static void handles_close(struct keeper *k)
 {
-    uv_close((uv_handle_t *)&k->async, NULL);
+    wakeup_close(&k->wakeup);
     uv_close((uv_handle_t *)&k->retry_timer, NULL);
 }
 
 static void quit_if_done(struct keeper *k)
 {
-    if (!k->is_quitting || k->snapshot || uv_is_closing((uv_handle_t *)&k->async)) return;
+    if (!k->is_quitting || k->snapshot || uv_is_closing((uv_handle_t *)&k->retry_timer)) return;
     sync_now(k);
     k->was_all_durable = k->progress.synced == k->appended && jobs_is_empty(&k->jobs);
     handles_close(k);
@@ -429,12 +430,11 @@ static void run(void *context)
 static enum err loop_init(struct keeper *k)
 {
     if (uv_loop_init(&k->loop) != 0) return ERR_NOMEM;
-    if (uv_async_init(&k->loop, &k->async, on_async) != 0) {
+    if (wakeup_init(&k->wakeup, &k->loop, on_wakeup, k) != ERR_OK) {
         REQUIRE(uv_loop_close(&k->loop) == 0);
         return ERR_NOMEM;
     }
     REQUIRE(uv_timer_init(&k->loop, &k->retry_timer) == 0);
-    k->async.data = k;
     k->retry_timer.data = k;
     k->snapshot_work.data = k;
     return ERR_OK;
@@ -478,6 +478,7 @@ void keeper_free(struct keeper *k)
         run(k);
     }
     REQUIRE(uv_loop_close(&k->loop) == 0);
+    wakeup_release(&k->wakeup);
     jobs_release(&k->jobs);
     jobs_release(&k->given);
     uv_mutex_destroy(&k->turn);
@@ -493,7 +494,7 @@ enum err keeper_give(struct keeper *k, struct action *action)
     uv_mutex_lock(&k->lock);
     enum err err = jobs_add(&k->given, action);
     uv_mutex_unlock(&k->lock);
-    if (err == ERR_OK) uv_async_send(&k->async);
+    if (err == ERR_OK) wakeup_send(&k->wakeup);
     return err;
 }
 
@@ -541,7 +542,7 @@ bool keeper_write_here(struct keeper *k)
         turn_give(k, true);
     }
     if (!is_written)
-        uv_async_send(&k->async);
+        wakeup_send(&k->wakeup);
     else if (k->syncer)
         syncer_ask(k->syncer);
     return is_written;
@@ -569,7 +570,7 @@ bool keeper_quit(struct keeper *k)
     uv_mutex_lock(&k->lock);
     k->is_quit_asked = true;
     uv_mutex_unlock(&k->lock);
-    uv_async_send(&k->async);
+    wakeup_send(&k->wakeup);
     (void)uv_thread_join(&k->thread);
     return k->was_all_durable;
 }
