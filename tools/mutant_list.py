@@ -398,7 +398,7 @@ MUTANTS = (
         "forgotten_places_keep_the_floor",
         "when a recent place is forgotten, the floor rises",
         "src/cluster/recent.c",
-        "    r->floor = place_at(r, 0)->seq;\n    r->first",
+        "    r->floor = place_at(r, count - 1)->seq;\n    r->first",
         "    r->first",
         quick=True),
     Mutant(

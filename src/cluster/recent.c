@@ -8,6 +8,7 @@
 #include "count/replicas.h"
 
 #define CAP_MIN 64u
+#define SPARE_TIMES_MAX 8u /* room for fewer times the places that a trim leaves may be needed before the next */
 #define PLACES_AHEAD 32u
 #define SUPERSEDE_BACK_MAX (1u << 16) /* places further back have been sent, and are no longer in the cache */
 
@@ -35,16 +36,15 @@ static struct recent_place *place_at(const struct recent *r, uint32_t index)
     return &r->places[(r->first + index) & (r->cap - 1)];
 }
 
-static void forget_oldest(struct recent *r)
+static void forget_oldest(struct recent *r, uint32_t count)
 {
-    r->floor = place_at(r, 0)->seq;
-    r->first = (r->first + 1) & (r->cap - 1);
-    r->count--;
+    r->floor = place_at(r, count - 1)->seq;
+    r->first = (r->first + count) & (r->cap - 1);
+    r->count -= count;
 }
 
-static enum err grow(struct recent *r)
+static enum err resize(struct recent *r, uint32_t cap)
 {
-    uint32_t cap = r->cap ? r->cap * 2 : CAP_MIN;
     struct recent_place *places = mem_alloc(cap * sizeof *places);
     if (!places) return ERR_NOMEM;
     for (uint32_t i = 0; i < r->count; i++) places[i] = *place_at(r, i);
@@ -58,13 +58,13 @@ static enum err grow(struct recent *r)
 void recent_add(struct recent *r, uint64_t seq, cell_ref cell)
 {
     REQUIRE(seq > r->top);
-    while (r->count > 0 && FORCE(RECENT_FORGET)) forget_oldest(r);
-    if (r->count == r->cap && (r->cap >= r->cap_max || grow(r) != ERR_OK)) {
+    while (r->count > 0 && FORCE(RECENT_FORGET)) forget_oldest(r, 1);
+    if (r->count == r->cap && (r->cap >= r->cap_max || resize(r, r->cap ? r->cap * 2 : CAP_MIN) != ERR_OK)) {
         if (r->cap == 0) {
             r->floor = r->top = seq;
             return;
         }
-        forget_oldest(r);
+        forget_oldest(r, 1);
     }
     r->count++;
     *place_at(r, r->count - 1) = (struct recent_place){ seq, cell };
@@ -97,6 +97,17 @@ static uint32_t first_above(const struct recent *r, uint64_t from)
             low = middle + 1;
     }
     return low;
+}
+
+void recent_trim(struct recent *r, uint64_t seq, uint32_t kept)
+{
+    if (r->count <= kept) return;
+    const uint32_t unwanted = first_above(r, seq), older = r->count - kept;
+    if (unwanted > 0) forget_oldest(r, unwanted < older ? unwanted : older);
+    uint32_t cap = r->cap;
+    if (cap / SPARE_TIMES_MAX <= r->count) return;
+    while (cap > CAP_MIN && cap / 4 >= r->count) cap /= 2;
+    if (resize(r, cap) != ERR_OK) mem_forgive(); /* they are as good where they are */
 }
 
 uint32_t recent_count_live(const struct recent *r, uint64_t from, uint64_t to)

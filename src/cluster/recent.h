@@ -36,6 +36,9 @@ void recent_add(struct recent *r, uint64_t seq, cell_ref cell);
 void recent_supersede(struct recent *r, uint64_t seq);
 /* Places in (from, to] that no such hint was about. */
 uint32_t recent_count_live(const struct recent *r, uint64_t from, uint64_t to);
+/* Nobody is expected to ask for what lies at or below seq: of that only what is among the latest `kept` places stays.
+ * Memory that is far more than those need is given back. */
+void recent_trim(struct recent *r, uint64_t seq, uint32_t kept);
 /* Every live entry up to top was added. */
 void recent_raise(struct recent *r, uint64_t top);
 

@@ -340,6 +340,7 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     struct claim mine = digest_claim(&l->digest, n->own);
     member->confirmed = mine.durable;
     acks_confirmed(n, l);
+    lanes_confirmed(n);
     n->acks.due = true;
     if (mine.durable >= replicas_known(n->replicas, n->own)->durable) member->lag_since_ms = 0;
     if (!first) return;

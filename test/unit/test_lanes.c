@@ -2,7 +2,7 @@
 /* What goes out to a peer that is behind: from recent places while these reach back far enough, else by a sweep. The
  * peer follows the rule of every receiver, that a block whose `from` it knows makes it know up to `to`; however it was
  * served, in the end it must hold every entry. */
-#include "protocol_stage.h"
+#include "fork_stage.h"
 
 #define OWNER 2u /* the replica of the peer that behaves */
 
@@ -307,6 +307,37 @@ static void test_who_sleeps_through_a_million_increments_is_swept(void **state)
     stage_free(s);
 }
 
+static void confirm(struct stage *s, struct lone_link *l, uint64_t seq)
+{
+    const uint64_t nonce = s->w.node->nonce;
+    say_claim(s, l, (struct digest_item){ .replica = peer_id(1), .known = seq, .durable = seq, .nonce = nonce });
+}
+
+static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_swept(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *slow, *late;
+    struct follower f;
+    const uint32_t entries = 9 * RECENT_OWN_KEPT;
+    assert_ok(lone_meet(&s->w, "slow:1", 3, &slow));
+    s->good->deaf = slow->deaf = true;
+    count_names(&s->w, 0, entries);
+    confirm(s, s->good, entries);
+    confirm(s, slow, 7);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.floor, 7);
+    confirm(s, slow, entries);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.floor, entries - RECENT_OWN_KEPT);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.cap, 2 * RECENT_OWN_KEPT);
+    assert_ok(lone_meet(&s->w, "late:1", 4, &late));
+    follow(&f, late, peer_id(1), entries);
+    assert_ok(lone_run_ms(&s->w, 1500));
+    follower_reads(&f);
+    expect_all(&f, 1, entries);
+    follower_release(&f);
+    stage_free(s);
+}
+
 /* Else it would take what it has for a part, until a round of gossip comes upon a moment with nothing on its way. */
 static void test_who_was_linked_before_the_first_entry_hears_where_it_ends(void **state)
 {
@@ -331,6 +362,7 @@ static void test_who_was_linked_before_the_first_entry_hears_where_it_ends(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_swept),
         cmocka_unit_test(test_who_was_linked_before_the_first_entry_hears_where_it_ends),
         cmocka_unit_test(test_a_sweep_takes_breaks_and_what_is_counted_meanwhile_comes_after_it),
         cmocka_unit_test(test_a_sweep_waits_for_a_slow_reader),

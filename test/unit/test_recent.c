@@ -185,6 +185,35 @@ static void test_the_oldest_places_are_forgotten_and_the_floor_tells(void **stat
     fixture_release(&f);
 }
 
+static void test_a_trim_keeps_what_is_wanted_and_the_latest(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct recent r;
+    uint64_t to;
+    char name[16];
+    assert_ok(fixture_new(2, &f));
+    recent_init(&r, 16 * CAP, 0);
+    for (uint64_t seq = 2; seq <= 3000; seq += 2) { /* the ring has wrapped */
+        snprintf(name, sizeof name, "%u", (unsigned)seq);
+        note(&f, &r, name, seq);
+    }
+    recent_trim(&r, r.floor, 3);
+    assert_true(r.floor == 952 && r.count == 16 * CAP);
+    recent_trim(&r, 2001, 3);
+    assert_true(r.floor == 2000 && r.cap == 16 * CAP);
+    mem_fail_at(1);
+    recent_trim(&r, 2990, 3);
+    mem_fail_at(0);
+    assert_true(r.floor == 2990 && r.cap == 16 * CAP);
+    recent_trim(&r, 3000, 3);
+    assert_true(r.floor == 2994 && r.cap == CAP);
+    note(&f, &r, "next", 3001);
+    assert_string_equal(delta(&f, &r, r.floor, 1000, &to), "2996@2996 2998@2998 3000@3000 next@3001");
+    recent_release(&r);
+    fixture_release(&f);
+}
+
 static void test_without_memory_it_forgets_instead(void **state)
 {
     (void)state;
@@ -360,6 +389,7 @@ int main(void)
         cmocka_unit_test(test_a_cut_delta_goes_as_far_as_its_last_entry),
         cmocka_unit_test(test_a_delta_ends_where_another_boot_begins),
         cmocka_unit_test(test_the_oldest_places_are_forgotten_and_the_floor_tells),
+        cmocka_unit_test(test_a_trim_keeps_what_is_wanted_and_the_latest),
         cmocka_unit_test(test_without_memory_it_forgets_instead),
         cmocka_unit_test(test_whoever_takes_deltas_from_where_it_is_holds_everything_live),
         cmocka_unit_test(test_a_delta_without_memory_says_so),
