@@ -208,7 +208,6 @@ server_sources = files(
   'server/users_file.c',
   'server/verifier.c',
   'server/views.c',
-  'server/wakeup.c',
   'server/worker.c',
 )
 

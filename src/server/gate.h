@@ -8,8 +8,6 @@
 #ifndef QUIPU_SERVER_GATE_H
 #define QUIPU_SERVER_GATE_H
 
-#include "server/wakeup.h"
-
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -20,7 +18,7 @@
 /* One per worker. Written by the worker, read by who raises the gate. */
 struct gate_waiter {
     _Alignas(64) atomic_uint_fast64_t wanted; /* lowest commit that a reply waits for, or GATE_NOTHING */
-    struct wakeup *wake;
+    uv_async_t *wake;
     atomic_bool stands; /* in gate_stand, until opened is signalled */
     uv_mutex_t lock;
     uv_cond_t opened;
@@ -34,7 +32,7 @@ struct gate {
 };
 
 /* False without memory. */
-static inline bool gate_waiter_init(struct gate_waiter *w, struct wakeup *wake)
+static inline bool gate_waiter_init(struct gate_waiter *w, uv_async_t *wake)
 {
     atomic_init(&w->wanted, GATE_NOTHING);
     atomic_init(&w->stands, false);
@@ -61,7 +59,7 @@ static inline void gate_raise(struct gate *g, uint64_t commit)
 {
     atomic_store(&g->released, commit);
     for (uint32_t i = 0; i < g->waiters_count; i++) {
-        if (atomic_load(&g->waiters[i].wanted) <= commit) wakeup_send(g->waiters[i].wake);
+        if (atomic_load(&g->waiters[i].wanted) <= commit) uv_async_send(g->waiters[i].wake);
         if (!atomic_load(&g->waiters[i].stands)) continue;
         uv_mutex_lock(&g->waiters[i].lock); /* it has looked at the gate, and waits */
         uv_cond_signal(&g->waiters[i].opened);

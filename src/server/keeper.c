@@ -9,7 +9,6 @@
 #include "server/pace.h"
 #include "server/remains.h"
 #include "server/syncer.h"
-#include "server/wakeup.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -31,7 +30,7 @@ struct keeper {
     struct keeper_options options;
     struct journal *journal;
     uv_loop_t loop;
-    struct wakeup wakeup;
+    uv_async_t async;
     uv_thread_t thread;
     bool is_started;
     struct syncer *syncer; /* NULL under `sync` */
@@ -378,9 +377,9 @@ static void do_jobs(struct keeper *k)
     (void)write_appended(k); /* when full, the timer tries again */
 }
 
-static void on_wakeup(void *context)
+static void on_async(uv_async_t *async)
 {
-    struct keeper *k = context;
+    struct keeper *k = async->data;
     uv_mutex_lock(&k->turn);
     uv_mutex_lock(&k->lock);
     enum err err = jobs_move(&k->jobs, &k->given);
@@ -409,13 +408,13 @@ static void on_retry(uv_timer_t *timer)
 
 static void handles_close(struct keeper *k)
 {
-    wakeup_close(&k->wakeup);
+    uv_close((uv_handle_t *)&k->async, NULL);
     uv_close((uv_handle_t *)&k->retry_timer, NULL);
 }
 
 static void quit_if_done(struct keeper *k)
 {
-    if (!k->is_quitting || k->snapshot || uv_is_closing((uv_handle_t *)&k->retry_timer)) return;
+    if (!k->is_quitting || k->snapshot || uv_is_closing((uv_handle_t *)&k->async)) return;
     sync_now(k);
     k->was_all_durable = k->progress.synced == k->appended && jobs_is_empty(&k->jobs);
     handles_close(k);
@@ -430,11 +429,12 @@ static void run(void *context)
 static enum err loop_init(struct keeper *k)
 {
     if (uv_loop_init(&k->loop) != 0) return ERR_NOMEM;
-    if (wakeup_init(&k->wakeup, &k->loop, on_wakeup, k) != ERR_OK) {
+    if (uv_async_init(&k->loop, &k->async, on_async) != 0) {
         REQUIRE(uv_loop_close(&k->loop) == 0);
         return ERR_NOMEM;
     }
     REQUIRE(uv_timer_init(&k->loop, &k->retry_timer) == 0);
+    k->async.data = k;
     k->retry_timer.data = k;
     k->snapshot_work.data = k;
     return ERR_OK;
@@ -478,7 +478,6 @@ void keeper_free(struct keeper *k)
         run(k);
     }
     REQUIRE(uv_loop_close(&k->loop) == 0);
-    wakeup_release(&k->wakeup);
     jobs_release(&k->jobs);
     jobs_release(&k->given);
     uv_mutex_destroy(&k->turn);
@@ -494,7 +493,7 @@ enum err keeper_give(struct keeper *k, struct action *action)
     uv_mutex_lock(&k->lock);
     enum err err = jobs_add(&k->given, action);
     uv_mutex_unlock(&k->lock);
-    if (err == ERR_OK) wakeup_send(&k->wakeup);
+    if (err == ERR_OK) uv_async_send(&k->async);
     return err;
 }
 
@@ -542,7 +541,7 @@ bool keeper_write_here(struct keeper *k)
         turn_give(k, true);
     }
     if (!is_written)
-        wakeup_send(&k->wakeup);
+        uv_async_send(&k->async);
     else if (k->syncer)
         syncer_ask(k->syncer);
     return is_written;
@@ -570,7 +569,7 @@ bool keeper_quit(struct keeper *k)
     uv_mutex_lock(&k->lock);
     k->is_quit_asked = true;
     uv_mutex_unlock(&k->lock);
-    wakeup_send(&k->wakeup);
+    uv_async_send(&k->async);
     (void)uv_thread_join(&k->thread);
     return k->was_all_durable;
 }

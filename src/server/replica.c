@@ -8,7 +8,6 @@
 #include "server/names.h"
 #include "server/notices.h"
 #include "server/views.h"
-#include "server/wakeup.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -58,7 +57,7 @@ struct replica {
     struct keeper *keeper;
     struct inbox inbox;
     uv_loop_t loop;
-    struct wakeup wakeup;
+    uv_async_t async;
     uv_timer_t wake, view_timer;
     uv_thread_t thread;
     bool is_started, is_joined;
@@ -227,7 +226,7 @@ const struct view *replica_view(struct replica *r)
 void replica_refresh_view(struct replica *r)
 {
     uint64_t ticket = views_want(&r->views);
-    wakeup_send(&r->wakeup);
+    uv_async_send(&r->async);
     views_wait(&r->views, ticket);
 }
 
@@ -297,7 +296,7 @@ static void visit(struct replica *r, bool may_sync)
 {
     for (uint32_t i = 0; has_news(r); i++) {
         if (i == VISIT_STEPS_MAX) {
-            wakeup_send(&r->wakeup);
+            uv_async_send(&r->async);
             return;
         }
         if (atomic_load(&r->is_turn_wanted) || uv_mutex_trylock(&r->turn) != 0) return;
@@ -311,7 +310,7 @@ static void visit(struct replica *r, bool may_sync)
                                       node_view_version(r->node) != r->view_version ||
                                       node_takes_bytes(r->node) != r->takes_bytes;
         uv_mutex_unlock(&r->turn);
-        if (is_thread_wanted) wakeup_send(&r->wakeup);
+        if (is_thread_wanted) uv_async_send(&r->async);
         if (has_appended && keeper_write_here(r->keeper)) atomic_store(&r->inbox.has_written, true);
         r->options.changed(r->options.context);
     }
@@ -350,7 +349,7 @@ static void turn_give(struct replica *r)
     uv_mutex_unlock(&r->turn);
     links_flush(r->links);
     links_set_reading(r->links, takes_bytes);
-    if (has_news(r)) wakeup_send(&r->wakeup); /* from the loop, so that links and timers get their turn as well */
+    if (has_news(r)) uv_async_send(&r->async); /* from the loop, so that links and timers get their turn as well */
 }
 
 static void on_wake(uv_timer_t *timer)
@@ -416,14 +415,14 @@ static void take_posts(struct replica *r, bool takes_all)
         if (is_peer) atomic_fetch_sub(&r->inbox.peers_waiting, 1);
     }
     if (r->posts)
-        wakeup_send(&r->wakeup);
+        uv_async_send(&r->async);
     else
         r->posts_last = &r->posts;
 }
 
 static void handles_close(struct replica *r)
 {
-    wakeup_close(&r->wakeup);
+    uv_close((uv_handle_t *)&r->async, NULL);
     uv_close((uv_handle_t *)&r->wake, NULL);
     uv_close((uv_handle_t *)&r->view_timer, NULL);
     names_stop(&r->names);
@@ -441,9 +440,9 @@ static void take_wishes(struct replica *r, bool refuse_writes, bool stop)
     step(r, &event);
 }
 
-static void on_wakeup(void *context)
+static void on_async(uv_async_t *async)
 {
-    struct replica *r = context;
+    struct replica *r = async->data;
     struct inbox *in = &r->inbox;
     uv_mutex_lock(&in->lock);
     if (in->first) {
@@ -478,7 +477,7 @@ static void run(void *context)
 static enum err loop_init(struct replica *r)
 {
     if (uv_loop_init(&r->loop) != 0) return ERR_NOMEM;
-    if (wakeup_init(&r->wakeup, &r->loop, on_wakeup, r) != ERR_OK) {
+    if (uv_async_init(&r->loop, &r->async, on_async) != 0) {
         REQUIRE(uv_loop_close(&r->loop) == 0);
         return ERR_NOMEM;
     }
@@ -486,6 +485,7 @@ static enum err loop_init(struct replica *r)
     REQUIRE(uv_timer_init(&r->loop, &r->view_timer) == 0);
     REQUIRE(uv_timer_start(&r->view_timer, on_view_timer, VIEW_PERIOD_MS, VIEW_PERIOD_MS) == 0);
     names_start(&r->names, &r->loop, r->options.peers, r->options.peers_count, on_named, r);
+    r->async.data = r;
     r->wake.data = r;
     r->view_timer.data = r;
     return ERR_OK;
@@ -578,7 +578,6 @@ void replica_free(struct replica *r)
         (void)uv_run(&r->loop, UV_RUN_DEFAULT);
     }
     REQUIRE(uv_loop_close(&r->loop) == 0);
-    wakeup_release(&r->wakeup);
     links_free(r->links);
     actions_release(&r->actions);
     posts_free(r->inbox.first);
@@ -593,7 +592,7 @@ void replica_free(struct replica *r)
 void replica_note_dirty(void *replica)
 {
     struct replica *r = replica;
-    if (!atomic_exchange(&r->inbox.dirty, true)) wakeup_send(&r->wakeup);
+    if (!atomic_exchange(&r->inbox.dirty, true)) uv_async_send(&r->async);
 }
 
 void replica_commit(void *replica)
@@ -635,7 +634,7 @@ void replica_heed_progress(void *replica, bool may_work)
     if (may_work)
         visit(r, false);
     else
-        wakeup_send(&r->wakeup);
+        uv_async_send(&r->async);
 }
 
 static void inbox_post(struct replica *r, struct post *post)
@@ -644,7 +643,7 @@ static void inbox_post(struct replica *r, struct post *post)
     *r->inbox.last = post;
     r->inbox.last = &post->next;
     uv_mutex_unlock(&r->inbox.lock);
-    wakeup_send(&r->wakeup);
+    uv_async_send(&r->async);
 }
 
 static struct post *post_new(const char *address, struct bytes first)
@@ -736,7 +735,7 @@ static void note_wish(struct replica *r, bool *which)
     uv_mutex_lock(&r->inbox.lock);
     *which = true;
     uv_mutex_unlock(&r->inbox.lock);
-    wakeup_send(&r->wakeup);
+    uv_async_send(&r->async);
 }
 
 void replica_refuse_writes(struct replica *r)

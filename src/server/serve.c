@@ -40,8 +40,8 @@
 #define POOL_THREADS "16"
 /* Descriptors that connections of clients must leave to others: the journal's files, backups, what loops and lookups
  * need; each worker's; links with peers, of which few processes have as many. */
-#define DESCRIPTORS_OWN 62
-#define DESCRIPTORS_OF_WORKER 5
+#define DESCRIPTORS_OWN 60
+#define DESCRIPTORS_OF_WORKER 4
 #define DESCRIPTORS_OF_PEERS 256
 #define DESCRIPTORS_OF_PEERS_PART 8 /* an eighth of all, if that is less */
 

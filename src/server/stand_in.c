@@ -15,7 +15,7 @@ struct stand_in {
     uv_mutex_t lock;
     uv_cond_t handed_back;
     /* Under the lock. */
-    struct wakeup *wake; /* of the loop that was left; NULL: none was, or it is wanted back */
+    uv_async_t *wake; /* of the loop that was left; NULL: none was, or it is wanted back */
     bool has_loop, is_to_end;
 };
 
@@ -34,9 +34,9 @@ static void timer_wait(const struct stand_in *s)
 /* With the lock, which is given back for each turn. */
 static void serve(struct stand_in *s)
 {
-    uv_loop_t *loop = s->wake->poll.loop;
+    uv_loop_t *loop = s->wake->loop;
     s->has_loop = true;
-    wakeup_send(s->wake);
+    uv_async_send(s->wake);
     for (bool is_alive = true; is_alive && s->wake;) {
         uv_mutex_unlock(&s->lock);
         is_alive = uv_run(loop, UV_RUN_ONCE);
@@ -99,7 +99,7 @@ bool stand_in_claim(struct stand_in *s)
     return !atomic_exchange(&s->is_claimed, true);
 }
 
-void stand_in_leave(struct stand_in *s, struct wakeup *wake, uint32_t patience_us)
+void stand_in_leave(struct stand_in *s, uv_async_t *wake, uint32_t patience_us)
 {
     uv_mutex_lock(&s->lock);
     timer_set(s, patience_us);
@@ -110,7 +110,7 @@ void stand_in_leave(struct stand_in *s, struct wakeup *wake, uint32_t patience_u
 void stand_in_return(struct stand_in *s)
 {
     uv_mutex_lock(&s->lock);
-    if (s->has_loop) wakeup_send(s->wake);
+    if (s->has_loop) uv_async_send(s->wake);
     s->wake = NULL;
     while (s->has_loop) uv_cond_wait(&s->handed_back, &s->lock);
     uv_mutex_unlock(&s->lock);

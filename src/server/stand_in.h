@@ -12,10 +12,10 @@
 #define QUIPU_SERVER_STAND_IN_H
 
 #include "base/err.h"
-#include "server/wakeup.h"
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <uv.h>
 
 struct stand_in;
 
@@ -27,7 +27,7 @@ void stand_in_free(struct stand_in *s); /* while nobody has a claim; NULL is fin
 MUST_USE bool stand_in_claim(struct stand_in *s);
 /* Outside of uv_run. Until the return the caller touches nothing of the loop of `wake`, which the stand-in runs once
  * so much time has passed, or sooner. `wake` is sent when it begins and when it is to end. */
-void stand_in_leave(struct stand_in *s, struct wakeup *wake, uint32_t patience_us);
+void stand_in_leave(struct stand_in *s, uv_async_t *wake, uint32_t patience_us);
 /* The loop is the caller's again, and the claim is over. */
 void stand_in_return(struct stand_in *s);
 

@@ -11,7 +11,6 @@
 #include "server/stand_in.h"
 #include "server/turns.h"
 #include "server/verifier.h"
-#include "server/wakeup.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -45,7 +44,7 @@ struct worker {
     struct worker_options options;
     struct worker_inbox inbox;
     uv_loop_t loop;
-    struct wakeup wakeup;
+    uv_async_t async;
     uv_timer_t sweep, speak;
     uv_prepare_t prepare;
     uv_thread_t thread;
@@ -99,7 +98,7 @@ static void finish_begin(struct worker *w, uint64_t deadline_ms)
 static void quit(struct worker *w)
 {
     connections_close_all(&w->connections);
-    wakeup_close(&w->wakeup);
+    uv_close((uv_handle_t *)&w->async, NULL);
     uv_close((uv_handle_t *)&w->sweep, NULL);
     uv_close((uv_handle_t *)&w->speak, NULL);
     uv_close((uv_handle_t *)&w->prepare, NULL);
@@ -160,7 +159,7 @@ static void sync_fed(struct worker *w)
     if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(o->keyspace)) return;
     if (!stand_in_claim(o->stand_in)) return;
     (void)gate_look_away(o->waiter); /* whoever has the loop next passes the gate, and says anew what he waits for */
-    stand_in_leave(o->stand_in, &w->wakeup, AWAIT_US_MAX);
+    stand_in_leave(o->stand_in, &w->async, AWAIT_US_MAX);
     o->commit_and_sync(o->dirty_context);
     stand_in_return(o->stand_in);
     connections_pass_gate(&w->connections);
@@ -223,9 +222,9 @@ static void take_arrivals(struct worker *w, uint32_t count)
         REQUIRE(uv_timer_start(&w->sweep, on_sweep, SWEEP_MS, SWEEP_MS) == 0);
 }
 
-static void on_wakeup(void *context)
+static void on_async(uv_async_t *async)
 {
-    struct worker *w = context;
+    struct worker *w = async->data;
     struct worker_inbox *in = &w->inbox;
     uv_mutex_lock(&in->lock);
     struct arrival *arrivals = in->arrivals;
@@ -257,7 +256,8 @@ static void run(void *context)
 static enum err loop_init(struct worker *w)
 {
     if (uv_loop_init(&w->loop) != 0) return ERR_NOMEM;
-    if (wakeup_init(&w->wakeup, &w->loop, on_wakeup, w) != ERR_OK) {
+    bool is_made = uv_async_init(&w->loop, &w->async, on_async) == 0;
+    if (!is_made) {
         REQUIRE(uv_loop_close(&w->loop) == 0);
         return ERR_NOMEM;
     }
@@ -266,6 +266,7 @@ static enum err loop_init(struct worker *w)
     REQUIRE(uv_prepare_init(&w->loop, &w->prepare) == 0);
     REQUIRE(uv_prepare_start(&w->prepare, on_prepare) == 0);
     turns_init(&w->turns, &w->loop);
+    w->async.data = w;
     w->sweep.data = w;
     w->speak.data = w;
     w->prepare.data = w;
@@ -279,7 +280,6 @@ static void loop_release(struct worker *w)
         run(w);
     }
     REQUIRE(uv_loop_close(&w->loop) == 0);
-    wakeup_release(&w->wakeup);
 }
 
 static enum err connections_open(struct worker *w)
@@ -336,7 +336,7 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     verifier_init(&w->verifier, &w->loop, options->server);
     w->tally = tally_new(&options->resp->tallies);
     if (!w->tally || heralds_new(w) != ERR_OK || uv_mutex_init(&w->inbox.lock) != 0) goto failed;
-    if (!gate_waiter_init(options->waiter, &w->wakeup)) goto failed_lock;
+    if (!gate_waiter_init(options->waiter, &w->async)) goto failed_lock;
     if (connections_open(w) != ERR_OK) goto failed_waiter;
     if (loop_init(w) != ERR_OK) goto failed_connections;
     *ret_worker = w;
@@ -396,7 +396,7 @@ enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *fr
     enum err err = in->count < in->cap ? ERR_OK : inbox_grow(in);
     if (err == ERR_OK) in->arrivals[in->count++] = (struct arrival){ fd, *from };
     uv_mutex_unlock(&in->lock);
-    if (err == ERR_OK) wakeup_send(&w->wakeup);
+    if (err == ERR_OK) uv_async_send(&w->async);
     return err;
 }
 
@@ -405,7 +405,7 @@ void worker_finish(struct worker *w, uint64_t deadline_ms)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.finish_deadline_ms = deadline_ms;
     uv_mutex_unlock(&w->inbox.lock);
-    wakeup_send(&w->wakeup);
+    uv_async_send(&w->async);
 }
 
 void worker_end_killed(struct worker *w)
@@ -413,12 +413,12 @@ void worker_end_killed(struct worker *w)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.end_killed = true;
     uv_mutex_unlock(&w->inbox.lock);
-    wakeup_send(&w->wakeup);
+    uv_async_send(&w->async);
 }
 
 void worker_ring(struct worker *w)
 {
-    if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) wakeup_send(&w->wakeup);
+    if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) uv_async_send(&w->async);
 }
 
 void worker_quit(struct worker *w)
@@ -427,7 +427,7 @@ void worker_quit(struct worker *w)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.quit = true;
     uv_mutex_unlock(&w->inbox.lock);
-    wakeup_send(&w->wakeup);
+    uv_async_send(&w->async);
     (void)uv_thread_join(&w->thread);
 }
 

@@ -103,7 +103,6 @@ unit_tests = {
   'snapshot': { 'link': sim, 'threaded': false },
   'stand_in': { 'link': server, 'threaded': true },
   'syncer': { 'link': server, 'threaded': true },
-  'wakeup': { 'link': server, 'threaded': true },
   'standing': { 'link': cluster, 'threaded': false },
   'sweep': { 'link': cluster, 'threaded': false },
   'tar': { 'link': server, 'threaded': false },

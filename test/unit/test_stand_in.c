@@ -12,15 +12,15 @@
 struct place {
     struct stand_in *stand_in;
     uv_loop_t loop;
-    struct wakeup wake;
+    uv_async_t wake;
     uv_thread_t owner;
     uint64_t turns;       /* written by whoever has the loop, without a lock */
     atomic_uint by_other; /* wakes that another thread than the owner took */
 };
 
-static void on_wake(void *context)
+static void on_wake(uv_async_t *async)
 {
-    struct place *p = context;
+    struct place *p = async->data;
     const uv_thread_t self = uv_thread_self();
     p->turns++;
     if (!uv_thread_equal(&self, &p->owner)) atomic_fetch_add(&p->by_other, 1);
@@ -31,16 +31,16 @@ static void place_init(struct place *p)
     *p = (struct place){ .owner = uv_thread_self() };
     assert_ok(stand_in_new(&p->stand_in));
     assert_int_equal(uv_loop_init(&p->loop), 0);
-    assert_ok(wakeup_init(&p->wake, &p->loop, on_wake, p));
+    assert_int_equal(uv_async_init(&p->loop, &p->wake, on_wake), 0);
+    p->wake.data = p;
 }
 
 static void place_release(struct place *p)
 {
     stand_in_free(p->stand_in);
-    wakeup_close(&p->wake);
+    uv_close((uv_handle_t *)&p->wake, NULL);
     assert_int_equal(uv_run(&p->loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&p->loop), 0);
-    wakeup_release(&p->wake);
 }
 
 static void leave(struct place *p, uint32_t patience_us)
@@ -57,11 +57,11 @@ static void test_who_stays_away_has_his_loop_run_and_gets_it_back(void **state)
     leave(&p, 1);
     for (unsigned wakes = 1; wakes <= 3; wakes++) {
         while (atomic_load(&p.by_other) < wakes) sched_yield();
-        wakeup_send(&p.wake);
+        uv_async_send(&p.wake);
     }
     stand_in_return(p.stand_in);
     const unsigned by_other = atomic_load(&p.by_other);
-    wakeup_send(&p.wake);
+    uv_async_send(&p.wake);
     assert_int_not_equal(uv_run(&p.loop, UV_RUN_ONCE), 0);
     assert_int_equal(p.turns, by_other + 1);
     assert_int_equal(atomic_load(&p.by_other), by_other);
@@ -94,7 +94,7 @@ static void test_two_never_have_the_loop_at_a_time(void **state)
         leave(&p, 1);
         for (const uint64_t until_ns = uv_hrtime() + own % 200 * 1000; uv_hrtime() < until_ns;) sched_yield();
         stand_in_return(p.stand_in);
-        wakeup_send(&p.wake);
+        uv_async_send(&p.wake);
         assert_int_not_equal(uv_run(&p.loop, UV_RUN_ONCE), 0);
     }
     assert_int_equal(p.turns, own + atomic_load(&p.by_other));
