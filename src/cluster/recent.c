@@ -8,7 +8,7 @@
 #include "count/replicas.h"
 
 #define CAP_MIN 64u
-#define SPARE_TIMES_MAX 8u /* room for fewer times the places that a trim leaves may be needed before the next */
+#define SPARE_TIMES_MAX 8u /* it shrinks only when less than an eighth full, or the next burst would grow it again */
 #define PLACES_AHEAD 32u
 #define SUPERSEDE_BACK_MAX (1u << 16) /* places further back have been sent, and are no longer in the cache */
 

@@ -113,8 +113,7 @@ void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t
         add_serving(n, l, replica, from);
 }
 
-/* A member has said how much of this node's own is on its disk. What all have only a new one will ask for, or one whose
- * disk went back, and for these there is the sweep. */
+/* Forgets the places of own entries that every member has on disk. Whoever asks for them again is swept. */
 void lanes_confirmed(struct node *n)
 {
     struct recent *recent = &n->syncs[n->own].recent;

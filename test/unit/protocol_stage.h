@@ -29,6 +29,18 @@ static inline void stage_free(struct stage *s)
     free(s);
 }
 
+static inline void say_member(struct stage *s, struct lone_link *l, const struct member_item *item)
+{
+    struct buffer body = { 0 };
+    member_put(&body, item);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_MEMBERS, &body));
+}
+
+static inline void say_name(struct stage *s, struct lone_link *l, const char *name, uint32_t epoch, bool left)
+{
+    say_member(s, l, &(struct member_item){ .node = bytes_of_text(name), .epoch = epoch, .left = left });
+}
+
 static inline struct lone_link *enemy(struct stage *s)
 {
     struct lone_link *l;

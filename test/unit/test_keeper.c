@@ -7,7 +7,7 @@
 
 #include <uv.h>
 
-#define LARGE_BYTES (32u << 10)
+#define LARGE_BYTES (32u << 10) /* above SYNC_SMALL_BYTES of keeper.c */
 
 static atomic_bool is_full_now;
 static uv_mutex_t told_lock;
@@ -122,11 +122,12 @@ static struct action append_of(uint64_t number, size_t bytes)
     return a;
 }
 
-static void append_here(struct keeper *k, uint64_t number, size_t bytes)
+static bool append_here(struct keeper *k, uint64_t number, size_t bytes)
 {
     struct action a = append_of(number, bytes);
-    assert_true(keeper_append_here(k, &a, false));
+    const bool is_taken = keeper_append_here(k, &a, false);
     action_release(&a);
+    return is_taken;
 }
 
 /* The journal thread finds no room for what another has appended; there is some when that one writes it. Nobody appends
@@ -137,7 +138,7 @@ static void test_a_disk_that_was_full_for_a_moment_is_not_full_for_ever(void **s
     struct keeper *k = keeper_begin();
     struct action second = append_of(2, 1);
     allow_syncs(UINT64_MAX);
-    append_here(k, 1, 1);
+    assert_true(append_here(k, 1, 1));
     atomic_store(&is_full_now, true);
     assert_ok(keeper_give(k, &second)); /* or whatever else wakes it */
     assert_true(becomes(&is_full_told, true));
@@ -147,18 +148,26 @@ static void test_a_disk_that_was_full_for_a_moment_is_not_full_for_ever(void **s
     keeper_end(k);
 }
 
-/* Whether the sync of so many bytes is heeded, if more is written meanwhile. That of the last write always is. */
+/* So many bytes are being synced, and one more was written meanwhile. */
+static struct keeper *keeper_in_first_sync(size_t bytes)
+{
+    for (uint32_t tries = 1;; tries++) {
+        struct keeper *k = keeper_begin();
+        assert_true(append_here(k, 1, bytes) && keeper_write_here(k));
+        assert_true(becomes(&syncs_begun, 1));
+        if (append_here(k, 2, 1) && keeper_write_here(k)) return k;
+        keeper_end(k); /* the machine stood still, and the disk passes for a slow one */
+        assert_true(tries < 100);
+    }
+}
+
+/* That of the last write always is. */
 static bool first_of_two_syncs_is_heeded(size_t bytes, bool comes_to_be_awaited)
 {
-    struct keeper *k = keeper_begin();
-    append_here(k, 1, bytes);
-    assert_true(keeper_write_here(k));
-    assert_true(becomes(&syncs_begun, 1));
-    append_here(k, 2, 1);
-    assert_true(keeper_write_here(k));
+    struct keeper *k = keeper_in_first_sync(bytes);
     keeper_await_syncs(k, comes_to_be_awaited);
     allow_syncs(1);
-    assert_true(becomes(&syncs_begun, 2)); /* and who could tell anything waits there */
+    assert_true(becomes(&syncs_begun, 2)); /* the syncer is held there, so nothing changes now */
     assert_int_equal(synced_told, 1);
     const bool is_heeded = synced_heeded == 1;
     allow_syncs(2);

@@ -319,8 +319,10 @@ static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_s
     struct stage *s = stage_new();
     struct lone_link *slow, *late;
     struct follower f;
-    const uint32_t entries = 9 * RECENT_OWN_KEPT;
+    const uint32_t entries = 9 * RECENT_OWN_KEPT; /* so many more that the ring shrinks */
     assert_ok(lone_meet(&s->w, "slow:1", 3, &slow));
+    say_name(s, s->good, "gone:1", 0, false);
+    say_name(s, s->good, "gone:1", 0, true); /* who has left is not waited for */
     s->good->deaf = slow->deaf = true;
     count_names(&s->w, 0, entries);
     confirm(s, s->good, entries);

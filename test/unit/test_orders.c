@@ -30,18 +30,6 @@ static void expect_result(struct stage *s, uint64_t ticket, enum order_result re
     assert_string_equal(order_result_text(s->w.order.as.ordered.result), order_result_text(result));
 }
 
-static void say_member(struct stage *s, struct lone_link *l, const struct member_item *item)
-{
-    struct buffer body = { 0 };
-    member_put(&body, item);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_MEMBERS, &body));
-}
-
-static void say_name(struct stage *s, struct lone_link *l, const char *name, uint32_t epoch, bool left)
-{
-    say_member(s, l, &(struct member_item){ .node = bytes_of_text(name), .epoch = epoch, .left = left });
-}
-
 static const struct member *member_of(struct stage *s, const char *name)
 {
     const struct membership *m = &s->w.node->members;
