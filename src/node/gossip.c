@@ -323,6 +323,19 @@ static bool claims_fit(struct node *n, struct peer_link *l, struct bytes body)
     return own_fits;
 }
 
+/* Forgets the places of own entries that every member has on disk. Whoever asks for them again is swept. */
+static void forget_confirmed(struct node *n)
+{
+    struct recent *recent = &n->syncs[n->own].recent;
+    uint64_t by_all = UINT64_MAX;
+    if (recent->count <= RECENT_OWN_KEPT) return;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        if (member_counts(m) && m->confirmed < by_all) by_all = m->confirmed;
+    }
+    recent_trim(recent, by_all, RECENT_OWN_KEPT);
+}
+
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
 {
     bool first = !l->digest.heard_whole;
@@ -340,7 +353,7 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     struct claim mine = digest_claim(&l->digest, n->own);
     member->confirmed = mine.durable;
     acks_confirmed(n, l);
-    lanes_confirmed(n);
+    forget_confirmed(n);
     n->acks.due = true;
     if (mine.durable >= replicas_known(n->replicas, n->own)->durable) member->lag_since_ms = 0;
     if (!first) return;

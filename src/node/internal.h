@@ -128,7 +128,6 @@ void record_from(struct node *n, uint8_t kind, struct buffer *body, struct recor
 void lanes_pump(struct node *n, struct peer_link *l);
 void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from);
 void lanes_withdraw(struct node *n, struct peer_link *l, uint32_t replica);
-void lanes_confirmed(struct node *n);
 uint64_t lanes_wake_at_ms(const struct node *n, const struct peer_link *l);
 void lanes_release(struct peer_link *l);
 

@@ -113,19 +113,6 @@ void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t
         add_serving(n, l, replica, from);
 }
 
-/* Forgets the places of own entries that every member has on disk. Whoever asks for them again is swept. */
-void lanes_confirmed(struct node *n)
-{
-    struct recent *recent = &n->syncs[n->own].recent;
-    uint64_t by_all = UINT64_MAX;
-    if (recent->count <= RECENT_OWN_KEPT) return;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
-        if (member_counts(m) && m->confirmed < by_all) by_all = m->confirmed;
-    }
-    recent_trim(recent, by_all, RECENT_OWN_KEPT);
-}
-
 static void sweep_end(struct peer_link *l)
 {
     sweep_free(l->sweep);
