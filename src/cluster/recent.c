@@ -25,6 +25,11 @@ void recent_release(struct recent *r)
     r->count = r->cap = 0;
 }
 
+void recent_allow(struct recent *r, uint32_t places)
+{
+    while (r->cap_max <= places / 2) r->cap_max *= 2;
+}
+
 void recent_forget(struct recent *r, uint64_t floor)
 {
     recent_release(r);

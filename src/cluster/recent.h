@@ -27,6 +27,8 @@ struct recent {
 /* cap_max: a power of two. Nothing is known of what lies at or below floor. */
 void recent_init(struct recent *r, uint32_t cap_max, uint64_t floor);
 void recent_release(struct recent *r);
+/* Raises cap_max to the largest power of two that is no more than `places`; never lowers it. Allocates nothing. */
+void recent_allow(struct recent *r, uint32_t places);
 /* Forgets all places: nothing is known of what lies at or below floor. */
 void recent_forget(struct recent *r, uint64_t floor);
 /* seq above all before. Without memory the oldest place is forgotten instead. */

@@ -273,6 +273,15 @@ static void commit_offer(struct node *n, struct commit *c)
     (void)fresh_add(&n->fresh, shared_hold(c->frame), c->seq_from, c->seq_to, false);
 }
 
+/* Places spare who is behind a walk over the keyspace: they are worth half of its memory, and no more. Else a peer that
+ * stops reading would cost a node with a few busy counters many times what those take. */
+static void allow_places(struct node *n, struct recent *recent, uint32_t coming)
+{
+    if (recent->cap_max == RECENT_OWN_MAX || (uint64_t)recent->count + coming <= recent->cap_max) return;
+    const uint64_t worth = keyspace_bytes(n->keyspace) / 2 / sizeof(struct recent_place);
+    recent_allow(recent, worth < RECENT_OWN_MAX ? (uint32_t)worth : RECENT_OWN_MAX);
+}
+
 /* A node that knows of nobody keeps no places: whoever comes has nothing, and needs a sweep anyway. */
 static void note_places(struct node *n, const struct commit *c)
 {
@@ -281,6 +290,7 @@ static void note_places(struct node *n, const struct commit *c)
         recent_forget(recent, c->seq_to);
         return;
     }
+    allow_places(n, recent, c->batch.count);
     for (uint32_t i = 0; i < c->batch.count; i++) {
         const struct batch_item *item = &c->batch.items[i];
         recent_add(recent, item->seq, item->cell);

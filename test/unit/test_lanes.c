@@ -297,6 +297,7 @@ static void test_who_sleeps_through_a_million_increments_is_swept(void **state)
     assert_ok(lone_run_ms(&s->w, 20));
     s->good->deaf = true;
     for (uint32_t i = 0; i < rounds; i++) count_names(&s->w, 1 + i * each, each);
+    assert_int_equal(sync_of(s->w.node, s->w.node->own)->recent.cap, RECENT_OWN_MAX);
     assert_true(link_find(s->w.node, s->good->id)->cursor < sync_of(s->w.node, s->w.node->own)->recent.floor);
     s->good->deaf = false;
     assert_ok(lone_run_ms(&s->w, 1500));
@@ -305,6 +306,26 @@ static void test_who_sleeps_through_a_million_increments_is_swept(void **state)
     follower_release(&f);
     check_serves(s);
     stage_free(s);
+}
+
+/* To walk a few counters costs less than to read the places of all their changes. */
+static void test_for_who_sleeps_places_are_kept_in_proportion_to_the_counters(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t counters, places;
+    } cases[] = { { RECENT_OWN_FREE / 8, RECENT_OWN_FREE }, { 3 * RECENT_OWN_FREE / 2, 2 * RECENT_OWN_FREE } };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct stage *s = stage_new();
+        const struct recent *recent = &sync_of(s->w.node, s->w.node->own)->recent;
+        s->good->deaf = true;
+        for (uint32_t first = 0; first < cases[i].counters; first += RECENT_OWN_FREE / 8)
+            count_names(&s->w, first, RECENT_OWN_FREE / 8);
+        while (recent->top <= 2 * cases[i].places) count_names(&s->w, 0, RECENT_OWN_FREE / 8);
+        assert_int_equal(recent->cap, cases[i].places);
+        assert_int_equal(recent->floor, recent->top - cases[i].places);
+        stage_free(s);
+    }
 }
 
 static void confirm(struct stage *s, struct lone_link *l, uint64_t seq)
@@ -319,7 +340,7 @@ static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_s
     struct stage *s = stage_new();
     struct lone_link *slow, *late;
     struct follower f;
-    const uint32_t entries = 9 * RECENT_OWN_KEPT; /* so many more that the ring shrinks */
+    const uint32_t entries = 3 * RECENT_OWN_FREE / 2; /* so many more that the ring shrinks */
     assert_ok(lone_meet(&s->w, "slow:1", 3, &slow));
     say_name(s, s->good, "gone:1", 0, false);
     say_name(s, s->good, "gone:1", 0, true); /* who has left is not waited for */
@@ -364,6 +385,7 @@ static void test_who_was_linked_before_the_first_entry_hears_where_it_ends(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_for_who_sleeps_places_are_kept_in_proportion_to_the_counters),
         cmocka_unit_test(test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_swept),
         cmocka_unit_test(test_who_was_linked_before_the_first_entry_hears_where_it_ends),
         cmocka_unit_test(test_a_sweep_takes_breaks_and_what_is_counted_meanwhile_comes_after_it),
