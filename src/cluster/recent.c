@@ -25,8 +25,9 @@ void recent_release(struct recent *r)
     r->count = r->cap = 0;
 }
 
-void recent_allow(struct recent *r, uint32_t places)
+void recent_limit(struct recent *r, uint32_t places)
 {
+    r->cap_max = CAP_MIN;
     while (r->cap_max <= places / 2) r->cap_max *= 2;
 }
 

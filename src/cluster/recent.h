@@ -24,11 +24,12 @@ struct recent {
     uint64_t floor, top;
 };
 
-/* cap_max: a power of two. Nothing is known of what lies at or below floor. */
+/* cap_max: a power of two, beyond which the ring does not grow. Nothing is known of what lies at or below floor. */
 void recent_init(struct recent *r, uint32_t cap_max, uint64_t floor);
 void recent_release(struct recent *r);
-/* Raises cap_max to the largest power of two that is no more than `places`; never lowers it. Allocates nothing. */
-void recent_allow(struct recent *r, uint32_t places);
+/* cap_max becomes the largest power of two within `places`, 64 at least. A ring that is larger already stays so until
+ * recent_trim shrinks it. */
+void recent_limit(struct recent *r, uint32_t places);
 /* Forgets all places: nothing is known of what lies at or below floor. */
 void recent_forget(struct recent *r, uint64_t floor);
 /* seq above all before. Without memory the oldest place is forgotten instead. */

@@ -62,6 +62,8 @@ uint64_t keyspace_count(const struct keyspace *k);
 uint64_t keyspace_count_mortal(const struct keyspace *k, uint64_t *ret_ended);
 /* Bytes held for counters, as the allocator was asked. */
 uint64_t keyspace_bytes(const struct keyspace *k);
+/* The same without a lock: new counters are in it at once, other changes when their shard is next weighed. */
+uint64_t keyspace_bytes_lately(const struct keyspace *k);
 /* With so many held, a write that would make a counter ends with ERR_NOMEM; 0 is no limit. */
 void keyspace_limit_bytes(struct keyspace *k, uint64_t bytes_max);
 /* From now on writes end with this error, and none is under way; ERR_OK takes them again. */

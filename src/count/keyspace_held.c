@@ -33,6 +33,11 @@ void keyspace_limit_bytes(struct keyspace *k, uint64_t bytes_max)
     atomic_store_explicit(&k->held->bytes_max, bytes_max, memory_order_relaxed);
 }
 
+uint64_t keyspace_bytes_lately(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->held->bytes, memory_order_relaxed);
+}
+
 uint64_t keyspace_bytes(const struct keyspace *k)
 {
     for (uint32_t i = 0; i < k->count; i++) {
@@ -41,5 +46,5 @@ uint64_t keyspace_bytes(const struct keyspace *k)
         held_weigh(k, s);
         spinlock_give(&s->lock);
     }
-    return atomic_load_explicit(&k->held->bytes, memory_order_relaxed);
+    return keyspace_bytes_lately(k);
 }

@@ -273,13 +273,14 @@ static void commit_offer(struct node *n, struct commit *c)
     (void)fresh_add(&n->fresh, shared_hold(c->frame), c->seq_from, c->seq_to, false);
 }
 
-/* Places spare who is behind a walk over the keyspace: they are worth half of its memory, and no more. Else a peer that
- * stops reading would cost a node with a few busy counters many times what those take. */
-static void allow_places(struct node *n, struct recent *recent, uint32_t coming)
+/* Places save a sweep, and a sweep of few counters is cheap. So beyond RECENT_OWN_BASE they may take half as much
+ * memory as the counters do. Else a peer that stops reading would cost a node with a few busy counters 16 MB. */
+static void limit_places(const struct node *n, struct recent *recent)
 {
-    if (recent->cap_max == RECENT_OWN_MAX || (uint64_t)recent->count + coming <= recent->cap_max) return;
-    const uint64_t worth = keyspace_bytes(n->keyspace) / 2 / sizeof(struct recent_place);
-    recent_allow(recent, worth < RECENT_OWN_MAX ? (uint32_t)worth : RECENT_OWN_MAX);
+    uint64_t places = keyspace_bytes_lately(n->keyspace) / 2 / sizeof(struct recent_place);
+    if (places < RECENT_OWN_BASE) places = RECENT_OWN_BASE;
+    if (places > RECENT_OWN_MAX) places = RECENT_OWN_MAX;
+    recent_limit(recent, (uint32_t)places);
 }
 
 /* A node that knows of nobody keeps no places: whoever comes has nothing, and needs a sweep anyway. */
@@ -290,7 +291,7 @@ static void note_places(struct node *n, const struct commit *c)
         recent_forget(recent, c->seq_to);
         return;
     }
-    allow_places(n, recent, c->batch.count);
+    if ((uint64_t)recent->count + c->batch.count > recent->cap) limit_places(n, recent);
     for (uint32_t i = 0; i < c->batch.count; i++) {
         const struct batch_item *item = &c->batch.items[i];
         recent_add(recent, item->seq, item->cell);

@@ -18,7 +18,7 @@ void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync
     const struct known *known = replicas_known(n->replicas, replica);
     *sync = (struct replica_sync){ .accepted = known->known,
                                    .sources_knew = known_reach(known) > 0 ? known->known : UINT64_MAX };
-    recent_init(&sync->recent, replica == n->own ? RECENT_OWN_FREE : RECENT_PEER_MAX, known->known);
+    recent_init(&sync->recent, replica == n->own ? RECENT_OWN_BASE : RECENT_PEER_MAX, known->known);
 }
 
 struct replica_sync *sync_of(struct node *n, uint32_t replica)

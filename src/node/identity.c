@@ -375,7 +375,7 @@ static enum err settle_recovered(struct node *n)
         uint64_t known = replicas_known(n->replicas, i)->known;
         replicas_raise_durable(n->replicas, i, known);
         sync->accepted = known;
-        recent_init(&sync->recent, i == n->own ? RECENT_OWN_FREE : RECENT_PEER_MAX, known);
+        recent_init(&sync->recent, i == n->own ? RECENT_OWN_BASE : RECENT_PEER_MAX, known);
         keyspace_prune(n->keyspace, i);
         trail_keep(replicas_trail(n->replicas, i), replicas_trail(n->replicas, i)->firm,
                    replicas_trail(n->replicas, i)->pledged);

@@ -196,7 +196,7 @@ static void pump_fresh(struct node *n, struct peer_link *l)
         return;
     }
     /* Under `async` the syncs set the pace. To wait again would only add to the delay behind one that was slow. */
-    bool may_wait = n->durability_sync && l->cursor >= n->acks.wanted_to && top - l->cursor < RECENT_OWN_FREE / 2;
+    bool may_wait = n->durability_sync && l->cursor >= n->acks.wanted_to && top - l->cursor < RECENT_OWN_BASE / 2;
     if (n->now_ms / PACE_MS == l->fresh_ms / PACE_MS && may_wait) return; /* all links at the same time */
     while (l->cursor < top && link_has_room(l) && !n->failed) send_fresh(n, l);
     /* A burst ends with the last entry that there is, however often it had to wait for room: else counters that are

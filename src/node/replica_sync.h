@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #define RECENT_OWN_MAX (1u << 20)
-#define RECENT_OWN_FREE (1u << 18) /* more only where the counters take twice their memory: see commit.c */
+#define RECENT_OWN_BASE (1u << 18) /* 4 MB, allowed however few the counters are: see limit_places in commit.c */
 #define RECENT_OWN_KEPT (1u << 15) /* also when all members have confirmed them */
 #define RECENT_PEER_MAX (1u << 16)
 

@@ -351,7 +351,7 @@ def test_bb3_later_of_two_sets_holds_everywhere(cluster):
 BB4_FROZEN_S = 25
 BB4_GROWTH_MAX = 16 * MIB
 BB4_ENTRY_BYTES = 14  # before it is compressed
-RECENT_CHANGES = 1 << 20  # whose places a node keeps of its own, at most
+BB4_WARM_UP_ENTRIES = 1_250_000
 
 
 def test_bb4_memory_stays_flat_while_a_peer_is_frozen(cluster):
@@ -371,7 +371,7 @@ def test_bb4_memory_stays_flat_while_a_peer_is_frozen(cluster):
         loader.start()
     try:
         # Buffers and tables grow to what the load needs: growth until then means nothing.
-        eventually(lambda: min(node.metric("quipu_commit_entries_total") for node in others[:2]) > 1.2 * RECENT_CHANGES,
+        eventually(lambda: min(node.metric("quipu_commit_entries_total") for node in others[:2]) > BB4_WARM_UP_ENTRIES,
                    90, "all have what they need")
         frozen.freeze()
         before = [node.memory_bytes() for node in others]

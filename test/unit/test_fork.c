@@ -32,7 +32,7 @@ static void test_who_is_behind_its_own_claims_goes_on_under_a_new_id(void **stat
     assert_int_equal(known_of(s, peer_id(1)), 0);
     assert_int_equal(known_of(s, part_of(1, MINE)), 2);
     assert_int_equal(s->w.append_of[RECORD_SPLIT], s->w.append_of[RECORD_IDENTITY]);
-    assert_int_equal(s->w.node->syncs[s->w.node->own].recent.cap_max, RECENT_OWN_FREE);
+    assert_int_equal(s->w.node->syncs[s->w.node->own].recent.cap_max, RECENT_OWN_BASE);
 
     assert_ok(lone_meet(&s->w, "bad:1", THEIRS, &l)); /* links begin anew, under that id */
     assert_true(lone_hears(l, FRAME_HELLO, &frame));

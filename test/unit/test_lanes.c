@@ -4,7 +4,8 @@
  * served, in the end it must hold every entry. */
 #include "fork_stage.h"
 
-#define OWNER 2u /* the replica of the peer that behaves */
+#define COUNTERS_OF_20_MB 450000u /* about: they allow a node twice RECENT_OWN_BASE places */
+#define OWNER 2u                  /* the replica of the peer that behaves */
 
 struct follower {
     struct lone_link *link;
@@ -314,18 +315,42 @@ static void test_for_who_sleeps_places_are_kept_in_proportion_to_the_counters(vo
     (void)state;
     static const struct {
         uint32_t counters, places;
-    } cases[] = { { RECENT_OWN_FREE / 8, RECENT_OWN_FREE }, { 3 * RECENT_OWN_FREE / 2, 2 * RECENT_OWN_FREE } };
+    } cases[] = { { RECENT_OWN_BASE / 8, RECENT_OWN_BASE }, { COUNTERS_OF_20_MB, 2 * RECENT_OWN_BASE } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct stage *s = stage_new();
         const struct recent *recent = &sync_of(s->w.node, s->w.node->own)->recent;
         s->good->deaf = true;
-        for (uint32_t first = 0; first < cases[i].counters; first += RECENT_OWN_FREE / 8)
-            count_names(&s->w, first, RECENT_OWN_FREE / 8);
-        while (recent->top <= 2 * cases[i].places) count_names(&s->w, 0, RECENT_OWN_FREE / 8);
+        for (uint32_t first = 0; first < cases[i].counters; first += RECENT_OWN_BASE / 8)
+            count_names(&s->w, first, RECENT_OWN_BASE / 8);
+        while (recent->top <= 2 * cases[i].places) count_names(&s->w, 0, RECENT_OWN_BASE / 8);
         assert_int_equal(recent->cap, cases[i].places);
         assert_int_equal(recent->floor, recent->top - cases[i].places);
         stage_free(s);
     }
+}
+
+/* Each sweep ends behind the newest entry; it must not end behind the floor each time, too. */
+static void test_who_wakes_while_counting_goes_on_gets_out_of_sweeps(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    const uint32_t hot = RECENT_OWN_BASE / 32;
+    const struct recent *recent = &sync_of(s->w.node, s->w.node->own)->recent;
+    const struct peer_link *link = link_find(s->w.node, s->good->id);
+    struct follower f;
+    follow(&f, s->good, peer_id(1), 8 * (uint64_t)RECENT_OWN_BASE);
+    s->good->deaf = true;
+    while (link->cursor >= recent->floor) count_names(&s->w, 0, hot);
+    s->good->deaf = false;
+    for (uint32_t round = 0; f.known < recent->top; round++) {
+        assert_true(round < 20);
+        count_names(&s->w, 0, hot);
+        assert_ok(lone_run_ms(&s->w, 10));
+        follower_reads(&f);
+    }
+    expect_all(&f, recent->top - hot + 1, recent->top);
+    follower_release(&f);
+    stage_free(s);
 }
 
 static void confirm(struct stage *s, struct lone_link *l, uint64_t seq)
@@ -340,7 +365,7 @@ static void test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_s
     struct stage *s = stage_new();
     struct lone_link *slow, *late;
     struct follower f;
-    const uint32_t entries = 3 * RECENT_OWN_FREE / 2; /* so many more that the ring shrinks */
+    const uint32_t entries = COUNTERS_OF_20_MB; /* so many more that the ring shrinks */
     assert_ok(lone_meet(&s->w, "slow:1", 3, &slow));
     say_name(s, s->good, "gone:1", 0, false);
     say_name(s, s->good, "gone:1", 0, true); /* who has left is not waited for */
@@ -386,6 +411,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_for_who_sleeps_places_are_kept_in_proportion_to_the_counters),
+        cmocka_unit_test(test_who_wakes_while_counting_goes_on_gets_out_of_sweeps),
         cmocka_unit_test(test_places_go_when_all_have_confirmed_them_and_who_comes_later_is_swept),
         cmocka_unit_test(test_who_was_linked_before_the_first_entry_hears_where_it_ends),
         cmocka_unit_test(test_a_sweep_takes_breaks_and_what_is_counted_meanwhile_comes_after_it),

@@ -214,6 +214,24 @@ static void test_a_trim_keeps_what_is_wanted_and_the_latest(void **state)
     fixture_release(&f);
 }
 
+static void test_a_limit_stops_growth_and_may_be_raised_and_lowered(void **state)
+{
+    (void)state;
+    struct recent r;
+    uint64_t seq = 0;
+    recent_init(&r, CAP, 0);
+    recent_limit(&r, 8 * CAP - 1);
+    for (uint32_t i = 0; i < 16 * CAP; i++) recent_add(&r, ++seq, CELL_REF_NONE);
+    assert_true(r.cap == 4 * CAP && r.floor == seq - 4 * (uint64_t)CAP);
+    recent_limit(&r, 0);
+    recent_add(&r, ++seq, CELL_REF_NONE);
+    assert_true(r.cap == 4 * CAP && r.floor == seq - 4 * (uint64_t)CAP);
+    recent_trim(&r, seq, 3);
+    for (uint32_t i = 0; i < 16 * CAP; i++) recent_add(&r, ++seq, CELL_REF_NONE);
+    assert_true(r.cap == CAP && r.floor == seq - CAP);
+    recent_release(&r);
+}
+
 static void test_without_memory_it_forgets_instead(void **state)
 {
     (void)state;
@@ -390,6 +408,7 @@ int main(void)
         cmocka_unit_test(test_a_delta_ends_where_another_boot_begins),
         cmocka_unit_test(test_the_oldest_places_are_forgotten_and_the_floor_tells),
         cmocka_unit_test(test_a_trim_keeps_what_is_wanted_and_the_latest),
+        cmocka_unit_test(test_a_limit_stops_growth_and_may_be_raised_and_lowered),
         cmocka_unit_test(test_without_memory_it_forgets_instead),
         cmocka_unit_test(test_whoever_takes_deltas_from_where_it_is_holds_everything_live),
         cmocka_unit_test(test_a_delta_without_memory_says_so),
