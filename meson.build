@@ -8,6 +8,11 @@ project('quipu', 'c',
 add_project_arguments('-Wshadow', '-Wconversion', language: 'c')
 # On x86 GCC copies and clears a struct of a few hundred bytes by `rep`, which takes longer to start than libc to end.
 add_project_arguments(meson.get_compiler('c').get_supported_arguments('-mstringop-strategy=libcall'), language: 'c')
+# Else what is loaded ahead to be written comes as a shared copy, and has to be asked for again. Intel's processors
+# from before 2014 pass over the instruction.
+if host_machine.cpu_family() == 'x86_64'
+  add_project_arguments('-mprfchw', language: 'c')
+endif
 
 subdir('src')
 subdir('packaging')

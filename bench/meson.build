@@ -8,6 +8,7 @@ bench_programs = {
   'http_floor': [base, [libuv, llhttp]],
   'increments': [base, []],
   'keyspace_bench': [count, []],
+  'line_floor': [base, [dependency('threads')]],
   'resp_bench': [resp, []],
   'resp_floor': [base, [libuv, xxhash]],
 }

@@ -79,7 +79,7 @@ static void shard_release(struct shard *s)
         if (cell_has_long_name(c)) mem_free(c->name_long.bytes);
     }
     slab_release(&s->cells);
-    pool_release(&s->opens);
+    pool_release(&s->opens, &s->opens_free);
     table_release(s);
 }
 
@@ -271,7 +271,7 @@ static inline bool cell_add_plain(struct keyspace *k, struct shard *s, uint32_t 
     struct cell *c = shard_cell(s, number);
     int64_t net;
     const bool is_own = c->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (cell_is_full(c) || !is_own || !(c->open || s->opens_free) || FORCE(SPILL)) return false;
+    if (cell_is_full(c) || !is_own || !(c->open || s->opens_free.at_hand) || FORCE(SPILL)) return false;
     if (keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net)) return false;
     if (!c->open) shard_open(s, number, c);
     c->net = net;

@@ -73,7 +73,7 @@ _Static_assert(sizeof(struct cell) == 40, "a cell is what most of the memory goe
 struct open_record {
     int64_t net_durable; /* of a compact cell */
     uint32_t cell;
-    uint32_t next[2]; /* on the dirty lists of even and odd numbers; [0] also links free records */
+    uint32_t next[2]; /* on the dirty lists of even and odd numbers */
     uint32_t commit;  /* the last that encoded the counter */
     uint32_t seq;     /* that it gave, to a compact cell */
     uint32_t in_flight;

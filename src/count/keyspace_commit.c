@@ -444,6 +444,11 @@ static void pieces_begin(struct keyspace *k, const struct taking *taking)
     atomic_store(&k->dirty, false);
     for (uint32_t word = 0; word < marks_words(k->count); word++) {
         uint64_t marks = atomic_exchange(&k->marks[word], 0);
+        for (uint64_t ahead = marks; ahead > 0; ahead &= ahead - 1) { /* other cores had them last */
+            const uint32_t shard = 64 * word + (uint32_t)__builtin_ctzll(ahead);
+            __builtin_prefetch(&k->shards[shard].lock, 1);
+            __builtin_prefetch(&pieces->of[shard], 1);
+        }
         for (; marks > 0; marks &= marks - 1) shard_drain(k, 64 * word + (uint32_t)__builtin_ctzll(marks), taking);
     }
     if (pieces->entries < PIECES_OFFERED_ENTRIES_MIN && !FORCE(COMMIT_HELPED)) return;

@@ -2,6 +2,7 @@
 /* Three misses stand in a row before a counter: the table's slot, the cell, and what that points to. Each is a stage
  * for a whole batch, which first finds all addresses and then asks for them in a loop that does nothing else. A
  * prefetch holds up what is behind it until its page is found, so only those that stand close together overlap.
+ * The shards' locks are asked for with the slots, since another core may have had them last.
  *
  * An address may be stale by then. It is only a number here, and nothing is read from it. */
 #include "count/keyspace_ref.h"
@@ -68,6 +69,7 @@ void keyspace_prefetch(const struct keyspace *k, const uint64_t *hashes, uint32_
 {
     struct ahead a;
     REQUIRE(count <= PREFETCH_COUNT_MAX);
+    for (uint32_t i = 0; i < count; i++) __builtin_prefetch(&keyspace_shard(k, hashes[i])->lock, 1);
     for (uint32_t i = 0; i < count; i++) a.lines.at[i] = shard_slot_address(keyspace_shard(k, hashes[i]), hashes[i]);
     a.lines.count = count;
     a.pointing_count = 0;

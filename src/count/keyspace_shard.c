@@ -138,15 +138,13 @@ enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t 
 
 enum err shard_open_reserve(struct shard *s)
 {
-    return s->opens_free ? ERR_OK : pool_reserve(&s->opens, pool_of_opens);
+    return pool_reserve(&s->opens, &s->opens_free);
 }
 
 void shard_open(struct shard *s, uint32_t number, struct cell *c)
 {
-    uint32_t open = s->opens_free ? s->opens_free : pool_take(&s->opens);
+    const uint32_t open = pool_take(&s->opens, &s->opens_free);
     struct open_record *record = shard_open_record(s, open);
-    if (open == s->opens_free) s->opens_free = record->next[0];
-    if (s->opens_free) __builtin_prefetch(shard_open_record(s, s->opens_free), 1); /* another thread had it last */
     *record = (struct open_record){ .cell = number, .net_durable = cell_is_full(c) ? 0 : c->net };
     c->open = open;
 }
@@ -182,8 +180,7 @@ void shard_settle(struct shard *s, struct cell *c)
         full_close(c->full);
         shard_resized(s, c->full, before);
     }
-    record->next[0] = s->opens_free;
-    s->opens_free = c->open;
+    pool_give(&s->opens, &s->opens_free, c->open);
     c->open = 0;
 }
 

@@ -7,8 +7,8 @@
  *
  * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
  * slot's line and the cell (16 of 40 bytes are the name; half of the narrow ones lie on two lines). The first change
- * since a commit touches an open record and the shard's second line as well. Neither asks for memory once the pool of
- * open records has reached its peak. */
+ * since a commit touches an open record as well. Both read where table and cells are, and neither asks for memory once
+ * the pool of open records has reached its peak. */
 #ifndef QUIPU_COUNT_KEYSPACE_SHARD_H
 #define QUIPU_COUNT_KEYSPACE_SHARD_H
 
@@ -34,26 +34,27 @@ struct table {
 };
 
 struct shard {
-    _Alignas(2 * LINE_BYTES) struct spinlock lock; /* neighbouring lines are fetched in pairs */
-    uint32_t dirty;                                /* head of the dirty list, an open record */
-    uint64_t number;                               /* of the commit that will take the dirty list, if there is one */
-    struct table table;
+    /* What increments and commits write: the one line that goes from core to core. Neighbours are fetched in pairs. */
+    _Alignas(2 * LINE_BYTES) struct spinlock lock;
+    uint32_t dirty;       /* head of the dirty list, an open record */
+    uint64_t number;      /* of the commit that will take the dirty list, if there is one */
+    size_t dirty_bytes;   /* about so many bytes in a block */
+    uint32_t dirty_count; /* cells on the list that are dirty */
+    uint32_t taken;       /* the rest of the list that a commit has taken, until it is encoded */
+    struct pool_stock opens_free;
+    uint64_t existing;   /* counters that exist */
+    uint64_t heap_bytes; /* long names and full counters */
+
+    /* What they only read, while no counter is made or dropped: each core keeps a copy. */
+    _Alignas(2 * LINE_BYTES) struct table table;
     struct slab cells;
     struct pool opens;
-
-    _Alignas(LINE_BYTES) size_t dirty_bytes; /* about so many bytes in a block */
-    uint32_t dirty_count;                    /* cells on the list that are dirty */
-    uint32_t taken;                          /* the rest of the list that a commit has taken, until it is encoded */
-    uint32_t opens_free;                     /* linked by next[0] */
-    uint32_t cells_free;
     struct table before; /* while the table grows */
     uint32_t moved;      /* slots of `before` whose homes are no longer there */
     uint32_t zeroed;     /* slots of the table that were given their first zero */
-    uint64_t existing;   /* counters that exist */
-    uint64_t heap_bytes; /* long names and full counters */
+    uint32_t cells_free;
 };
-_Static_assert(offsetof(struct shard, dirty_bytes) == LINE_BYTES, "what every operation needs is on one line");
-_Static_assert(sizeof(struct shard) == 2 * LINE_BYTES, "a shard shares no pair of lines with its neighbour");
+_Static_assert(offsetof(struct shard, heap_bytes) < LINE_BYTES, "what an increment writes is on one line");
 
 struct keyspace {
     struct shard *shards;
@@ -87,9 +88,6 @@ struct keyspace {
     _Atomic(uint64_t) gone;   /* the highest of an own entry that was dropped; changes with a shard's lock held */
 };
 
-/* Smaller chunks would spread the records over more pages than a processor keeps addresses of. */
-static const struct pool_shape pool_of_opens = { sizeof(struct open_record), 6 };
-
 static inline uint32_t marks_words(uint32_t shards)
 {
     return (shards + 63) / 64;
@@ -102,7 +100,7 @@ static inline struct cell *shard_cell(const struct shard *s, uint32_t number)
 
 static inline struct open_record *shard_open_record(const struct shard *s, uint32_t number)
 {
-    return pool_at(&s->opens, number, pool_of_opens);
+    return pool_at(&s->opens, number);
 }
 
 static inline struct shard *keyspace_shard(const struct keyspace *k, uint64_t hash)

@@ -85,8 +85,8 @@ static void shard_empty(const struct keyspace *k, struct shard *s)
 {
     REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
     slab_release(&s->cells);
-    pool_release(&s->opens);
-    s->opens_free = s->cells_free = 0;
+    pool_release(&s->opens, &s->opens_free);
+    s->cells_free = 0;
     table_release(s);
     table_init(s);
     ends_release(keyspace_ends(k, s));

@@ -61,6 +61,7 @@ unit_tests = {
   'keyspace_model': { 'link': count, 'threaded': false },
   'keyspace_nomem': { 'link': count, 'threaded': false },
   'keyspace_pieces': { 'link': count, 'threaded': true },
+  'keyspace_pool': { 'link': count, 'threaded': false },
   'keyspace_resets': { 'link': count, 'threaded': false },
   'keyspace_split': { 'link': count, 'threaded': false },
   'keyspace_threads': { 'link': count, 'threaded': true },

@@ -63,11 +63,13 @@ static void check_sums(const struct keyspace *k)
         opens += c->open > 0;
         if (cell_is_full(c)) check_full(c->full, keyspace_view(k));
     }
-    for (uint32_t open = s->opens_free; open > 0; open = shard_open_record(s, open)->next[0]) opens++;
+    opens += (uint32_t)__builtin_popcountll(s->opens_free.at_hand);
+    for (uint32_t chunk = s->opens_free.list; chunk > 0; chunk = s->opens.chunks[chunk - 1]->head.next)
+        opens += (uint32_t)__builtin_popcountll(s->opens.chunks[chunk - 1]->head.free);
     assert_int_equal(heap, s->heap_bytes);
     assert_int_equal(packed, s->cells.list ? s->cells.list->packed : 0);
     assert_int_equal(existing, s->existing);
-    assert_int_equal(opens, s->opens.used);
+    assert_int_equal(opens, s->opens.held * (POOL_CHUNK_PLACES - 1));
     assert_int_equal(vacant, k->untidy[0].free_count);
 }
 
