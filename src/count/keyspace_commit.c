@@ -238,7 +238,7 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
     for (uint32_t open = s->taken; open > 0 && count < SLICE_ITEMS; count++) {
         records[count] = shard_open_record(s, open);
         cells[count] = shard_cell(s, records[count]->cell);
-        cell_prefetch(cells[count]);
+        cell_prefetch_to_write(cells[count]);
         open = records[count]->next[taking->commit % 2];
     }
     if (slab_points_much(&s->cells, s->heap_bytes))
@@ -532,7 +532,7 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
     spinlock_take(&s->lock);
     for (; count < count_max && count < SLICE_ITEMS && cell_ref_shard(k, items[count].cell) == s; count++) {
         cells[count] = cell_ref_cell(s, items[count].cell);
-        cell_prefetch(cells[count]);
+        cell_prefetch_to_write(cells[count]);
     }
     for (uint32_t i = 0; i < count; i++) {
         REQUIRE(cells[i]->open);

@@ -54,7 +54,7 @@ enum err pool_restock(struct pool *p, struct pool_stock *stock)
     stock->at_hand = first->head.free;
     stock->list = first->head.next;
     first->head.free = 0;
-    if (stock->list > 0) { /* what pool_take does not load ahead */
+    if (stock->list > 0) { /* the next chunk's head and first places, two to a line; pool_take loads the rest ahead */
         const union pool_place *next = p->chunks[stock->list - 1];
         for (uint32_t i = 0; i <= POOL_AHEAD; i += 2) __builtin_prefetch(next + i, 1);
     }

@@ -2,9 +2,9 @@
 /* pool: a shard's open records by number, from 1 up, in chunks that never move. Private to the keyspace.
  * Reserving is apart from taking, so that a caller can make sure of all it needs before it changes anything.
  *
- * Records are taken a chunk at a time, in the order of their addresses, however they came back: a bitmap for each
- * chunk, as in a slab allocator, and not a free list. Most were last written by another core, and only neighbours share
- * a cache line and can be loaded ahead. */
+ * The free records of a chunk are taken one after the other as they lie, however they came back: there is a bitmap for
+ * each chunk, as in a slab allocator, and not a free list. Most were last written by another core, and only neighbours
+ * share a cache line and can be loaded ahead. */
 #ifndef QUIPU_COUNT_KEYSPACE_POOL_H
 #define QUIPU_COUNT_KEYSPACE_POOL_H
 
@@ -56,6 +56,7 @@ static inline struct open_record *pool_at(const struct pool *p, uint32_t number)
 /* The number of a record whose bytes are undefined. Only with one at hand, as after pool_reserve. */
 static inline uint32_t pool_take(const struct pool *p, struct pool_stock *stock)
 {
+    REQUIRE(stock->at_hand);
     const uint32_t place = (uint32_t)__builtin_ctzll(stock->at_hand);
     stock->at_hand &= stock->at_hand - 1;
     if (stock->at_hand >> place >> POOL_AHEAD & 1) __builtin_prefetch(&p->chunks[stock->chunk][place + POOL_AHEAD], 1);

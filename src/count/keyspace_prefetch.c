@@ -2,7 +2,7 @@
 /* Three misses stand in a row before a counter: the table's slot, the cell, and what that points to. Each is a stage
  * for a whole batch, which first finds all addresses and then asks for them in a loop that does nothing else. A
  * prefetch holds up what is behind it until its page is found, so only those that stand close together overlap.
- * The shards' locks are asked for with the slots, since another core may have had them last.
+ * The shards' locks are asked for with the slots, since another core may have had them last; they alone to be written.
  *
  * An address may be stale by then. It is only a number here, and nothing is read from it. */
 #include "count/keyspace_ref.h"
@@ -24,7 +24,7 @@ static inline void lines_add(struct lines *l, const void *from, size_t bytes)
 
 static inline void lines_load(struct lines *l)
 {
-    for (uint32_t i = 0; i < l->count; i++) __builtin_prefetch((const void *)l->at[i], 1);
+    for (uint32_t i = 0; i < l->count; i++) __builtin_prefetch((const void *)l->at[i]);
     l->count = 0;
 }
 

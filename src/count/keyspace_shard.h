@@ -7,7 +7,7 @@
  *
  * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
  * slot's line and the cell (16 of 40 bytes are the name; half of the narrow ones lie on two lines). The first change
- * since a commit touches an open record as well. Both read where table and cells are, and neither asks for memory once
+ * since a commit touches an open record as well. Both also read the shard's third line. Neither asks for memory once
  * the pool of open records has reached its peak. */
 #ifndef QUIPU_COUNT_KEYSPACE_SHARD_H
 #define QUIPU_COUNT_KEYSPACE_SHARD_H
@@ -45,7 +45,7 @@ struct shard {
     uint64_t existing;   /* counters that exist */
     uint64_t heap_bytes; /* long names and full counters */
 
-    /* What they only read, while no counter is made or dropped: each core keeps a copy. */
+    /* What they read, and change only when something grows or moves: each core keeps a copy. */
     _Alignas(2 * LINE_BYTES) struct table table;
     struct slab cells;
     struct pool opens;
@@ -55,6 +55,7 @@ struct shard {
     uint32_t cells_free;
 };
 _Static_assert(offsetof(struct shard, heap_bytes) < LINE_BYTES, "what an increment writes is on one line");
+_Static_assert(sizeof(struct shard) == 4 * LINE_BYTES, "two pairs of lines, which it shares with no neighbour");
 
 struct keyspace {
     struct shard *shards;

@@ -82,6 +82,13 @@ static inline struct cell *slab_at(const struct slab *slab, uint32_t number)
  * GCC's eyes, and it drops the calls. */
 __attribute__((always_inline)) static inline void cell_prefetch(const struct cell *c)
 {
+    __builtin_prefetch(c);
+    __builtin_prefetch((const uint8_t *)(c + 1) - 1);
+}
+
+/* Other cores lose their copies. */
+__attribute__((always_inline)) static inline void cell_prefetch_to_write(const struct cell *c)
+{
     __builtin_prefetch(c, 1);
     __builtin_prefetch((const uint8_t *)(c + 1) - 1, 1);
 }
