@@ -3,8 +3,8 @@
  * two runs differ by the cost of the operations alone, whatever comes before them. One thread, no socket, no disk. */
 #include "test/unit/resp_fixture.h"
 
-#include "count/block.h"
-#include "count/keyspace_replica.h"
+#include "crdt/block.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <stdio.h>
 #include <stdlib.h>

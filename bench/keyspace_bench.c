@@ -4,10 +4,10 @@
  * same thread and are part of the time, which is the thread's CPU time. Then how long a large commit takes with a
  * worker who helps, by the clock; and bytes a counter, at all fills that come up on the way to a million. */
 #include "base/random.h"
-#include "count/block.h"
-#include "count/feed.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "keyspace/feed.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <inttypes.h>
 #include <stdatomic.h>

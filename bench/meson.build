@@ -7,7 +7,7 @@ bench_programs = {
   'hot_paths': [resp, []],
   'http_floor': [base, [libuv, llhttp]],
   'increments': [base, []],
-  'keyspace_bench': [count, []],
+  'keyspace_bench': [keyspace, []],
   'line_floor': [base, [dependency('threads')]],
   'resp_bench': [resp, []],
   'resp_floor': [base, [libuv, xxhash]],

@@ -5,8 +5,8 @@
 #include "test/unit/resp_fixture.h"
 
 #include "base/random.h"
-#include "count/block.h"
-#include "count/keyspace_replica.h"
+#include "crdt/block.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <inttypes.h>
 #include <stdio.h>

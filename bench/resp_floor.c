@@ -13,7 +13,7 @@
  * kept. */
 #include "bench/reply.h"
 #include "bench/synced_file.h"
-#include "server/moderation.h"
+#include "server/worker/moderation.h"
 
 #include <stdint.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 
 #include "base/alloc.h"
 #include "cluster/message.h"
-#include "count/block.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
 #include "test/unit/lone_peer.h"
 
 static bool one_in(struct random *r, uint64_t chances)

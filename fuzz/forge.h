@@ -7,7 +7,7 @@
 
 #include "base/random.h"
 #include "cluster/frame.h"
-#include "count/entry.h"
+#include "crdt/entry.h"
 
 #define FORGE_IDS 6u /* peer_id(1) and so on: the first is the node's own in most targets */
 

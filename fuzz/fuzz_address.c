@@ -2,8 +2,8 @@
 /* Addresses as people write them and as peers send them. The core's rule (address_is_valid) is looser than the shell's
  * (endpoint_parse), never stricter: what a user may say, every peer takes in. */
 #include "cluster/message.h"
-#include "server/endpoint.h"
-#include "server/sniff.h"
+#include "net/sniff.h"
+#include "os/endpoint.h"
 
 #include "fuzz/harness.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A datagram is damaged, or it has one form only: what was read is written again and must be the same bytes. The
  * mutator changes what a sound datagram says, for its checksum stands before everything else. */
-#include "server/beacon.h"
-#include "server/endpoint.h"
+#include "net/beacon.h"
+#include "os/endpoint.h"
 
 #include "fuzz/harness.h"
 

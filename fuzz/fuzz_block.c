@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A block is damaged, or it has one form only: what was read is written again and must be the same bytes. Read by a
  * node that knew the ids in another order, it must say the same. The mutator forges blocks and changes sound ones. */
-#include "count/block.h"
+#include "crdt/block.h"
 
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 

@@ -8,7 +8,7 @@
  *  - what is sent are sound frames, and own entries only when they are durable;
  *  - appends are numbered without a gap.
  * The input is the program: a byte says what happens, the bytes after it with what. */
-#include "count/block.h"
+#include "crdt/block.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "node/internal.h"

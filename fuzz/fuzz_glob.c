@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Patterns beside a slow obvious matcher: a star is tried with every length of text. The input is the pattern, a NUL,
  * the text. */
-#include "resp/glob.h"
+#include "command/glob.h"
 
 #include "fuzz/harness.h"
 

@@ -9,13 +9,13 @@
  * The fuzzer plays all other owners. As in life an entry comes in any order and any number of times, with the older
  * versions that its sender's loose boots asked for; and a boot may have been split off elsewhere before it is here. */
 #include "base/alloc.h"
-#include "count/block.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
-#include "count/reset.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "crdt/reset.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "fuzz/history.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #define NAMES 12u
 #define REPLICAS_FIRST 4u /* the others are boots that were split off */
@@ -643,7 +643,7 @@ static uint32_t split_last(struct world *w, uint32_t replica)
     return to;
 }
 
-/* Some of the loose boots, the last first, as node/fork.c does. */
+/* Some of the loose boots, the last first, as node/replication/fork.c does. */
 static void call_split(struct world *w, uint32_t replica)
 {
     const bool is_own = replica == w->own;

@@ -6,8 +6,8 @@
  * Input: files, each as which name (a byte), length (two bytes), content. The mutator makes the directories of real
  * nodes' lives; it takes files apart into heads and records, changes those, and seals them again, so that no checksum
  * stands in the way. Damage that no checksum covers up is in fuzz_journal.c. */
-#include "count/block.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "journal/journal.h"
@@ -251,7 +251,7 @@ static bool is_made_up(const struct process *p)
     return look.is_made_up;
 }
 
-/* In a list a step stands under an id made of its base's (count/bases.h). A forged replica can have that very id, and a
+/* In a list a step stands under an id made of its base's (crdt/bases.h). A forged replica can have that very id, and a
  * list that names both is not read back as it was written. Ids of nodes are random and do not meet like that. */
 static bool has_id_of_a_step(const struct replicas *replicas)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The input's lines are a command line, those behind an empty line the environment. Whatever they are, either all
  * settings keep their promises or one printable line says why not. The last of the lines ends at an unmapped page. */
-#include "server/settings.h"
-#include "server/text.h"
+#include "config/settings.h"
+#include "os/text.h"
 
 #include "fuzz/harness.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a restored archive says of its files: a head is refused, or says the same when it is written anew. The mutator
  * mends the sum, which stands before everything else. */
-#include "server/tar.h"
+#include "os/tar.h"
 
 #include "fuzz/harness.h"
 

@@ -4,8 +4,8 @@
 #ifndef QUIPU_FUZZ_HISTORY_H
 #define QUIPU_FUZZ_HISTORY_H
 
-#include "count/block.h"
-#include "count/trail.h"
+#include "crdt/block.h"
+#include "crdt/trail.h"
 
 #define HISTORY_WRITES_MAX 600u
 #define HISTORY_BOOTS_MAX 90u

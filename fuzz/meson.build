@@ -5,7 +5,7 @@
 fuzz_targets = {
   'address': server,
   'beacon': server,
-  'block': count,
+  'block': keyspace,
   'events': node,
   'frame': node,
   'glob': resp,
@@ -13,7 +13,7 @@ fuzz_targets = {
   'journal': sim,
   'json': http,
   'lz4': cluster,
-  'operations': count,
+  'operations': keyspace,
   'proof': access,
   'recovery': sim,
   'resp': resp,

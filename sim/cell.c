@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/cell.h"
 
-#include "count/keyspace_ref.h"
-#include "count/keyspace_table.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
+#include "keyspace/store/keyspace_ref.h"
+#include "keyspace/store/keyspace_table.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>

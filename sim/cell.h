@@ -3,7 +3,7 @@
 #ifndef QUIPU_SIM_CELL_H
 #define QUIPU_SIM_CELL_H
 
-#include "count/keyspace.h"
+#include "keyspace/keyspace.h"
 
 cell_ref cell_of(const struct keyspace *k, struct bytes name); /* 0: it has none */
 /* Shows the visitor that one counter. False: it has no cell. */
@@ -15,7 +15,7 @@ uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct s
 uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *entry);
 /* The replica that is this node's own. */
 uint32_t cell_own(const struct keyspace *k);
-/* The time may be so much later than its clock says: node/skew.h. */
+/* The time may be so much later than its clock says: node/peers/skew.h. */
 uint64_t cell_doubt_ms(const struct keyspace *k);
 
 #endif

@@ -3,7 +3,7 @@
  * some of it, at rates of their own. */
 #include "sim/run.h"
 
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "sim/faults.h"
 #include "sim/world.h"
 

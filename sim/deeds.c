@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/deeds_look.h"
 
-#include "count/block.h"
+#include "crdt/block.h"
 #include "sim/world.h"
 
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #ifndef QUIPU_SIM_DEEDS_LOOK_H
 #define QUIPU_SIM_DEEDS_LOOK_H
 
-#include "count/keyspace.h"
+#include "keyspace/keyspace.h"
 #include "sim/deeds.h"
 
 /* A boot on the way to what is known of a replica: it wrote the seqs above `from`, up to `to`. */

@@ -3,7 +3,7 @@
  * that a node holds, whatever replicas they belong to by now. */
 #include "sim/deeds_look.h"
 
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "sim/cell.h"
 #include "sim/world.h"
 

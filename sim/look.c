@@ -2,7 +2,7 @@
 /* What a test may look at. */
 #include "cluster/frame.h"
 #include "cluster/sweep.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "sim/world.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/mesh.h"
 
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "sim/played.h"
 
 #include <stdio.h>

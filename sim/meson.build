@@ -3,7 +3,7 @@
 # sources built with -DQUIPU_FORCE, in which rare branches can be forced. Tests link it, and `./dev sim` runs it.
 
 core_forced = static_library('core_forced',
-  base_sources, force_sources, count_sources, journal_sources, cluster_sources, node_sources,
+  base_sources, force_sources, crdt_sources, keyspace_sources, journal_sources, cluster_sources, node_sources,
   include_directories: root, dependencies: [xxhash, lz4], c_args: '-DQUIPU_FORCE', build_by_default: false)
 
 sim_sources = files(

@@ -3,7 +3,7 @@
  * ledger when it is in the file (entries of peers) or on disk (its own). */
 #include "sim/world.h"
 
-#include "count/block.h"
+#include "crdt/block.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -193,7 +193,7 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
     while (oracle_block_next(s, node, &reader, &seq, &entry)) {
         oracle_entry_is_true(s, node, line, seq, &entry);
         const uint64_t bare = entry.is_bare ? line_bare_from(&s->registry.lines[line], entry.counter, seq) : seq;
-        /* Else it was put in the place of one that others had dropped: node/behind.c. */
+        /* Else it was put in the place of one that others had dropped: node/replication/behind.c. */
         fact_add(&sim_machine(s, node)->ledger, a,
                  &(struct fact){ line, entry.counter, bare == seq ? seq : 0, bare == seq ? 0 : bare });
     }

@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 #include "cluster/link.h"
-#include "count/keyspace.h"
+#include "keyspace/keyspace.h"
 #include "node/action.h"
 #include "node/event.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "sim/cell.h"
 #include "sim/world.h"
 

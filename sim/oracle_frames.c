@@ -4,7 +4,7 @@
 
 #include "cluster/frame.h"
 #include "cluster/message.h"
-#include "count/block.h"
+#include "crdt/block.h"
 
 static void check_block(struct sim *s, uint32_t node, struct bytes body)
 {

@@ -2,7 +2,7 @@
 #include "sim/oracle_pledge.h"
 
 #include "cluster/message.h"
-#include "count/block.h"
+#include "crdt/block.h"
 #include "sim/world.h"
 
 #include <stdlib.h>

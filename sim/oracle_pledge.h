@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The oracle's part about pledges: when a boot of a node is settled for good, so that nobody splits it off any more
- * (node/fork.c). What a node tells others of that is on its disk; its own boot it pledges after every member has shown
- * what it has of this node, and holds for firm when all have pledged, too.
+ * (node/replication/fork.c). What a node tells others of that is on its disk; its own boot it pledges after every
+ * member has shown what it has of this node, and holds for firm when all have pledged, too.
  *
  * A page is one node's, and judged while its replica has one history. */
 #ifndef QUIPU_SIM_ORACLE_PLEDGE_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/oracle_reset.h"
 
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "sim/cell.h"
 #include "sim/world.h"
 

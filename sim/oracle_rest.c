@@ -3,7 +3,7 @@
 #include "sim/cell.h"
 #include "sim/world.h"
 
-#include "count/tidy.h"
+#include "crdt/tidy.h"
 
 #include <stdio.h>
 #include <stdlib.h>

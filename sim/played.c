@@ -3,8 +3,8 @@
 
 #include "cluster/frame.h"
 #include "cluster/message.h"
-#include "count/block.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #define QUIPU_SIM_REGISTRY_H
 
 #include "base/bytes.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -25,7 +25,7 @@ struct fate {
 struct line_entry {
     int128 net;
     uint32_t counter;
-    bool is_bare;          /* nothing is in it: it may be dropped (count/tidy.h) */
+    bool is_bare;          /* nothing is in it: it may be dropped (crdt/tidy.h) */
     uint32_t extras;       /* a digest of what is beyond net; 0: nothing is */
     uint32_t adds, resets; /* oracle_reset.c: so much of the counter's past is in it */
     uint32_t cleared;      /* of the adds, as its owner knew by then */

@@ -3,7 +3,7 @@
  * cold start, load, rest, and a split that heals. docs/SCALE.md has the figures and what follows from them. */
 #include "base/alloc.h"
 #include "cluster/frame.h"
-#include "count/block.h"
+#include "crdt/block.h"
 #include "sim/played.h"
 #include "sim/probe.h"
 
@@ -129,7 +129,7 @@ static void load(struct bench *b)
     struct probes probes;
     phase(b, "load");
     b->m->per_second = b->plan.per_second;
-    if (!mesh_run_ms(b->m, 2000)) return; /* all have begun to write, and pledged (count/trail.h) */
+    if (!mesh_run_ms(b->m, 2000)) return; /* all have begun to write, and pledged (crdt/trail.h) */
     probes_init(&probes, b->m, b->plan.real);
     struct totals before = totals_now(b);
     uint64_t began_ms = b->m->now_ms;

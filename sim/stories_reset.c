@@ -2,8 +2,8 @@
 /* Stories about resets and names that are used again. */
 #include "sim/stories.h"
 
-#include "count/keyspace_change.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
+#include "keyspace/keyspace_change.h"
 #include "sim/cell.h"
 #include "sim/run.h"
 #include "sim/world.h"

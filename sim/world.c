@@ -3,8 +3,8 @@
 #include "sim/world.h"
 
 #include "cluster/frame.h"
-#include "count/block.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
 #include "sim/lives.h"
 
 #include <stdarg.h>

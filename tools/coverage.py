@@ -30,7 +30,7 @@ PROFILES = BUILD / "profiles"
 EXCEPTIONS = ROOT / "tools" / "coverage_exceptions.txt"
 
 LINES_MIN, BRANCHES_MIN, PARSER_LINES_MIN = 95.0, 90.0, 95.0
-CORE = ("src/base/", "src/count/", "src/journal/", "src/cluster/", "src/node/")
+CORE = ("src/base/", "src/crdt/", "src/keyspace/", "src/journal/", "src/cluster/", "src/node/")
 REQUIRE_HOME = "src/base/err.h"
 SIMULATOR = BUILD / "sim" / "quipu-sim"
 SEEDS = "1..200"  # from so many on every scenario runs as well
@@ -40,7 +40,7 @@ PARSERS = {
     "src/access/users.c": ["users"],
     "src/cluster/frame.c": ["frame", "lz4"],
     "src/cluster/message.c": ["frame"],
-    "src/count/block.c": ["block"],
+    "src/crdt/block.c": ["block"],
     "src/http/credentials.c": ["http"],
     "src/http/grammar.c": ["http"],
     "src/http/json.c": ["http", "json"],
@@ -51,14 +51,14 @@ PARSERS = {
     "src/journal/recovery_snapshot.c": ["journal", "recovery"],
     "src/journal/segment.c": ["journal", "recovery"],
     "src/node/identity.c": ["recovery"],
-    "src/resp/glob.c": ["glob"],
+    "src/command/glob.c": ["glob"],
     "src/resp/parser.c": ["resp"],
-    "src/server/beacon.c": ["beacon"],
-    "src/server/endpoint.c": ["address"],
-    "src/server/settings.c": ["settings"],
-    "src/server/settings_rows.c": ["settings"],
-    "src/server/sniff.c": ["address"],
-    "src/server/tar.c": ["tar"],
+    "src/net/beacon.c": ["beacon"],
+    "src/os/endpoint.c": ["address"],
+    "src/config/settings.c": ["settings"],
+    "src/config/settings_rows.c": ["settings"],
+    "src/net/sniff.c": ["address"],
+    "src/os/tar.c": ["tar"],
 }
 
 

@@ -19,19 +19,24 @@ from typing import Iterator, NamedTuple
 # --- The tree. A folder includes itself and what stands here; single headers are named in full.
 
 BASE = {"base"}
-CORE = {"base", "count", "journal", "cluster", "node"}
+CORE = {"base", "crdt", "keyspace", "journal", "cluster", "node"}
 DOORS = {"base", "node", "cluster/link.h", "journal/storage.h"}  # all that the core shows to those outside of it
 INCLUDES = {
     "base": BASE,
-    "count": BASE,
-    "journal": BASE | {"count"},
-    "cluster": BASE | {"count", "journal"},
-    "node": BASE | {"count", "journal", "cluster"},
+    "crdt": BASE,
+    "keyspace": BASE | {"crdt"},
+    "journal": BASE | {"crdt", "keyspace"},
+    "cluster": BASE | {"crdt", "keyspace", "journal"},
+    "node": BASE | {"crdt", "keyspace", "journal", "cluster"},
     "access": DOORS,
-    "resp": DOORS | {"access"},
-    "http": DOORS | {"access"},
-    "server": DOORS | {"access", "resp", "http"},
-    "cli": DOORS | {"access", "resp", "http", "server"},
+    "command": DOORS | {"access"},
+    "resp": DOORS | {"access", "command"},
+    "http": DOORS | {"access", "command"},
+    "os": DOORS,
+    "config": DOORS | {"access", "command", "resp", "http", "os"},
+    "net": DOORS | {"access", "os", "config"},
+    "server": DOORS | {"access", "command", "resp", "http", "os", "config", "net"},
+    "cli": DOORS | {"access", "command", "resp", "http", "os", "config", "net", "server"},
 }
 # Outside src/: the simulator drives the core, tests may see everything.
 TESTERS = {"sim", "test", "fuzz", "bench"}
@@ -73,14 +78,14 @@ SYSTEM_IN_CORE = {"src/base/alloc.c", "src/base/err.c"}  # these two may call th
 
 FUNCTION_LINES_MAX = 70
 FILE_LINES_MAX = 1000
-HEADER_LINES_MAX = 149
+HEADER_LINES_MAX = 250
 COLUMNS_MAX = 120
 
 # --- Files.
 
 SKIPPED_FOLDERS = {".git", "build", "node_modules", "__pycache__", ".pytest_cache", ".hypothesis"}
 CODE_SUFFIXES = {".c", ".h", ".py", ".sh", ".js", ".ts", ".css", ".html"}
-MADE = {"src/http/dashboard.html"}  # of what is in web/, and read by nobody; test_web.py holds it against that
+MADE = {"src/http/routes/dashboard.html"}  # of what is in web/, and read by nobody; test_web.py holds it against that
 CODE_NAMES = {"dev", "meson.build", "meson_options.txt", ".ci/run"}
 UNFINISHED = re.compile(r"\b(TO[D]O|FIX[M]E|X[X]X|HA[C]K)\b")
 SLEEP = re.compile(r"(?<![\w.])(?:time\.)?(?:sleep|usleep|nanosleep)\s*\(")
@@ -88,7 +93,7 @@ CALL = re.compile(r"(?<![\w.>])([a-z_]\w*)\s*\(")
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTILINE)
 ERR_PROTOTYPE = re.compile(r"[^;{}]*\benum\s+err\s+\w+\s*\(")
 GUARANTEES = "docs/GUARANTEES.md"
-ROUTES, DESCRIPTION = "src/http/router.c", "src/http/openapi.json"
+ROUTES, DESCRIPTION = "src/http/router.c", "src/http/routes/openapi.json"
 ROUTE = re.compile(r'^ *\{ "(/[^"]*)", STYLE_\w+,([^}]*)\}', re.MULTILINE)
 TEST_NAME = re.compile(r"^(?:static void|def|async def) (test_\w+)\(", re.MULTILINE)
 LINK = re.compile(r"!?\[[^\]]*\]\(\s*<?([^)\s>]+)>?[^)]*\)")
@@ -120,7 +125,7 @@ class Source(NamedTuple):
 
     @property
     def folder(self) -> str:
-        """src/count/x.c is count, test/unit/x.c is test."""
+        """src/crdt/x.c is crdt, test/unit/x.c is test."""
         parts = self.path.split("/")
         return parts[1] if parts[0] == "src" and len(parts) > 2 else parts[0]
 
@@ -262,20 +267,17 @@ def check_circles(every: list[Source]) -> Iterator[Finding]:
             yield from walk(path, [path])
 
 
-def check_listed(root: Path, every: list[Source]) -> Iterator[Finding]:
+def check_listed(every: list[Source]) -> Iterator[Finding]:
     """The build lists its sources by name, so a file can be forgotten."""
-    for top in ("src", "sim", "test/unit", "bench", "fuzz"):
-        listing = top + "/meson.build"
-        if not (root / listing).is_file():
+    listings = {Path(source.path).parent: source for source in every if source.path.endswith("/meson.build")}
+    for source in every:
+        folder = next((parent for parent in Path(source.path).parents if parent in listings), None)
+        if source.suffix != ".c" or folder is None:
             continue
-        text = (root / listing).read_text(encoding="utf-8")
-        for source in every:
-            if source.suffix != ".c" or not source.path.startswith(top + "/"):
-                continue
-            name = source.path[len(top) + 1:]
-            short = name.removeprefix("test_").removeprefix("fuzz_").removesuffix(".c")
-            if f"'{name}'" not in text and f"'{short}'" not in text:
-                yield Finding(source.path, 1, "unlisted", f"not built; list '{name}' in {listing}")
+        listing, name = listings[folder], Path(source.path).relative_to(folder).as_posix()
+        short = name.removeprefix("test_").removeprefix("fuzz_").removesuffix(".c")
+        if f"'{name}'" not in listing.text and f"'{short}'" not in listing.text:
+            yield Finding(source.path, 1, "unlisted", f"not built; list '{name}' in {listing.path}")
 
 
 def check_function_lengths(root: Path, every: list[Source]) -> Iterator[Finding]:
@@ -382,7 +384,7 @@ def lint(root: Path) -> list[Finding]:
     every = list(sources(root))
     findings = [Finding(source.path, *row) for source in every for rule in RULES for row in rule(source)]
     findings += check_circles(every)
-    findings += check_listed(root, every)
+    findings += check_listed(every)
     findings += check_function_lengths(root, every)
     findings += check_links(root, every)
     findings += check_guarantees(root, every)

@@ -3,7 +3,7 @@
 
 #include "access/password.h"
 #include "cli/response.h"
-#include "server/tls.h"
+#include "net/tls.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -6,8 +6,8 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "server/endpoint.h"
-#include "server/tls_keys.h"
+#include "net/tls_keys.h"
+#include "os/endpoint.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -3,9 +3,9 @@
 
 #include "access/password.h"
 #include "cli/verbs.h"
+#include "config/users_file.h"
 #include "http/json.h"
-#include "server/entropy.h"
-#include "server/users_file.h"
+#include "os/entropy.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/options.h"
 
-#include "server/text.h"
+#include "os/text.h"
 
 #include <stdarg.h>
 #include <stdio.h>

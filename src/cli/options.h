@@ -5,7 +5,7 @@
 
 #include "base/err.h"
 #include "cli/client.h"
-#include "server/endpoint.h"
+#include "os/endpoint.h"
 
 #include <stdbool.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/output.h"
 
-#include "server/text.h"
+#include "os/text.h"
 
 #include <errno.h>
 #include <stdarg.h>

@@ -2,13 +2,13 @@
 #include "cli/verbs.h"
 
 #include "access/password.h"
-#include "cli/bench.h"
+#include "cli/commands/bench.h"
 #include "cli/login.h"
+#include "config/settings.h"
+#include "config/users_file.h"
+#include "net/tls_door.h"
+#include "os/text.h"
 #include "server/serve.h"
-#include "server/settings.h"
-#include "server/text.h"
-#include "server/tls_door.h"
-#include "server/users_file.h"
 
 #include <limits.h>
 #include <string.h>

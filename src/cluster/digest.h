@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "cluster/message.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 
 #include <stdbool.h>
 #include <stdint.h>

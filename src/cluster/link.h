@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* link: a connection between two nodes as the core sees it: numbered, ordered, reliable while it lasts, and able to
- * break at any byte. Two implementations: TCP over libuv (server/links.c), and the simulator's network.
+ * break at any byte. Two implementations: TCP over libuv (net/links.c), and the simulator's network.
  *
  * The core never calls a link. It hands out actions (connect, send, close), and hears of events (up, bytes, sent,
  * down); see node.h. Numbers are never used twice: the ones that the core dials are odd, those that come in are even.

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "cluster/link.h"
-#include "count/trail.h"
+#include "crdt/trail.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -43,8 +43,8 @@ struct digest_item {
     struct id128 replica;
     uint64_t known, durable;
     uint64_t nonce;         /* of the boot that wrote seq known */
-    uint64_t firm, pledged; /* see count/trail.h; not above known */
-    uint64_t print;         /* of the entries, see count/replicas.h */
+    uint64_t firm, pledged; /* see crdt/trail.h; not above known */
+    uint64_t print;         /* of the entries, see crdt/replicas.h */
 };
 #define DIGEST_ITEM_BYTES 64u
 /* whole: what is not named is not known. Else only changes since the last digest on this link. */

@@ -8,7 +8,7 @@
 #define QUIPU_CLUSTER_RECENT_H
 
 #include "base/err.h"
-#include "count/keyspace.h"
+#include "keyspace/keyspace.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,9 +2,9 @@
 #include "cluster/sweep.h"
 
 #include "base/alloc.h"
-#include "count/block.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #define PLACES_AHEAD 16u
 #define RUN_PLACES 4096u /* sorted in well under a millisecond */
@@ -187,8 +187,8 @@ static enum err gather(struct sweep *s, struct gathered *g, uint64_t seq, cell_r
 }
 
 /* All members have heard of it, and some have let go of it. Who has an older one instead finds that out by itself
- * (node/behind.c). It may have been made up there, and its seq be another counter's. One beside which older versions
- * are kept is not gone anywhere: if the boot is split off they are there again. */
+ * (node/replication/behind.c). It may have been made up there, and its seq be another counter's. One beside which older
+ * versions are kept is not gone anywhere: if the boot is split off they are there again. */
 static bool is_gone_elsewhere(const struct sweep *s, const struct sweep_want *want, const struct share *share,
                               uint32_t older_count)
 {

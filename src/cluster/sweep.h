@@ -15,7 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "count/keyspace.h"
+#include "keyspace/keyspace.h"
 
 #include <stdbool.h>
 #include <stdint.h>

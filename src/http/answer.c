@@ -2,7 +2,7 @@
 #include "http/answer.h"
 
 #include "http/json.h"
-#include "http/pages.h"
+#include "http/routes/pages.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,12 +3,12 @@
 #ifndef QUIPU_HTTP_EXCHANGE_H
 #define QUIPU_HTTP_EXCHANGE_H
 
+#include "command/service.h"
 #include "http/answer.h"
 #include "http/json.h"
 #include "http/request.h"
 #include "http/session.h"
 #include "http/site.h"
-#include "node/service.h"
 
 #include <stdbool.h>
 

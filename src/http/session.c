@@ -7,13 +7,13 @@
 #include "http/session.h"
 
 #include "base/alloc.h"
-#include "http/backup.h"
 #include "http/credentials.h"
 #include "http/exchange.h"
 #include "http/grammar.h"
 #include "http/habit.h"
 #include "http/router.h"
-#include "http/watch.h"
+#include "http/routes/backup.h"
+#include "http/routes/watch.h"
 
 #define FEED_BYTES_MAX (64u << 10)  /* input of one call, about */
 #define FEED_OUT_BYTES (256u << 10) /* output of one call, about: an answer can be much longer than its request */

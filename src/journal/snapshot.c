@@ -5,8 +5,8 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
-#include "count/collector.h"
 #include "journal/state.h"
+#include "keyspace/collector.h"
 
 /* Blocks are handed over when they reach this size, so one with a longest name still fits in 64 KiB. */
 #define ENTRIES_BYTES (62u << 10)

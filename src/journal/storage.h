@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* storage: one directory of files, as the journal needs it. Two implementations: the file system (server/files.c), and
- * the simulator's disk, which can lose, tear and damage.
+/* storage: one directory of files, as the journal needs it. Two implementations: the file system (server/disk/files.c),
+ * and the simulator's disk, which can lose, tear and damage.
  *
  * Calls block. Those about one file or name come from one thread at a time, except that sync may run beside write.
  * Names are plain file names. Promises that recovery leans on:

@@ -10,10 +10,10 @@
  * grow with the load by themselves. A counter changed a million times between two appends costs one entry. */
 #include "base/alloc.h"
 #include "base/force.h"
-#include "count/keyspace_replica.h"
-#include "node/fork.h"
-#include "node/gossip.h"
+#include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
+#include "node/replication/fork.h"
+#include "node/replication/gossip.h"
 
 #define TRAIL_EACH_BYTES (8u << 10) /* more than a sector: no single one has all that tells where a boot began */
 #define TRAIL_AGAIN_BYTES (64u << 10)

@@ -4,8 +4,8 @@
 #define QUIPU_NODE_COMMIT_H
 
 #include "cluster/link.h"
-#include "count/block.h"
-#include "count/keyspace_replica.h"
+#include "crdt/block.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <stdbool.h>
 #include <stdint.h>

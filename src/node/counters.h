@@ -4,11 +4,11 @@
 #ifndef QUIPU_NODE_COUNTERS_H
 #define QUIPU_NODE_COUNTERS_H
 
-#include "count/block.h" /* NAME_BYTES_MAX */
-#include "count/feed.h"
-#include "count/keyspace.h"
-#include "count/keyspace_change.h"
-#include "count/keyspace_explain.h"
-#include "count/keyspace_list.h"
+#include "crdt/block.h" /* NAME_BYTES_MAX */
+#include "keyspace/feed.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/keyspace_explain.h"
+#include "keyspace/keyspace_list.h"
 
 #endif

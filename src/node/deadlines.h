@@ -5,7 +5,7 @@
 #ifndef QUIPU_NODE_DEADLINES_H
 #define QUIPU_NODE_DEADLINES_H
 
-#include "count/keyspace_replica.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <stdbool.h>
 

@@ -2,11 +2,11 @@
 /* identity: which replica this node is, what it knew before it stopped, and the records that say so.
  * docs/FORMATS.md has the records byte by byte. */
 #include "base/alloc.h"
-#include "count/keyspace_replica.h"
-#include "node/fork.h"
-#include "node/gossip.h"
+#include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
 #include "node/journal.h"
+#include "node/replication/fork.h"
+#include "node/replication/gossip.h"
 
 #define IDENTITY_VERSION 1u
 

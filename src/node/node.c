@@ -5,9 +5,9 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
-#include "node/fork.h"
-#include "node/gossip.h"
 #include "node/internal.h"
+#include "node/replication/fork.h"
+#include "node/replication/gossip.h"
 
 #define TICK_MS 100u
 #define TIDY_TICK_MS 10u /* while there is much to tidy: a node may forget as many counters as it makes */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "resp/counter.h"
+#include "resp/commands/counter.h"
 #include "resp/shared.h"
 
 static void on_turn(void *context)

@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/lock.h"
-#include "node/service.h"
+#include "command/service.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>

@@ -4,7 +4,7 @@
 #define QUIPU_RESP_HANDLER_H
 
 #include "base/bytes.h"
-#include "node/service.h"
+#include "command/service.h"
 #include "resp/chore.h"
 #include "resp/clients.h"
 #include "resp/parser.h"

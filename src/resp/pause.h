@@ -4,7 +4,7 @@
 #define QUIPU_RESP_PAUSE_H
 
 #include "access/users.h"
-#include "node/service.h"
+#include "command/service.h"
 #include "resp/session.h"
 
 #include <stdbool.h>

@@ -8,9 +8,9 @@
 
 #include "base/alloc.h"
 #include "node/counters.h"
-#include "resp/ears.h"
+#include "resp/commands/ears.h"
+#include "resp/commands/login.h"
 #include "resp/handler.h"
-#include "resp/login.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "node/service.h"
+#include "command/service.h"
 
 struct resp_session;
 

@@ -6,7 +6,7 @@
 #include "access/access.h"
 #include "resp/audience.h"
 #include "resp/clients.h"
-#include "resp/slowlog.h"
+#include "resp/commands/slowlog.h"
 #include "resp/tally.h"
 
 struct resp_shared {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/sieve.h"
 
-#include "resp/counter.h"
-#include "resp/glob.h"
+#include "command/glob.h"
+#include "resp/commands/counter.h"
 
 #define PORTION_MAX 256u
 #define PORTION_PATTERN_BYTES 512u /* of all patterns that a portion's names are held against */

@@ -2,7 +2,7 @@
 #include "resp/transaction.h"
 
 #include "base/alloc.h"
-#include "resp/counter.h"
+#include "resp/commands/counter.h"
 
 struct kept {
     const struct command *command, *run; /* as in a request; and what to call, which may be a subcommand */

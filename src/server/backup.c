@@ -2,9 +2,9 @@
 #include "server/backup.h"
 
 #include "base/alloc.h"
-#include "server/archive.h"
-#include "server/clock.h"
-#include "server/log.h"
+#include "os/clock.h"
+#include "os/log.h"
+#include "server/disk/archive.h"
 #include "server/service.h"
 
 struct backup {

@@ -9,7 +9,7 @@
 #define QUIPU_SERVER_BACKUP_H
 
 #include "base/err.h"
-#include "node/service.h"
+#include "command/service.h"
 
 #include <uv.h>
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/boot.h"
 
-#include "server/entropy.h"
-#include "server/inspect.h"
-#include "server/log.h"
+#include "os/entropy.h"
+#include "os/log.h"
+#include "server/disk/inspect.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -3,10 +3,10 @@
 #ifndef QUIPU_SERVER_BOOT_H
 #define QUIPU_SERVER_BOOT_H
 
+#include "config/settings.h"
 #include "node/journal.h"
 #include "node/node.h"
-#include "server/files.h"
-#include "server/settings.h"
+#include "server/disk/files.h"
 
 #define BOOT_ERROR_BYTES 4096
 

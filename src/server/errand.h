@@ -7,7 +7,7 @@
 #define QUIPU_SERVER_ERRAND_H
 
 #include "base/err.h"
-#include "node/service.h"
+#include "command/service.h"
 #include "server/replica.h"
 
 #include <uv.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/notices.h"
 
-#include "server/log.h"
+#include "os/log.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,10 +2,10 @@
 #include "server/replica.h"
 
 #include "base/alloc.h"
-#include "server/clock.h"
-#include "server/links.h"
-#include "server/log.h"
-#include "server/names.h"
+#include "net/links.h"
+#include "net/names.h"
+#include "os/clock.h"
+#include "os/log.h"
 #include "server/notices.h"
 #include "server/views.h"
 

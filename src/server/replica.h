@@ -19,9 +19,9 @@
 #ifndef QUIPU_SERVER_REPLICA_H
 #define QUIPU_SERVER_REPLICA_H
 
+#include "net/tls_door.h"
 #include "node/node.h"
-#include "server/keeper.h"
-#include "server/tls_door.h"
+#include "server/disk/keeper.h"
 
 struct replica;
 

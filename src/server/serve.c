@@ -12,16 +12,16 @@
 #include "server/serve.h"
 
 #include "base/alloc.h"
+#include "net/discovery.h"
+#include "net/listener.h"
 #include "node/counters.h"
+#include "os/clock.h"
+#include "os/entropy.h"
+#include "os/log.h"
 #include "resp/shared.h"
 #include "server/boot.h"
-#include "server/clock.h"
-#include "server/discovery.h"
-#include "server/entropy.h"
-#include "server/listener.h"
-#include "server/log.h"
 #include "server/service.h"
-#include "server/stand_in.h"
+#include "server/worker/stand_in.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

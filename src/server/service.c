@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/service.h"
 
+#include "os/clock.h"
 #include "server/backup.h"
-#include "server/clock.h"
 #include "server/errand.h"
-#include "server/turns.h"
-#include "server/verifier.h"
+#include "server/worker/turns.h"
+#include "server/worker/verifier.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service: node/service.h for the sessions of this process. `server` in its calls is a struct server, `worker` a struct
- * worker. Any thread. */
+/* service: command/service.h for the sessions of this process. `server` in its calls is a struct server, `worker` a
+ * struct worker. Any thread. */
 #ifndef QUIPU_SERVER_SERVICE_H
 #define QUIPU_SERVER_SERVICE_H
 
 #include "access/access.h"
+#include "command/service.h"
+#include "config/settings.h"
 #include "http/site.h"
-#include "node/service.h"
-#include "server/keeper.h"
-#include "server/logins.h"
+#include "server/disk/keeper.h"
 #include "server/replica.h"
-#include "server/settings.h"
-#include "server/worker.h"
+#include "server/worker/logins.h"
+#include "server/worker/worker.h"
 
 /* The threads of the process and what they share. Made and taken apart by serve.c; does not change in between. */
 struct server {

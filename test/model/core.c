@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One counter in one keyspace, as a library for core.py. */
-#include "count/keyspace_change.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include "base/alloc.h"
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What src/http/openapi.json promises, held against the answers that tests get. http_client.py asks for every one."""
+"""What src/http/routes/openapi.json promises, held against the answers that tests get. http_client.py asks for every one."""
 import json
 import re
 from pathlib import Path
@@ -7,7 +7,7 @@ from typing import Any, Iterator, NamedTuple, Optional
 
 import jsonschema
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "src" / "http" / "openapi.json"
+DOCUMENT = Path(__file__).resolve().parents[2] / "src" / "http" / "routes" / "openapi.json"
 METHODS = ("get", "put", "post", "delete")
 # What `default` stands for: any request can be told this, and no route has to say so.
 ANY_REQUEST = {400, 401, 403, 411, 413, 414, 415, 417, 429, 431, 501, 505}

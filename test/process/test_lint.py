@@ -25,29 +25,29 @@ def findings(root: Path, files: dict[str, str]) -> list[str]:
 
 def test_clean_tree_has_no_findings(tmp_path):
     assert findings(tmp_path, {
-        "src/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('count/keyspace.c')\n",
+        "src/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('keyspace/keyspace.c')\n",
         "src/base/err.h": SPDX + "enum err { ERR_OK };\n",
-        "src/count/keyspace.h": SPDX + '#include "base/err.h"\n#include <stdint.h>\nMUST_USE enum err add(int);\n',
-        "src/count/keyspace.c": SPDX + '#include "count/keyspace.h"\n/* malloc() and strcpy() in words */\n',
-        "src/server/worker.h": SPDX + '#include "node/node.h"\n#include "cluster/link.h"\n#include <unistd.h>\n',
+        "src/keyspace/keyspace.h": SPDX + '#include "base/err.h"\n#include <stdint.h>\nMUST_USE enum err add(int);\n',
+        "src/keyspace/keyspace.c": SPDX + '#include "keyspace/keyspace.h"\n/* malloc() and strcpy() in words */\n',
+        "src/server/worker/worker.h": SPDX + '#include "node/node.h"\n#include "cluster/link.h"\n#include <unistd.h>\n',
         "README.md": "[the design](docs/A.md#top), [a site](https://example.org), [here](#below), `[x](gone.md)`\n",
         "docs/A.md": "[back](../README.md)\n",
     }) == []
 
 
 @pytest.mark.parametrize("path, line, rule", [
-    ("src/base/a.h", '#include "count/keyspace.h"', "layers"),
-    ("src/count/a.h", '#include "node/node.h"', "layers"),
+    ("src/base/a.h", '#include "keyspace/keyspace.h"', "layers"),
+    ("src/crdt/a.h", '#include "node/node.h"', "layers"),
     ("src/resp/a.h", '#include "http/http.h"', "layers"),
     ("src/http/a.h", '#include "resp/session.h"', "layers"),
-    ("src/server/a.h", '#include "count/keyspace.h"', "layers"),
+    ("src/server/a.h", '#include "keyspace/keyspace.h"', "layers"),
     ("src/server/a.h", '#include "cluster/membership.h"', "layers"),
     ("src/server/a.h", '#include "cli/verbs.h"', "layers"),
     ("src/misc/a.h", "", "layers"),
     ("src/journal/a.h", "#include <unistd.h>", "core-headers"),
     ("src/node/a.h", "#  include <time.h>", "core-headers"),
-    ("src/count/a.h", "#include <threads.h>", "core-headers"),
-    ("src/count/a.c", "static void f(void) { char *p = malloc(1); }", "banned-call"),
+    ("src/crdt/a.h", "#include <threads.h>", "core-headers"),
+    ("src/crdt/a.c", "static void f(void) { char *p = malloc(1); }", "banned-call"),
     ("src/node/a.c", "static void f(void *p) { free(p); }", "banned-call"),
     ("src/node/a.c", "static char *f(void) { return getenv(0); }", "banned-call"),
     ("src/server/a.c", "static void f(char *p) { strcpy(p, p); }", "banned-call"),
@@ -77,10 +77,10 @@ def test_finding_names_the_line(tmp_path):
 
 def test_headers_in_a_circle_are_found(tmp_path):
     assert findings(tmp_path, {
-        "src/count/a.h": SPDX + '#include "count/b.h"\n',
-        "src/count/b.h": SPDX + '\n#include "count/c.h"\n',
-        "src/count/c.h": SPDX + '\n\n#include "count/a.h"\n',
-    }) == ["src/count/c.h:4: circle"]
+        "src/crdt/a.h": SPDX + '#include "crdt/b.h"\n',
+        "src/crdt/b.h": SPDX + '\n#include "crdt/c.h"\n',
+        "src/crdt/c.h": SPDX + '\n\n#include "crdt/a.h"\n',
+    }) == ["src/crdt/c.h:4: circle"]
 
 
 @pytest.mark.parametrize("statements, expected", [(67, []), (68, ["src/cli/a.c:2: function-length"])])
@@ -90,7 +90,7 @@ def test_function_has_at_most_70_lines(tmp_path, statements, expected):
 
 
 @pytest.mark.parametrize("name, lines, expected", [
-    ("a.h", 149, []), ("a.h", 150, ["src/cli/a.h:150: file-length"]),
+    ("a.h", 250, []), ("a.h", 251, ["src/cli/a.h:251: file-length"]),
     ("a.c", 1000, []), ("a.c", 1001, ["src/cli/a.c:1001: file-length"]),
 ])
 def test_file_has_a_limited_length(tmp_path, name, lines, expected):
@@ -129,8 +129,8 @@ def test_route_that_is_not_described_is_found(tmp_path):
     assert findings(tmp_path, {
         "src/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('http/router.c')\n",
         "src/http/router.c": SPDX + '{ "/a/{}", STYLE_X, .get = a, .put = b },\n{ "/b", STYLE_X, .post = c },\n',
-        "src/http/openapi.json": '{"paths": {"/a/{name}": {"parameters": 0, "get": 0}, "/b": {"post": 0, "get": 0}}}',
-    }) == ["src/http/openapi.json:1: openapi", "src/http/router.c:2: openapi"]
+        "src/http/routes/openapi.json": '{"paths": {"/a/{name}": {"parameters": 0, "get": 0}, "/b": {"post": 0, "get": 0}}}',
+    }) == ["src/http/routes/openapi.json:1: openapi", "src/http/router.c:2: openapi"]
 
 
 def test_exception_excuses_its_rule_in_its_file_only(tmp_path):

@@ -24,7 +24,7 @@ def test_histories_agree_with_the_oracle(arguments):
 def test_the_keyspace_agrees_with_the_model(tmp_path):
     """The C code goes through the histories of deadlines beside the model."""
     root, library = MODELS.parents[1], tmp_path / "core.so"
-    parts = [MODELS / "core.c", *(root / "src" / "count").glob("*.c"),
+    parts = [MODELS / "core.c", *(root / "src" / "crdt").glob("*.c"), *(root / "src" / "keyspace").rglob("*.c"),
              *(root / "src" / "base" / f"{name}.c" for name in ("alloc", "bytes", "err", "lock", "random"))]
     subprocess.run(["cc", "-shared", "-fPIC", "-std=gnu17", f"-I{root / 'src'}", f"-I{root}", "-o", library, *parts],
                    check=True)

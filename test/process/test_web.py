@@ -40,8 +40,8 @@ def test_page_is_what_its_source_gives(tmp_path):
     subprocess.run([modules / ".bin" / "tsc"], cwd=ROOT / "web", check=True)
     subprocess.run([NODE_JS, ROOT / "web" / "build.js", made], check=True,
                    env=clean_environment({"NODE_PATH": str(modules)}))
-    served = (ROOT / "src" / "http" / "dashboard.html").read_bytes()
-    assert made.read_bytes() == served, "run ./dev web, and commit src/http/dashboard.html with its source"
+    served = (ROOT / "src" / "http" / "routes" / "dashboard.html").read_bytes()
+    assert made.read_bytes() == served, "run ./dev web, and commit src/http/routes/dashboard.html with its source"
     assert len(served) < 60_000
 
 

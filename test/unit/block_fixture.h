@@ -5,8 +5,8 @@
 
 #include "testing.h"
 
-#include "count/block.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
 
 static inline struct id128 id_filled(uint8_t byte)
 {

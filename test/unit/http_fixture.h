@@ -3,8 +3,8 @@
 #ifndef QUIPU_TEST_UNIT_HTTP_FIXTURE_H
 #define QUIPU_TEST_UNIT_HTTP_FIXTURE_H
 
+#include "command/herald.h"
 #include "http/site.h"
-#include "node/herald.h"
 #include "test/unit/http_ops.h"
 
 static inline void world_init(struct world *w)

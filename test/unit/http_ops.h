@@ -4,9 +4,9 @@
 #define QUIPU_TEST_UNIT_HTTP_OPS_H
 
 #include "base/random.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "http/session.h"
+#include "keyspace/merge/keyspace_replica.h"
 #include "test/unit/order_fixture.h"
 
 struct world {

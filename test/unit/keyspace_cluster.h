@@ -7,10 +7,10 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "count/keyspace_change.h"
-#include "count/keyspace_replica.h"
-#include "count/keyspace_tidy.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/merge/keyspace_tidy.h"
 
 #define NODES_MAX 4u
 #define BLOCKS_MAX 256u

@@ -5,9 +5,9 @@
 
 #include "testing.h"
 
-#include "count/block.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #define REPLICAS 4 /* index 1 is this node's own */
 #define OWN 1u

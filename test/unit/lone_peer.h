@@ -3,7 +3,7 @@
 #ifndef QUIPU_TEST_UNIT_LONE_PEER_H
 #define QUIPU_TEST_UNIT_LONE_PEER_H
 
-#include "count/block.h"
+#include "crdt/block.h"
 #include "test/unit/lone_node.h"
 
 #include <stdio.h>

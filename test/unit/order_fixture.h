@@ -3,7 +3,7 @@
 #ifndef QUIPU_TEST_UNIT_ORDER_FIXTURE_H
 #define QUIPU_TEST_UNIT_ORDER_FIXTURE_H
 
-#include "node/service.h"
+#include "command/service.h"
 
 #include <stdlib.h>
 

@@ -10,8 +10,8 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "count/keyspace_change.h"
 #include "journal/journal.h"
+#include "keyspace/keyspace_change.h"
 #include "node/node.h"
 #include "sim/disk.h"
 

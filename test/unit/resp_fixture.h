@@ -5,9 +5,9 @@
 #define QUIPU_TEST_UNIT_RESP_FIXTURE_H
 
 #include "base/random.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
-#include "node/herald.h"
+#include "command/herald.h"
+#include "crdt/replicas.h"
+#include "keyspace/merge/keyspace_replica.h"
 #include "resp/session.h"
 #include "resp/shared.h"
 #include "test/unit/order_fixture.h"

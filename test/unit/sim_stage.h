@@ -5,7 +5,7 @@
 
 #include "test/unit/testing.h"
 
-#include "count/keyspace_change.h"
+#include "keyspace/keyspace_change.h"
 #include "node/internal.h"
 #include "sim/bulk.h"
 #include "sim/sim.h"

@@ -3,9 +3,9 @@
  * one, boot Y 4 on the other. A has heard of X and deletes the counter. Then one of the boots gives way, or both do. */
 #include "keyspace_fixture.h"
 
-#include "count/feed.h"
-#include "count/keyspace_change.h"
-#include "count/keyspace_tidy.h"
+#include "keyspace/feed.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_tidy.h"
 
 #define A 3u
 #define B 2u

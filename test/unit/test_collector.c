@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "testing.h"
 
-#include "count/block.h"
-#include "count/collector.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "keyspace/collector.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <stdio.h>
 

@@ -5,10 +5,10 @@
 #include "testing.h"
 
 #include "base/alloc.h"
-#include "count/feed.h"
 #include "http/site.h"
-#include "server/connection_private.h"
-#include "server/turns.h"
+#include "keyspace/feed.h"
+#include "server/worker/connection_private.h"
+#include "server/worker/turns.h"
 
 #include <unistd.h>
 

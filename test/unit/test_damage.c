@@ -5,8 +5,8 @@
 #define _GNU_SOURCE
 #include "damage_stage.h"
 
-#include "count/block.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
 #include "journal/segment.h"
 #include "sim/sim.h"
 

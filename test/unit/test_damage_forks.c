@@ -2,7 +2,7 @@
 /* Journals of disks that were copied or put back: what is read from them says which history it is of. */
 #include "damage_stage.h"
 
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 
 /* Both nodes run on copies of the first one's disk, and count on without having met. */
 static void count_on_copies(struct pair *p, uint32_t nth)

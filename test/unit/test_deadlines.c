@@ -3,7 +3,7 @@
  * histories has once lost or locked something; test/model/expiry.py draws more of them. */
 #include "keyspace_cluster.h"
 
-#include "count/keyspace_shard.h"
+#include "keyspace/store/keyspace_shard.h"
 
 #define ADD(n) ((struct change){ .kind = CHANGE_ADD, .amount = (n), .lower = INT64_MIN, .upper = INT64_MAX })
 #define EXPIRE(ms) ((struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = (ms) })

@@ -2,9 +2,9 @@
 #include "testing.h"
 
 #include "cluster/link.h"
-#include "server/beacon.h"
-#include "server/discovery.h"
-#include "server/log.h"
+#include "net/beacon.h"
+#include "net/discovery.h"
+#include "os/log.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

@@ -4,9 +4,9 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "count/entry.h"
-#include "count/replicas.h"
-#include "count/reset.h"
+#include "crdt/entry.h"
+#include "crdt/replicas.h"
+#include "crdt/reset.h"
 
 #include <stdio.h>
 

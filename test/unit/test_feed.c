@@ -2,8 +2,8 @@
 /* The feed, what goes into it, and the heralds that read it out. Run it under ThreadSanitizer too. */
 #include "keyspace_fixture.h"
 
-#include "count/keyspace_change.h"
-#include "node/herald.h"
+#include "command/herald.h"
+#include "keyspace/keyspace_change.h"
 
 #include <pthread.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #include "testing.h"
 
 #include "journal/journal.h"
-#include "server/files.h"
+#include "server/disk/files.h"
 
 #include <errno.h>
 #include <fcntl.h>

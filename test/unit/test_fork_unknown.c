@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One history, of which one node does not know who wrote it (nonce 0: node/salvage.h, 6), or knows it wrong. That never
- * becomes two. */
+/* One history, of which one node does not know who wrote it (nonce 0: node/replication/salvage.h, 6), or knows it
+ * wrong. That never becomes two. */
 #include "fork_stage.h"
 
 /* good:1 knows who wrote what. */

@@ -3,7 +3,7 @@
  * that. */
 #include "protocol_stage.h"
 
-#include "count/feed.h"
+#include "keyspace/feed.h"
 
 #define NAMES 300u /* of a commit that is worth its heads */
 

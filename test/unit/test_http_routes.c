@@ -3,7 +3,7 @@
 #include "test_http_expect.h"
 
 #include "http/json.h"
-#include "http/pages.h"
+#include "http/routes/pages.h"
 
 #define REFUSED(status, error) status " {\"success\":false,\"error\":\"" error "\"}\n"
 

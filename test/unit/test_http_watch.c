@@ -3,7 +3,7 @@
 #include "test_http_world.h"
 
 #include "access_fixture.h"
-#include "count/feed.h"
+#include "keyspace/feed.h"
 
 #define HOST "Host: localhost:8000\r\n"
 

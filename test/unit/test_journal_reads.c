@@ -3,10 +3,10 @@
  * nothing; a large snapshot is read through its window; a journal on nothing begins anew each time. */
 #include "journal_world.h"
 
-#include "count/keyspace.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 #include "journal/nowhere.h"
 #include "journal/state.h"
+#include "keyspace/keyspace.h"
 
 /* A storage on which the nth question fails; all else goes to the disk behind it. */
 struct unreadable {

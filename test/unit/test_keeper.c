@@ -3,7 +3,7 @@
 #include "testing.h"
 
 #include "base/alloc.h"
-#include "server/keeper.h"
+#include "server/disk/keeper.h"
 
 #include <uv.h>
 

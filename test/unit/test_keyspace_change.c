@@ -2,7 +2,7 @@
 /* What a change does and answers on one node. */
 #include "keyspace_fixture.h"
 
-#include "count/keyspace_change.h"
+#include "keyspace/keyspace_change.h"
 
 #include <stdio.h>
 

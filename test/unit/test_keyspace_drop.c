@@ -2,9 +2,9 @@
 /* Entries that may not stay after a hole in the journal. */
 #include "keyspace_fixture.h"
 
-#include "count/keyspace_change.h"
-#include "count/keyspace_drop.h"
-#include "count/keyspace_replica.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_drop.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <stdio.h>
 

@@ -6,8 +6,8 @@
 #include "keyspace_cluster.h"
 
 #include "base/force.h"
-#include "count/keyspace_form.h"
-#include "count/keyspace_shard.h"
+#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/keyspace_shard.h"
 
 #define HISTORIES 2500
 #define NAMES 3u

@@ -2,9 +2,9 @@
 /* Lists of counters, read in parts while others write, and what a value is made of. */
 #include "keyspace_fixture.h"
 
-#include "count/keyspace_change.h"
-#include "count/keyspace_explain.h"
-#include "count/keyspace_list.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/keyspace_explain.h"
+#include "keyspace/keyspace_list.h"
 
 #include <stdio.h>
 

@@ -4,8 +4,8 @@
 #include "keyspace_fixture.h"
 
 #include "base/random.h"
-#include "count/keyspace_replica.h"
-#include "count/reset.h"
+#include "crdt/reset.h"
+#include "keyspace/merge/keyspace_replica.h"
 
 #include <stdio.h>
 

@@ -2,7 +2,7 @@
 /* The keyspace when memory runs out, at every point where that can be. */
 #include "keyspace_fixture.h"
 
-#include "count/keyspace_change.h"
+#include "keyspace/keyspace_change.h"
 
 #include <stdio.h>
 

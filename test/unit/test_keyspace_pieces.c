@@ -4,9 +4,9 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
-#include "count/keyspace_change.h"
-#include "count/keyspace_piece.h"
-#include "count/keyspace_shard.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_piece.h"
+#include "keyspace/store/keyspace_shard.h"
 
 #include <pthread.h>
 #include <stdio.h>

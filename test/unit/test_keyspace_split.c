@@ -5,8 +5,8 @@
 #include "keyspace_fixture.h"
 
 #include "base/random.h"
-#include "count/collector.h"
-#include "count/keyspace_change.h"
+#include "keyspace/collector.h"
+#include "keyspace/keyspace_change.h"
 
 #include <stdio.h>
 

@@ -5,9 +5,9 @@
 #include "keyspace_fixture.h"
 
 #include "base/random.h"
-#include "count/keyspace_change.h"
-#include "count/keyspace_replica.h"
-#include "count/keyspace_shard.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/store/keyspace_shard.h"
 
 #include <pthread.h>
 #include <sched.h>

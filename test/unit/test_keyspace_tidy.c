@@ -2,10 +2,10 @@
 /* What resets leave behind goes once it is known everywhere; test_keyspace_resets.c has random histories of it. */
 #include "keyspace_fixture.h"
 
-#include "count/feed.h"
-#include "count/keyspace_change.h"
-#include "count/keyspace_list.h"
-#include "count/keyspace_tidy.h"
+#include "keyspace/feed.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/keyspace_list.h"
+#include "keyspace/merge/keyspace_tidy.h"
 
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "testing.h"
 
-#include "server/log.h"
+#include "os/log.h"
 
 #include <fcntl.h>
 #include <poll.h>

@@ -3,7 +3,7 @@
 #include "testing.h"
 
 #include "access_fixture.h"
-#include "server/logins.h"
+#include "server/worker/logins.h"
 
 #define AT_ONCE 500u /* the loop cannot be so late that the threads run out of them */
 #define KNOWN_MAX 5000u

@@ -2,7 +2,7 @@
 /* Who makes a worker pause, and who does not. */
 #include "testing.h"
 
-#include "server/moderation.h"
+#include "server/worker/moderation.h"
 
 #define CLIENTS_MAX 1000u
 #define TURNS 1000u

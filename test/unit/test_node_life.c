@@ -3,8 +3,8 @@
  * others while its own disk keeps it busy. */
 #include "protocol_stage.h"
 
-#include "count/keyspace_change.h"
 #include "journal/journal.h"
+#include "keyspace/keyspace_change.h"
 
 static void test_options_that_make_no_sense_are_refused(void **state)
 {

@@ -3,7 +3,7 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "count/keyspace_older.h"
+#include "keyspace/store/keyspace_older.h"
 
 #include <stdio.h>
 

@@ -2,7 +2,7 @@
 /* A whole snapshot in made-up time, beside a journal that grows at one rate. */
 #include "testing.h"
 
-#include "server/pace.h"
+#include "server/disk/pace.h"
 
 #define PIECES UINT64_C(1000)
 #define PIECE_NS UINT64_C(250000)

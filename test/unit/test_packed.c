@@ -3,8 +3,8 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "count/keyspace_packed.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
+#include "keyspace/store/keyspace_packed.h"
 
 #include <string.h>
 

@@ -4,9 +4,9 @@
 
 #include "base/random.h"
 #include "cluster/message.h"
-#include "count/replicas.h"
-#include "node/fork.h"
+#include "crdt/replicas.h"
 #include "node/internal.h"
+#include "node/replication/fork.h"
 
 static struct stats stats;
 

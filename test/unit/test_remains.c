@@ -2,7 +2,7 @@
 /* A removed file shrinks, but none that anybody can still read. */
 #include "testing.h"
 
-#include "server/remains.h"
+#include "server/disk/remains.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>

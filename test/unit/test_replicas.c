@@ -2,7 +2,7 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "count/replicas.h"
+#include "crdt/replicas.h"
 
 #include <pthread.h>
 

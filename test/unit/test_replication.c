@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "protocol_stage.h"
 
-#include "count/keyspace_change.h"
+#include "keyspace/keyspace_change.h"
 
 #define DEAD 9u
 #define NONCE 0x909u

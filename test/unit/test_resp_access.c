@@ -3,7 +3,7 @@
 #include "resp_talk.h"
 
 #include "access_fixture.h"
-#include "resp/login.h"
+#include "resp/commands/login.h"
 
 #include <stdio.h>
 

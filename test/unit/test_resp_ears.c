@@ -3,8 +3,8 @@
  * in test_feed.c; test_same_as_redis.py compares all of it with Redis. */
 #include "resp_talk.h"
 
-#include "count/feed.h"
-#include "resp/notify.h"
+#include "keyspace/feed.h"
+#include "resp/commands/notify.h"
 
 #include <stdio.h>
 

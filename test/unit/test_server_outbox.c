@@ -3,10 +3,10 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "server/histogram.h"
+#include "net/sniff.h"
+#include "os/histogram.h"
 #include "server/notices.h"
-#include "server/outbox.h"
-#include "server/sniff.h"
+#include "server/worker/outbox.h"
 
 static void say(struct outbox *o, const char *text, uint64_t commit, uint64_t released)
 {

@@ -5,9 +5,9 @@
 #include "testing.h"
 
 #include "access_fixture.h"
+#include "config/settings.h"
+#include "net/tls_door.h"
 #include "server/serve.h"
-#include "server/settings.h"
-#include "server/tls_door.h"
 #include "tls_fixture.h"
 
 #include <arpa/inet.h>

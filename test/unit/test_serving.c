@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Several workers serve clients, and now and then one wants to be alone. ThreadSanitizer sees it, too. */
-#include "server/serving.h"
+#include "server/worker/serving.h"
 #include "testing.h"
 
 #include <uv.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "testing.h"
 
-#include "server/settings.h"
-#include "server/text.h"
+#include "config/settings.h"
+#include "os/text.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
-#include "count/keyspace_change.h"
-#include "count/keyspace_shard.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/store/keyspace_shard.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -3,11 +3,11 @@
  * each must be between what was synced and what was added. */
 #include "testing.h"
 
-#include "count/block.h"
-#include "count/keyspace_replica.h"
-#include "count/replicas.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
 #include "journal/journal.h"
 #include "journal/segment.h"
+#include "keyspace/merge/keyspace_replica.h"
 #include "sim/disk.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
 /* A loop is run by another thread while its own is away. Run it under ThreadSanitizer too. */
 #include "testing.h"
 
-#include "server/stand_in.h"
+#include "server/worker/stand_in.h"
 
 #include <sched.h>
 #include <stdatomic.h>

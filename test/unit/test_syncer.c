@@ -2,7 +2,7 @@
 /* What is asked for is synced, and not more often than the period allows. Run it under ThreadSanitizer too. */
 #include "testing.h"
 
-#include "server/syncer.h"
+#include "server/disk/syncer.h"
 
 #include <sched.h>
 #include <stdatomic.h>

@@ -2,7 +2,7 @@
 /* Heads of tar archives. That tar programs agree is shown by the process tests, with Python's. */
 #include "testing.h"
 
-#include "server/tar.h"
+#include "os/tar.h"
 
 static void test_head_and_back(void **state)
 {

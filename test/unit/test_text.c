@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "testing.h"
 
-#include "server/text.h"
+#include "os/text.h"
 
 /* What is shown of bytes that end at an unmapped page. */
 static const char *shown(struct bytes text)

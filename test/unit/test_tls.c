@@ -2,7 +2,7 @@
 /* Two ends of a session in memory, and what strangers may send to one. */
 #include "testing.h"
 
-#include "server/tls.h"
+#include "net/tls.h"
 #include "tls_fixture.h"
 
 #include <errno.h>

@@ -3,7 +3,7 @@
 #include "testing.h"
 
 #include "base/random.h"
-#include "count/trail.h"
+#include "crdt/trail.h"
 
 #include <stdio.h>
 

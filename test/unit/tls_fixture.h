@@ -5,7 +5,7 @@
 
 #include "testing.h"
 
-#include "server/tls_keys.h"
+#include "net/tls_keys.h"
 
 #include <gnutls/x509.h>
 #include <stdio.h>

@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+base_sources = files(
+  'alloc.c',
+  'bytes.c',
+  'err.c',
+  'lock.c',
+  'random.c',
+)
+
+# Only in the simulator's build of the core.
+force_sources = files('force.c')

@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verb bench: how fast a node counts, and how soon the others show it. A member has all that was counted before a
+ * counter that it shows, since a node's entries come in their order. So one more increment tells when it has caught up.
+ */
+#include "cli/commands/bench.h"
+
+#include "cli/ask.h"
+#include "cli/commands/load.h"
+#include "cli/verbs.h"
+#include "os/clock.h"
+#include "os/text.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define LAG_COUNTER "quipu-bench:lag"
+#define LAG_PROBES 20u
+#define LAG_MS_MAX 60000u
+
+struct bench {
+    const struct options *o;
+    struct output *out;
+    struct load_options load;
+    struct load_result result;
+    bool keeps;
+    struct sheet members;
+    json_t *members_json;
+};
+
+/* Options */
+
+static const struct number_option {
+    const char *name;
+    uint64_t min, max, usual;
+} numbers[] = {
+    { "--connections", 1, 10000, 50 },
+    { "--pipeline", 1, 10000, 1 },
+    { "--counters", 1, 1000000000, 1000 },
+    { "--seconds", 1, 86400, 5 },
+};
+#define NUMBERS_COUNT (sizeof numbers / sizeof *numbers)
+
+/* *at: where the word stands; left at its value. False after a message. */
+static bool read_number(struct output *out, char **words, int *at, uint64_t values[static NUMBERS_COUNT])
+{
+    const char *word = words[*at];
+    char shown[72], *end = NULL;
+    for (size_t i = 0; i < NUMBERS_COUNT; i++) {
+        const size_t len = strlen(numbers[i].name);
+        if (strncmp(word, numbers[i].name, len) != 0 || (word[len] != '\0' && word[len] != '=')) continue;
+        const char *value = word[len] == '=' ? word + len + 1 : words[++*at];
+        if (value && value[0] >= '0' && value[0] <= '9') values[i] = strtoull(value, &end, 10);
+        if (end && *end == '\0' && values[i] >= numbers[i].min && values[i] <= numbers[i].max) return true;
+        text_show(bytes_of_text(value ? value : ""), shown, sizeof shown);
+        output_complain(out, "%s: \"%s\" is not understood; allowed: %" PRIu64 " to %" PRIu64, numbers[i].name, shown,
+                        numbers[i].min, numbers[i].max);
+        return false;
+    }
+    text_show(bytes_of_text(word), shown, sizeof shown);
+    output_complain(out, "%s is not understood; see quipu bench --help", shown);
+    return false;
+}
+
+static bool read_words(struct bench *b)
+{
+    uint64_t values[NUMBERS_COUNT];
+    for (size_t i = 0; i < NUMBERS_COUNT; i++) values[i] = numbers[i].usual;
+    for (int i = 0; i < b->o->words_count; i++) {
+        const char *word = b->o->words[i];
+        if (strcmp(word, "http") == 0)
+            b->load.protocol = LOAD_HTTP;
+        else if (strcmp(word, "resp") == 0)
+            b->load.protocol = LOAD_RESP;
+        else if (strcmp(word, "--keep") == 0)
+            b->keeps = true;
+        else if (!read_number(b->out, b->o->words, &i, values))
+            return false;
+    }
+    b->load.connections = (uint32_t)values[0];
+    b->load.pipeline = (uint32_t)values[1];
+    b->load.counters = values[2];
+    b->load.seconds = (uint32_t)values[3];
+    return true;
+}
+
+/* The load */
+
+static double a_second(const struct load_result *r)
+{
+    return r->took_us > 0 ? (double)r->counted * 1e6 / (double)r->took_us : 0;
+}
+
+static double percentile_ms(const struct load_result *r, double percent)
+{
+    const uint64_t us = histogram_percentile(&r->latency, percent); /* the end of a step, which may be above all */
+    return (double)(us < r->worst_us ? us : r->worst_us) / 1000;
+}
+
+static void show_progress(void *context, const struct load_result *so_far)
+{
+    const struct bench *b = context;
+    char text[128];
+    snprintf(text, sizeof text, "%" PRIu64 " of %u s: %.0f increments a second, p99 %.2f ms", so_far->took_us / 1000000,
+             b->load.seconds, a_second(so_far), percentile_ms(so_far, 99));
+    output_progress(text);
+}
+
+static bool run_load(struct bench *b, struct load_result *ret_result)
+{
+    struct failure failure;
+    enum err err = load_run(&b->load, ret_result, &failure);
+    output_progress(NULL);
+    if (err != ERR_OK) output_complain(b->out, "%s", err == ERR_IO ? failure.text : err_text(err));
+    return err == ERR_OK;
+}
+
+/* How soon others show it */
+
+static bool ask_value(struct bench *b, const struct endpoint *node, bool counts, int64_t *ret_value)
+{
+    bool missing = false;
+    const struct question q = { .node = node,
+                                .caller = &b->o->caller,
+                                .method = counts ? "POST" : "GET",
+                                .path = counts ? "/v1/counters/" LAG_COUNTER "/increment" : "/v1/counters/" LAG_COUNTER,
+                                .may_be_missing = !counts };
+    json_t *answer = ask(b->out, &q, &missing);
+    const bool is_there = answer && ask_integer(answer, "value", ret_value);
+    json_decref(answer);
+    if (missing) *ret_value = INT64_MIN;
+    return is_there || missing;
+}
+
+/* Counts once on the node that was asked, and looks at the member until that shows it; at most that long, since the
+ * looking takes time as well. False after a message. */
+static bool probe(struct bench *b, const struct endpoint *member, uint64_t *ret_us)
+{
+    int64_t wanted = 0, value = 0;
+    if (!ask_value(b, &b->o->node, true, &wanted)) return false;
+    const uint64_t began = clock_us();
+    do {
+        if (!ask_value(b, member, false, &value)) return false;
+        *ret_us = clock_us() - began;
+        if (value >= wanted) return true;
+    } while (*ret_us < LAG_MS_MAX * 1000);
+    output_complain(b->out, "%s has not caught up within %u s", member->text, LAG_MS_MAX / 1000);
+    return false;
+}
+
+static bool probe_member(struct bench *b, const char *node)
+{
+    struct endpoint member;
+    struct histogram lags = { 0 };
+    uint64_t caught_up = 0, lag = 0;
+    if (endpoint_parse(bytes_of_text(node), &member) != ERR_OK || !probe(b, &member, &caught_up)) return false;
+    for (uint32_t i = 0; i < LAG_PROBES; i++) {
+        if (!probe(b, &member, &lag)) return false;
+        histogram_add(&lags, lag);
+    }
+    const double caught_up_ms = (double)caught_up / 1000, median_ms = (double)histogram_percentile(&lags, 50) / 1000,
+                 most_ms = (double)histogram_percentile(&lags, 100) / 1000;
+    sheet_cell(&b->members, bytes_of_text(node), COLOUR_NONE);
+    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", caught_up_ms);
+    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", median_ms);
+    sheet_printf(&b->members, COLOUR_NONE, "%.1f ms", most_ms);
+    json_t *row = json_pack("{s:s,s:I,s:I,s:I}", "node", node, "caught_up_us", (json_int_t)caught_up, "visible_p50_us",
+                            (json_int_t)histogram_percentile(&lags, 50), "visible_max_us",
+                            (json_int_t)histogram_percentile(&lags, 100));
+    if (json_array_append_new(b->members_json, row) != 0) b->out->text.failed = true;
+    return true;
+}
+
+static bool probe_members(struct bench *b)
+{
+    bool missing = false, is_well = true;
+    const struct question q = { .node = &b->o->node, .caller = &b->o->caller, .method = "GET", .path = "/v1/cluster" };
+    json_t *cluster = ask(b->out, &q, &missing);
+    const char *self = ask_text(cluster, "node");
+    const json_t *members = json_object_get(cluster, "members");
+    for (size_t i = 0; is_well && self && i < json_array_size(members); i++) {
+        const char *node = ask_text(json_array_get(members, i), "node");
+        const char *state = ask_text(json_array_get(members, i), "state");
+        if (node && state && strcmp(node, self) != 0 && strcmp(state, "alive") == 0) is_well = probe_member(b, node);
+    }
+    if (cluster && !self) (void)ask_misfit(b->out, &b->o->node);
+    is_well &= self != NULL;
+    json_decref(cluster);
+    return is_well;
+}
+
+/* What came of it */
+
+static const struct {
+    const char *name;
+    double percent;
+} shares[] = { { "p50", 50 }, { "p90", 90 }, { "p99", 99 }, { "p99.9", 99.9 } };
+
+static void show_json(struct bench *b)
+{
+    const struct load_result *r = &b->result;
+    json_t *latency = json_object();
+    for (size_t i = 0; i < sizeof shares / sizeof *shares; i++) {
+        const json_int_t us = (json_int_t)(percentile_ms(r, shares[i].percent) * 1000);
+        if (json_object_set_new(latency, shares[i].name, json_integer(us)) != 0) b->out->text.failed = true;
+    }
+    if (json_object_set_new(latency, "max", json_integer((json_int_t)r->worst_us)) != 0) b->out->text.failed = true;
+    json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:o,s:O}", "protocol", b->load.protocol == LOAD_HTTP ? "http" : "resp",
+                            "increments", (json_int_t)r->counted, "refused", (json_int_t)r->refused, "per_second",
+                            (json_int_t)a_second(r), "latency_us", latency, "members", b->members_json);
+    if (all)
+        output_json(b->out, all);
+    else
+        b->out->text.failed = true;
+    json_decref(all);
+}
+
+static void show_table(struct bench *b)
+{
+    static const char *const titles[] = { "LATENCY", "MS" };
+    const struct load_result *r = &b->result;
+    struct sheet latency;
+    buffer_printf(&b->out->text,
+                  "%" PRIu64 " increments in %.1f s: %.0f a second, by %s over %u connections, %u at once, on %" PRIu64
+                  " counters\n",
+                  r->counted, (double)r->took_us / 1e6, a_second(r), b->load.protocol == LOAD_HTTP ? "HTTP" : "RESP",
+                  b->load.connections, b->load.pipeline, b->load.counters);
+    sheet_init(&latency, titles, sizeof titles / sizeof *titles);
+    for (size_t i = 0; i < sizeof shares / sizeof *shares; i++) {
+        sheet_cell(&latency, bytes_of_text(shares[i].name), COLOUR_NONE);
+        sheet_printf(&latency, COLOUR_NONE, "%.2f", percentile_ms(r, shares[i].percent));
+    }
+    sheet_cell(&latency, bytes_of_text("max"), COLOUR_NONE);
+    sheet_printf(&latency, COLOUR_NONE, "%.2f", (double)r->worst_us / 1000);
+    sheet_end(&latency, b->out);
+    if (json_array_size(b->members_json) > 0)
+        sheet_end(&b->members, b->out);
+    else
+        buffer_text(&b->out->text, "the node hears no other members\n");
+}
+
+/* False after a message. */
+static bool delete_all(struct bench *b)
+{
+    struct load_result deleted;
+    bool missing = false;
+    const struct question q = { .node = &b->o->node,
+                                .caller = &b->o->caller,
+                                .method = "DELETE",
+                                .path = "/v1/counters/" LAG_COUNTER,
+                                .may_be_missing = true };
+    b->load.deletes = true;
+    b->load.tick = NULL;
+    return run_load(b, &deleted) && (ask_done(b->out, &q, &missing) || missing);
+}
+
+int verb_bench(const struct options *o, struct output *out)
+{
+    static const char *const titles[] = { "MEMBER", "CAUGHT UP", "SHOWS ONE IN", "AT MOST" };
+    struct bench b = { .o = o, .out = out };
+    b.load = (struct load_options){ .node = &o->node, .authorization = o->caller.authorization, .context = &b };
+    if (!read_words(&b)) return EXIT_USAGE;
+    if (o->caller.tls) {
+        output_complain(out, "its connections do without TLS, so the node must take clients that do; leave --tls out");
+        return EXIT_USAGE;
+    }
+    b.load.tick = show_progress;
+    bool is_well = run_load(&b, &b.result);
+    b.members_json = json_array();
+    sheet_init(&b.members, titles, sizeof titles / sizeof *titles);
+    is_well = is_well && probe_members(&b);
+    if (is_well && o->json)
+        show_json(&b);
+    else if (is_well)
+        show_table(&b);
+    if (!is_well || o->json || json_array_size(b.members_json) == 0) sheet_release(&b.members);
+    json_decref(b.members_json);
+    if (b.result.refused > 0) {
+        char shown[128];
+        text_show(bytes_of_text(b.result.refusal), shown, sizeof shown);
+        output_complain(out, "%" PRIu64 " increments were refused, the first with: %s", b.result.refused, shown);
+    }
+    if (!b.keeps && is_well) is_well = delete_all(&b);
+    return is_well && b.result.refused == 0 ? EXIT_OK : EXIT_FAILED;
+}

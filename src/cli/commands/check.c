@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verb check, and what it says of a data directory. */
+#include "cli/commands/contents.h"
+#include "cli/verbs.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+int contents_complain(const struct output *out, const char *directory, const struct files *files,
+                      const struct contents *contents, enum err err)
+{
+    char text[INSPECT_TEXT_BYTES];
+    inspect_refusal_text(files, &contents->journal, err, text);
+    if (err == ERR_NOT_FOUND && !contents->journal.file[0]) (void)snprintf(text, sizeof text, "no journal is in it");
+    output_complain(out, "%s: %s", directory, text);
+    return EXIT_FAILED;
+}
+
+static void put_contents(struct output *out, const char *directory, const struct contents *contents)
+{
+    const struct journal_report *report = &contents->journal;
+    output_shown(out, bytes_of_text(directory));
+    buffer_printf(&out->text, ": %" PRIu64 " counters in %" PRIu64 " records of %" PRIu64 " bytes; cluster ",
+                  contents->counters, report->records, report->bytes);
+    output_shown(out, bytes_of_text(contents->cluster[0] ? contents->cluster : "unknown"));
+    buffer_text(&out->text, "\n");
+    if (report->torn_bytes > 0)
+        buffer_printf(&out->text,
+                      "an unfinished write of %" PRIu64 " bytes at the end, as a crash leaves it: no damage\n",
+                      report->torn_bytes);
+}
+
+void contents_put_holes(struct output *out, const struct journal_report *report)
+{
+    char text[INSPECT_TEXT_BYTES];
+    for (uint64_t i = 0; i < report->holes && i < JOURNAL_HOLES_MAX; i++) {
+        inspect_hole_text(&report->hole[i], text);
+        buffer_printf(&out->text, "%s\n", text);
+    }
+    if (report->holes > JOURNAL_HOLES_MAX)
+        buffer_printf(&out->text, "damaged: %" PRIu64 " more places\n", report->holes - JOURNAL_HOLES_MAX);
+}
+
+void contents_put_json(struct output *out, const struct contents *contents)
+{
+    const struct journal_report *report = &contents->journal;
+    json_t *holes = json_array();
+    for (uint64_t i = 0; i < report->holes && i < JOURNAL_HOLES_MAX; i++) {
+        const struct journal_hole *hole = &report->hole[i];
+        json_t *item = json_pack("{s:s,s:I,s:I}", "file", hole->file, "offset", (json_int_t)hole->offset, "bytes",
+                                 (json_int_t)hole->bytes);
+        if (json_array_append_new(holes, item) != 0) out->text.failed = true;
+    }
+    json_t *all = json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:O}", "cluster", contents->cluster, "counters",
+                            (json_int_t)contents->counters, "records", (json_int_t)report->records, "bytes",
+                            (json_int_t)report->bytes, "torn_bytes", (json_int_t)report->torn_bytes, "damaged_places",
+                            (json_int_t)report->holes, "holes", holes);
+    if (all)
+        output_json(out, all);
+    else
+        out->text.failed = true;
+    json_decref(all);
+    json_decref(holes);
+}
+
+int verb_check(const struct options *o, struct output *out)
+{
+    const char *directory = o->words[0];
+    struct files *files = NULL;
+    struct contents contents;
+    errno = 0;
+    enum err err = files_open_to_look(directory, &files);
+    if (err != ERR_OK) {
+        const char *what = err == ERR_LOCKED ? "a node uses it; stop that first" : NULL;
+        output_complain(out, "%s: %s", directory, what ? what : errno != 0 ? strerror(errno) : err_text(err));
+        return EXIT_FAILED;
+    }
+    err = inspect(files, &contents);
+    int status = contents.journal.holes > 0 ? EXIT_FAILED : EXIT_OK;
+    if (err != ERR_OK) {
+        status = contents_complain(out, directory, files, &contents, err);
+    } else if (o->json) {
+        contents_put_json(out, &contents);
+    } else {
+        put_contents(out, directory, &contents);
+        contents_put_holes(out, &contents.journal);
+    }
+    files_close(files);
+    return status;
+}

@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: Apache-2.0
+cli_sources += files(
+  'backup.c',
+  'bench.c',
+  'check.c',
+  'cluster.c',
+  'counters.c',
+  'import.c',
+  'list.c',
+  'load.c',
+  'restore.c',
+  'saving.c',
+  'top.c',
+  'verify.c',
+  'watch.c',
+)

@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The verb restore. Files get their names when all are on disk, those that are read last first: whenever that ends in
+ * the middle, what is missing shows, and no node takes a part for the whole. */
+#include "cli/commands/contents.h"
+#include "cli/commands/saving.h"
+#include "cli/verbs.h"
+#include "os/clock.h"
+#include "os/tar.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PART_BYTES (256u << 10)
+#define MARK_NAME "restored" FILES_UNFINISHED /* until it is known what the mark is to say */
+#define LOCK_NAME "lock"                      /* which a node leaves behind, also where it has written nothing */
+
+struct restored {
+    char name[STORAGE_NAME_MAX], unnamed[STORAGE_NAME_MAX];
+    bool is_named;
+};
+
+struct restoring {
+    const struct output *out;
+    const char *archive, *directory;
+    int fd; /* of the archive */
+    struct files *files;
+    struct storage storage;
+    struct buffer restored; /* struct restored after struct restored */
+    struct progress progress;
+    uint8_t part[PART_BYTES];
+};
+
+static struct restored *restored_at(const struct restoring *r, size_t index)
+{
+    return (struct restored *)(void *)r->restored.ptr + index;
+}
+
+static size_t restored_count(const struct restoring *r)
+{
+    return r->restored.len / sizeof(struct restored);
+}
+
+/* Always false. */
+static bool fail(const struct restoring *r, const char *what)
+{
+    output_complain(r->out, "%s: %s", r->archive, what);
+    return false;
+}
+
+static bool fail_disk(const struct restoring *r, enum err err)
+{
+    const int number = files_last_error(r->files);
+    output_complain(r->out, "%s: %s", r->directory, err == ERR_IO && number != 0 ? strerror(number) : err_text(err));
+    return false;
+}
+
+/* Reading */
+
+static bool read_exactly(struct restoring *r, size_t len)
+{
+    for (size_t done = 0; done < len;) {
+        if (interruptions_noted()) return false;
+        ssize_t got = read(r->fd, r->part + done, len - done);
+        if (got < 0 && errno == EINTR) continue;
+        if (got < 0) return fail(r, strerror(errno));
+        if (got == 0) return fail(r, "it ends in the middle: not all of the backup is there");
+        done += (size_t)got;
+    }
+    progress_add(&r->progress, len);
+    return true;
+}
+
+static bool write_file(struct restoring *r, struct storage_file *file, uint64_t bytes)
+{
+    for (uint64_t at = 0; at < bytes;) {
+        const uint64_t left = bytes - at, padded = tar_padded(left);
+        if (!read_exactly(r, padded < PART_BYTES ? (size_t)padded : PART_BYTES)) return false;
+        const size_t len = left < PART_BYTES ? (size_t)left : PART_BYTES;
+        enum err err = r->storage.ops->write(file, at, bytes_of(r->part, len));
+        if (err != ERR_OK) return fail_disk(r, err);
+        at += len;
+    }
+    enum err err = r->storage.ops->sync(file);
+    return err == ERR_OK || fail_disk(r, err);
+}
+
+static bool restore_file(struct restoring *r, const struct tar_file *from)
+{
+    struct restored restored = { .is_named = false };
+    struct storage_file *file = NULL;
+    if (!journal_reads(from->name)) return fail(r, "it has other files than a backup");
+    const size_t len = strlen(from->name);
+    memcpy(restored.name, from->name, len + 1);
+    memcpy(restored.unnamed, from->name, len);
+    memcpy(restored.unnamed + len, FILES_UNFINISHED, sizeof FILES_UNFINISHED);
+    buffer_bytes(&r->restored, bytes_of(&restored, sizeof restored));
+    enum err err = buffer_end(&r->restored);
+    if (err == ERR_OK) err = r->storage.ops->create(r->storage.disk, restored.unnamed, from->bytes, &file);
+    if (err == ERR_EXISTS) return fail(r, "it has a file twice");
+    if (err != ERR_OK) return fail_disk(r, err);
+    const bool is_written = write_file(r, file, from->bytes);
+    r->storage.ops->close(file);
+    return is_written;
+}
+
+/* Tar programs fill the last of their larger blocks, and whoever writes to a pipe wants to get rid of all. */
+static void read_rest(struct restoring *r)
+{
+    size_t done = 0;
+    ssize_t got;
+    while (done < PART_BYTES && (got = read(r->fd, r->part, PART_BYTES)) > 0) done += (size_t)got;
+}
+
+static bool restore_files(struct restoring *r)
+{
+    for (;;) {
+        struct tar_file file;
+        if (!read_exactly(r, TAR_BLOCK_BYTES)) return false;
+        enum err err = tar_get_head(r->part, &file);
+        if (err == ERR_STALE) break;
+        if (err == ERR_CORRUPT) return fail(r, "not a backup, or a damaged or compressed one");
+        if (err == ERR_INVALID) return fail(r, "it has other files than a backup");
+        if (!restore_file(r, &file)) return false;
+    }
+    read_rest(r);
+    return restored_count(r) > 0 || fail(r, "nothing is in it");
+}
+
+/* Naming */
+
+/* By the number that a name ends with, the highest first; a snapshot stands before the segment of its number. */
+static int naming_order(const void *a, const void *b)
+{
+    const char *left = ((const struct restored *)a)->name, *right = ((const struct restored *)b)->name;
+    const int order = strcmp(strrchr(right, '-'), strrchr(left, '-'));
+    return order != 0 ? order : strcmp(left, right);
+}
+
+/* Whenever this ends, no node starts on what is there before it is marked. */
+static bool name_files(struct restoring *r)
+{
+    struct storage_file *mark = NULL;
+    enum err err = r->storage.ops->create(r->storage.disk, MARK_NAME, 0, &mark);
+    r->storage.ops->close(mark);
+    if (err != ERR_OK) return fail_disk(r, err);
+    qsort(r->restored.ptr, restored_count(r), sizeof(struct restored), naming_order);
+    for (size_t i = 0; i < restored_count(r); i++) {
+        struct restored *file = restored_at(r, i);
+        err = r->storage.ops->rename(r->storage.disk, file->unnamed, file->name);
+        if (err != ERR_OK) return fail_disk(r, err);
+        file->is_named = true;
+    }
+    return true;
+}
+
+static void remove_files(struct restoring *r)
+{
+    enum err err = ERR_OK;
+    for (size_t i = 0; i < restored_count(r); i++) {
+        const struct restored *file = restored_at(r, i);
+        err = r->storage.ops->remove(r->storage.disk, file->is_named ? file->name : file->unnamed);
+    }
+    err = r->storage.ops->remove(r->storage.disk, MARK_NAME); /* last: see name_files */
+    (void)err;                                                /* what failed before is what counts */
+}
+
+/* The directory */
+
+/* Absent, or nothing in it but what a file system or a node that never ran puts there. False after a message. */
+static bool is_free(const struct output *out, const char *path, bool *ret_is_there, bool *ret_is_locked)
+{
+    DIR *directory = opendir(path);
+    const struct dirent *item;
+    *ret_is_there = directory || errno != ENOENT;
+    *ret_is_locked = false;
+    if (!directory && *ret_is_there) output_complain(out, "%s: %s", path, strerror(errno));
+    if (!directory) return !*ret_is_there;
+    bool is_free = true;
+    while (is_free && (item = readdir(directory))) {
+        const bool is_lock = strcmp(item->d_name, LOCK_NAME) == 0;
+        *ret_is_locked |= is_lock;
+        is_free = is_lock || strcmp(item->d_name, ".") == 0 || strcmp(item->d_name, "..") == 0 ||
+                  strcmp(item->d_name, "lost+found") == 0;
+        if (!is_free) output_complain(out, "%s: not empty: %s is in it; nothing was changed", path, item->d_name);
+    }
+    closedir(directory);
+    return is_free;
+}
+
+static void leave_as_it_was(const char *path, bool was_there, bool was_locked)
+{
+    char lock[PATH_MAX];
+    const int len = snprintf(lock, sizeof lock, "%s/" LOCK_NAME, path);
+    if (!was_locked && len > 0 && (size_t)len < sizeof lock) (void)unlink(lock);
+    if (!was_there) (void)rmdir(path);
+}
+
+/* Outcome */
+
+static void put_outcome(const struct restoring *r, struct output *out, const struct contents *contents)
+{
+    output_shown(out, bytes_of_text(r->directory));
+    buffer_printf(&out->text, ": %" PRIu64 " counters; go on with: quipu serve --data-dir ", contents->counters);
+    output_shown(out, bytes_of_text(r->directory));
+    if (contents->cluster[0] && strcmp(contents->cluster, "quipu") != 0) {
+        buffer_text(&out->text, " --cluster ");
+        output_shown(out, bytes_of_text(contents->cluster));
+    }
+    buffer_text(&out->text, "\n");
+    contents_put_holes(out, &contents->journal);
+}
+
+/* A backup never ends in an unfinished write: what looks like one is damage. */
+static int tell(const struct restoring *r, struct output *out, const struct contents *contents)
+{
+    const bool is_whole = contents->journal.holes == 0 && contents->journal.torn_bytes == 0;
+    if (out->json)
+        contents_put_json(out, contents);
+    else
+        put_outcome(r, out, contents);
+    if (!is_whole)
+        output_complain(out, "%s: damaged: what could be read was restored, and some is missing", r->archive);
+    return is_whole ? EXIT_OK : EXIT_FAILED;
+}
+
+/* Others may have gone on from this very state, so the node that starts here is to be another replica. */
+static enum err mark(const struct restoring *r, const struct contents *contents)
+{
+    char name[STORAGE_NAME_MAX], replica[33];
+    id128_hex(&contents->replica, replica);
+    (void)snprintf(name, sizeof name, FILES_RESTORED "%s-%" PRIu64, replica, contents->own_seq);
+    return r->storage.ops->rename(r->storage.disk, MARK_NAME, name);
+}
+
+static int restore(struct restoring *r, struct output *out)
+{
+    struct contents contents;
+    r->storage = files_storage(r->files);
+    bool is_done = restore_files(r) && name_files(r);
+    output_progress(NULL);
+    enum err err = is_done ? inspect(r->files, &contents) : ERR_OK;
+    if (is_done && err == ERR_OK && !contents.cluster[0]) err = ERR_NOT_FOUND; /* not one record says whose it is */
+    if (is_done && err == ERR_OK) err = mark(r, &contents);
+    if (is_done) interruptions_obey(); /* all is there */
+    if (err != ERR_OK) (void)contents_complain(out, r->archive, r->files, &contents, err);
+    if (is_done && err == ERR_OK) return tell(r, out, &contents);
+    remove_files(r);
+    return -1;
+}
+
+static int restore_into(struct restoring *r, struct output *out)
+{
+    bool was_there, was_locked;
+    if (!is_free(out, r->directory, &was_there, &was_locked)) return EXIT_FAILED;
+    interruptions_note();
+    errno = 0;
+    enum err err = files_open(r->directory, &r->files);
+    if (err != ERR_OK) {
+        output_complain(out, "%s: %s", r->directory, err == ERR_LOCKED || errno == 0 ? err_text(err) : strerror(errno));
+        return EXIT_FAILED;
+    }
+    const int status = restore(r, out);
+    files_close(r->files);
+    if (status < 0) leave_as_it_was(r->directory, was_there, was_locked);
+    interruptions_obey();
+    return status < 0 ? EXIT_FAILED : status;
+}
+
+int verb_restore(const struct options *o, struct output *out)
+{
+    static struct restoring r;
+    struct stat about;
+    r = (struct restoring){ .out = out,
+                            .archive = o->words[0],
+                            .directory = o->words[1],
+                            .progress = { .what = "restored", .began_ms = clock_ms() } };
+    const bool is_input = strcmp(r.archive, "-") == 0;
+    r.fd = is_input ? STDIN_FILENO : open(r.archive, O_RDONLY | O_CLOEXEC);
+    if (r.fd < 0 || fstat(r.fd, &about) != 0) {
+        (void)fail(&r, strerror(errno));
+        return EXIT_FAILED;
+    }
+    if (S_ISREG(about.st_mode)) r.progress.total = (uint64_t)about.st_size;
+    const int status = restore_into(&r, out);
+    buffer_release(&r.restored);
+    if (!is_input) (void)close(r.fd); /* it was only read */
+    return status;
+}

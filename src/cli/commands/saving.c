@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/commands/saving.h"
+
+#include "os/clock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PROGRESS_AFTER_MS 1000
+#define PROGRESS_PERIOD_MS 100
+
+void size_text(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES])
+{
+    static const char *const units[] = { "KiB", "MiB", "GiB", "TiB" };
+    double size = (double)bytes / 1024;
+    size_t unit = 0;
+    for (; size >= 1024 && unit + 1 < sizeof units / sizeof *units; unit++) size /= 1024;
+    (void)snprintf(ret_text, SIZE_TEXT_BYTES, "%.1f %s", size, units[unit]);
+}
+
+void progress_add(struct progress *p, uint64_t bytes)
+{
+    const uint64_t now_ms = clock_ms();
+    char done[SIZE_TEXT_BYTES], total[SIZE_TEXT_BYTES], text[80];
+    p->done += bytes;
+    if (now_ms - p->began_ms < PROGRESS_AFTER_MS || now_ms - p->shown_ms < PROGRESS_PERIOD_MS) return;
+    p->shown_ms = now_ms;
+    size_text(p->done, done);
+    size_text(p->total, total);
+    if (p->total > 0)
+        (void)snprintf(text, sizeof text, "%s %s of %s, %" PRIu64 " %%", p->what, done, total,
+                       p->done * 100 / p->total);
+    else
+        (void)snprintf(text, sizeof text, "%s %s", p->what, done);
+    output_progress(text);
+}
+
+/* Files */
+
+static char interrupted_name[PATH_MAX]; /* what to remove; empty: nothing */
+static const int interruptions[] = { SIGINT, SIGTERM, SIGHUP };
+
+static void on_interruption(int number)
+{
+    if (interrupted_name[0]) (void)unlink(interrupted_name);
+    (void)signal(number, SIG_DFL);
+    (void)raise(number);
+}
+
+static void mind_interruptions(const char *name)
+{
+    if (name) memcpy(interrupted_name, name, strlen(name) + 1);
+    for (size_t i = 0; i < sizeof interruptions / sizeof *interruptions; i++)
+        if (signal(interruptions[i], name ? on_interruption : SIG_DFL) == SIG_IGN) /* as nohup has it */
+            (void)signal(interruptions[i], SIG_IGN);
+}
+
+static volatile sig_atomic_t interruption;
+
+static void on_noted(int number)
+{
+    interruption = number;
+}
+
+void interruptions_note(void)
+{
+    /* No SA_RESTART: who waits for input hears of it. */
+    const struct sigaction noting = { .sa_handler = on_noted, .sa_flags = (int)SA_RESETHAND };
+    struct sigaction before;
+    for (size_t i = 0; i < sizeof interruptions / sizeof *interruptions; i++)
+        if (sigaction(interruptions[i], &noting, &before) == 0 && before.sa_handler == SIG_IGN) /* as nohup has it */
+            (void)signal(interruptions[i], SIG_IGN);
+}
+
+bool interruptions_noted(void)
+{
+    return interruption != 0;
+}
+
+void interruptions_obey(void)
+{
+    mind_interruptions(NULL);
+    if (interruption != 0) (void)raise(interruption);
+}
+
+static bool fail(const struct output *out, const char *name)
+{
+    output_complain(out, "%s: %s", name, strerror(errno));
+    return false;
+}
+
+/* To what a link leads, which is to be replaced and not the link. False after a message. */
+static bool find_name(const struct output *out, const char *name, char ret_name[PATH_MAX])
+{
+    struct stat about;
+    if (realpath(name, ret_name)) return true;
+    if (errno == ENOENT && lstat(name, &about) == 0) {
+        output_complain(out, "%s: a link to nothing", name);
+        return false;
+    }
+    const int len = snprintf(ret_name, PATH_MAX, "%s", name);
+    if (len >= 0 && len < PATH_MAX) return true;
+    errno = ENAMETOOLONG;
+    return fail(out, name);
+}
+
+bool saved_file_open(const struct output *out, const char *name, struct saved_file *ret_file)
+{
+    struct stat about;
+    *ret_file = (struct saved_file){ .fd = -1 };
+    if (!find_name(out, name, ret_file->name)) return false;
+    const int len = snprintf(ret_file->name_now, sizeof ret_file->name_now, "%s.XXXXXX", ret_file->name);
+    if (len < 0 || (size_t)len >= sizeof ret_file->name_now) {
+        errno = ENAMETOOLONG;
+        return fail(out, name);
+    }
+    if (stat(name, &about) == 0 && !S_ISREG(about.st_mode)) {
+        output_complain(out, "%s: not a file", name);
+        return false;
+    }
+    ret_file->fd = mkostemp(ret_file->name_now, O_CLOEXEC); /* for its owner alone */
+    if (ret_file->fd < 0) return fail(out, name);
+    mind_interruptions(ret_file->name_now);
+    return true;
+}
+
+/* The name lasts once its directory is on disk. */
+static int sync_folder_of(const char *name)
+{
+    char path[PATH_MAX];
+    memcpy(path, name, strlen(name) + 1);
+    const int fd = open(dirname(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) return -1;
+    const int result = fsync(fd), error = errno;
+    (void)close(fd);
+    errno = error;
+    return result;
+}
+
+bool saved_file_keep(const struct output *out, struct saved_file *file)
+{
+    const bool is_kept = fsync(file->fd) == 0 && rename(file->name_now, file->name) == 0;
+    if (!is_kept) {
+        (void)fail(out, file->name);
+        saved_file_drop(file);
+        return false;
+    }
+    mind_interruptions(NULL);
+    (void)close(file->fd);
+    return sync_folder_of(file->name) == 0 || fail(out, file->name);
+}
+
+void saved_file_drop(struct saved_file *file)
+{
+    (void)unlink(file->name_now); /* what failed before is what counts */
+    mind_interruptions(NULL);
+    (void)close(file->fd);
+}

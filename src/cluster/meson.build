@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+cluster_sources = files(
+  'backoff.c',
+  'digest.c',
+  'frame.c',
+  'link.c',
+  'membership.c',
+  'message.c',
+  'recent.c',
+  'sweep.c',
+)

@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: Apache-2.0
+command_sources = files(
+  'glob.c',
+  'herald.c',
+)

@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+crdt_sources = files(
+  'bases.c',
+  'block.c',
+  'entry.c',
+  'replicas.c',
+  'reset.c',
+  'tidy.c',
+  'trail.c',
+  'window.c',
+)

@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "crdt/window.h"
+
+#include "base/alloc.h"
+#include "crdt/replicas.h"
+#include "crdt/reset.h"
+
+#define CLOCKS_OFF_MS 60000u
+
+/* The deadline that the share is under, or NULL. */
+static const struct deadline *due_of(const struct extras *x)
+{
+    if (!x || x->due.set.time == 0 || x->fresh) return NULL;
+    const bool is_behind = !x->assigned.has_value && stamp_equal(x->assigned.stamp, x->due.set);
+    return is_behind ? NULL : &x->due;
+}
+
+static bool deadline_equal(const struct deadline *a, const struct deadline *b)
+{
+    return stamp_equal(a->set, b->set) && a->at_ms == b->at_ms;
+}
+
+/* Two histories of one replica can have set two at the same stamp: the longer one holds. */
+static bool deadline_is_later(const struct replicas *replicas, const struct deadline *a, const struct deadline *b)
+{
+    return stamp_equal(a->set, b->set) ? a->at_ms > b->at_ms : stamp_is_later(replicas, a->set, b->set);
+}
+
+static struct window window_last(const struct replicas *replicas, const struct share *shares, uint32_t count,
+                                 uint64_t now_ms)
+{
+    struct window w = { .replicas = replicas, .now_ms = now_ms };
+    for (uint32_t i = 0; i < count; i++) {
+        const struct extras *x = shares[i].entry.extras;
+        if (!x || x->due.set.time == 0) continue;
+        if (window_is_meant(x) && deadline_is_later(replicas, &x->due, &w.last)) w.last = x->due;
+        if (x->due.at_ms > now_ms && deadline_is_later(replicas, &x->due, &w.known)) w.known = x->due;
+    }
+    w.runs = w.last.at_ms > now_ms;
+    for (uint32_t i = 0; i < count && w.runs; i++) {
+        const struct extras *x = shares[i].entry.extras;
+        const struct stamp ended = x && !x->assigned.has_value ? x->assigned.stamp : (struct stamp){ 0 };
+        w.is_replaced |= stamp_is_of_deadline(ended) && stamp_is_later(replicas, ended, w.last.set);
+    }
+    return w;
+}
+
+/* The last deadline is known from who set it, and that one saw this very version of the share. */
+static bool has_seen(const struct window *w, const struct share *share)
+{
+    if (!w->setter || !deadline_equal(&w->setter->due, &w->last)) return false;
+    const uint64_t seen = base_list_seen(&w->setter->later, share->replica, share->entry.seq).seq;
+    return seen > 0 && seen == share->entry.seq;
+}
+
+/* The last deadline runs, and holds in place of the share's own: it was set in time, or for this version. */
+static bool is_moved(const struct window *w, const struct share *share)
+{
+    const struct deadline *due = &share->entry.extras->due;
+    if (w->is_replaced || deadline_equal(due, &w->last)) return deadline_equal(due, &w->last);
+    if (w->last.set.time / 1000 < due->at_ms) return true;
+    /* A stamp that is no time of day does not say when that was; but it was before now. */
+    return (w->is_ahead && due->at_ms > w->now_ms) || (!share->entry.extras->fresh && has_seen(w, share));
+}
+
+/* The last deadline runs, and means this share. */
+static bool is_held(const struct window *w, const struct share *share)
+{
+    const struct extras *x = share->entry.extras;
+    if (!w->runs || (x && x->fresh && !stamp_is_later(w->replicas, w->last.set, x->due.set))) return false;
+    return due_of(x) ? is_moved(w, share) : !w->is_replaced;
+}
+
+/* The stamp is no time of day: beyond its deadline's end, or by more than clocks may be off (heartbeat.c). */
+static void judge_stamp(struct window *w)
+{
+    const uint64_t set_ms = w->last.set.time / 1000, off_ms = w->now_ms + CLOCKS_OFF_MS;
+    w->is_ahead = w->runs && (set_ms >= w->last.at_ms || set_ms >= off_ms);
+    w->until_ms = w->is_ahead && set_ms < w->last.at_ms ? set_ms - CLOCKS_OFF_MS + 1 : DEADLINE_NEVER;
+    if (w->runs && w->last.at_ms < w->until_ms) w->until_ms = w->last.at_ms;
+    w->is_timed = w->until_ms < DEADLINE_NEVER;
+}
+
+struct window window_judge(const struct replicas *replicas, const struct share *shares, uint32_t count, uint64_t now_ms)
+{
+    struct window w = window_last(replicas, shares, count, now_ms);
+    judge_stamp(&w);
+    for (uint32_t i = 0; i < count && w.runs; i++) {
+        if (shares[i].replica == w.last.set.replica) w.setter = shares[i].entry.extras;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct extras *x = shares[i].entry.extras;
+        const struct deadline *due = x && x->fresh ? &x->due : due_of(x);
+        const bool is_later = due && (!w.runs || w.is_replaced || stamp_is_later(replicas, due->set, w.last.set));
+        if (x) x->is_over = due && (is_later ? due->at_ms <= now_ms : !is_moved(&w, &shares[i]));
+        w.is_timed |= due != NULL;
+        if (due && (is_later || w.is_ahead) && due->at_ms > now_ms && due->at_ms < w.until_ms) w.until_ms = due->at_ms;
+    }
+    const struct assignment assigned = shares_assigned(replicas, shares, count);
+    w.has_value = assigned.has_value;
+    w.is_lasting = w.has_value && (!w.runs || stamp_is_later(replicas, assigned.stamp, w.last.set));
+    return w;
+}
+
+/* Somebody has reset the counter, or set a deadline, after the last one that anybody is under. */
+static bool is_overtaken(const struct window *w, const struct share *shares, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct extras *x = shares[i].entry.extras;
+        if (x && stamp_is_later(w->replicas, x->assigned.stamp, w->last.set)) return true;
+        if (x && stamp_is_later(w->replicas, x->due.set, w->last.set)) return true;
+    }
+    return false;
+}
+
+/* Whether all that the setter of the last deadline had seen is known here; or gone since, when its entry is a later one
+ * that says nothing of the deadline any more. One that has followed a PERSIST has no stamp that tells it from an
+ * earlier one, so those of all count. */
+static bool has_heard(const struct window *w, const struct share *shares, uint32_t count)
+{
+    const struct extras *x = w->setter;
+    if (!x || !deadline_equal(&x->due, &w->last))
+        return is_overtaken(w, shares, count) || (x && stamp_equal(x->assigned.stamp, w->last.set));
+    for (uint32_t i = 0; i < x->later.count && !x->fresh; i++) {
+        const struct replica_base *item = &x->later.items[i];
+        bool is_here = item->boot != 0;
+        for (uint32_t k = 0; k < count && !is_here; k++)
+            is_here = shares[k].replica == item->replica && shares[k].entry.seq >= item->base.seq;
+        if (!is_here) return false;
+    }
+    return true;
+}
+
+struct deadline window_ends(const struct window *w, const struct share *shares, uint32_t count, bool exists)
+{
+    static const struct deadline none;
+    if (w->runs && !exists) {
+        const bool holds = w->last.at_ms < DEADLINE_NEVER && !w->is_replaced && !has_heard(w, shares, count);
+        return holds ? w->last : none;
+    }
+    if (w->is_lasting) return none;
+    struct deadline latest = w->has_value ? w->last : none;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!share_exists(shares, count, i)) continue;
+        const struct deadline *due = is_held(w, &shares[i]) ? &w->last : due_of(shares[i].entry.extras);
+        if (!due) return none;
+        if (due->at_ms > latest.at_ms) latest = *due;
+    }
+    return latest.at_ms < DEADLINE_NEVER ? latest : none;
+}
+
+uint64_t window_expires_ms(const struct window *w, const struct share *shares, uint32_t count)
+{
+    return w->last.set.time > 0 ? window_ends(w, shares, count, true).at_ms : 0;
+}
+
+/* --- The owner --- */
+
+/* The last deadline holds for the share, which says otherwise. Where the counter does not end with that, a share that
+ * is under none stays so. */
+static bool is_behind(const struct window *w, const struct share *shares, uint32_t count, uint32_t which)
+{
+    const struct extras *x = shares[which].entry.extras;
+    const bool is_under_any = x && x->due.set.time > 0;
+    if (!is_held(w, &shares[which]) || (is_under_any && deadline_equal(&x->due, &w->last))) return false;
+    if (w->last.at_ms == DEADLINE_NEVER) return is_under_any;
+    const struct deadline ends = window_ends(w, shares, count, true);
+    return deadline_equal(&ends, &w->last) || !shares_exist(w->replicas, shares, count);
+}
+
+/* What is counted there must not end with a deadline that may have passed; unless its setter saw it, or the share
+ * would stay under one that has. */
+static bool may_be_late(const struct window *w, const struct share *share)
+{
+    const struct deadline *due = due_of(share->entry.extras);
+    if (due && due->at_ms <= w->now_ms) return false;
+    return w->runs && w->last.at_ms - w->now_ms <= w->later_ms && !has_seen(w, share);
+}
+
+bool window_must_follow(const struct window *w, const struct share *shares, uint32_t count, uint32_t which)
+{
+    const struct extras *x = shares[which].entry.extras;
+    if (!share_exists(shares, count, which) && (!x || x->later.count == 0)) return false;
+    return is_behind(w, shares, count, which) && !may_be_late(w, &shares[which]);
+}
+
+/* What is to end with the deadline that it had before still is. */
+static enum err put_under(struct entry *own, uint64_t seq_open, struct deadline due)
+{
+    struct base_list later = { 0 };
+    enum err err = own->extras ? base_list_copy(&own->extras->later, &later) : ERR_OK;
+    base_list_settle(&later);
+    if (err == ERR_OK) err = entry_set_due(own, seq_open, &due, &later);
+    if (err != ERR_OK) mem_free(later.items);
+    return err;
+}
+
+/* The share is not to end with it; a new one begins there. */
+static enum err put_beside(struct entry *own, uint64_t seq_open, struct deadline due, bool is_new)
+{
+    enum err err = put_under(own, seq_open, due);
+    if (err != ERR_OK) return err;
+    own->extras->fresh = true;
+    if (is_new) own->extras->self_base = (struct base){ seq_open, own->net };
+    if (is_new) own->extras->after = false;
+    return ERR_OK;
+}
+
+enum err window_follow(const struct window *w, struct share *shares, uint32_t count, uint64_t seq_open,
+                       bool *ret_changed)
+{
+    struct share *own = &shares[count - 1];
+    if (!is_behind(w, shares, count, count - 1) || may_be_late(w, own)) return ERR_OK;
+    enum err err = w->last.at_ms < DEADLINE_NEVER ? put_under(&own->entry, seq_open, w->last)
+                                                  : entry_set_due(&own->entry, seq_open, NULL, NULL);
+    if (err == ERR_OK) *ret_changed = true;
+    return err;
+}
+
+enum err window_renew(const struct replicas *replicas, struct share *own, uint64_t seq_open, bool *ret_changed)
+{
+    struct extras *x = own->entry.extras;
+    if (!x || !x->is_over) return ERR_OK;
+    /* A SET or DEL of its own may be later than the deadline that it was beside, or went under after that. */
+    const bool is_later = stamp_is_later(replicas, x->assigned.stamp, x->due.set), was_beside = x->fresh;
+    const bool is_said = is_later || (!x->assigned.has_value && stamp_equal(x->assigned.stamp, x->due.set));
+    if (was_beside && is_said && x->later.count == 0) return ERR_OK;
+    const struct assignment assigned = is_later ? x->assigned : (struct assignment){ .stamp = x->due.set };
+    enum err err = x->fresh ? entry_conclude(&own->entry, seq_open, &assigned)
+                            : entry_observe(&own->entry, seq_open, &x->later, &assigned);
+    if (err != ERR_OK) return err;
+    /* Else an earlier one that still runs would be the last that is known, and hold for the share. */
+    if (!was_beside) own->entry.extras->due = (struct deadline){ 0 };
+    *ret_changed = true;
+    return ERR_OK;
+}
+
+enum err window_join(const struct window *w, struct share *shares, uint32_t count, bool exists, uint64_t seq_open,
+                     bool *ret_changed)
+{
+    struct share *own = &shares[count - 1];
+    const bool is_new = !share_exists(shares, count, count - 1);
+    if (!is_new && may_be_late(w, own)) return ERR_OK;
+    enum err err;
+    const struct extras *x = own->entry.extras;
+    const struct deadline ends = window_ends(w, shares, count, exists), *due = due_of(x);
+    if (ends.set.time > 0) {
+        if (due && deadline_equal(due, &ends)) return ERR_OK;
+        err = put_under(&own->entry, seq_open, ends);
+    } else if (w->known.set.time > 0 && w->known.at_ms < DEADLINE_NEVER) {
+        if (x && x->fresh && deadline_equal(&x->due, &w->known)) return ERR_OK;
+        err = put_beside(&own->entry, seq_open, w->known, is_new);
+    } else {
+        if (!due || due->at_ms == DEADLINE_NEVER) return ERR_OK;
+        err = put_beside(&own->entry, seq_open, *due, is_new);
+    }
+    if (err == ERR_OK) *ret_changed = true;
+    return err;
+}
+
+enum err window_set(struct share *shares, uint32_t count, uint64_t seq_open, struct deadline due)
+{
+    struct base_list seen = { 0 };
+    if (count > 1) seen.items = mem_alloc((count - 1) * sizeof *seen.items);
+    if (count > 1 && !seen.items) return ERR_NOMEM;
+    for (uint32_t i = 0; i + 1 < count; i++) {
+        const struct entry *entry = &shares[i].entry;
+        const struct extras *x = entry->extras;
+        /* Others may have let go of a bare one already, and would wait for it. */
+        if (entry->seq > 0 && !(x && x->is_over && !x->fresh) && !entry_is_bare(entry))
+            seen.items[seen.count++] =
+                (struct replica_base){ .replica = shares[i].replica, .base = { entry->seq, entry->net } };
+    }
+    base_list_sort(&seen);
+    enum err err = entry_set_due(&shares[count - 1].entry, seq_open, &due, &seen);
+    if (err != ERR_OK) mem_free(seen.items);
+    return err;
+}

@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: Apache-2.0
+http_sources = files(
+  'answer.c',
+  'credentials.c',
+  'exchange.c',
+  'grammar.c',
+  'habit.c',
+  'json.c',
+  'query.c',
+  'request.c',
+  'router.c',
+  'session.c',
+  'site.c',
+)
+subdir('routes')

@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "http/routes/backup.h"
+
+#include "base/alloc.h"
+
+struct download {
+    const struct service *service;
+    struct wait *wait;
+    void *backup;
+    struct backup_news news;
+    uint64_t left; /* bytes that the client has been promised */
+};
+
+static void on_told(void *context, const struct backup_news *news)
+{
+    struct download *d = context;
+    d->news = *news;
+    wait_news(d->wait);
+}
+
+static void download_free(void *handle)
+{
+    struct download *d = handle;
+    d->service->ops->backup_end(d->backup);
+    mem_free(d);
+}
+
+static void ask_for_part(struct download *d)
+{
+    d->wait->ready = false;
+    d->service->ops->backup_next(d->backup);
+}
+
+static void refuse(struct exchange *x, enum err err)
+{
+    if (err == ERR_CLOSED)
+        answer_fail(x->answer, FAULT_CLOSING, NULL);
+    else if (err == ERR_NOT_FOUND)
+        answer_fail(x->answer, FAULT_NO_DATA, "it was started with --data-dir none; ask another node");
+    else if (err == ERR_NOMEM)
+        answer_fail(x->answer, FAULT_MEMORY, NULL);
+    else
+        answer_fail(x->answer, FAULT_BACKUP,
+                    err == ERR_LOCKED ? "others are being made, and only so many at a time"
+                                      : "its files cannot be read");
+}
+
+/* Its length is known. */
+static void finish_backup(struct exchange *x)
+{
+    struct download *d = x->wait->handle;
+    const enum err closing = keyspace_writes_refused(x->service->keyspace);
+    const enum err err = closing == ERR_CLOSED ? closing : d->news.err;
+    if (err != ERR_OK) {
+        refuse(x, err);
+    } else {
+        x->answer->media = "application/x-tar";
+        x->answer->body_follows = d->left = d->news.bytes;
+        x->answer->close = true;
+        x->streams = x->request->method == METHOD_GET;
+    }
+    if (x->streams)
+        ask_for_part(d);
+    else
+        wait_cancel(x->wait);
+}
+
+void backup_get(struct exchange *x)
+{
+    const struct service *service = x->service;
+    struct download *d = mem_alloc_zero(1, sizeof *d);
+    if (d) {
+        x->wait->ready = false;
+        *d = (struct download){ .service = service, .wait = x->wait };
+        d->backup = service->ops->backup(service->worker, on_told, d);
+    }
+    if (d && !d->backup) {
+        mem_free(d);
+        d = NULL;
+    }
+    exchange_wait(x, d, download_free, finish_backup);
+}
+
+bool backup_take(struct wait *wait, struct buffer *out)
+{
+    struct download *d = wait->handle;
+    const struct bytes part = d->news.part;
+    if (d->news.err != ERR_OK) return false;
+    REQUIRE(part.len > 0 && part.len <= d->left);
+    buffer_bytes(out, part);
+    d->left -= part.len;
+    if (d->left > 0) ask_for_part(d);
+    return d->left > 0;
+}

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Counters: /v1/counters/{name}, what can be done to one, and many increments in one request. */
+#include "http/routes/change.h"
+
+#include <stdio.h>
+
+#define DETAIL_RANGE "the value would leave the range of signed 64-bit integers; nothing was changed"
+#define DETAIL_MISSING "there is no such counter"
+
+/* The body, which may be missing where nothing has to be in it. False: the exchange was answered. */
+static bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wish)
+{
+    struct json_object object = { 0 };
+    json_t *root = NULL;
+    if (x->request->body.len > 0 && !exchange_read_object(x, &object, &root)) return false;
+    const bool is_sound = wish_read(&object, allowed, ret_wish);
+    json_decref(root);
+    if (!is_sound) answer_fail(x->answer, FAULT_INVALID, ret_wish->wrong);
+    return is_sound;
+}
+
+static void refuse(struct exchange *x, enum err err)
+{
+    answer_fail(x->answer, fault_of_err(err), err == ERR_RANGE ? DETAIL_RANGE : NULL);
+}
+
+static void write_counter(struct exchange *x, struct bytes name, const struct seen *seen)
+{
+    buffer_u8(&x->answer->body, '{');
+    exchange_write_counter(x, name, seen);
+    buffer_u8(&x->answer->body, '}');
+}
+
+void route_get(struct exchange *x)
+{
+    struct name name;
+    if (!exchange_counter(x, x->segment, false, &name)) return;
+    struct seen seen;
+    exchange_read(x, bytes_of(name.ptr, name.len), &seen);
+    if (seen.exists)
+        write_counter(x, bytes_of(name.ptr, name.len), &seen);
+    else
+        answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_MISSING);
+}
+
+void route_set(struct exchange *x)
+{
+    struct name name;
+    struct wish wish;
+    struct changed changed;
+    if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_SET, &wish)) return;
+    const struct change change = wish_change(&wish);
+    enum err err = exchange_change(x, bytes_of(name.ptr, name.len), &change, &changed);
+    if (err == ERR_OK)
+        write_counter(x, bytes_of(name.ptr, name.len), &changed.after);
+    else
+        refuse(x, err);
+}
+
+void route_delete(struct exchange *x)
+{
+    static const struct change change = { .kind = CHANGE_DELETE };
+    struct name name;
+    struct changed changed;
+    if (!exchange_counter(x, x->segment, false, &name)) return;
+    enum err err = exchange_change(x, bytes_of(name.ptr, name.len), &change, &changed);
+    if (err != ERR_OK)
+        refuse(x, err);
+    else if (changed.done)
+        x->answer->status = 204;
+    else
+        answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_MISSING);
+}
+
+/* Of a counter that does not exist nothing is drained: who collects from many nodes need not ask first. */
+void route_drain(struct exchange *x)
+{
+    static const struct change change = { .kind = CHANGE_DRAIN };
+    struct name name;
+    struct wish wish;
+    struct changed changed;
+    if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_NONE, &wish)) return;
+    enum err err = exchange_change(x, bytes_of(name.ptr, name.len), &change, &changed);
+    if (err != ERR_OK) {
+        refuse(x, err);
+        return;
+    }
+    struct buffer *body = &x->answer->body;
+    buffer_u8(body, '{');
+    json_write_name(body, bytes_of(name.ptr, name.len));
+    buffer_text(body, ",\"drained\":");
+    buffer_decimal(body, changed.applied);
+    buffer_u8(body, '}');
+}
+
+/* Increments */
+
+/* Whether it was refused at the end of 64 bits, and not by a bound that the client gave. */
+static bool is_out_of_range(const struct wish *wish, int64_t value)
+{
+    int64_t sum;
+    const uint32_t bound = wish->delta > 0 ? MEMBER_UPPER : MEMBER_LOWER;
+    return __builtin_add_overflow(value, wish->delta, &sum) && !(wish->given & bound);
+}
+
+/* Writes the counter, unless there is an error. */
+static enum err increment(struct exchange *x, const struct wish *wish, struct bytes name)
+{
+    struct changed changed = { .applied = wish->delta, .done = true };
+    enum err err;
+    if (wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
+        const struct change change = wish_change(wish);
+        err = exchange_change(x, name, &change, &changed);
+    } else {
+        err = exchange_add(x, name, wish->delta, &changed.after);
+    }
+    if (err == ERR_OK && !changed.done && is_out_of_range(wish, changed.after.value)) err = ERR_RANGE;
+    if (err != ERR_OK) return err;
+    struct buffer *body = &x->answer->body;
+    buffer_u8(body, '{');
+    exchange_write_counter(x, name, &changed.after);
+    buffer_text(body, ",\"applied\":");
+    buffer_decimal(body, changed.applied);
+    buffer_u8(body, '}');
+    return ERR_OK;
+}
+
+void route_increment(struct exchange *x)
+{
+    struct name name;
+    struct wish wish;
+    if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_INCREMENT, &wish)) return;
+    enum err err = increment(x, &wish, bytes_of(name.ptr, name.len));
+    if (err != ERR_OK) refuse(x, err);
+}
+
+/* Many */
+
+static bool item_read(json_t *item, struct wish *ret_wish)
+{
+    struct json_object object;
+    if (json_read_object(item, &object) == ERR_OK) return wish_read(&object, MEMBERS_ITEM, ret_wish);
+    snprintf(ret_wish->wrong, sizeof ret_wish->wrong, "not an object of known members");
+    return false;
+}
+
+/* Everything is looked at before anything is done. False: answered. */
+static bool batch_check(struct exchange *x, json_t *items)
+{
+    if (!json_is_array(items)) {
+        answer_fail(x->answer, FAULT_INVALID, "the body is not an array");
+        return false;
+    }
+    for (size_t at = 0; at < json_array_size(items); at++) {
+        struct wish wish;
+        if (item_read(json_array_get(items, at), &wish)) {
+            if (!exchange_permits(x, bytes_of(wish.name.ptr, wish.name.len))) return false;
+            continue;
+        }
+        char detail[sizeof wish.wrong + 64];
+        snprintf(detail, sizeof detail, "item %zu: %s; nothing was applied", at, wish.wrong);
+        answer_fail(x->answer, FAULT_INVALID, detail);
+        return false;
+    }
+    enum err refused = keyspace_writes_refused(x->service->keyspace);
+    if (refused != ERR_OK) answer_fail(x->answer, fault_of_err(refused), NULL);
+    return refused == ERR_OK;
+}
+
+static void batch_item(struct exchange *x, json_t *item)
+{
+    struct wish wish;
+    REQUIRE(item_read(item, &wish)); /* it was checked */
+    const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
+    enum err err = increment(x, &wish, name);
+    if (err == ERR_OK) return;
+    struct buffer *body = &x->answer->body;
+    buffer_u8(body, '{');
+    json_write_name(body, name);
+    buffer_text(body, ",\"error\":");
+    json_write_text(body, bytes_of_text(fault_title(fault_of_err(err))));
+    buffer_u8(body, '}');
+}
+
+void route_increments(struct exchange *x)
+{
+    const char *detail = NULL;
+    json_t *items = NULL;
+    enum err err = json_read_tree(x->request->body, &items, &detail);
+    if (err != ERR_OK) {
+        answer_fail(x->answer, fault_of_err(err), detail);
+        return;
+    }
+    if (batch_check(x, items)) {
+        struct buffer *body = &x->answer->body;
+        buffer_text(body, "{\"results\":[");
+        for (size_t at = 0; at < json_array_size(items); at++) {
+            if (at > 0) buffer_u8(body, ',');
+            batch_item(x, json_array_get(items, at));
+        }
+        buffer_text(body, "]}");
+    }
+    json_decref(items);
+}

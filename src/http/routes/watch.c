@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "http/routes/watch.h"
+
+#include "base/alloc.h"
+#include "command/herald.h"
+#include "http/query.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+struct watched {
+    size_t at, len; /* in texts */
+    bool is_prefix;
+    struct interest interest; /* of a name, while there are no prefixes */
+};
+
+struct watch {
+    const struct service *service;
+    const struct user *user;
+    struct listener listener;
+    uint64_t after; /* the change to go on from, or LISTEN_FROM_NOW */
+    struct watched *items;
+    uint32_t count, cap, added; /* added: the first ones, whose interests the herald has */
+    struct buffer texts;
+    struct buffer out; /* not taken yet */
+    uint64_t gate;
+    http_wake *wake;
+    void *context;
+};
+
+void watch_free(struct watch *w)
+{
+    if (!w) return;
+    for (uint32_t i = 0; i < w->added; i++)
+        if (w->items[i].interest.listener) herald_remove(w->service->values, &w->items[i].interest);
+    herald_leave(w->service->values, &w->listener);
+    buffer_release(&w->texts);
+    buffer_release(&w->out);
+    mem_free(w->items);
+    mem_free(w);
+}
+
+static struct bytes watched_text(const struct watch *w, const struct watched *item)
+{
+    return bytes_of(w->texts.ptr + item->at, item->len);
+}
+
+/* The request */
+
+/* A number is good for the process that gave it, whose mark stands before it. */
+static uint64_t after_event(const struct service *service, struct bytes id)
+{
+    char mark[16];
+    const int len = snprintf(mark, sizeof mark, "%08" PRIx32 "-", process_mark(service));
+    int64_t number;
+    if (id.len == 0) return LISTEN_FROM_NOW;
+    const bool is_ours = id.len > (size_t)len && memcmp(id.ptr, mark, (size_t)len) == 0;
+    if (!is_ours || bytes_to_int64(bytes_of(id.ptr + len, id.len - (size_t)len), &number) != ERR_OK || number < 0)
+        return LISTEN_LOST;
+    return (uint64_t)number;
+}
+
+static bool is_there(const struct watch *w, struct bytes text, bool is_prefix)
+{
+    for (uint32_t i = 0; i < w->count; i++) {
+        if (w->items[i].is_prefix == is_prefix && bytes_equal(watched_text(w, &w->items[i]), text)) return true;
+    }
+    return false;
+}
+
+static enum err watch_add(struct watch *w, struct bytes text, bool is_prefix)
+{
+    if (is_there(w, text, is_prefix)) return ERR_OK;
+    if (w->count == w->cap) {
+        const uint32_t cap = w->cap > 0 ? 2 * w->cap : 4;
+        struct watched *items = mem_resize(w->items, cap * sizeof *items);
+        if (!items) return ERR_NOMEM;
+        w->items = items;
+        w->cap = cap;
+    }
+    w->items[w->count++] = (struct watched){ .at = w->texts.len, .len = text.len, .is_prefix = is_prefix };
+    w->listener.hears_all |= is_prefix;
+    if (!buffer_reserve(&w->texts, text.len + 1)) return ERR_NOMEM; /* an empty one has a place, too */
+    buffer_bytes(&w->texts, text);
+    return w->texts.failed ? ERR_NOMEM : ERR_OK;
+}
+
+/* False: the exchange was answered. */
+static bool watch_read(struct exchange *x, struct watch *w)
+{
+    struct bytes rest = x->request->query;
+    struct parameter parameter;
+    while (query_next(&rest, &parameter)) {
+        const bool is_prefix = bytes_equal(parameter.name, bytes_of_text("prefix"));
+        struct name text = { .len = 0 };
+        const bool is_all = is_prefix && parameter.value.len == 0;
+        if (!is_all && !exchange_decode(x, parameter.value, true, &text)) return false;
+        if (!is_prefix && !exchange_permits(x, bytes_of(text.ptr, text.len))) return false;
+        if (watch_add(w, bytes_of(text.ptr, text.len), is_prefix) == ERR_OK) continue;
+        answer_fail(x->answer, FAULT_MEMORY, NULL);
+        return false;
+    }
+    if (w->count == 0)
+        answer_fail(x->answer, FAULT_INVALID, "say what to watch: ?name= or ?prefix=, or several of them");
+    return w->count > 0;
+}
+
+void watch_get(struct exchange *x)
+{
+    struct watch *w = mem_alloc_zero(1, sizeof *w);
+    if (!w) {
+        answer_fail(x->answer, FAULT_MEMORY, NULL);
+        return;
+    }
+    w->service = x->service;
+    w->user = x->user;
+    w->after = after_event(x->service, bytes_of(x->request->event_id, x->request->event_id_len));
+    const bool is_sound = watch_read(x, w);
+    if (is_sound) x->answer->media = "text/event-stream";
+    if (is_sound) x->answer->is_endless = x->answer->close = true;
+    if (is_sound && x->request->method == METHOD_GET)
+        x->watch = w;
+    else
+        watch_free(w);
+}
+
+/* Events */
+
+static void put_id(struct watch *w, uint64_t number)
+{
+    buffer_printf(&w->out, "id: %08" PRIx32 "-%" PRIu64 "\n", process_mark(w->service), number);
+}
+
+static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *seen)
+{
+    buffer_text(&w->out, "event: value\n");
+    put_id(w, number);
+    buffer_text(&w->out, "data: {");
+    counter_write(&w->out, name, seen);
+    buffer_text(&w->out, seen->exists ? "}\n\n" : ",\"exists\":false}\n\n");
+    if (seen->commit > w->gate) w->gate = seen->commit;
+    stats_add(w->service->stats, STAT_reads, 1);
+}
+
+static uint32_t names_count(const struct watch *w)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < w->count; i++) count += !w->items[i].is_prefix;
+    return count;
+}
+
+/* Who breaks off before the last of them is to begin anew: only that one says where to go on. */
+static void put_names(struct watch *w, uint64_t number)
+{
+    struct keyspace *keyspace = w->service->keyspace;
+    uint32_t left = names_count(w);
+    for (uint32_t i = 0; i < w->count; i++) {
+        const struct bytes name = watched_text(w, &w->items[i]);
+        struct seen seen;
+        if (w->items[i].is_prefix) continue;
+        keyspace_get(keyspace, keyspace_hash(keyspace, name), name, &seen);
+        put_value(w, --left > 0 ? LISTEN_LOST : number, name, &seen);
+    }
+}
+
+static bool watches(const struct watch *w, struct bytes name)
+{
+    if (!user_has_name(w->user, name)) return false;
+    for (uint32_t i = 0; i < w->count; i++) {
+        const struct watched *item = &w->items[i];
+        if (item->is_prefix ? name.len < item->len : name.len != item->len) continue;
+        if (bytes_equal(bytes_of(name.ptr, item->len), watched_text(w, item))) return true;
+    }
+    return false;
+}
+
+static void on_told(void *context, const struct told *told)
+{
+    struct watch *w = context;
+    const struct listed *counter = told->counter;
+    switch (told->kind) {
+    case TELLING_LOST:
+        buffer_text(&w->out, "event: resync\n");
+        put_id(w, names_count(w) > 0 ? LISTEN_LOST : told->number);
+        buffer_text(&w->out, "data: {}\n\n");
+        put_names(w, told->number);
+        break;
+    case TELLING_BEGIN:
+        put_names(w, told->number);
+        if (w->out.len > 0) break;
+        put_id(w, told->number); /* without data it is no event, but says where to go on */
+        buffer_text(&w->out, "\n");
+        break;
+    case TELLING_CHANGE:
+        if (!w->listener.hears_all || watches(w, bytes_of(counter->name, counter->name_len)))
+            put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen);
+        break;
+    case TELLING_ALIVE:
+        buffer_text(&w->out, ":\n\n");
+        break;
+    }
+}
+
+static void on_wake(void *context)
+{
+    struct watch *w = context;
+    if (w->out.len > 0 || w->out.failed) w->wake(w->context);
+}
+
+enum err watch_begin(struct watch *w, http_wake *wake, void *context)
+{
+    struct herald *herald = w->service->values;
+    w->wake = wake;
+    w->context = context;
+    w->listener.tell = on_told;
+    w->listener.wake = on_wake;
+    w->listener.context = w;
+    enum err err = herald_listen(herald, &w->listener, w->after);
+    for (; err == ERR_OK && w->added < w->count; w->added++) {
+        struct watched *item = &w->items[w->added];
+        if (w->listener.hears_all) continue;
+        item->interest = (struct interest){ .name = watched_text(w, item), .listener = &w->listener };
+        err = herald_add(herald, &item->interest);
+        if (err != ERR_OK) break;
+    }
+    return err;
+}
+
+void watch_take(struct watch *w, struct buffer *out, uint64_t *ret_gate)
+{
+    if (w->out.failed) out->failed = true;
+    if (w->out.len > 0) buffer_bytes(out, buffer_view(&w->out));
+    *ret_gate = w->gate;
+    w->gate = 0;
+    buffer_release(&w->out);
+}

@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+journal_sources = files(
+  'journal.c',
+  'nowhere.c',
+  'recovery.c',
+  'recovery_begin.c',
+  'recovery_segment.c',
+  'recovery_snapshot.c',
+  'segment.c',
+  'snapshot.c',
+)

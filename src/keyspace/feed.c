@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/feed.h"
+
+#include "base/alloc.h"
+
+_Static_assert((FEED_RECORDS & (FEED_RECORDS - 1)) == 0, "a number's place is its low bits");
+
+void feed_release(struct feed *f)
+{
+    mem_free(atomic_load(&f->records));
+    atomic_store(&f->records, NULL);
+}
+
+enum err feed_start(struct feed *f)
+{
+    if (feed_is_on(f)) return ERR_OK;
+    struct feed_record *records = mem_alloc(FEED_RECORDS * sizeof *records), *none = NULL;
+    if (!records) return ERR_NOMEM;
+    if (!atomic_compare_exchange_strong(&f->records, &none, records)) mem_free(records); /* another was faster */
+    return ERR_OK;
+}
+
+void feed_note(struct feed *f, const struct feed_record *record)
+{
+    struct feed_record *records = atomic_load_explicit(&f->records, memory_order_acquire);
+    spinlock_take(&f->lock);
+    const uint64_t number = atomic_load_explicit(&f->last, memory_order_relaxed) + 1;
+    records[number & (FEED_RECORDS - 1)] = *record;
+    atomic_store(&f->last, number);
+    spinlock_give(&f->lock);
+}
+
+enum err feed_read(struct feed *f, uint64_t after, uint32_t max, struct feed_record *ret_records, uint32_t *ret_count)
+{
+    const struct feed_record *records = atomic_load_explicit(&f->records, memory_order_acquire);
+    spinlock_take(&f->lock);
+    const uint64_t last = atomic_load_explicit(&f->last, memory_order_relaxed);
+    const bool is_there = after <= last && last - after <= FEED_RECORDS;
+    const uint32_t count = is_there && last - after < max ? (uint32_t)(last - after) : max;
+    for (uint32_t i = 0; is_there && i < count; i++) ret_records[i] = records[(after + 1 + i) & (FEED_RECORDS - 1)];
+    spinlock_give(&f->lock);
+    if (!is_there) return ERR_STALE;
+    *ret_count = count;
+    return ERR_OK;
+}

@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Every change of a counter that is more than an increment, decided and done in one call on what this node knows.
+ * keyspace_add and keyspace_get (keyspace.h) are the fast ways of the two most frequent cases.
+ *
+ * A reset (SET, DELETE) clears what this node has seen, and nothing else: increments that it had not seen survive. So
+ * the value after a SET is what was set on this node, and may be more once the others' have come in. */
+#ifndef QUIPU_COUNT_KEYSPACE_CHANGE_H
+#define QUIPU_COUNT_KEYSPACE_CHANGE_H
+
+#include "keyspace/keyspace.h"
+
+enum change_kind {
+    CHANGE_NOTHING, /* a read with the same answer */
+    CHANGE_ADD,     /* amount is added, if the value stays within [lower, upper]; makes the counter */
+    CHANGE_SET,     /* reset, then amount is assigned; makes the counter */
+    CHANGE_DELETE,  /* reset */
+    CHANGE_DRAIN,   /* this node's own increments are taken out; others' stay, and so does an assigned value */
+    CHANGE_LIFE,    /* the deadline alone */
+};
+
+/* What becomes of the deadline; for ADD, SET and LIFE. */
+enum change_life {
+    LIFE_KEEP,    /* INCR, SET KEEPTTL */
+    LIFE_FOREVER, /* SET, PERSIST */
+    LIFE_ENDS,    /* at at_ms; a time that has passed deletes the counter */
+    LIFE_LASTS,   /* for at_ms, above 0, from the moment of the change */
+};
+
+/* Any number of them; all must hold. */
+enum change_condition {
+    IF_ABSENT = 1,   /* SET NX */
+    IF_PRESENT = 2,  /* SET XX */
+    IF_IMMORTAL = 4, /* EXPIRE NX, INCREX ENX: there is no deadline */
+    IF_MORTAL = 8,   /* EXPIRE XX, PERSIST's answer: there is one */
+    IF_ENDS_LATER =
+        16, /* EXPIRE GT: the new one is later than the deadline there is. None counts as never, as in Redis */
+    IF_ENDS_SOONER = 32, /* EXPIRE LT */
+};
+
+struct change {
+    enum change_kind kind;
+    int64_t amount;       /* of ADD and SET */
+    int64_t lower, upper; /* of ADD: INT64_MIN and INT64_MAX where there are no bounds; lower <= upper */
+    bool saturate;        /* ADD goes to the bound that it would cross, instead of nowhere */
+    enum change_life life;
+    uint64_t at_ms;           /* of LIFE_ENDS: Unix time; of LIFE_LASTS: how long */
+    uint32_t conditions;      /* else nothing changes */
+    uint32_t life_conditions; /* else the deadline stays as it is, and the rest happens */
+};
+
+struct changed {
+    struct seen before, after; /* without a change they are equal. The reply waits for after.commit */
+    int64_t applied;           /* ADD: what was added; DRAIN: what was taken out */
+    bool done; /* false: nothing changed, as a condition or a bound did not hold, DELETE or LIFE found no counter, or
+                * DRAIN no increments of this node */
+};
+
+/* ERR_RANGE: a saturated ADD whose `applied` would not fit, or this node's share would be beyond what an entry holds.
+ * ERR_SKEWED: a deadline is to be set and the node's clock is known to be wrong.
+ * ERR_FULL, ERR_FENCED, ERR_CLOSED, ERR_NOMEM, ERR_INVALID as for keyspace_add. After an error nothing has changed. */
+MUST_USE enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                                  struct changed *ret_changed);
+
+/* SETs of several counters (MSET), if_absent: if none of them exists (MSETNX); at one moment for everybody on this
+ * node. Of two for one name the later holds. *ret_done: they were set. *ret_commit is what the reply waits for. After
+ * an error nothing has changed; errors as above. */
+struct named_amount {
+    struct bytes name;
+    int64_t amount;
+};
+MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
+                                   bool *ret_done, uint64_t *ret_commit);
+
+/* FLUSHALL: deletes each counter that exists, in slices, while others are served. A counter that is made meanwhile may
+ * stay. Zero-initialised is the beginning; call it until it has ended. What is refused is refused by the first call,
+ * and that may be one for no cells. */
+struct flush {
+    uint32_t shard, cell, end;
+    bool is_under_way, has_ended;
+    uint64_t commit; /* what the reply waits for */
+};
+MUST_USE enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max);
+/* For who does not call it until it has ended. */
+void keyspace_flush_end(struct keyspace *k, struct flush *flush);
+
+/* Writes in several steps that are made all or none: begin, see that nothing refuses them, and end. Meanwhile the node
+ * neither leaves its cluster nor changes its own replica, which both need that nothing more is written. */
+void keyspace_begin_work(struct keyspace *k);
+void keyspace_end_work(struct keyspace *k);
+/* After writes were refused: once it is false, no more come. */
+bool keyspace_has_work(const struct keyspace *k);
+
+/* The time by which deadlines are judged and changes stamped, in microseconds since 1970. */
+void keyspace_set_clock(struct keyspace *k, uint64_t now_us);
+/* What the wall clock shows. Whoever runs a loop tells it once a turn; any thread may. One that jumps says nothing
+ * here: the replica thread finds out what that means. */
+void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);
+/* The time is by so much another than the wall clock's; and it may be so much later than that. Own shares go under no
+ * deadline that may have ended by then; when it turns out to be less, all are to be looked at (keyspace_follow_all). */
+void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t later_ms, uint64_t monotonic_us);
+uint64_t keyspace_clock_ms(const struct keyspace *k);
+/* Around commands of a transaction, while nobody else is served. Whoever tells the time is not heard until it is held
+ * no more: what one command has found is there for the next. Nor are they refused for what has come up since the work
+ * began: that the node stops, its disk is full, its clock is doubted, or memory is at its limit. */
+void keyspace_hold_clock(struct keyspace *k, bool is_held);
+/* Whether deadlines are refused, as this node's clock is far from its peers'. */
+void keyspace_refuse_deadlines(struct keyspace *k, bool refused);
+bool keyspace_deadlines_refused(const struct keyspace *k);
+/* Whether memory is at its limit: a write that would make a counter is refused. */
+bool keyspace_is_full(const struct keyspace *k);
+
+#endif

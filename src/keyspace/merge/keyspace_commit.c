@@ -1,0 +1,562 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commits: what this node has changed goes out. keyspace_join.c has what comes in.
+ *
+ * A commit takes a shard's dirty list with one short hold of the lock, which also raises the shard's number; the list
+ * is then encoded in slices (keyspace_piece.h). What workers change in between is in the taken commit already, if that
+ * has the counter. Their replies wait for the next one, which passes the counter over if that was all
+ * (keyspace_cell.h). When memory runs out in the middle, the shards keep the rest for another call. */
+#include "base/alloc.h"
+#include "base/force.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "keyspace/merge/keyspace_piece.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/merge/keyspace_steps.h"
+#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/keyspace_own.h"
+#include "keyspace/store/keyspace_ref.h"
+#include "keyspace/store/keyspace_tell.h"
+
+#define BATCH_ITEMS_MIN 16u
+
+static void item_release(struct batch_item *item)
+{
+    if (item->wide) extras_free(item->wide->extras);
+    mem_free(item->wide);
+    item->wide = NULL;
+}
+
+void batch_release(struct batch *b)
+{
+    for (uint32_t i = 0; i < b->count; i++) item_release(&b->items[i]);
+    mem_free(b->items);
+    mem_free(b->blocks);
+    *b = (struct batch){ 0 };
+}
+
+/* Taking */
+
+static bool batch_reserve(struct batch *b, uint32_t count)
+{
+    if (count <= b->cap - b->count) return true;
+    uint64_t cap = b->cap > 0 ? b->cap : BATCH_ITEMS_MIN;
+    while (cap < (uint64_t)b->count + count) cap *= 2;
+    if (cap > UINT32_MAX) return false;
+    struct batch_item *items = mem_resize(b->items, cap * sizeof *items);
+    if (!items) return false;
+    b->items = items;
+    b->cap = (uint32_t)cap;
+    return true;
+}
+
+/* Unlike buffer_reserve a failure leaves the buffer usable: nothing that was to be written is lost. */
+static bool block_reserve(struct buffer *out, size_t len)
+{
+    if (out->failed) return false;
+    out->failed = buffer_reserve(out, len) == NULL;
+    bool has_room = !out->failed;
+    out->failed = false;
+    return has_room;
+}
+
+/* What the cell's own entry is to carry along when this seq supersedes it; the durable one is kept from now on if it
+ * stood when a loose boot began. */
+static enum err cell_keep_older(struct older *o, const struct taking *taking, uint32_t cell, uint32_t own,
+                                const struct entry *durable, uint64_t seq, struct entry ret_older[BLOCK_OLDER_MAX],
+                                uint32_t *ret_count)
+{
+    struct entry versions[BLOCK_OLDER_MAX + 1];
+    versions[0] = *durable;
+    uint32_t count = older_find(o, cell, own, seq, versions + 1);
+    bool is_new = durable->seq > 0 && (count == 0 || versions[1].seq < durable->seq);
+    struct entry *first = is_new ? versions : versions + 1;
+    count = older_select(first, count + is_new, seq, taking->loose);
+    if (is_new && count > 0 && first[0].seq == durable->seq) {
+        struct older_row row;
+        struct entry copy = *durable;
+        enum err err = older_reserve(o, cell, 1);
+        if (err == ERR_OK) err = extras_copy(durable->extras, &copy.extras);
+        if (err == ERR_OK) err = older_make(cell, own, &copy, &row);
+        if (err != ERR_OK) {
+            if (copy.extras != durable->extras) extras_free(copy.extras);
+            return err;
+        }
+        older_add(o, &row);
+    }
+    older_retain(o, cell, own, first, count);
+    REQUIRE(count <= BLOCK_OLDER_MAX);
+    memcpy(ret_older, first, count * sizeof *first);
+    *ret_count = count;
+    return ERR_OK;
+}
+
+/* A packed cell's. Room for the numbers is made now, since publishing cannot fail. ERR_TOO_LONG: it has to be a full
+ * one.
+ */
+static enum err packed_seal(struct shard *s, struct cell *c, struct batch_item *item, struct entry *ret_entry)
+{
+    struct extras extras;
+    struct entry own;
+    (void)packed_find(cell_packed(c), c->replica, &extras, &own);
+    own.net += c->net - packed_value(cell_packed(c));
+    own.seq = item->seq;
+    if (!net_is_narrow(own.net)) return ERR_TOO_LONG;
+    struct packed_draft draft;
+    packed_copy(cell_packed(c), &draft);
+    enum err err = packed_widen(&draft, c->replica, own.seq, (int64_t)own.net);
+    if (err == ERR_OK) err = slab_pack(&s->cells, (uint32_t)item->cell, packed_of(&draft));
+    if (err != ERR_OK) return err;
+    item->net = (int64_t)own.net;
+    *ret_entry = own;
+    ret_entry->extras = NULL;
+    if (!own.extras) return ERR_OK;
+    extras.add_seq = own.seq;
+    extras.after = extras.self_base.seq > 0;
+    struct entry *wide = mem_alloc(sizeof *wide);
+    if (!wide) return ERR_NOMEM;
+    err = extras_copy(&extras, &ret_entry->extras);
+    if (err != ERR_OK) {
+        mem_free(wide);
+        return err;
+    }
+    *wide = *ret_entry;
+    item->wide = wide;
+    return ERR_OK;
+}
+
+/* The entry as this commit writes it, in *ret_entry; what it has of extras is item->wide's. */
+static enum err cell_seal(const struct keyspace *k, struct shard *s, struct cell *c, struct batch_item *item,
+                          struct entry *ret_entry)
+{
+    if (cell_is_compact(c)) {
+        *ret_entry = (struct entry){ .seq = item->seq, .net = c->net };
+        item->net = c->net;
+        return ERR_OK;
+    }
+    if (cell_is_packed(c)) {
+        enum err err = packed_seal(s, c, item, ret_entry);
+        if (err == ERR_TOO_LONG) err = shard_spill(k, s, c);
+        if (err != ERR_OK || cell_is_packed(c)) return err;
+    }
+    const bool is_wide = c->full->has_extras || !net_is_narrow(c->full->shares[c->full->own].entry.net);
+    struct entry *wide = is_wide ? mem_alloc(sizeof *wide) : NULL;
+    if (is_wide && !wide) return ERR_NOMEM;
+    const struct weight before = full_weight(c->full);
+    enum err err = full_seal(c->full, item->seq, ret_entry);
+    shard_resized(s, c->full, before);
+    if (err != ERR_OK) {
+        mem_free(wide);
+        return err;
+    }
+    if (wide)
+        *wide = *ret_entry;
+    else
+        item->net = (int64_t)ret_entry->net;
+    item->wide = wide;
+    return ERR_OK;
+}
+
+/* Room was made for the entry as it was when it came on the list. It may have grown since, and sealing may give it
+ * extras, though no longer lists. */
+static bool cell_reserve(const struct cell *c, const struct entry *older, uint32_t older_count, struct buffer *out)
+{
+    static struct extras some;
+    struct entry entry = { 0 };
+    if (cell_is_full(c)) entry.extras = c->full->shares[c->full->own].entry.extras;
+    if ((cell_is_packed(c) || (cell_is_full(c) && c->full->has_extras)) && !entry.extras) entry.extras = &some;
+    size_t bytes = block_put_bytes(cell_name(c), &entry);
+    for (uint32_t i = 0; i < older_count; i++) bytes += block_older_bytes(&older[i]);
+    return block_reserve(out, bytes);
+}
+
+/* The short way, for a plain entry that carries no older version along and needs no memory. False: it is another, and
+ * nothing was done. */
+static inline bool cell_encode_plain(const struct keyspace *k, const struct shard *s, const struct cell *c,
+                                     struct batch_item *item, const struct taking *taking)
+{
+    struct plain_share own;
+    const struct buffer *out = taking->block->out;
+    if (!cell_find_plain(c, c->replica, &own)) return false;
+    if (taking->loose && ((own.seq > 0 && own.seq <= taking->stood) || keyspace_older(k, s)->live > 0)) return false;
+    const struct bytes name = cell_name(c);
+    if (out->cap - out->len < block_put_bytes(name, &(struct entry){ .extras = NULL })) return false;
+    int64_t net = c->net;
+    if (cell_is_packed(c) && (__builtin_add_overflow(c->net - packed_value(cell_packed(c)), own.net, &net) ||
+                              !packed_plain_fits(&own, item->seq, net)))
+        return false;
+    item->net = net;
+    block_put_plain(taking->block, name, item->seq, net);
+    return true;
+}
+
+static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number, struct batch_item *item,
+                            const struct taking *taking)
+{
+    struct cell *c = shard_cell(s, number);
+    struct entry entry, older[BLOCK_OLDER_MAX];
+    struct extras room;
+    uint32_t older_count = 0;
+    enum err err = shard_write_steps(k, s, number);
+    if (err == ERR_OK && taking->loose) {
+        const struct entry durable = cell_durable(s, c, &room);
+        const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+        err = cell_keep_older(keyspace_older(k, s), taking, number, own, &durable, item->seq, older, &older_count);
+    }
+    if (err == ERR_OK && !cell_reserve(c, older, older_count, taking->block->out)) err = ERR_NOMEM;
+    if (err == ERR_OK) err = cell_seal(k, s, c, item, &entry);
+    if (err == ERR_OK) block_put_older(taking->block, k->replicas, cell_name(c), &entry, older, older_count);
+    return err;
+}
+
+/* After an error the counter is still to be encoded. ERR_TOO_LONG: it is nothing for a helper. */
+static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, struct cell *c,
+                                         struct open_record *record, const struct taking *taking)
+{
+    struct batch *batch = taking->batch;
+    struct batch_item *item = &batch->items[batch->count];
+    *item = (struct batch_item){ .cell = cell_ref_of(k, s, record->cell), .seq = taking->seq_first + batch->count };
+    enum err err = ERR_OK;
+    if (!cell_encode_plain(k, s, c, item, taking))
+        err = taking->is_help ? ERR_TOO_LONG : cell_encode(k, s, record->cell, item, taking);
+    if (err != ERR_OK) return err;
+    batch->count++;
+    record->commit = (uint32_t)taking->commit;
+    record->seq = (uint32_t)item->seq;
+    record->in_flight++;
+    if (c->kind & dirty_bit(taking->commit + 1)) s->dirty_count--; /* that change has come along */
+    c->kind &= (uint8_t)~CELL_DIRTY;
+    return ERR_OK;
+}
+
+/* Encodes the head of the taken list, under the lock. */
+static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const struct taking *taking)
+{
+    struct open_record *records[SLICE_ITEMS];
+    struct cell *cells[SLICE_ITEMS];
+    uint32_t count = 0;
+    for (uint32_t open = s->taken; open > 0 && count < SLICE_ITEMS; count++) {
+        records[count] = shard_open_record(s, open);
+        cells[count] = shard_cell(s, records[count]->cell);
+        cell_prefetch_to_write(cells[count]);
+        open = records[count]->next[taking->commit % 2];
+    }
+    if (slab_points_much(&s->cells, s->heap_bytes))
+        for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(cells[i]);
+    for (uint32_t i = 0; i < count; i++) {
+        struct cell *c = cells[i];
+        enum err err = c->kind & dirty_bit(taking->commit) ? shard_encode_cell(k, s, c, records[i], taking) : ERR_OK;
+        if (err != ERR_OK) return err;
+        s->taken = records[i]->next[taking->commit % 2];
+        c->kind &= (uint8_t)~listed_bit(taking->commit);
+        if (records[i]->in_flight == 0) shard_settle(s, c);
+    }
+    return ERR_OK;
+}
+
+/* Pieces */
+
+struct pieces *pieces_new(uint32_t shards)
+{
+    struct pieces *p = mem_alloc_zero(1, sizeof *p + shards * sizeof *p->of);
+    if (!p) return NULL;
+    p->offers = mem_alloc_zero(marks_words(shards), sizeof *p->offers);
+    p->shards = mem_alloc(shards * sizeof *p->shards);
+    if (p->offers && p->shards) return p;
+    pieces_free(p, shards);
+    return NULL;
+}
+
+static void piece_release(struct piece *p)
+{
+    batch_release(&p->batch);
+    buffer_release(&p->out);
+}
+
+void pieces_free(struct pieces *p, uint32_t shards)
+{
+    if (!p) return;
+    for (uint32_t i = 0; i < shards; i++) piece_release(&p->of[i]);
+    mem_free(p->shards);
+    mem_free(p->offers);
+    mem_free(p);
+}
+
+/* The shard's list becomes the next piece, unless it is the next commit's. */
+static void shard_drain(struct keyspace *k, uint32_t shard, const struct taking *taking)
+{
+    struct shard *s = &k->shards[shard];
+    struct pieces *pieces = k->pieces;
+    spinlock_take(&s->lock);
+    const bool is_due = s->dirty > 0 && s->number == taking->commit;
+    REQUIRE(s->dirty == 0 || is_due || s->number == taking->commit + 1);
+    if (is_due) {
+        REQUIRE(s->taken == 0);
+        struct piece *p = &pieces->of[shard];
+        p->first = pieces->entries;
+        p->count = s->dirty_count;
+        /* Of each entry the version that is durable may go along, which is hardly longer than the new one. */
+        p->bytes = taking->loose ? 2 * s->dirty_bytes + older_block_bytes(keyspace_older(k, s)) : s->dirty_bytes;
+        pieces->entries += p->count;
+        pieces->shards[pieces->count++] = shard;
+        s->number = taking->commit + 1;
+        s->taken = s->dirty;
+        s->dirty = s->dirty_count = 0;
+        s->dirty_bytes = 0;
+    }
+    if (s->dirty > 0) shard_report_dirty(k, s); /* the mark is gone, and the list is the next commit's */
+    spinlock_give(&s->lock);
+}
+
+static void shard_offer(struct keyspace *k, uint32_t shard, const struct taking *taking)
+{
+    struct piece *p = &k->pieces->of[shard];
+    spinlock_take(&k->shards[shard].lock);
+    p->taking = *taking;
+    p->taking.seq_first += p->first;
+    p->taking.batch = &p->batch;
+    p->taking.block = &p->block;
+    p->taking.is_help = true;
+    p->block.head = taking->block->head;
+    p->block.head.from = p->taking.seq_first - 1;
+    p->is_offered = true;
+    spinlock_give(&k->shards[shard].lock);
+    atomic_fetch_or(&k->pieces->offers[shard / 64], UINT64_C(1) << shard % 64);
+}
+
+/* False: somebody else was quicker. */
+static bool offer_take(struct pieces *pieces, uint32_t shard)
+{
+    const uint64_t bit = UINT64_C(1) << shard % 64;
+    return atomic_fetch_and(&pieces->offers[shard / 64], ~bit) & bit;
+}
+
+/* Under the lock. False without memory, which the taker is left to find out for himself. */
+static bool piece_begin(struct piece *p)
+{
+    const struct block_head head = p->block.head;
+    if (!batch_reserve(&p->batch, p->count) || !block_reserve(&p->out, BLOCK_HEAD_BYTES + p->bytes)) {
+        mem_forgive();
+        return false;
+    }
+    block_begin(&p->block, &p->out, &head);
+    return true;
+}
+
+/* A slice; false: there is no more for a helper. The offer that he took may be of a commit that is long over. Then he
+ * helps with the present one, or not at all. */
+static bool shard_help(struct keyspace *k, uint32_t shard)
+{
+    struct shard *s = &k->shards[shard];
+    struct piece *p = &k->pieces->of[shard];
+    spinlock_take(&s->lock);
+    const bool is_open = p->is_offered && s->taken > 0 && (p->out.len > 0 || piece_begin(p));
+    const bool has_more = is_open && shard_encode_slice(k, s, &p->taking) == ERR_OK && s->taken > 0;
+    spinlock_give(&s->lock);
+    return has_more;
+}
+
+/* False: there is none. */
+static bool offer_take_last(struct keyspace *k, uint32_t *ret_shard)
+{
+    for (uint32_t word = marks_words(k->count); word-- > 0;) {
+        for (uint64_t offers; (offers = atomic_load_explicit(&k->pieces->offers[word], memory_order_relaxed)) > 0;) {
+            *ret_shard = 64 * word + 63 - (uint32_t)__builtin_clzll(offers);
+            if (offer_take(k->pieces, *ret_shard)) return true;
+        }
+    }
+    return false;
+}
+
+bool keyspace_help(struct keyspace *k, uint32_t cells_max)
+{
+    uint32_t cells = 0, shard = 0;
+    for (bool has_more = false; cells < cells_max && (has_more || offer_take_last(k, &shard)); cells += SLICE_ITEMS)
+        has_more = shard_help(k, shard);
+    return cells > 0;
+}
+
+/* What a helper has done becomes part of the commit, which has room for the piece. */
+static void shard_withdraw(struct keyspace *k, uint32_t shard, const struct taking *taking)
+{
+    struct piece *p = &k->pieces->of[shard];
+    struct batch *batch = taking->batch;
+    (void)offer_take(k->pieces, shard); /* if nobody has */
+    spinlock_take(&k->shards[shard].lock);
+    p->is_offered = false;
+    spinlock_give(&k->shards[shard].lock);
+    if (p->batch.count > 0) {
+        memcpy(batch->items + batch->count, p->batch.items, p->batch.count * sizeof *batch->items);
+        batch->count += p->batch.count;
+        block_put_all(taking->block, &p->block);
+    }
+    piece_release(p); /* plain items own nothing */
+}
+
+/* Ends a block that is long enough, and begins the next. */
+static enum err batch_cut_block(struct batch *b, struct block_writer *block)
+{
+    struct buffer *out = block->out;
+    const bool is_long = b->block_bytes_max > 0 && out->len - block->at >= b->block_bytes_max;
+    if (!is_long || block->count == 0) return ERR_OK;
+    if (b->blocks_count == b->blocks_cap) {
+        uint32_t cap = b->blocks_cap > 0 ? 2 * b->blocks_cap : 4;
+        size_t *blocks = mem_resize(b->blocks, cap * sizeof *blocks);
+        if (!blocks) return ERR_NOMEM;
+        b->blocks = blocks;
+        b->blocks_cap = cap;
+    }
+    if (!block_reserve(out, 2 * BLOCK_HEAD_BYTES)) return ERR_NOMEM;
+    struct block_head head = block->head;
+    head.from = block->seq_last;
+    head.base = head.nonce; /* this very boot wrote up to there */
+    block_end(block, block->seq_last);
+    b->blocks[b->blocks_count++] = out->len;
+    block_begin(block, out, &head);
+    return ERR_OK;
+}
+
+static enum err shard_take(struct keyspace *k, uint32_t shard, const struct taking *taking)
+{
+    struct shard *s = &k->shards[shard];
+    const struct piece *p = &k->pieces->of[shard];
+    enum err err = batch_cut_block(taking->batch, taking->block);
+    if (err != ERR_OK) return err;
+    if (!block_reserve(taking->block->out, p->bytes)) return ERR_NOMEM;
+    if (p->is_offered && FORCE(COMMIT_HELPED)) (void)keyspace_help(k, SLICE_ITEMS);
+    if (p->is_offered) shard_withdraw(k, shard, taking);
+    while (err == ERR_OK && s->taken > 0) { /* which nobody else changes now */
+        spinlock_take(&s->lock);
+        err = shard_encode_slice(k, s, taking);
+        spinlock_give(&s->lock);
+    }
+    REQUIRE(err != ERR_OK || taking->batch->count == p->first + p->count);
+    return err;
+}
+
+/* Drains all lists that are this commit's, and offers them if they are long. */
+static void pieces_begin(struct keyspace *k, const struct taking *taking)
+{
+    struct pieces *pieces = k->pieces;
+    pieces->count = pieces->done = pieces->entries = 0;
+    /* In this order: see shard_begin_list. */
+    atomic_store(&k->next, taking->commit + 1);
+    atomic_store(&k->dirty, false);
+    for (uint32_t word = 0; word < marks_words(k->count); word++) {
+        uint64_t marks = atomic_exchange(&k->marks[word], 0);
+        for (uint64_t ahead = marks; ahead > 0; ahead &= ahead - 1) { /* other cores had them last */
+            const uint32_t shard = 64 * word + (uint32_t)__builtin_ctzll(ahead);
+            __builtin_prefetch(&k->shards[shard].lock, 1);
+            __builtin_prefetch(&pieces->of[shard], 1);
+        }
+        for (; marks > 0; marks &= marks - 1) shard_drain(k, 64 * word + (uint32_t)__builtin_ctzll(marks), taking);
+    }
+    if (pieces->entries < PIECES_OFFERED_ENTRIES_MIN && !FORCE(COMMIT_HELPED)) return;
+    for (uint32_t i = pieces->count; i-- > 0;) shard_offer(k, pieces->shards[i], taking);
+}
+
+enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, struct batch *batch,
+                       struct block_writer *block)
+{
+    struct taking taking = { .commit = commit, .seq_first = seq_first, .batch = batch, .block = block };
+    struct pieces *pieces = k->pieces;
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    if (own != REPLICA_NONE) taking.loose = replicas_trail(k->replicas, own);
+    if (taking.loose && !trail_is_loose(taking.loose, 0, UINT64_MAX)) taking.loose = NULL;
+    if (taking.loose) taking.stood = taking.loose->boots[taking.loose->count - 1].start;
+    if (pieces->done == pieces->count) pieces_begin(k, &taking); /* else an earlier call has left some */
+    enum err err = batch_reserve(batch, pieces->entries - batch->count) ? ERR_OK : ERR_NOMEM;
+    while (err == ERR_OK && pieces->done < pieces->count) {
+        err = shard_take(k, pieces->shards[pieces->done], &taking);
+        pieces->done += err == ERR_OK;
+    }
+    if (err != ERR_OK) atomic_store(&k->dirty, true);
+    REQUIRE(err != ERR_OK || !block->out->failed);
+    return err;
+}
+
+/* Publishing */
+
+/* The short way, as in taking it. */
+static inline bool cell_publish_plain(const struct keyspace *k, struct cell *c, struct open_record *record,
+                                      struct batch_item *item)
+{
+    struct plain_share own;
+    if (item->wide || !cell_find_plain(c, c->replica, &own)) return false;
+    REQUIRE(item->seq > own.seq);
+    replicas_note_entry(k->replicas, c->replica, own.seq, item->seq);
+    item->superseded = own.seq;
+    if (cell_is_packed(c)) {
+        packed_put_plain(cell_packed(c), &own, item->seq, item->net);
+    } else {
+        c->seq = item->seq;
+        record->net_durable = item->net;
+    }
+    return true;
+}
+
+static void cell_publish(const struct keyspace *k, struct shard *s, struct cell *c, struct open_record *record,
+                         struct batch_item *item)
+{
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    const struct entry narrow = { .seq = item->seq, .net = item->net }, *entry = item->wide ? item->wide : &narrow;
+    struct extras room;
+    const struct entry durable = cell_durable(s, c, &room);
+    shard_note_entry(k, own, &durable, entry);
+    const bool is_kept = older_version(keyspace_older(k, s), (uint32_t)item->cell, own, durable.seq).seq > 0;
+    if (!is_kept) item->superseded = durable.seq;
+    shard_tell_own(k, s, (uint32_t)item->cell, entry);
+    if (cell_is_full(c)) {
+        const struct weight before = full_weight(c->full);
+        full_publish(c->full, entry);
+        mem_free(item->wide); /* without its extras */
+        item->wide = NULL;
+        shard_resized(s, c->full, before);
+    } else if (cell_is_packed(c)) {
+        packed_count(cell_packed(c), c->replica, item->seq, item->net);
+        item_release(item);
+    } else {
+        REQUIRE(item->seq > c->seq);
+        c->seq = item->seq;
+        record->net_durable = item->net;
+    }
+}
+
+/* Items of one shard, from the first on. Returns how many. */
+static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item *items, uint32_t count_max)
+{
+    struct shard *s = cell_ref_shard(k, items[0].cell);
+    struct cell *cells[SLICE_ITEMS];
+    struct open_record *records[SLICE_ITEMS];
+    uint32_t count = 0;
+    spinlock_take(&s->lock);
+    for (; count < count_max && count < SLICE_ITEMS && cell_ref_shard(k, items[count].cell) == s; count++) {
+        cells[count] = cell_ref_cell(s, items[count].cell);
+        cell_prefetch_to_write(cells[count]);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        REQUIRE(cells[i]->open);
+        records[i] = shard_open_record(s, cells[i]->open);
+        __builtin_prefetch(records[i], 1);
+        if (cell_has_shares_outside(cells[i])) __builtin_prefetch(cells[i]->outside, 1);
+    }
+    const bool is_plain = shard_is_plain(k, s);
+    for (uint32_t i = 0; i < count; i++) {
+        struct cell *c = cells[i];
+        REQUIRE(records[i]->in_flight > 0);
+        records[i]->in_flight--;
+        if (!is_plain || !cell_publish_plain(k, c, records[i], &items[i])) cell_publish(k, s, c, records[i], &items[i]);
+        shard_settle(s, c);
+        if (cell_is_full(c)) shard_fold(k, s, (uint32_t)items[i].cell);
+    }
+    shard_arrange(k, s);
+    spinlock_give(&s->lock);
+    return count;
+}
+
+void keyspace_publish(struct keyspace *k, struct batch *batch)
+{
+    uint32_t at = 0;
+    if (batch->count > 0) atomic_store_explicit(&k->given, batch->items[batch->count - 1].seq, memory_order_relaxed);
+    while (at < batch->count) at += shard_publish_slice(k, batch->items + at, batch->count - at);
+}

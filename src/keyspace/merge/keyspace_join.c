@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Entries of peers, and of this node's own journal when it starts, come in; single ones are looked up to be sent on. */
+#include "base/alloc.h"
+#include "base/force.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/merge/keyspace_steps.h"
+#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/keyspace_own.h"
+#include "keyspace/store/keyspace_ref.h"
+#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/keyspace_tell.h"
+
+static void cell_set_compact(struct cell *c, uint32_t replica, const struct entry *entry)
+{
+    c->replica = (uint16_t)replica;
+    c->seq = entry->seq;
+    c->net = (int64_t)entry->net;
+}
+
+static enum err shard_join_full(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                                struct reader_view by, struct entry *entry)
+{
+    struct cell *c = shard_cell(s, number);
+    enum err err = cell_is_full(c) ? ERR_OK : shard_spill(k, s, c);
+    if (err != ERR_OK) return err;
+    const struct weight before = full_weight(c->full);
+    if (!full_find(c->full, replica)) {
+        err = full_reserve(&c->full);
+        if (err != ERR_OK) return err;
+    }
+    full_join(c->full, replica, entry);
+    shard_changed(k, s, number, by, before);
+    return ERR_OK;
+}
+
+/* old: what is there of the replica, which the entry is newer than. */
+static enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                           struct reader_view by, const struct entry *old, struct entry *entry)
+{
+    struct cell *c = shard_cell(s, number);
+    REQUIRE(replica != atomic_load_explicit(&k->own, memory_order_relaxed) || !c->open);
+    enum err err = cell_is_full(c) ? ERR_TOO_LONG : shard_join_count(k, s, number, replica, old, entry);
+    if (err == ERR_TOO_LONG) return shard_join_full(k, s, number, replica, by, entry);
+    if (err == ERR_OK) extras_free(entry->extras);
+    return err;
+}
+
+static enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+                                 uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
+                                 void **ret_retired)
+{
+    const bool is_compact = entry_is_plain(entry);
+    enum err err = is_compact ? shard_create(k, s, hash, name, ret_number, ret_retired)
+                              : shard_create_empty(k, s, hash, name, ret_number, ret_retired);
+    if (err != ERR_OK) return err;
+    if (!is_compact) return shard_join_full(k, s, *ret_number, replica, by, entry); /* for which there is room */
+    cell_set_compact(shard_cell(s, *ret_number), replica, entry);
+    s->existing++;
+    return ERR_OK;
+}
+
+/* Rows for the older versions that come along, ready to be added under the shard's lock. */
+struct older_rows {
+    struct older_row rows[BLOCK_OLDER_MAX];
+    uint32_t count;
+};
+
+static void older_rows_drop(struct older_rows *rows, struct entry *older)
+{
+    for (uint32_t i = 0; i < rows->count; i++) {
+        if (rows->rows[i].kind == OLDER_WIDE) older[i].extras = rows->rows[i].wide->extras;
+        if (rows->rows[i].kind == OLDER_WIDE) rows->rows[i].wide->extras = NULL;
+        older_unmake(&rows->rows[i]);
+    }
+    rows->count = 0;
+}
+
+/* Room is made where the counter is, or will be. */
+static enum err older_rows_make(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t replica,
+                                const struct entry *older, uint32_t count, struct older_rows *ret_rows)
+{
+    ret_rows->count = 0;
+    if (count == 0) return ERR_OK;
+    enum err err = older_reserve(keyspace_older(k, s), number > 0 ? number : shard_next_cell(s), count);
+    for (; err == ERR_OK && ret_rows->count < count; ret_rows->count++) {
+        err = older_make(0, replica, &older[ret_rows->count], &ret_rows->rows[ret_rows->count]);
+        if (err != ERR_OK) break;
+    }
+    return err;
+}
+
+/* The entry was taken in: its older versions take the place of those kept so far. */
+static void older_rows_join(struct older *o, uint32_t cell, uint32_t replica, struct older_rows *rows)
+{
+    older_retain(o, cell, replica, NULL, 0);
+    for (uint32_t i = 0; i < rows->count; i++) {
+        rows->rows[i].cell = cell;
+        older_add(o, &rows->rows[i]);
+    }
+    rows->count = 0;
+}
+
+/* *ret_is_new is false if the entry was old; it is gone then as well. */
+static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t replica, uint64_t hash, struct bytes name,
+                               struct entry *entry, uint32_t *number, bool *ret_is_new, void **ret_retired)
+{
+    const bool is_heard = feed_is_on(k->feed);
+    const struct reader_view by = keyspace_view(k);
+    const uint64_t seq = entry->seq;
+    struct seen seen = { 0 };
+    struct entry old = { 0 };
+    struct extras room;
+    if (*number > 0) old = cell_entry(s, shard_cell(s, *number), replica, &room);
+    const uint64_t before = old.seq;
+    *ret_is_new = seq > before;
+    if (*number > 0 && is_heard) shard_see(k, s, *number, by, &seen);
+    const uint32_t events = is_heard ? entry_events(&old, entry, replica) : 0;
+    const bool was_bare = entry_is_bare(&old), is_bare = entry_is_bare(entry);
+    /* With one more the counter may come under a deadline, whosever it is; if there ever was one here. */
+    const bool may_end = entry->extras || keyspace_ends(k, s)->cap > 0;
+    enum err err = may_end ? ends_reserve(keyspace_ends(k, s)) : ERR_OK;
+    if (err != ERR_OK) return err;
+    static const struct fork none;
+    entry_read_steps(k, entry);
+    shard_read_steps(k, s, *number, by, &none);
+    if (!*ret_is_new) { /* but its boot may be one that was not known here, when a reset that saw it was read */
+        extras_free(entry->extras);
+        if (is_heard) shard_tell_joined(k, s, *number, by, &seen, 0);
+        return ERR_OK;
+    }
+    err = *number > 0 ? shard_join(k, s, *number, replica, by, &old, entry)
+                      : shard_join_first(k, s, hash, name, replica, by, entry, number, ret_retired);
+    if (err != ERR_OK) return err;
+    replicas_note_entry(k->replicas, replica, before, seq);
+    if (was_bare) replicas_note_bare(k->replicas, replica, before);
+    if (is_bare) replicas_note_bare(k->replicas, replica, seq);
+    if (is_heard)
+        shard_tell_joined(k, s, *number, by, &seen, events);
+    else
+        shard_tell_nobody(s, *number);
+    shard_fold(k, s, *number);
+    return ERR_OK;
+}
+
+/* The short way, for a plain entry that takes the place of an older plain one. False: it is another, and nothing was
+ * done. */
+static bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                             const struct entry *entry)
+{
+    struct cell *c = shard_cell(s, number);
+    struct plain_share old;
+    int64_t value;
+    if (!entry_is_plain(entry) || !shard_is_plain(k, s) || FORCE(SPILL)) return false;
+    if (!cell_find_plain(c, replica, &old) || (c->open && c->replica == replica)) return false;
+    const int64_t net = (int64_t)entry->net;
+    if (entry->seq <= old.seq || __builtin_add_overflow((int128)c->net - old.net, net, &value)) return false;
+    if (cell_is_packed(c) && !packed_plain_fits(&old, entry->seq, net)) return false;
+    if (cell_is_packed(c))
+        packed_put_plain(cell_packed(c), &old, entry->seq, net);
+    else
+        c->seq = entry->seq;
+    c->net = value;
+    replicas_note_entry(k->replicas, replica, old.seq, entry->seq);
+    return true;
+}
+
+/* *number: the counter's, or 0 before there is one. */
+static enum err shard_join_versions(struct keyspace *k, struct shard *s, uint32_t replica, uint64_t hash,
+                                    struct bytes name, struct entry *entry, struct entry *older, uint32_t older_count,
+                                    uint32_t *number, void **ret_retired)
+{
+    struct older_rows rows; /* mostly none, and large */
+    bool is_new = false;
+    enum err err = older_rows_make(k, s, *number, replica, older, older_count, &rows);
+    if (err == ERR_OK) err = shard_join_any(k, s, replica, hash, name, entry, number, &is_new, ret_retired);
+    if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), *number, replica, &rows);
+    if (err == ERR_OK) shard_arrange(k, s);
+    older_rows_drop(&rows, older);
+    for (uint32_t i = 0; i < older_count && err == ERR_OK; i++) {
+        if (!is_new) extras_free(older[i].extras);
+        older[i].extras = NULL;
+    }
+    return err;
+}
+
+enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
+                             struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell)
+{
+    REQUIRE(name.len > 0 && name.len <= NAME_BYTES_MAX);
+    REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
+    REQUIRE(entry->seq > 0 && older_count <= BLOCK_OLDER_MAX);
+    struct shard *s = keyspace_shard(k, hash);
+    void *retired = NULL;
+    enum err err = ERR_OK;
+    spinlock_take(&s->lock);
+    uint32_t number = table_find_guessed(s, hash, name, (uint32_t)*cell);
+    if (number == 0 || older_count > 0 || !shard_join_plain(k, s, number, replica, entry))
+        err = shard_join_versions(k, s, replica, hash, name, entry, older, older_count, &number, &retired);
+    spinlock_give(&s->lock);
+    if (retired) mem_free(retired);
+    if (err != ERR_OK) return err;
+    entry->extras = NULL; /* the counter's now, or gone */
+    *cell = cell_ref_of(k, s, number);
+    return ERR_OK;
+}
+
+enum err keyspace_join(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,
+                       cell_ref *ret_cell)
+{
+    *ret_cell = CELL_REF_NONE;
+    return keyspace_join_older(k, replica, hash, name, entry, NULL, 0, ret_cell);
+}
+
+/* The version of that seq: the durable entry, whose extras may be in *room, or one that is kept beside it. seq 0: there
+ * is none. */
+static struct entry cell_version(const struct keyspace *k, const struct shard *s, cell_ref ref, uint32_t replica,
+                                 uint64_t seq, struct extras *room)
+{
+    const struct cell *c = cell_ref_cell(s, ref);
+    const struct entry now = cell_entry(s, c, replica, room);
+    if (now.seq == seq) return now;
+    return older_version(keyspace_older(k, s), (uint32_t)ref, replica, seq);
+}
+
+bool keyspace_put_entry(struct keyspace *k, cell_ref cell, uint32_t replica, uint64_t seq, struct block_writer *block)
+{
+    REQUIRE(seq > 0);
+    struct shard *s = cell_ref_shard(k, cell);
+    spinlock_take(&s->lock);
+    struct entry entry = { 0 };
+    struct extras room;
+    if ((uint32_t)cell <= s->cells.used)
+        entry = cell_version(k, s, cell, replica, seq, &room); /* else it is long gone */
+    if (entry.seq > 0) {
+        struct entry older[BLOCK_OLDER_MAX];
+        uint32_t older_count = older_find(keyspace_older(k, s), (uint32_t)cell, replica, seq, older);
+        block_put_older(block, k->replicas, cell_name(cell_ref_cell(s, cell)), &entry, older, older_count);
+    }
+    spinlock_give(&s->lock);
+    return entry.seq > 0;
+}

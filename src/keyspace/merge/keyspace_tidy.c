@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/merge/keyspace_tidy.h"
+
+#include "base/alloc.h"
+#include "crdt/replicas.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/merge/keyspace_steps.h"
+#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/keyspace_own.h"
+#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/store/keyspace_table.h"
+
+static struct untidy_cells *shard_untidy(const struct keyspace *k, const struct shard *s)
+{
+    return &k->untidy[s - k->shards];
+}
+
+void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before, const struct entry *after)
+{
+    replicas_note_entry(k->replicas, replica, before->seq, after->seq);
+    if (entry_is_bare(before)) replicas_note_bare(k->replicas, replica, before->seq);
+    if (entry_is_bare(after)) replicas_note_bare(k->replicas, replica, after->seq);
+}
+
+static void list_push(struct shard *s, uint32_t *list, uint32_t number)
+{
+    struct full *f = shard_cell(s, number)->full;
+    f->untidy_next = *list;
+    f->is_untidy = true;
+    *list = number;
+}
+
+void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t number)
+{
+    const struct full *f = shard_cell(s, number)->full;
+    if (f->is_untidy) shard_untidy(k, s)->round = 0; /* it may wait for what has happened now: a deadline passed */
+    if (!f->is_untidy && (f->has_extras || !f->exists)) list_push(s, &shard_untidy(k, s)->changed, number);
+    if (!f->is_untidy) return;
+    if (!keyspace_is_untidy(k)) atomic_store_explicit((atomic_bool *)&k->has_untidy, true, memory_order_relaxed);
+}
+
+bool keyspace_is_untidy(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->has_untidy, memory_order_relaxed);
+}
+
+/* Dropping */
+
+static void note_gone(struct keyspace *k, const struct shard *s, uint32_t number, const struct share *share)
+{
+    const struct entry nothing = { 0 };
+    const bool is_own = share->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
+    if (share->entry.seq == 0) return;
+    if (is_own && share->entry.seq > keyspace_gone(k))
+        atomic_store_explicit(&k->gone, share->entry.seq, memory_order_relaxed);
+    shard_note_entry(k, share->replica, &share->entry, &nothing);
+    replicas_raise_floor(k->replicas, share->replica, share->entry.seq);
+    older_retain(keyspace_older(k, s), number, share->replica, NULL, 0);
+}
+
+/* Of a counter that stays, what others have nothing to say in. Returns how many of their bare entries must wait. */
+static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own, struct reader_view by,
+                          const struct tidying *t)
+{
+    struct full *f = shard_cell(s, number)->full;
+    const struct weight before = full_weight(f);
+    const uint32_t count = f->count;
+    uint32_t waiting = 0;
+    for (uint32_t i = f->count; i-- > 0;) {
+        const struct share share = f->shares[i];
+        if (share.replica == own || !entry_is_bare(&share.entry)) continue;
+        const bool goes = t->may_drop && tidy_is_spare(f->shares, f->count, i, own, &t->spread);
+        waiting += !goes;
+        if (!goes) continue;
+        note_gone(k, s, number, &share);
+        (void)full_take_out(f, share.replica);
+        extras_free(share.entry.extras);
+    }
+    if (f->count < count) shard_changed(k, s, number, by, before);
+    return waiting;
+}
+
+/* An empty shard is as it was in the beginning, but for its commit's number. */
+static void shard_empty(const struct keyspace *k, struct shard *s)
+{
+    REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
+    slab_release(&s->cells);
+    pool_release(&s->opens, &s->opens_free);
+    s->cells_free = 0;
+    table_release(s);
+    table_init(s);
+    ends_release(keyspace_ends(k, s));
+    older_release(keyspace_older(k, s));
+    shard_untidy(k, s)->free_count = 0;
+}
+
+/* False: not yet. */
+static bool shard_drop(struct keyspace *k, struct shard *s, uint32_t number, void **ret_retired)
+{
+    struct cell *c = shard_cell(s, number);
+    REQUIRE(!c->open && !c->full->exists && c->full->end == 0);
+    const struct bytes name = cell_name(c);
+    if (!table_erase(k, s, keyspace_hash(k, name), number, ret_retired)) return false;
+    for (uint32_t i = 0; i < c->full->count; i++) note_gone(k, s, number, &c->full->shares[i]);
+    s->heap_bytes -= full_bytes(c->full);
+    full_free(c->full);
+    if (cell_has_long_name(c)) {
+        s->heap_bytes -= c->name_long.len;
+        mem_free(c->name_long.bytes);
+    }
+    *c = (struct cell){ .net = s->cells_free };
+    s->cells_free = number;
+    return true;
+}
+
+/* Looking at one */
+
+enum outcome { OUTCOME_DONE, OUTCOME_WAITS, OUTCOME_GONE, OUTCOME_AGAIN };
+
+/* The own share of a full counter. */
+static enum err cell_rewrite(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                             const struct spread *spread, const struct untidy *u)
+{
+    struct cell *c = shard_cell(s, number);
+    enum err err = ends_reserve(keyspace_ends(k, s));
+    if (err == ERR_OK) err = shard_open_full(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
+    if (err != ERR_OK) return err;
+    struct full *f = c->full;
+    const struct weight before = full_weight(f);
+    const uint64_t seq_open = shard_seq_open(k, c, full_own(f));
+    bool has_changed = false;
+    if (u->is_under_deadline) err = full_settle_window(f, by, seq_open, &has_changed);
+    if (err == ERR_OK && (u->is_due || has_changed)) {
+        err = tidy_write(k->replicas, f->shares, f->count, f->own, spread, seq_open);
+        has_changed |= err == ERR_OK;
+    }
+    shard_changed(k, s, number, by, before);
+    f->is_quiet = true; /* nothing else was pending */
+    if (has_changed)
+        shard_mark_dirty(k, s, c);
+    else
+        shard_settle(s, c);
+    return err;
+}
+
+static enum err cell_doubt(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
+{
+    struct full *f = shard_cell(s, number)->full;
+    const struct weight before = full_weight(f);
+    if (!f->has_extras) return ERR_OK;
+    enum err err = ends_reserve(keyspace_ends(k, s));
+    if (err == ERR_OK && full_doubt(k, f, own)) shard_changed(k, s, number, keyspace_view(k), before);
+    return err;
+}
+
+/* The counter was there when a boot began that may be split off, and then it is there again. */
+static bool cell_has_older(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t own)
+{
+    struct entry versions[BLOCK_OLDER_MAX];
+    return older_find(keyspace_older(k, s), number, own, UINT64_MAX, versions) > 0;
+}
+
+/* The own entry had a value or a deadline when a boot began that may be split off. Then that is there again, and what
+ * has ended it must still be known. */
+static bool cell_had_more(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t own)
+{
+    struct entry versions[BLOCK_OLDER_MAX];
+    const uint32_t count = older_find(keyspace_older(k, s), number, own, UINT64_MAX, versions);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct extras *x = versions[i].extras;
+        if (x && (x->assigned.has_value || x->due.set.time > 0)) return true;
+    }
+    return false;
+}
+
+static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, struct tidying *t,
+                          enum outcome *ret_outcome, void **ret_retired)
+{
+    struct cell *c = shard_cell(s, number);
+    const struct reader_view by = keyspace_view(k);
+    struct seen seen;
+    *ret_outcome = OUTCOME_WAITS;
+    if (c->open) return ERR_OK;
+    shard_see(k, s, number, by, &seen); /* as it is now, should a deadline have passed */
+    const struct full *f = c->full;
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    if (tidy_is_bare(f->shares, f->count)) {
+        const bool may_go = t->may_drop && tidy_may_go(f->shares, f->count, own, &t->spread) &&
+                            !(t->spread.is_nobody_else && cell_has_older(k, s, number, own));
+        if (may_go) *ret_outcome = shard_drop(k, s, number, ret_retired) ? OUTCOME_GONE : OUTCOME_AGAIN;
+        return ERR_OK;
+    }
+    enum err err = cell_doubt(k, s, number, own);
+    if (err != ERR_OK) return err;
+    const uint32_t waiting = cell_shed(k, s, number, own, by, t);
+    const struct share *share = full_find(c->full, own);
+    *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
+    if (!share || share->entry.seq == 0) return ERR_OK;
+    const uint32_t which = (uint32_t)(share - f->shares);
+    struct spread spread = t->spread;
+    if (cell_had_more(k, s, number, own)) spread.settled = 0;
+    const struct untidy u = tidy_judge(k->replicas, f->shares, f->count, which, &spread);
+    const bool is_due = u.is_due || u.is_under_deadline;
+    if (u.until_ms > t->until_ms) t->until_ms = u.until_ms;
+    if (u.is_due || u.waits) *ret_outcome = OUTCOME_WAITS;
+    if (!is_due || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
+    err = cell_rewrite(k, s, number, by, &spread, &u);
+    if (c->open || err != ERR_OK) *ret_outcome = OUTCOME_WAITS;
+    t->written += c->open != 0;
+    return err;
+}
+
+/* First those that wait, if more may have spread, then those that have changed, and then it is the next shard's turn:
+ * there may always be some of both. */
+static void list_choose(struct untidy_cells *u, uint64_t round)
+{
+    if (u->round != round && !u->is_changed_next) {
+        u->now = u->waiting;
+        u->waiting = 0;
+        u->round = round;
+        u->is_changed_next = u->now > 0;
+    }
+    if (u->now > 0) return;
+    u->now = u->changed;
+    u->changed = 0;
+    u->is_changed_next = false;
+}
+
+/* The slice of one shard. */
+static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *t, uint32_t cells_max,
+                           void **ret_retired)
+{
+    struct untidy_cells *u = shard_untidy(k, s);
+    enum err err = ERR_OK;
+    if (u->now == 0) list_choose(u, t->round);
+    const uint64_t round = u->round;
+    for (; err == ERR_OK && u->now > 0 && cells_max > 0 && !*ret_retired; cells_max--, t->cells_max--) {
+        const uint32_t number = u->now;
+        enum outcome outcome;
+        struct full *f = shard_cell(s, number)->full;
+        u->now = f->untidy_next;
+        err = cell_tidy(k, s, number, t, &outcome, ret_retired);
+        if (outcome == OUTCOME_GONE) {
+            t->dropped++;
+            u->free_count++;
+            continue;
+        }
+        f = shard_cell(s, number)->full; /* it may have moved */
+        f->is_untidy = false;
+        if (outcome == OUTCOME_WAITS) list_push(s, &u->waiting, number);
+        if (outcome == OUTCOME_DONE) shard_fold(k, s, number);
+        if (outcome != OUTCOME_AGAIN) continue;
+        list_push(s, &u->now, number);
+        t->cells_max--; /* it took as long */
+        break;
+    }
+    u->round = round; /* what was changed here needs no other look at those that wait */
+    if (u->free_count > 0 && u->free_count == s->cells.used) shard_empty(k, s);
+    u->is_changed_next &= u->now > 0 || u->changed > 0;
+    t->more = u->now > 0 || u->is_changed_next;
+    if (t->more || u->changed > 0 || u->waiting > 0) atomic_store_explicit(&k->has_untidy, true, memory_order_relaxed);
+    return err;
+}
+
+enum err keyspace_tidy(struct keyspace *k, struct tidying *t)
+{
+    enum err err = ERR_OK;
+    uint32_t shards = 0; /* that were looked through */
+    t->dropped = t->written = t->until_ms = 0;
+    atomic_store_explicit(&k->has_untidy, false, memory_order_relaxed);
+    while (err == ERR_OK && shards < k->count && t->cells_max > 0) {
+        struct shard *s = &k->shards[k->untidy_shard];
+        void *retired = NULL;
+        spinlock_take(&s->lock);
+        err = shard_tidy(k, s, t, t->cells_max < SLICE_ITEMS ? t->cells_max : SLICE_ITEMS, &retired);
+        spinlock_give(&s->lock);
+        mem_free(retired);
+        if (t->more) continue;
+        k->untidy_shard = (k->untidy_shard + 1) % k->count;
+        shards++;
+    }
+    t->more = shards < k->count;
+    if (t->more) atomic_store_explicit(&k->has_untidy, true, memory_order_relaxed);
+    return err;
+}

@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+keyspace_sources += files(
+  'keyspace_commit.c',
+  'keyspace_drop.c',
+  'keyspace_follow.c',
+  'keyspace_join.c',
+  'keyspace_split.c',
+  'keyspace_stale.c',
+  'keyspace_steps.c',
+  'keyspace_tidy.c',
+)

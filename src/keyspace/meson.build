@@ -1,0 +1,13 @@
+# SPDX-License-Identifier: Apache-2.0
+keyspace_sources = files(
+  'collector.c',
+  'feed.c',
+  'keyspace.c',
+  'keyspace_change.c',
+  'keyspace_explain.c',
+  'keyspace_list.c',
+  'keyspace_prefetch.c',
+  'keyspace_reset.c',
+)
+subdir('merge')
+subdir('store')

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* held: how much memory the counters take, as a running figure, and the limit for new ones. Private to the keyspace.
+ * The sum follows each new counter at once. What others do to the ones there are (deadlines, peers' shares, records of
+ * a commit) it takes in when the shard gets its next counter, or when somebody goes through all shards anyway. */
+#ifndef QUIPU_COUNT_KEYSPACE_HELD_H
+#define QUIPU_COUNT_KEYSPACE_HELD_H
+
+#include "keyspace/store/keyspace_work.h"
+
+struct held {
+    _Atomic(uint64_t) bytes, bytes_max; /* max 0: no limit */
+    uint64_t shards[];                  /* what each has in the sum; under its lock */
+};
+
+/* NULL without memory. */
+struct held *held_new(const struct keyspace_options *options);
+/* Under the shard's lock. */
+void held_weigh(const struct keyspace *k, const struct shard *s);
+/* Whether counters that take so many bytes may begin to exist here. Peers' entries are taken all the same. */
+static inline bool held_has_room(const struct keyspace *k, uint64_t bytes)
+{
+    const uint64_t max = atomic_load_explicit(&k->held->bytes_max, memory_order_relaxed);
+    return max == 0 || keyspace_is_held(k) || atomic_load_explicit(&k->held->bytes, memory_order_relaxed) + bytes < max;
+}
+/* Not one more. */
+static inline bool held_is_full(const struct keyspace *k)
+{
+    return !held_has_room(k, 0);
+}
+
+#endif

@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/store/keyspace_own.h"
+
+#include "base/alloc.h"
+#include "base/short.h"
+#include "crdt/block.h"
+#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/keyspace_tell.h"
+
+/* The number that has these low bits and is not above `most`, but near. */
+static uint64_t widen(uint32_t low, uint64_t most)
+{
+    return most - (uint32_t)((uint32_t)most - low);
+}
+
+/* The commit that will make durable all that is pending. */
+static uint64_t shard_commit_of(const struct shard *s, const struct cell *c)
+{
+    if (!c->open) return 0;
+    if (c->kind & dirty_bit(s->number)) return s->number;
+    if (c->kind & dirty_bit(s->number - 1)) return s->number - 1; /* its list was taken, but not encoded so far */
+    return widen(shard_open_record(s, c->open)->commit, s->number);
+}
+
+/* A deadline of the counter has passed; or the clock was set back, and it has one to come again. Without memory for
+ * that it stays as it was shown. */
+static void shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+{
+    const struct weight before = full_weight(shard_cell(s, number)->full);
+    if (shard_cell(s, number)->full->end == 0 && ends_reserve(keyspace_ends(k, s)) != ERR_OK) {
+        mem_forgive();
+        return;
+    }
+    shard_changed(k, s, number, by, before);
+    if (before.exists && !shard_cell(s, number)->full->exists) keyspace_ends(k, s)->passed++;
+    shard_tell_passed(k, s, number, before.exists);
+}
+
+void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, struct seen *ret_seen)
+{
+    const struct cell *c = shard_cell(s, number);
+    *ret_seen = (struct seen){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
+    if (!cell_is_full(c)) return;
+    const struct full *f = c->full;
+    if (!full_is_fresh(f, by)) shard_pass(k, s, number, by);
+    ret_seen->value = value_shown(f->shown);
+    ret_seen->exists = f->exists;
+    ret_seen->expires_ms = f->expires_ms;
+}
+
+uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max)
+{
+    const struct ends *ends = keyspace_ends(k, s);
+    const struct reader_view by = keyspace_view(k);
+    uint32_t ended = 0;
+    for (uint32_t cell; ended < cells_max && (cell = ends_due(ends, view_ms(by))) > 0; ended++)
+        shard_pass(k, s, cell, by);
+    return ended;
+}
+
+static enum err cell_set_name(struct cell *c, uint64_t hash, struct bytes name)
+{
+    if (name.len <= NAME_INLINE_MAX) {
+        c->name_len = (uint8_t)name.len;
+        (void)short_copy(c->name, name.ptr, name.len);
+        return ERR_OK;
+    }
+    uint8_t *copy = mem_alloc(name.len);
+    if (!copy) return ERR_NOMEM;
+    memcpy(copy, name.ptr, name.len);
+    c->name_len = NAME_IS_LONG;
+    c->name_long.bytes = copy;
+    c->name_long.hash = (uint32_t)hash;
+    c->name_long.len = (uint16_t)name.len;
+    return ERR_OK;
+}
+
+static uint32_t shard_take_cell(const struct keyspace *k, struct shard *s)
+{
+    const uint32_t number = s->cells_free;
+    if (number == 0) return slab_take(&s->cells);
+    s->cells_free = (uint32_t)shard_cell(s, number)->net;
+    k->untidy[s - k->shards].free_count--;
+    return number;
+}
+
+enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, uint32_t *ret_number,
+                      void **ret_retired)
+{
+    *ret_retired = NULL;
+    enum err err = table_reserve(k, s, ret_retired);
+    if (err == ERR_OK && s->cells_free == 0) err = slab_reserve(&s->cells);
+    struct cell cell = { 0 };
+    if (err == ERR_OK) err = cell_set_name(&cell, hash, name);
+    if (err != ERR_OK) return err;
+    if (cell_has_long_name(&cell)) s->heap_bytes += name.len;
+    *ret_number = shard_take_cell(k, s);
+    *shard_cell(s, *ret_number) = cell;
+    table_insert(s, hash, *ret_number);
+    held_weigh(k, s);
+    return ERR_OK;
+}
+
+void shard_resized(struct shard *s, const struct full *f, struct weight before)
+{
+    s->heap_bytes += full_bytes(f) - before.bytes;
+}
+
+void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                   struct weight before)
+{
+    struct full *f = shard_cell(s, number)->full;
+    full_refresh(f, by);
+    shard_resized(s, f, before);
+    s->existing += (uint64_t)f->exists - before.exists;
+    ends_update(keyspace_ends(k, s), s, number);
+    shard_list_untidy(k, s, number);
+}
+
+enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+                            uint32_t *ret_number, void **ret_retired)
+{
+    struct full *f = full_new(1);
+    if (!f) return ERR_NOMEM;
+    enum err err = shard_create(k, s, hash, name, ret_number, ret_retired);
+    if (err != ERR_OK) {
+        full_free(f);
+        return err;
+    }
+    shard_set_full(s, shard_cell(s, *ret_number), f);
+    shard_list_untidy(k, s, *ret_number); /* should nothing come of it */
+    return ERR_OK;
+}
+
+enum err shard_open_reserve(struct shard *s)
+{
+    return pool_reserve(&s->opens, &s->opens_free);
+}
+
+void shard_open(struct shard *s, uint32_t number, struct cell *c)
+{
+    const uint32_t open = pool_take(&s->opens, &s->opens_free);
+    struct open_record *record = shard_open_record(s, open);
+    *record = (struct open_record){ .cell = number, .net_durable = cell_is_full(c) ? 0 : c->net };
+    c->open = open;
+}
+
+enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c, uint32_t own)
+{
+    enum err err = c->open ? ERR_OK : shard_open_reserve(s);
+    if (err == ERR_OK && !cell_is_full(c)) err = shard_spill(k, s, c);
+    if (err != ERR_OK) return err;
+    if (!c->full->open) {
+        const struct weight before = full_weight(c->full);
+        err = full_open(&c->full, own, keyspace_gone(k));
+        shard_resized(s, c->full, before);
+    }
+    if (err == ERR_OK && !c->open) shard_open(s, number, c);
+    return err;
+}
+
+void shard_disown(struct shard *s, const struct cell *c)
+{
+    const struct weight before = full_weight(c->full);
+    full_disown(c->full);
+    shard_resized(s, c->full, before);
+}
+
+void shard_settle(struct shard *s, struct cell *c)
+{
+    if (!c->open || c->kind & CELL_LISTED) return;
+    struct open_record *record = shard_open_record(s, c->open);
+    if (record->in_flight > 0) return;
+    if (cell_is_full(c)) {
+        const struct weight before = full_weight(c->full);
+        full_close(c->full);
+        shard_resized(s, c->full, before);
+    }
+    pool_give(&s->opens, &s->opens_free, c->open);
+    c->open = 0;
+}
+
+enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                         struct own_change *ret_change)
+{
+    struct cell *c = shard_cell(s, number);
+    enum err err = ends_reserve(keyspace_ends(k, s)); /* it may come under a deadline, also under another's */
+    if (err == ERR_OK) err = shard_open_full(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
+    if (err != ERR_OK) return err;
+    struct full *f = c->full;
+    *ret_change = (struct own_change){
+        .by = by, .full = f, .seq_open = shard_seq_open(k, c, full_own(f)), .before = full_weight(f)
+    };
+    return ERR_OK;
+}
+
+void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change)
+{
+    struct cell *c = shard_cell(s, number);
+    change->full->is_quiet = false;
+    shard_changed(k, s, number, change->by, change->before);
+    if (change->has_changed)
+        shard_mark_dirty(k, s, c);
+    else
+        shard_settle(s, c);
+}
+
+void shard_report_dirty(struct keyspace *k, const struct shard *s)
+{
+    const size_t at = (size_t)(s - k->shards);
+    atomic_fetch_or(&k->marks[at / 64], UINT64_C(1) << at % 64);
+    if (!atomic_load(&k->dirty)) atomic_store(&k->dirty, true);
+}
+
+/* Tells the list, which is empty so far, the commit that will take it. Here a mark is set and then the number read;
+ * keyspace_take raises the number and then looks for marks. So a commit finds the marks of all lists that have its
+ * number. It may find that of a list with the next one, too, and leaves it. */
+static void shard_begin_list(struct keyspace *k, struct shard *s)
+{
+    shard_report_dirty(k, s);
+    const uint64_t next = atomic_load(&k->next);
+    REQUIRE(s->taken == 0 || s->number == next);
+    s->number = next;
+}
+
+void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c)
+{
+    if (s->dirty == 0) shard_begin_list(k, s);
+    if (c->kind & dirty_bit(s->number)) return;
+    c->kind |= dirty_bit(s->number);
+    s->dirty_count++;
+    if (c->kind & listed_bit(s->number)) return;
+    c->kind |= listed_bit(s->number);
+    const bool has_extras = cell_is_full(c) && c->full->has_extras;
+    const struct entry entry = { .extras = has_extras ? c->full->shares[c->full->own].entry.extras : NULL };
+    shard_open_record(s, c->open)->next[s->number % 2] = s->dirty;
+    s->dirty = c->open;
+    s->dirty_bytes += block_put_bytes(cell_name(c), &entry);
+}

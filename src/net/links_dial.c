@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From host:port to a connected socket: the name is looked up in libuv's pool, then its addresses are tried in turn,
+ * beginning at a random one, each with a socket of its own; then comes the greeting, over TLS after a handshake. */
+#include "net/links_private.h"
+
+#include "base/alloc.h"
+#include "os/endpoint.h"
+#include "os/entropy.h"
+
+#include <stdio.h>
+#include <sys/socket.h>
+
+static void try_address(struct tcp_link *k);
+
+/* The address did not work: the next one, or the end. */
+static void give_up_address(struct tcp_link *k, int error)
+{
+    k->last_error = error;
+    if (k->addresses_tried < k->addresses_count) {
+        try_address(k);
+    } else {
+        tcp_link_end(k, uv_strerror(error));
+    }
+}
+
+static void on_attempt_closed(uv_handle_t *handle)
+{
+    struct tcp_link *k = handle->data;
+    if (k->state == LINK_ENDED) {
+        tcp_link_handle_closed(handle);
+        return;
+    }
+    k->handles--;
+    k->state = LINK_RESOLVING; /* no socket */
+    give_up_address(k, k->last_error);
+}
+
+static void drop_attempt(struct tcp_link *k, int error)
+{
+    k->last_error = error;
+    (void)uv_timer_stop(&k->timer);
+    if (!uv_is_closing((uv_handle_t *)&k->tcp)) uv_close((uv_handle_t *)&k->tcp, on_attempt_closed);
+}
+
+static void on_connect_time(uv_timer_t *timer)
+{
+    drop_attempt(timer->data, UV_ETIMEDOUT);
+}
+
+/* The first bytes into an empty socket buffer: the kernel takes them all. */
+static int say(struct tcp_link *k, struct bytes bytes)
+{
+    uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.ptr, (unsigned)bytes.len);
+    int wrote = bytes.len > 0 ? uv_try_write((uv_stream_t *)&k->tcp, &buf, 1) : 0;
+    if (wrote < 0) return wrote;
+    return (unsigned)wrote == bytes.len ? 0 : UV_EIO;
+}
+
+static int say_coded(struct tcp_link *k)
+{
+    const int status = say(k, buffer_view(tls_coded(k->tls)));
+    buffer_clear(tls_coded(k->tls));
+    return status;
+}
+
+static int begin_securing(struct tcp_link *k)
+{
+    k->state = LINK_SECURING;
+    if (tls_door_dial(k->links->options.tls, &k->tls) != ERR_OK) return UV_ENOMEM;
+    if (tls_take(k->tls, bytes_of(NULL, 0), &k->links->plain) != ERR_OK) return UV_ENOMEM;
+    tcp_link_read_start(k);
+    return say_coded(k);
+}
+
+static int say_plain(struct tcp_link *k, struct bytes bytes)
+{
+    if (!k->tls) return say(k, bytes);
+    return tls_put(k->tls, bytes) == ERR_OK ? say_coded(k) : UV_ENOMEM;
+}
+
+static void greet(struct tcp_link *k)
+{
+    const int status = say_plain(k, bytes_of(LINK_GREETING, LINK_GREETING_BYTES));
+    if (status != 0)
+        drop_attempt(k, status);
+    else
+        tcp_link_begin_proof(k);
+}
+
+/* The secret */
+
+static void come_up(struct tcp_link *k)
+{
+    (void)uv_timer_stop(&k->timer);
+    uv_freeaddrinfo(k->addresses); /* NULL is fine */
+    k->addresses = NULL;
+    tcp_link_up(k);
+}
+
+/* Its part of the proof, which may be nothing yet. */
+static void say_proof(struct tcp_link *k, struct buffer *said)
+{
+    const int status = said->failed ? UV_ENOMEM : said->len > 0 ? say_plain(k, buffer_view(said)) : 0;
+    buffer_release(said);
+    if (status != 0) tcp_link_end(k, uv_strerror(status));
+}
+
+static void on_proof_time(uv_timer_t *timer)
+{
+    tcp_link_end(timer->data, "it has not shown in time that it knows the cluster's secret");
+}
+
+void tcp_link_begin_proof(struct tcp_link *k)
+{
+    const struct links *l = k->links;
+    const struct id128 halves[] = { entropy_id(), entropy_id() };
+    uint8_t random[PROOF_RANDOM_BYTES], binding[TLS_BINDING_BYTES];
+    struct buffer said = { 0 };
+    if (!l->options.secrets) {
+        come_up(k);
+        return;
+    }
+    _Static_assert(sizeof halves == sizeof random, "two ids are as much as a proof wants");
+    _Static_assert(TLS_BINDING_BYTES == PROOF_RANDOM_BYTES, "a binding is as much as a proof takes");
+    if (k->tls && tls_binding(k->tls, binding) != ERR_OK) {
+        tcp_link_end(k, "TLS: the session has nothing of its own");
+        return;
+    }
+    memcpy(random, halves, sizeof random);
+    k->state = LINK_PROVING;
+    proof_begin(&k->proof, l->options.secrets, k->address[0] == '\0', random, &said);
+    if (k->tls) proof_bind(&k->proof, binding);
+    uv_update_time(l->options.loop);
+    REQUIRE(uv_timer_start(&k->timer, on_proof_time, LINK_CONNECT_MS, 0) == 0);
+    tcp_link_read_start(k);
+    say_proof(k, &said);
+}
+
+struct bytes tcp_link_prove(struct tcp_link *k, struct bytes said)
+{
+    struct buffer answer = { 0 };
+    const enum err err = proof_take(&k->proof, &said, &answer);
+    say_proof(k, &answer);
+    if (err == ERR_INVALID) tcp_link_end(k, "it does not know the cluster's secret");
+    if (err == ERR_OK && k->state == LINK_PROVING) come_up(k);
+    return said;
+}
+
+static void on_connected(uv_connect_t *connect, int status)
+{
+    struct tcp_link *k = connect->data;
+    if (k->state == LINK_ENDED || uv_is_closing((uv_handle_t *)&k->tcp)) return;
+    if (status == 0 && k->links->options.tls)
+        status = begin_securing(k);
+    else if (status == 0)
+        greet(k);
+    if (status != 0 && k->state != LINK_ENDED) drop_attempt(k, status);
+}
+
+void tcp_link_go_on_securing(struct tcp_link *k)
+{
+    if (tls_is_ready(k->tls)) {
+        greet(k);
+        return;
+    }
+    const int status = say_coded(k); /* also an alert, after which the link ends */
+    if (status != 0) drop_attempt(k, status);
+}
+
+static const struct sockaddr *address_at(const struct tcp_link *k, uint32_t which)
+{
+    const struct addrinfo *a = k->addresses;
+    for (uint32_t i = 0; i < which; i++) a = a->ai_next;
+    return a->ai_addr;
+}
+
+static void try_address(struct tcp_link *k)
+{
+    struct links *l = k->links;
+    uint32_t which = (k->address_first + k->addresses_tried++) % k->addresses_count;
+    REQUIRE(uv_tcp_init(l->options.loop, &k->tcp) == 0);
+    k->tcp.data = k;
+    k->connect.data = k;
+    k->is_reading = false;
+    tls_free(k->tls); /* of the address before */
+    k->tls = NULL;
+    k->handles++;
+    k->state = LINK_CONNECTING;
+    int status = uv_tcp_connect(&k->connect, &k->tcp, address_at(k, which), on_connected);
+    if (status != 0) {
+        drop_attempt(k, status);
+        return;
+    }
+    uv_update_time(l->options.loop);
+    REQUIRE(uv_timer_start(&k->timer, on_connect_time, LINK_CONNECT_MS, 0) == 0);
+}
+
+static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *addresses)
+{
+    struct tcp_link *k = lookup->data;
+    k->is_looking_up = false;
+    if (k->state == LINK_ENDED) {
+        uv_freeaddrinfo(addresses); /* NULL is fine */
+        tcp_link_advance_end(k);
+        return;
+    }
+    if (status != 0) {
+        tcp_link_end(k, uv_strerror(status));
+        return;
+    }
+    k->addresses = addresses;
+    for (const struct addrinfo *a = addresses; a; a = a->ai_next) k->addresses_count++;
+    k->address_first = (uint32_t)random_below(&k->links->random, k->addresses_count);
+    try_address(k);
+}
+
+enum err tcp_link_dial(struct tcp_link *k, const char *address)
+{
+    struct endpoint endpoint;
+    if (endpoint_parse(bytes_of_text(address), &endpoint) != ERR_OK) return ERR_INVALID;
+    char port[8];
+    (void)snprintf(port, sizeof port, "%u", endpoint.port);
+    struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
+    k->lookup.data = k;
+    if (uv_getaddrinfo(k->links->options.loop, &k->lookup, on_looked_up, endpoint.host, port, &hints) != 0)
+        return ERR_NOMEM;
+    k->is_looking_up = true;
+    return ERR_OK;
+}

@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/tls_door.h"
+
+#include "base/alloc.h"
+#include "base/lock.h"
+#include "os/log.h"
+
+#include <stdio.h>
+
+#define DAY_S 86400
+#define REMIND_DAYS 21 /* enough for who looks at logs once a week, and fewer than what renews by itself leaves */
+
+struct tls_door {
+    struct tls_files files; /* paths of the settings */
+    enum tls_demand demand; /* of clients */
+    struct spinlock lock;
+    struct tls_keys *keys; /* under the lock */
+    time_t remind_at;      /* under the lock */
+};
+
+enum err tls_door_open(const struct settings *settings, struct tls_door **ret_door,
+                       char ret_error[TLS_KEYS_ERROR_BYTES])
+{
+    *ret_door = NULL;
+    if (settings->tls_cert[0] == '\0') return ERR_OK;
+    struct tls_door *d = mem_alloc_zero(1, sizeof *d);
+    if (!d) {
+        (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "%s", err_text(ERR_NOMEM));
+        return ERR_NOMEM;
+    }
+    d->files = (struct tls_files){ .cert = settings->tls_cert, .key = settings->tls_key, .ca = settings->tls_ca };
+    d->demand = settings->tls_clients;
+    enum err err = tls_keys_read(&d->files, &d->keys, ret_error);
+    if (err == ERR_OK)
+        *ret_door = d;
+    else
+        tls_door_close(d);
+    return err;
+}
+
+void tls_door_close(struct tls_door *d)
+{
+    if (!d) return;
+    tls_keys_drop(d->keys);
+    mem_free(d);
+}
+
+enum err tls_door_renew(struct tls_door *d, char ret_error[TLS_KEYS_ERROR_BYTES])
+{
+    struct tls_keys *keys = NULL;
+    const enum err err = tls_keys_read(&d->files, &keys, ret_error);
+    if (err != ERR_OK) return err;
+    spinlock_take(&d->lock);
+    struct tls_keys *old = d->keys;
+    d->keys = keys;
+    d->remind_at = 0;
+    spinlock_give(&d->lock);
+    tls_keys_drop(old);
+    return ERR_OK;
+}
+
+void tls_door_remind(struct tls_door *d, time_t now)
+{
+    spinlock_take(&d->lock);
+    struct tls_keys *keys = now < d->remind_at ? NULL : tls_keys_hold(d->keys);
+    if (keys) d->remind_at = now + DAY_S;
+    spinlock_give(&d->lock);
+    if (!keys) return;
+    const time_t end = tls_keys_end(keys);
+    tls_keys_drop(keys);
+    if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
+    if (end <= now)
+        log_line(LOG_ERROR, "TLS certificate %s has ended, and others refuse this node: replace it and send SIGHUP",
+                 d->files.cert);
+    else
+        log_line(LOG_WARN, "TLS certificate %s ends in %d days: replace it and send SIGHUP", d->files.cert,
+                 (int)((end - now) / DAY_S));
+}
+
+static enum err begin(struct tls_door *d, struct tls_options *options, struct tls **ret_tls)
+{
+    spinlock_take(&d->lock);
+    options->keys = tls_keys_hold(d->keys);
+    spinlock_give(&d->lock);
+    const enum err err = tls_new(options, ret_tls);
+    tls_keys_drop(options->keys);
+    return err;
+}
+
+/* Without authorities nobody can be believed, so nobody is asked. With them everybody is, as he may be a peer. */
+enum err tls_door_accept(struct tls_door *d, struct tls **ret_tls)
+{
+    struct tls_options options = { .asks = d->files.ca[0] != '\0', .demand = d->demand };
+    return begin(d, &options, ret_tls);
+}
+
+/* Any node for which the authority vouches: a name may stand for several, and discovery finds addresses. */
+enum err tls_door_dial(struct tls_door *d, struct tls **ret_tls)
+{
+    struct tls_options options = { .begins = true, .demand = d->files.ca[0] ? TLS_DEMANDS_ONE : TLS_DEMANDS_NOTHING };
+    return begin(d, &options, ret_tls);
+}
+
+bool tls_door_lets_client(const struct tls_door *d, const struct tls *tls)
+{
+    return !d || tls || d->demand != TLS_DEMANDS_ONE;
+}
+
+bool tls_door_lets_peer(const struct tls_door *d, struct tls *tls)
+{
+    return !d || d->files.ca[0] == '\0' || (tls && tls_is_server(tls));
+}

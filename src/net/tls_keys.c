@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "net/tls_keys.h"
+
+#include "access/password.h"
+#include "base/alloc.h"
+#include "config/users_file.h"
+
+#include <errno.h>
+#include <gnutls/gnutls.h>
+#include <gnutls/x509.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+
+#define PEM_BYTES_MAX (4u << 20) /* the authorities of a system are some hundred KiB */
+#define PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
+
+struct tls_keys {
+    atomic_uint holders;
+    gnutls_certificate_credentials_t credentials;
+    gnutls_priority_t priorities;
+};
+
+static enum err fail(char ret_error[TLS_KEYS_ERROR_BYTES], enum err err, const char *what, const char *path,
+                     const char *reason)
+{
+    (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "%s %s: %s", what, path, reason);
+    return err;
+}
+
+static enum err read_pem(const char *what, const char *path, struct buffer *ret_text,
+                         char ret_error[TLS_KEYS_ERROR_BYTES])
+{
+    enum err err = file_read_whole(path, PEM_BYTES_MAX, ret_text);
+    if (err == ERR_OK) return ERR_OK;
+    return fail(ret_error, err, what, path, err == ERR_IO ? strerror(errno) : err_text(err));
+}
+
+static gnutls_datum_t datum(const struct buffer *text)
+{
+    return (gnutls_datum_t){ .data = text->ptr, .size = (unsigned)text->len };
+}
+
+static enum err add_pair(struct tls_keys *keys, const struct tls_files *files, char ret_error[TLS_KEYS_ERROR_BYTES])
+{
+    struct buffer cert = { 0 }, key = { 0 };
+    enum err err = read_pem("TLS certificate", files->cert, &cert, ret_error);
+    if (err == ERR_OK) err = read_pem("TLS key", files->key, &key, ret_error);
+    if (err == ERR_OK) {
+        const gnutls_datum_t cert_text = datum(&cert), key_text = datum(&key);
+        const int status = gnutls_certificate_set_x509_key_mem2(keys->credentials, &cert_text, &key_text,
+                                                                GNUTLS_X509_FMT_PEM, NULL, 0);
+        if (status < 0) {
+            (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "TLS certificate %s with key %s: %s", files->cert,
+                           files->key, gnutls_strerror(status));
+            err = ERR_INVALID;
+        }
+    }
+    buffer_release(&cert);
+    secret_release(&key);
+    return err;
+}
+
+static enum err add_authorities(struct tls_keys *keys, const struct tls_files *files,
+                                char ret_error[TLS_KEYS_ERROR_BYTES])
+{
+    struct buffer text = { 0 };
+    enum err err = read_pem("TLS authorities", files->ca, &text, ret_error);
+    if (err != ERR_OK) return err;
+    const gnutls_datum_t pem = datum(&text);
+    const int count = gnutls_certificate_set_x509_trust_mem(keys->credentials, &pem, GNUTLS_X509_FMT_PEM);
+    buffer_release(&text);
+    if (count > 0) return ERR_OK;
+    return fail(ret_error, ERR_INVALID, "TLS authorities", files->ca,
+                count < 0 ? gnutls_strerror(count) : "there is no certificate in it");
+}
+
+enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys, char ret_error[TLS_KEYS_ERROR_BYTES])
+{
+    struct tls_keys *keys = mem_alloc_zero(1, sizeof *keys);
+    (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "TLS: %s", err_text(ERR_NOMEM));
+    if (!keys) return ERR_NOMEM;
+    atomic_store(&keys->holders, 1);
+    enum err err = ERR_OK;
+    if (gnutls_certificate_allocate_credentials(&keys->credentials) < 0 ||
+        gnutls_priority_init(&keys->priorities, PRIORITIES, NULL) < 0)
+        err = ERR_NOMEM;
+    if (err == ERR_OK && files->cert[0]) err = add_pair(keys, files, ret_error);
+    if (err == ERR_OK && files->ca[0]) err = add_authorities(keys, files, ret_error);
+    if (err == ERR_OK && !files->ca[0] && files->believes_system &&
+        gnutls_certificate_set_x509_system_trust(keys->credentials) <= 0)
+        err = fail(ret_error, ERR_NOT_FOUND, "TLS authorities", "of this machine", "there are none");
+    if (err == ERR_OK)
+        *ret_keys = keys;
+    else
+        tls_keys_drop(keys);
+    return err;
+}
+
+struct tls_keys *tls_keys_hold(struct tls_keys *keys)
+{
+    atomic_fetch_add(&keys->holders, 1);
+    return keys;
+}
+
+void tls_keys_drop(struct tls_keys *keys)
+{
+    if (!keys || atomic_fetch_sub(&keys->holders, 1) > 1) return;
+    if (keys->credentials) gnutls_certificate_free_credentials(keys->credentials);
+    if (keys->priorities) gnutls_priority_deinit(keys->priorities);
+    mem_free(keys);
+}
+
+static time_t end_of(const gnutls_datum_t *der)
+{
+    gnutls_x509_crt_t cert;
+    if (gnutls_x509_crt_init(&cert) < 0) return -1;
+    const time_t end =
+        gnutls_x509_crt_import(cert, der, GNUTLS_X509_FMT_DER) < 0 ? -1 : gnutls_x509_crt_get_expiration_time(cert);
+    gnutls_x509_crt_deinit(cert);
+    return end;
+}
+
+time_t tls_keys_end(const struct tls_keys *keys)
+{
+    time_t first = -1;
+    gnutls_datum_t der;
+    for (unsigned i = 0; gnutls_certificate_get_crt_raw(keys->credentials, 0, i, &der) >= 0; i++) {
+        const time_t end = end_of(&der);
+        if (end >= 0 && (first < 0 || end < first)) first = end;
+    }
+    return first;
+}
+
+void *tls_keys_credentials(const struct tls_keys *keys)
+{
+    return keys->credentials;
+}
+
+void *tls_keys_priorities(const struct tls_keys *keys)
+{
+    return keys->priorities;
+}

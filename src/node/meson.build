@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+node_sources = files(
+  'actions.c',
+  'commit.c',
+  'deadlines.c',
+  'identity.c',
+  'node.c',
+  'view.c',
+)
+subdir('peers')
+subdir('replication')

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* heartbeat: the token of a PING is any 8 bytes to version 0.1.0, which sends them back. Later versions put their wall
+ * clock in it (message.h), so that nothing has to be agreed upon first. */
+#include "node/peers/heartbeat.h"
+
+#include "node/internal.h"
+
+void heartbeat_send(struct node *n, struct peer_link *l)
+{
+    struct buffer token = { 0 };
+    beat_write(&token, &(struct beat){ n->now_us, n->wall_ms / 1000 });
+    node_send_body(n, l, FRAME_PING, &token);
+}
+
+void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token)
+{
+    struct beat beat;
+    if (token.len != BEAT_BYTES) {
+        link_broken(n, l, "a damaged heartbeat");
+        return;
+    }
+    if (beat_read(token, &beat) == ERR_OK && !skew_is_old(n, l)) {
+        const bool is_first = !l->tells_wall;
+        l->tells_wall = true;
+        l->wall_lead_ms = (int64_t)(beat.wall_s * 1000) - (int64_t)n->now_ms;
+        if (is_first) skew_judge(n); /* before the deadlines come that it knows of */
+    }
+    /* What came before it is to be confirmed as soon as it is on disk. */
+    uint32_t replica = link_replica(n, l);
+    if (replica != REPLICA_NONE && replica < n->syncs_count) l->confirm_to = n->syncs[replica].accepted;
+    if (node_may_answer(l)) node_send(n, l, frame_new(FRAME_PONG, token));
+}
+
+void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes token)
+{
+    struct beat beat;
+    if (beat_read(token, &beat) != ERR_OK) {
+        link_broken(n, l, "a damaged heartbeat");
+        return;
+    }
+    l->rtt_us = beat_age_us(&beat, n->now_us);
+    l->answered_us = n->now_us - l->rtt_us;
+}

@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+node_sources += files(
+  'heartbeat.c',
+  'orders.c',
+  'peering.c',
+  'roster.c',
+  'skew.c',
+)

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* acks: a commit is a seq of this node's replica, and how far of that a peer has on its disk stands in its digests. So
+ * nothing is sent for it but a heartbeat behind the entries, upon which the peer confirms as soon as it can (lanes.c).
+ *
+ * Counted are the peers that are linked and whose claim is of the same history as this node's: a disk that nobody has
+ * heard of lately may be gone. */
+#include "node/replication/acks.h"
+
+#include "base/alloc.h"
+#include "node/internal.h"
+
+#define CLOSING_MS 1000u /* that a node which takes no more writes has left for those that wait */
+
+void acks_synced(struct node *n, uint64_t commit, uint64_t seq)
+{
+    n->acks.marks[commit % ACK_MARKS] = (struct ack_mark){ n->own, seq };
+    n->acks.due = true;
+}
+
+/* A block leaves out what was written anew beyond its end. So who has a seq on disk need not have the entry that it was
+ * given to, nor the later one: but it has when it was sent all there was at that time. */
+void acks_sent_all(struct node *n, struct peer_link *l)
+{
+    const uint32_t last = l->wholes_count > 0 ? l->wholes_count - 1 : 0;
+    if (l->cursor <= l->whole || (l->wholes_count > 0 && l->wholes[last] == l->cursor)) return;
+    if (l->wholes_count == sizeof l->wholes / sizeof *l->wholes) { /* every other one will do, but the first stays */
+        l->wholes_count /= 2;
+        for (uint32_t i = 0; i < l->wholes_count; i++) l->wholes[i] = l->wholes[2 * i];
+    }
+    l->wholes[l->wholes_count++] = l->cursor;
+    acks_confirmed(n, l);
+}
+
+void acks_confirmed(struct node *n, struct peer_link *l)
+{
+    const uint64_t confirmed = n->members.members[l->member].confirmed;
+    uint32_t reached = 0;
+    while (reached < l->wholes_count && l->wholes[reached] <= confirmed) l->whole = l->wholes[reached++];
+    l->wholes_count -= reached;
+    memmove(l->wholes, l->wholes + reached, l->wholes_count * sizeof *l->wholes);
+    n->acks.due |= reached > 0;
+}
+
+void acks_moved(struct node *n, uint32_t from, uint64_t fork)
+{
+    n->acks.former = (struct ack_mark){ from, fork };
+    n->acks.former_commit = n->commits.synced;
+    for (uint32_t i = 0; i < ACK_MARKS; i++) {
+        struct ack_mark *mark = &n->acks.marks[i];
+        if (mark->replica != from) continue;
+        if (mark->seq > n->boot_start)
+            mark->replica = n->own;
+        else
+            mark->seq = fork; /* who has as much has all that this node had to send of it */
+    }
+}
+
+/* The commit is on this disk. Of one that is long past, a later one of the same replica id stands in: it asks for more,
+ * and for what peers had time to confirm. */
+static struct ack_mark mark_of(const struct node *n, uint64_t commit)
+{
+    if (commit == 0) return (struct ack_mark){ n->own, n->boot_start }; /* a read shows what was there at the start */
+    uint64_t synced = n->commits.synced;
+    uint64_t oldest = synced >= ACK_MARKS ? synced - ACK_MARKS + 1 : 1;
+    if (commit < oldest && commit <= n->acks.former_commit) return n->acks.former;
+    return n->acks.marks[(commit > oldest ? commit : oldest) % ACK_MARKS];
+}
+
+static bool has_on_disk(const struct node *n, const struct peer_link *l, struct ack_mark mark)
+{
+    const struct member *m = &n->members.members[l->member];
+    if (mark.replica == n->own) return m->checked && l->whole >= mark.seq;
+    const struct claim claim = digest_claim(&l->digest, mark.replica);
+    return claim_fits(&claim) && claim.durable >= mark.seq;
+}
+
+/* Of what is waited for: the last write, the first one, if that was under a former id of this node, and what a read may
+ * have shown. */
+struct ack_marks {
+    struct ack_mark last, first, shown;
+};
+
+static uint32_t peers_with(const struct node *n, const struct ack_marks *marks)
+{
+    uint32_t peers = 0;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct peer_link *l = n->links[i];
+        if (l->stage != LINK_TALKING || l->cursor == UINT64_MAX) continue;
+        peers += has_on_disk(n, l, marks->last) && has_on_disk(n, l, marks->first) && has_on_disk(n, l, marks->shown);
+    }
+    return peers;
+}
+
+static void answer(struct node *n, uint64_t ticket, const struct acked *acked)
+{
+    struct action *a = node_act(n, ACTION_ACKED);
+    if (!a) return;
+    a->as.acked.ticket = ticket;
+    a->as.acked.acked = *acked;
+}
+
+void acks_take(struct node *n, const struct event *event)
+{
+    struct acks *acks = &n->acks;
+    if (acks->count == acks->cap) {
+        uint32_t cap = acks->cap ? acks->cap * 2 : 16;
+        struct ack_waiting *items = mem_resize(acks->items, cap * sizeof *items);
+        if (!items) {
+            n->failed = true;
+            return;
+        }
+        acks->items = items;
+        acks->cap = cap;
+    }
+    const struct ack_wanted *wanted = &event->as.ack.wanted;
+    uint64_t left_ms = UINT64_MAX - n->now_ms;
+    bool is_bounded = wanted->timeout_ms > 0 && wanted->timeout_ms < left_ms;
+    acks->items[acks->count++] =
+        (struct ack_waiting){ .wanted = *wanted,
+                              .ticket = event->as.ack.ticket,
+                              .until_ms = is_bounded ? n->now_ms + wanted->timeout_ms : UINT64_MAX,
+                              .shown = n->commits.synced };
+    if (wanted->commit == ACK_ALL) acks->items[acks->count - 1].wanted.commit = n->commits.appended;
+    acks->due = true;
+}
+
+void acks_cancel(struct node *n, uint64_t ticket)
+{
+    for (uint32_t i = 0; i < n->acks.count; i++) {
+        if (n->acks.items[i].ticket == ticket) n->acks.items[i].until_ms = 0;
+    }
+    n->acks.due = true;
+}
+
+static struct ack_marks marks_of(const struct node *n, const struct ack_waiting *w)
+{
+    const bool is_synced = w->wanted.commit <= n->commits.synced;
+    struct ack_marks marks = { .last =
+                                   is_synced ? mark_of(n, w->wanted.commit) : (struct ack_mark){ .replica = n->own },
+                               .shown = mark_of(n, w->shown) };
+    marks.first = is_synced && w->wanted.first > 0 ? mark_of(n, w->wanted.first) : marks.last;
+    if (marks.first.replica == n->own) marks.first = marks.last; /* that asks for more */
+    return marks;
+}
+
+static bool mark_equal(struct ack_mark a, struct ack_mark b)
+{
+    return a.replica == b.replica && a.seq == b.seq;
+}
+
+static bool marks_equal(const struct ack_marks *a, const struct ack_marks *b)
+{
+    return mark_equal(a->last, b->last) && mark_equal(a->first, b->first) && mark_equal(a->shown, b->shown);
+}
+
+static void acks_ask_for(struct node *n, struct ack_mark mark)
+{
+    if (mark.replica == n->own && mark.seq > n->acks.wanted_to) n->acks.wanted_to = mark.seq;
+}
+
+void acks_judge(struct node *n)
+{
+    struct acks *acks = &n->acks;
+    if (acks->count == 0 || (!acks->due && n->now_ms < acks->wake_ms)) return;
+    /* Who is about to stop lets nobody wait for long, and at the end for nothing. */
+    bool is_closing = n->stopping || keyspace_writes_refused(n->keyspace) == ERR_CLOSED;
+    uint64_t latest_ms = n->stopped ? 0 : is_closing ? n->now_ms + CLOSING_MS : UINT64_MAX;
+    uint32_t kept = 0, peers = 0;
+    /* Which `peers` have: many wait for the same ones. */
+    struct ack_marks counted = { 0 };
+    acks->wake_ms = UINT64_MAX;
+    acks->wanted_to = 0;
+    for (uint32_t i = 0; i < acks->count; i++) {
+        struct ack_waiting w = acks->items[i];
+        bool is_synced = w.wanted.commit <= n->commits.synced;
+        const struct ack_marks marks = marks_of(n, &w);
+        if (is_synced && !marks_equal(&marks, &counted)) peers = peers_with(n, &marks);
+        if (is_synced) counted = marks;
+        struct acked acked = { .peers = is_synced ? peers : 0, .local = is_synced };
+        bool is_enough = acked.peers >= w.wanted.peers && (acked.local || !w.wanted.local);
+        if (w.until_ms > latest_ms) w.until_ms = latest_ms;
+        if (is_enough || n->now_ms >= w.until_ms) {
+            answer(n, w.ticket, &acked);
+            continue;
+        }
+        if (w.until_ms < acks->wake_ms) acks->wake_ms = w.until_ms;
+        acks_ask_for(n, marks.last);
+        acks_ask_for(n, marks.shown);
+        acks->items[kept++] = w;
+    }
+    acks->count = kept;
+    acks->due = false;
+}

@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+node_sources += files(
+  'acks.c',
+  'behind.c',
+  'chase.c',
+  'fork.c',
+  'fresh.c',
+  'gossip.c',
+  'lanes.c',
+  'salvage.c',
+  'tidy.c',
+)

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replica_sync: what a node keeps of a replica beside what it knows (crdt/replicas.h): what is on its way, what was
+ * asked for, what is to be settled. Private to src/node. */
+#ifndef QUIPU_NODE_REPLICA_SYNC_H
+#define QUIPU_NODE_REPLICA_SYNC_H
+
+#include "cluster/link.h"
+#include "cluster/recent.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define RECENT_OWN_MAX (1u << 20)
+#define RECENT_OWN_BASE (1u << 18) /* 4 MB, allowed however few the counters are: see limit_places in commit.c */
+#define RECENT_OWN_KEPT (1u << 15) /* also when all members have confirmed them */
+#define RECENT_PEER_MAX (1u << 16)
+
+struct replica_sync {
+    uint64_t accepted;               /* as known, with blocks that wait for the journal */
+    uint64_t want_ms, want_accepted; /* when this replica was asked for last, and how far it was known then */
+    uint64_t seen_accepted;          /* at the last round of gossip */
+    uint64_t claimed;                /* no peer that is linked claims more */
+    uint32_t stalled_rounds;
+    uint32_t spent_rounds;    /* in a row, at which no peer had more of it, and some of it was unclaimed */
+    uint32_t ask_round, asks; /* at which of those a peer is asked; so often one was */
+    link_id asked;            /* the last one */
+    link_id mending;          /* over which older entries are taken in as well */
+    uint64_t mend_ms, seen_print;
+    bool compared;  /* with all that peers claim, and nothing has changed since */
+    bool split_due; /* it is to be split at `fork`; nothing of it is taken in until then */
+    uint64_t fork;
+    bool is_elsewhere; /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
+    uint64_t behind; /* peers have dropped entries up to there that may be here still: see behind.c; 0: they have not */
+    bool is_wait_told;          /* NOTICE_HELD_BACK */
+    uint64_t claims, claims_ms; /* while behind: a sum of what peers say that they have, and when that changed */
+    uint64_t floor_ms;          /* when this node last heard of a floor that was new to it */
+    uint64_t source_ms;         /* since when nobody can be asked for so much */
+    bool goes_without;          /* ... which is too long: what there is of it is taken in meanwhile */
+    uint64_t sources_knew; /* so far at least, whoever any of it was taken from; UINT64_MAX: nothing of it is here */
+    uint64_t pledge_due, firm_due; /* for the trail, once that is on disk */
+    uint64_t pledge_append;        /* by which it is; 0: it is to be written */
+    struct recent recent;
+};
+
+/* It is not taken in before it was looked through. */
+static inline bool sync_is_behind(const struct replica_sync *sync)
+{
+    return sync->behind > 0 && !sync->goes_without;
+}
+
+/* A block that goes up to `to` waits for that. Also where it is done without for now: what is in the journal must not
+ * look like all there is before it is. Once a hole was claimed past the floor (salvage.h, (4)) it does anyway. */
+static inline bool sync_holds_back(const struct replica_sync *sync, uint64_t to)
+{
+    return sync_is_behind(sync) || (sync->accepted < sync->behind && to >= sync->behind);
+}
+
+struct node;
+/* As for a replica of which nothing is under way. */
+void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync);
+/* NULL: no memory, `failed` is set. */
+struct replica_sync *sync_of(struct node *n, uint32_t replica);
+
+#endif

@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "base/alloc.h"
+#include "keyspace/merge/keyspace_drop.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "node/internal.h"
+#include "node/replication/fork.h"
+#include "node/replication/gossip.h"
+
+void salvage_release(struct node *n)
+{
+    mem_free(n->salvage.former);
+    n->salvage.former = NULL;
+    n->salvage.former_count = n->salvage.former_cap = 0;
+}
+
+void salvage_hole(struct node *n, struct bytes where)
+{
+    struct salvage *s = &n->salvage;
+    if (where.len > 0 && s->holes++ == 0) {
+        size_t len = where.len < sizeof s->where ? where.len : sizeof s->where - 1;
+        memcpy(s->where, where.ptr, len);
+        s->where[len] = '\0';
+    }
+    s->is_damaged = true;
+    s->own_is_whole = false;
+}
+
+static bool was_own(const struct node *n, uint32_t replica)
+{
+    for (uint32_t i = 0; i < n->salvage.former_count; i++) {
+        if (n->salvage.former[i] == replica) return true;
+    }
+    return false;
+}
+
+enum err salvage_note_own(struct node *n, uint32_t replica)
+{
+    struct salvage *s = &n->salvage;
+    if (was_own(n, replica)) return ERR_OK;
+    if (s->former_count == s->former_cap) {
+        const uint32_t cap = s->former_cap ? 2 * s->former_cap : 4;
+        uint32_t *grown = mem_resize(s->former, cap * sizeof *grown);
+        if (!grown) return ERR_NOMEM;
+        s->former = grown;
+        s->former_cap = cap;
+    }
+    s->former[s->former_count++] = replica;
+    return ERR_OK;
+}
+
+void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq)
+{
+    if (n->own == REPLICA_NONE || !id128_equal(replica, replicas_id(n->replicas, n->own))) return;
+    if (seq <= replicas_known(n->replicas, n->own)->known) n->salvage.own_is_whole = true;
+}
+
+/* --- While the journal is read --- */
+
+/* If the replica was split off another, and that was not replayed, its record was in the hole: it is split now. */
+enum err salvage_meet(struct node *n, uint32_t replica)
+{
+    const struct boot *boot;
+    if (known_reach(replicas_known(n->replicas, replica)) > 0) return ERR_OK;
+    const uint32_t whole = fork_whole_of(n, replica, &boot);
+    if (whole == REPLICA_NONE) return ERR_OK;
+    if (whole == n->own) n->salvage.own_is_whole = false;
+    const enum err err = fork_split(n, whole, boot->start, 0);
+    return err == ERR_OK || err == ERR_NOMEM ? err : ERR_CORRUPT;
+}
+
+/* Whether the trail says who wrote everything up to the block's beginning, and that is the block's own history. */
+static bool is_traced(const struct trail *trail, uint64_t reach, const struct block_head *head)
+{
+    if (head->from <= reach) return block_fits(head, trail, head->to < reach ? head->to : reach);
+    const struct boot *last = trail->count > 0 ? &trail->boots[trail->count - 1] : NULL;
+    return last && last->start < head->from && last->nonce == head->base;
+}
+
+/* (6), unless the trail is still to come: nobody knows who wrote from `reach` on. */
+static enum err trail_guess(struct trail *trail, uint64_t reach)
+{
+    trail->is_guessed = true;
+    return trail->count > 0 && trail->boots[trail->count - 1].start > reach ? ERR_CORRUPT
+                                                                            : trail_extend(trail, reach, 0);
+}
+
+enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
+{
+    const struct block_head *head = &item->head;
+    if (head->kind != BLOCK_DELTA) return gossip_join(n, item);
+    enum err err = salvage_meet(n, item->replica);
+    if (err != ERR_OK) return err;
+    struct trail *trail = replicas_trail(n->replicas, item->replica);
+    const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
+    if (!is_traced(trail, reach, head)) {
+        if (kind != RECORD_OWN || head->from <= reach) /* some peer had it */
+            return block_check(bytes_of(item->bytes->ptr, item->bytes->len));
+        err = trail_guess(trail, reach);
+    }
+    return err == ERR_OK ? gossip_keep(n, item) : err;
+}
+
+/* --- When it was read --- */
+
+/* (2), by what the journal says last: the owner may have left since. */
+static bool is_another_members(const struct node *n, uint32_t replica)
+{
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        if (member_counts(m) && id128_equal(&m->replica, replicas_id(n->replicas, replica)))
+            return !was_own(n, replica);
+    }
+    return false;
+}
+
+/* A snapshot can hold entries that are newer than its trails. Own ones stay: the boot that made it wrote them. Others
+ * go: a peer has them. But a replica without any trail may be a former own one whose records were destroyed; that takes
+ * several holes, or one that took the members too. */
+static bool stays(void *context, uint32_t replica, uint64_t seq)
+{
+    struct node *n = context;
+    /* Whether it stays or goes, peers are not sent what it has replaced. They must not take that for cleared. */
+    if (seq > replicas_known(n->replicas, replica)->known) replicas_note_part(n->replicas, replica, true);
+    if (seq <= known_reach(replicas_known(n->replicas, replica))) return true;
+    const bool may_be_lost = n->salvage.holes > 1 || !membership_has_members(&n->members);
+    const bool is_untraced = may_be_lost && replicas_trail(n->replicas, replica)->count == 0;
+    if (!was_own(n, replica) && (!is_untraced || is_another_members(n, replica))) return false;
+    replicas_set_unclaimed(n->replicas, replica, seq);
+    return true;
+}
+
+/* (6): makes the unknown boot firm, and the next, whose beginning is unknown too: neither can be split off. */
+static enum err trail_settle(struct node *n, uint32_t replica)
+{
+    struct trail *trail = replicas_trail(n->replicas, replica);
+    const bool is_missing = trail->count == 0 && replicas_known(n->replicas, replica)->unclaimed > 0;
+    const enum err err = is_missing ? trail_guess(trail, 0) : ERR_OK;
+    if (err != ERR_OK || !trail->is_guessed) return err;
+    n->salvage.guessed++;
+    for (uint32_t i = 0; i < trail->count; i++) {
+        const bool is_unsure = trail->boots[i].nonce == 0 || (i > 0 && trail->boots[i - 1].nonce == 0);
+        if (is_unsure) trail_set_firm(trail, trail->boots[i].start + 1);
+    }
+    return ERR_OK;
+}
+
+/* (3) */
+static enum err choose_own(struct node *n)
+{
+    const struct known *known = n->own != REPLICA_NONE ? replicas_known(n->replicas, n->own) : NULL;
+    n->salvage.replica_before = n->own;
+    n->identity_recovered = true;
+    if (known && n->salvage.own_is_whole && known->unclaimed <= known->known) return ERR_OK;
+    /* An id that was met before is nobody's to take. */
+    if (replicas_find(n->replicas, &n->replica_offered) != REPLICA_NONE) return ERR_INVALID;
+    const enum err err = replicas_intern(n->replicas, &n->replica_offered, &n->own);
+    if (err == ERR_OK) keyspace_set_own(n->keyspace, n->own);
+    return err;
+}
+
+enum err salvage_finish(struct node *n)
+{
+    if (!n->salvage.is_damaged) return ERR_OK;
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        if (!is_another_members(n, i)) continue;
+        replicas_set_unclaimed(n->replicas, i, 0);
+        trail_cut(replicas_trail(n->replicas, i), replicas_known(n->replicas, i)->known);
+    }
+    enum err err = keyspace_drop(n->keyspace, stays, n);
+    for (uint32_t i = 1; i < replicas_count(n->replicas) && err == ERR_OK; i++) err = trail_settle(n, i);
+    return err == ERR_OK ? choose_own(n) : err;
+}
+
+void salvage_notice(struct node *n)
+{
+    const struct salvage *s = &n->salvage;
+    if (!s->is_damaged) return;
+    char before[33] = "lost", now[33];
+    if (s->replica_before != REPLICA_NONE) id128_hex(replicas_id(n->replicas, s->replica_before), before);
+    id128_hex(replicas_id(n->replicas, n->own), now);
+    struct buffer text = { 0 };
+    buffer_printf(&text, "%s; its replica was %s, now it is %s", s->where, before, now);
+    buffer_u8(&text, 0);
+    if (buffer_end(&text) == ERR_OK)
+        node_notice(n, NOTICE_DAMAGED, n->name, s->holes, (const char *)text.ptr);
+    else
+        n->failed = true;
+    buffer_release(&text);
+    if (s->guessed > 0) node_notice(n, NOTICE_GUESSED, n->name, s->guessed, "");
+    stats_add(n->stats, STAT_journal_holes, s->holes);
+}
+
+/* --- When the peers were heard --- */
+
+/* One delta for each boot, as they come from anybody. */
+void salvage_claim(struct node *n, uint32_t replica)
+{
+    const struct trail *trail = replicas_trail(n->replicas, replica);
+    const uint64_t unclaimed = replicas_known(n->replicas, replica)->unclaimed;
+    struct replica_sync *sync = &n->syncs[replica];
+    behind_lacks(n, replica);
+    while (sync->accepted < unclaimed && !n->failed) {
+        const uint64_t end = trail_end_after(trail, sync->accepted);
+        struct incoming item = { .replica = replica,
+                                 .head = { .kind = BLOCK_DELTA,
+                                           .replica = *replicas_id(n->replicas, replica),
+                                           .nonce = trail_nonce_at(trail, sync->accepted + 1),
+                                           .base = trail_nonce_at(trail, sync->accepted),
+                                           .from = sync->accepted,
+                                           .to = end < unclaimed ? end : unclaimed } };
+        struct buffer out = { 0 };
+        struct block_writer block;
+        block_begin(&block, &out, &item.head);
+        block_end(&block, item.head.to);
+        node_fail(n, incoming_add_written(&n->incoming, &item, &out));
+        buffer_release(&out);
+        sync->accepted = item.head.to;
+    }
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "os/tar.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <string.h>
+
+/* Where fields are in the head, and how long. Numbers are octal digits with a NUL or a space behind them. */
+enum {
+    MODE_AT = 100,
+    OWNER_AT = 108,
+    GROUP_AT = 116,
+    SIZE_AT = 124,
+    CHANGED_AT = 136,
+    SUM_AT = 148,
+    KIND_AT = 156,
+    MAGIC_AT = 257,
+    PREFIX_AT = 345,
+    SHORT_BYTES = 8,
+    LONG_BYTES = 12,
+};
+
+#define LONG_MAX_OCTAL ((UINT64_C(1) << 33) - 1) /* 11 digits: 8 GiB */
+#define BINARY 0x80u                             /* the first byte of a larger one, as GNU tar and others write it */
+
+uint64_t tar_padded(uint64_t bytes)
+{
+    return (bytes + TAR_BLOCK_BYTES - 1) / TAR_BLOCK_BYTES * TAR_BLOCK_BYTES;
+}
+
+static void put_number(uint8_t *field, size_t len, uint64_t value)
+{
+    const bool is_binary = value > LONG_MAX_OCTAL;
+    for (size_t i = len - 1; i > 0; i--) {
+        if (is_binary) field[i] = (uint8_t)value;
+        if (!is_binary) field[i - 1] = (uint8_t)('0' + (value & 7));
+        value >>= is_binary ? 8 : 3;
+    }
+    if (is_binary) field[0] = BINARY;
+}
+
+/* The sum of all bytes, with its own field as if it were spaces. */
+static uint32_t sum_of(const uint8_t head[TAR_BLOCK_BYTES])
+{
+    uint32_t sum = 0;
+    for (size_t i = 0; i < TAR_BLOCK_BYTES; i++) sum += i >= SUM_AT && i < SUM_AT + SHORT_BYTES ? ' ' : head[i];
+    return sum;
+}
+
+void tar_put_head(const struct tar_file *file, uint8_t ret_head[TAR_BLOCK_BYTES])
+{
+    memset(ret_head, 0, TAR_BLOCK_BYTES);
+    memcpy(ret_head, file->name, strlen(file->name));
+    put_number(ret_head + MODE_AT, SHORT_BYTES, 0600);
+    put_number(ret_head + OWNER_AT, SHORT_BYTES, 0);
+    put_number(ret_head + GROUP_AT, SHORT_BYTES, 0);
+    put_number(ret_head + SIZE_AT, LONG_BYTES, file->bytes);
+    put_number(ret_head + CHANGED_AT, LONG_BYTES, file->changed_s);
+    ret_head[KIND_AT] = '0';
+    memcpy(ret_head + MAGIC_AT, "ustar\00000", 8);
+    put_number(ret_head + SUM_AT, SHORT_BYTES, sum_of(ret_head));
+}
+
+static bool get_number(const uint8_t *field, size_t len, uint64_t *ret_value)
+{
+    uint64_t value = 0;
+    size_t at = 0;
+    if (field[0] == BINARY) {
+        for (at = 1; at < len; at++) {
+            if (value >> 55) return false;
+            value = value << 8 | field[at];
+        }
+        *ret_value = value;
+        return true;
+    }
+    while (at < len && field[at] == ' ') at++;
+    for (; at < len && field[at] >= '0' && field[at] <= '7'; at++) value = value << 3 | (uint64_t)(field[at] - '0');
+    *ret_value = value;
+    return at == len || field[at] == ' ' || field[at] == '\0';
+}
+
+enum err tar_get_head(const uint8_t head[TAR_BLOCK_BYTES], struct tar_file *ret_file)
+{
+    static const uint8_t zeros[TAR_BLOCK_BYTES];
+    struct tar_file file = { .name = "" };
+    uint64_t sum;
+    if (memcmp(head, zeros, sizeof zeros) == 0) return ERR_STALE;
+    if (!get_number(head + SUM_AT, SHORT_BYTES, &sum) || sum != sum_of(head)) return ERR_CORRUPT;
+    if (!get_number(head + SIZE_AT, LONG_BYTES, &file.bytes)) return ERR_CORRUPT;
+    if (!get_number(head + CHANGED_AT, LONG_BYTES, &file.changed_s)) return ERR_CORRUPT;
+    memcpy(file.name, head, TAR_NAME_BYTES_MAX);
+    *ret_file = file;
+    const bool is_plain = head[KIND_AT] == '0' || head[KIND_AT] == '\0';
+    const bool has_prefix = memcmp(head + MAGIC_AT, "ustar\0", 6) == 0 && head[PREFIX_AT] != '\0';
+    return is_plain && !has_prefix ? ERR_OK : ERR_INVALID;
+}

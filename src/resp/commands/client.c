@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* CLIENT: what is known of connections. */
+#include "resp/commands/ears.h"
+#include "resp/handler.h"
+#include "resp/shared.h"
+#include "resp/transaction.h"
+
+#include <inttypes.h>
+
+#define INTRODUCTION_BYTES_MAX 1024u
+
+bool client_introduce(struct resp_session *s, struct buffer *text, struct bytes value, const char *what)
+{
+    for (size_t i = 0; i < value.len; i++) {
+        if (value.ptr[i] >= '!' && value.ptr[i] <= '~') continue;
+        reply_errorf(&s->reply, "ERR %s cannot contain spaces, newlines or special characters.", what);
+        return false;
+    }
+    if (value.len > INTRODUCTION_BYTES_MAX) {
+        reply_errorf(&s->reply, "ERR %s cannot be longer than %u bytes.", what, INTRODUCTION_BYTES_MAX);
+        return false;
+    }
+    struct buffer fresh = { 0 };
+    buffer_bytes(&fresh, value);
+    if (fresh.failed) {
+        buffer_release(&fresh);
+        reply_error(&s->reply, "OOM command not allowed when used memory > 'maxmemory'.");
+        return false;
+    }
+    clients_introduce(&s->service->resp->clients, text, &fresh);
+    return true;
+}
+
+void client_id(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    reply_integer(&s->reply, (int64_t)s->peer->id);
+}
+
+void client_getname(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    if (s->client.introduction.name.len > 0) {
+        reply_bulk(&s->reply, buffer_view(&s->client.introduction.name));
+    } else {
+        reply_null(&s->reply);
+    }
+}
+
+void client_setname(struct resp_session *s, const struct request *q)
+{
+    if (client_introduce(s, &s->client.introduction.name, request_arg(q, 2), "Client names")) reply_ok(&s->reply);
+}
+
+void client_setinfo(struct resp_session *s, const struct request *q)
+{
+    struct bytes attribute = request_arg(q, 2), value = request_arg(q, 3);
+    bool done;
+    if (arg_is(attribute, "lib-name")) {
+        done = client_introduce(s, &s->client.introduction.library, value, "lib-name");
+    } else if (arg_is(attribute, "lib-ver")) {
+        done = client_introduce(s, &s->client.introduction.library_version, value, "lib-ver");
+    } else {
+        reply_errorf(&s->reply, "ERR Unrecognized option '%.*s'", reply_shown(attribute, 512),
+                     (const char *)attribute.ptr);
+        return;
+    }
+    if (done) reply_ok(&s->reply);
+}
+
+/* --- Lines about clients --- */
+
+void client_note(struct resp_session *s, const struct command *c)
+{
+    struct client *card = &s->client;
+    const size_t memory = sizeof *s + s->parser.cap * sizeof *s->parser.spans + s->parser.inline_text.cap;
+    atomic_store_explicit(&card->command, c, memory_order_relaxed);
+    atomic_store_explicit(&card->active_ms, keyspace_clock_ms(s->keyspace), memory_order_relaxed);
+    atomic_store_explicit(&card->input_bytes, s->input_bytes, memory_order_relaxed);
+    atomic_store_explicit(&card->output_bytes, s->reply.out->len, memory_order_relaxed);
+    atomic_store_explicit(&card->memory_bytes, memory, memory_order_relaxed);
+    atomic_store_explicit(&card->multi, transaction_length(s), memory_order_relaxed);
+    atomic_store_explicit(&card->channels, ears_channels(s), memory_order_relaxed);
+    atomic_store_explicit(&card->patterns, ears_patterns(s), memory_order_relaxed);
+    atomic_store_explicit(&card->version, s->reply.version, memory_order_relaxed);
+    client_block(&s->service->resp->clients, card, s->pause.handle != NULL);
+}
+
+static void put_pair(struct buffer *line, const char *name, const struct buffer *text)
+{
+    buffer_text(line, name);
+    buffer_bytes(line, buffer_view(text));
+}
+
+static bool is_listener(struct client *c)
+{
+    return atomic_load(&c->channels) + atomic_load(&c->patterns) > 0;
+}
+
+static uint64_t seconds_since(uint64_t then_ms, uint64_t now_ms)
+{
+    return now_ms > then_ms ? (now_ms - then_ms) / 1000 : 0;
+}
+
+/* As in Redis, who has not logged in is `default`. */
+static const char *name_of_user(struct client *c)
+{
+    const struct user *user = atomic_load(&c->user);
+    return user ? user->name : user_anybody.name;
+}
+
+/* The fields that libraries read as numbers are all there, also those that are always 0 here. */
+static void put_client(struct buffer *out, struct client *c, uint64_t now_ms)
+{
+    const struct peer_info *peer = c->peer;
+    char command[COMMAND_FULL_NAME_BYTES_MAX] = "NULL";
+    const struct command *last = atomic_load(&c->command);
+    if (last) command_full_name(command_parent(last), last, command);
+    buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s fd=-1", peer->id, peer->address, peer->local);
+    put_pair(out, " name=", &c->introduction.name);
+    buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=%c db=0 sub=%u psub=%u ssub=0 multi=%" PRId64,
+                  seconds_since(peer->connected_ms, now_ms), seconds_since(atomic_load(&c->active_ms), now_ms),
+                  is_listener(c) ? 'P' : 'N', atomic_load(&c->channels), atomic_load(&c->patterns),
+                  (int64_t)atomic_load(&c->multi));
+    buffer_printf(out,
+                  " qbuf=%" PRIu64 " qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=%" PRIu64
+                  " oll=0 omem=0 tot-mem=%" PRIu64 " events=r cmd=%s user=%s redir=-1 resp=%u",
+                  (uint64_t)atomic_load(&c->input_bytes), (uint64_t)atomic_load(&c->output_bytes),
+                  (uint64_t)atomic_load(&c->memory_bytes), command, name_of_user(c), atomic_load(&c->version));
+    put_pair(out, " lib-name=", &c->introduction.library);
+    put_pair(out, " lib-ver=", &c->introduction.library_version);
+    buffer_text(out, "\n");
+}
+
+void client_info(struct resp_session *s, const struct request *q)
+{
+    struct buffer line = { 0 };
+    client_note(s, command_find_child(q->command, request_arg(q, 1)));
+    put_client(&line, &s->client, keyspace_clock_ms(s->keyspace));
+    reply_owned(&s->reply, &line);
+}
+
+/* --- All of them --- */
+
+/* Which clients a command is about; what is 0, NULL or empty says nothing. */
+struct who {
+    uint64_t id;
+    struct bytes address, local, user;
+    enum { TYPE_ANY, TYPE_NORMAL, TYPE_PUBSUB, TYPE_NOBODY } type;
+    const struct client *but;
+    const struct request *ids; /* one of the arguments from the fourth on */
+    /* What is found. */
+    struct buffer *lines; /* NULL: they are ended instead */
+    uint64_t now_ms, count;
+};
+
+static bool is_among(const struct request *q, uint64_t id)
+{
+    int64_t one;
+    for (uint32_t i = 3; i < q->argc; i++) {
+        if (bytes_to_int64(request_arg(q, i), &one) == ERR_OK && (uint64_t)one == id) return true;
+    }
+    return false;
+}
+
+static bool is_meant(const struct who *who, struct client *c)
+{
+    if (c == who->but || (who->id > 0 && c->peer->id != who->id)) return false;
+    if (who->ids && !is_among(who->ids, c->peer->id)) return false;
+    if (who->address.len > 0 && !bytes_equal(who->address, bytes_of_text(c->peer->address))) return false;
+    if (who->local.len > 0 && !bytes_equal(who->local, bytes_of_text(c->peer->local))) return false;
+    if (who->user.len > 0 && !bytes_equal(who->user, bytes_of_text(name_of_user(c)))) return false;
+    return who->type == TYPE_ANY || who->type == (is_listener(c) ? TYPE_PUBSUB : TYPE_NORMAL);
+}
+
+static void on_client(void *context, struct client *c)
+{
+    struct who *who = context;
+    if (!is_meant(who, c)) return;
+    who->count++;
+    if (who->lines)
+        put_client(who->lines, c, who->now_ms);
+    else
+        atomic_store(&c->is_killed, true);
+}
+
+static void visit_all(struct resp_session *s, struct who *who)
+{
+    uint64_t id = 0;
+    while (clients_visit(&s->service->resp->clients, &id, on_client, who)) continue;
+}
+
+/* Nodes have no replicas in Redis's sense, so nobody is one. False after an error reply. */
+static bool read_type(struct resp_session *s, struct bytes text, struct who *who)
+{
+    if (arg_is(text, "normal"))
+        who->type = TYPE_NORMAL;
+    else if (arg_is(text, "pubsub"))
+        who->type = TYPE_PUBSUB;
+    else if (arg_is(text, "master") || arg_is(text, "replica") || arg_is(text, "slave"))
+        who->type = TYPE_NOBODY;
+    else
+        reply_errorf(&s->reply, "ERR Unknown client type '%.*s'", reply_shown(text, 128), (const char *)text.ptr);
+    return who->type != TYPE_ANY;
+}
+
+void client_list(struct resp_session *s, const struct request *q)
+{
+    struct buffer lines = { 0 };
+    struct who who = { .lines = &lines, .now_ms = keyspace_clock_ms(s->keyspace) };
+    if (q->argc > 3 && arg_is(request_arg(q, 2), "id")) {
+        int64_t id;
+        for (uint32_t i = 3; i < q->argc; i++) {
+            if (bytes_to_int64(request_arg(q, i), &id) == ERR_OK) continue;
+            reply_error(&s->reply, "ERR Invalid client ID");
+            return;
+        }
+        who.ids = q;
+    } else if (q->argc == 4 && arg_is(request_arg(q, 2), "type")) {
+        if (!read_type(s, request_arg(q, 3), &who)) return;
+    } else if (q->argc != 2) {
+        reply_syntax_error(s);
+        return;
+    }
+    client_note(s, command_find_child(q->command, request_arg(q, 1)));
+    visit_all(s, &who);
+    reply_owned(&s->reply, &lines);
+}
+
+/* One pair of CLIENT KILL. False after an error reply. */
+static bool read_filter(struct resp_session *s, struct bytes name, struct bytes value, struct who *who)
+{
+    int64_t id;
+    if (arg_is(name, "id")) {
+        if (bytes_to_int64(value, &id) == ERR_OK && id > 0) {
+            who->id = (uint64_t)id;
+            return true;
+        }
+        reply_error(&s->reply, "ERR client-id should be greater than 0");
+        return false;
+    }
+    if (arg_is(name, "type")) return read_type(s, value, who);
+    if (arg_is(name, "addr")) {
+        who->address = value;
+    } else if (arg_is(name, "laddr")) {
+        who->local = value;
+    } else if (arg_is(name, "user")) {
+        const struct access *access = s->service->resp->access;
+        who->user = value;
+        if (bytes_equal(value, bytes_of_text(user_anybody.name))) return true;
+        if (access && users_find(access->users, value)) return true;
+        reply_errorf(&s->reply, "ERR No such user '%.*s'", reply_shown(value, 128), (const char *)value.ptr);
+        return false;
+    } else if (arg_is(name, "skipme") && (arg_is(value, "yes") || arg_is(value, "no"))) {
+        who->but = arg_is(value, "yes") ? &s->client : NULL;
+    } else {
+        reply_syntax_error(s);
+        return false;
+    }
+    return true;
+}
+
+void client_kill(struct resp_session *s, const struct request *q)
+{
+    const bool is_old_form = q->argc == 3;
+    struct who who = { .but = is_old_form ? NULL : &s->client };
+    if (is_old_form) who.address = request_arg(q, 2);
+    for (uint32_t i = 2; i < q->argc && !is_old_form; i += 2) {
+        if (i + 1 == q->argc) {
+            reply_syntax_error(s);
+            return;
+        }
+        if (!read_filter(s, request_arg(q, i), request_arg(q, i + 1), &who)) return;
+    }
+    visit_all(s, &who);
+    if (resp_session_is_killed(s)) s->close = true; /* behind this reply */
+    if (who.count > 0) s->service->ops->end_killed(s->service->server);
+    if (!is_old_form)
+        reply_integer(&s->reply, (int64_t)who.count);
+    else if (who.count > 0)
+        reply_ok(&s->reply);
+    else
+        reply_error(&s->reply, "ERR No such client");
+}
+
+/* --- Switches --- */
+
+void client_switch(struct resp_session *s, const struct request *q)
+{
+    struct bytes how = request_arg(q, 2);
+    if (arg_is(how, "on") || arg_is(how, "off")) {
+        reply_ok(&s->reply);
+    } else {
+        reply_syntax_error(s);
+    }
+}
+
+void client_reply(struct resp_session *s, const struct request *q)
+{
+    struct bytes how = request_arg(q, 2);
+    if (arg_is(how, "on")) {
+        s->mode = REPLY_ON;
+        reply_ok(&s->reply);
+    } else if (arg_is(how, "off")) {
+        s->mode = REPLY_OFF;
+    } else if (arg_is(how, "skip")) {
+        if (s->mode != REPLY_OFF) s->mode = REPLY_SKIP_NEXT;
+    } else {
+        reply_syntax_error(s);
+    }
+}

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* CONFIG: the settings that tools of Redis look for, and the few that change while the process runs. */
+#include "command/glob.h"
+#include "resp/commands/notify.h"
+#include "resp/handler.h"
+#include "resp/shared.h"
+
+struct setting {
+    const char *name;
+    const char *text;                                    /* what never changes, or */
+    const char *(*choose)(const struct service_info *i); /* a text, or */
+    uint64_t (*number)(const struct service_info *i);
+};
+
+static const char *choose_appendonly(const struct service_info *i)
+{
+    return i->data_dir_none ? "no" : "yes";
+}
+
+/* `async` syncs within 10 ms, which is nearest to Redis's everysec. */
+static const char *choose_appendfsync(const struct service_info *i)
+{
+    return i->durability_sync ? "always" : "everysec";
+}
+
+static uint64_t number_port(const struct service_info *i)
+{
+    return i->port;
+}
+
+static uint64_t number_max_memory(const struct service_info *i)
+{
+    return i->max_memory;
+}
+
+static uint64_t number_clients_max(const struct service_info *i)
+{
+    return i->clients_max;
+}
+
+static uint64_t number_workers(const struct service_info *i)
+{
+    return i->workers;
+}
+
+_Static_assert(ARGUMENT_BYTES_MAX == 1048576, "proto-max-bulk-len below says so");
+
+/* Those that can be set. */
+#define NOTIFY_SETTING "notify-keyspace-events"
+#define SLOWER_SETTING "slowlog-log-slower-than"
+#define SLOWLOG_LEN_SETTING "slowlog-max-len"
+
+static const struct setting settings[] = {
+    { .name = "appendfsync", .choose = choose_appendfsync },
+    { .name = "appendonly", .choose = choose_appendonly },
+    { .name = "cluster-enabled", .text = "no" },
+    { .name = "databases", .text = "1" },
+    { .name = "io-threads", .number = number_workers },
+    { .name = "maxclients", .number = number_clients_max },
+    { .name = "maxmemory", .number = number_max_memory },
+    { .name = "maxmemory-policy", .text = "noeviction" },
+    { .name = NOTIFY_SETTING },
+    { .name = "port", .number = number_port },
+    { .name = "proto-max-bulk-len", .text = "1048576" },
+    { .name = "save", .text = "" },
+    { .name = SLOWER_SETTING },
+    { .name = SLOWLOG_LEN_SETTING },
+    { .name = "timeout", .text = "0" },
+};
+#define SETTINGS_COUNT (sizeof settings / sizeof settings[0])
+
+static void put_setting(struct resp_session *s, const struct setting *setting, const struct service_info *info)
+{
+    struct reply *r = &s->reply;
+    char classes[sizeof NOTIFY_LETTERS];
+    reply_bulk_text(r, setting->name);
+    if (strcmp(setting->name, NOTIFY_SETTING) == 0) {
+        notify_write(atomic_load(&keyspace_feed(s->keyspace)->classes), classes);
+        reply_bulk_text(r, classes);
+    } else if (strcmp(setting->name, SLOWER_SETTING) == 0) {
+        reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.slower_us));
+    } else if (strcmp(setting->name, SLOWLOG_LEN_SETTING) == 0) {
+        reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.len_max));
+    } else if (setting->number) {
+        reply_bulk_integer(r, (int64_t)setting->number(info));
+    } else {
+        reply_bulk_text(r, setting->choose ? setting->choose(info) : setting->text);
+    }
+}
+
+/* Together as long as one may be. False after an error reply. */
+static bool patterns_are_sound(struct resp_session *s, const struct request *q)
+{
+    size_t len = 0;
+    for (uint32_t i = 2; i < q->argc; i++) len += request_arg(q, i).len;
+    return pattern_is_sound(s, len);
+}
+
+static bool any_matches(const struct request *q, const char *name)
+{
+    for (uint32_t i = 2; i < q->argc; i++) {
+        if (glob_match(request_arg(q, i), bytes_of_text(name))) return true;
+    }
+    return false;
+}
+
+void config_get(struct resp_session *s, const struct request *q)
+{
+    bool shown[SETTINGS_COUNT];
+    uint64_t count = 0;
+    if (!patterns_are_sound(s, q)) return;
+    for (size_t i = 0; i < SETTINGS_COUNT; i++) count += shown[i] = any_matches(q, settings[i].name);
+    struct service_info info = { 0 };
+    s->service->ops->info(s->service->server, &info);
+    reply_map(&s->reply, count);
+    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
+        if (shown[i]) put_setting(s, &settings[i], &info);
+    }
+}
+
+static const struct setting *setting_find(struct bytes name)
+{
+    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
+        if (arg_is(name, settings[i].name)) return &settings[i];
+    }
+    return NULL;
+}
+
+static void reply_unset(struct resp_session *s, struct bytes name, const char *why)
+{
+    reply_errorf(&s->reply, "ERR CONFIG SET failed (possibly related to argument '%.*s') - %s", reply_shown(name, 128),
+                 (const char *)name.ptr, why);
+}
+
+/* What CONFIG SET asks for; taken over once all of it is sound. */
+struct wanted {
+    uint32_t notify, slowlog_len;
+    int64_t slower_us;
+};
+
+static const char *read_number(struct bytes text, int64_t lower, int64_t upper, const char *range, int64_t *ret_value)
+{
+    int64_t value;
+    if (bytes_to_int64(text, &value) != ERR_OK) return "argument couldn't be parsed into an integer";
+    if (value < lower || value > upper) return range;
+    *ret_value = value;
+    return NULL;
+}
+
+/* NULL, or what is wrong with it. */
+static const char *read_setting(struct bytes name, struct bytes value, struct wanted *w)
+{
+    if (arg_is(name, NOTIFY_SETTING)) {
+        const bool is_good = notify_read(value, &w->notify) == ERR_OK;
+        return is_good ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+    }
+    if (arg_is(name, SLOWER_SETTING))
+        return read_number(value, -1, INT64_MAX, "argument must be between -1 and 9223372036854775807 inclusive",
+                           &w->slower_us);
+    if (arg_is(name, SLOWLOG_LEN_SETTING)) {
+        int64_t len = 0;
+        const char *wrong =
+            read_number(value, 0, SLOWLOG_LEN_MAX, "argument must be between 0 and 1024 inclusive", &len);
+        if (!wrong) w->slowlog_len = (uint32_t)len;
+        return wrong;
+    }
+    return "can't set immutable config";
+}
+
+static bool is_repeated(const struct request *q, uint32_t index)
+{
+    for (uint32_t i = 2; i < index; i += 2) {
+        if (setting_find(request_arg(q, i)) == setting_find(request_arg(q, index))) return true;
+    }
+    return false;
+}
+
+/* All or nothing; what cannot be set while the process runs is told from what does not exist. */
+void config_set(struct resp_session *s, const struct request *q)
+{
+    struct slowlog *slowlog = &s->service->resp->slowlog;
+    atomic_uint *notify = &keyspace_feed(s->keyspace)->classes;
+    if (q->argc % 2 != 0) {
+        reply_syntax_error(s);
+        return;
+    }
+    for (uint32_t i = 2; i < q->argc; i += 2) {
+        struct bytes name = request_arg(q, i);
+        if (setting_find(name)) continue;
+        reply_errorf(&s->reply, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
+                     reply_shown(name, 128), (const char *)name.ptr);
+        return;
+    }
+    struct wanted wanted = { atomic_load(notify), atomic_load(&slowlog->len_max), atomic_load(&slowlog->slower_us) };
+    for (uint32_t i = 2; i < q->argc; i += 2) {
+        const char *wrong =
+            is_repeated(q, i) ? "duplicate parameter" : read_setting(request_arg(q, i), request_arg(q, i + 1), &wanted);
+        if (!wrong) continue;
+        reply_unset(s, request_arg(q, i), wrong);
+        return;
+    }
+    atomic_store(notify, wanted.notify);
+    atomic_store(&slowlog->len_max, wanted.slowlog_len);
+    atomic_store(&slowlog->slower_us, wanted.slower_us);
+    reply_ok(&s->reply);
+}
+
+/* For INFO; the metrics of /metrics never go back. */
+void config_resetstat(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    session_count(s);
+    for (uint32_t i = 0; i < STAT_COUNT; i++) {
+        const uint64_t now = s->service->ops->stat(s->service->server, (enum stats_item)i);
+        atomic_store(&s->service->resp->stats_since[i], now);
+    }
+    tallies_reset(&s->service->resp->tallies);
+    reply_ok(&s->reply);
+}
+
+void config_rewrite(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    reply_error(&s->reply, "ERR The server is running without a config file");
+}

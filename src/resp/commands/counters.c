@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Counting and reading, and what all commands on counters share. */
+#include "resp/commands/counter.h"
+
+#define AHEAD 32u /* counters whose memory is asked for before the first of them is used */
+
+#define TEXT(number) TEXT_OF(number)
+#define TEXT_OF(number) #number
+
+void reply_bad_name(struct resp_session *s)
+{
+    reply_error(&s->reply, "ERR name of a counter must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
+}
+
+const char *refusal_text(enum err err)
+{
+    switch (err) {
+    case ERR_RANGE:
+        return "increment or decrement would overflow";
+    case ERR_NOMEM:
+        return "OOM command not allowed when used memory > 'maxmemory'.";
+    case ERR_CLOSED:
+        return "Server is shutting down, writes are refused.";
+    case ERR_FULL:
+        return "MISCONF Errors writing to the AOF file: No space left on device. Writes are refused while reads go on.";
+    default:
+        return err_text(err);
+    }
+}
+
+void reply_refused(struct resp_session *s, enum err err)
+{
+    const bool has_code = err == ERR_NOMEM || err == ERR_FULL;
+    if (err == ERR_INVALID)
+        reply_bad_name(s);
+    else
+        reply_errorf(&s->reply, "%s%s", has_code ? "" : "ERR ", refusal_text(err));
+}
+
+void reply_value(struct resp_session *s, const struct seen *seen)
+{
+    gate_raise(s, seen->commit);
+    if (seen->exists) {
+        reply_bulk_integer(&s->reply, seen->value);
+    } else {
+        reply_null(&s->reply);
+    }
+}
+
+bool names_are_sound(struct resp_session *s, const struct request *q, uint32_t first, uint32_t step)
+{
+    for (uint32_t i = first; i < q->argc; i += step) {
+        if (name_is_sound(request_arg(q, i))) continue;
+        reply_bad_name(s);
+        return false;
+    }
+    return true;
+}
+
+bool read_integer(struct resp_session *s, struct bytes text, int64_t *ret_value)
+{
+    if (bytes_to_int64(text, ret_value) == ERR_OK) return true;
+    reply_error(&s->reply, "ERR value is not an integer or out of range");
+    return false;
+}
+
+bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen)
+{
+    const struct bytes name = request_arg(q, 1);
+    if (!name_is_sound(name)) {
+        reply_bad_name(s);
+        return false;
+    }
+    keyspace_get(s->keyspace, q->hash, name, ret_seen);
+    s->reads++;
+    gate_raise(s, ret_seen->commit);
+    return true;
+}
+
+static bool change_by_hash(struct resp_session *s, uint64_t hash, struct bytes name, const struct change *change,
+                           struct changed *ret_changed)
+{
+    enum err err = keyspace_change(s->keyspace, hash, name, change, ret_changed);
+    if (err != ERR_OK) {
+        reply_refused(s, err);
+        return false;
+    }
+    gate_raise(s, ret_changed->after.commit);
+    return true;
+}
+
+bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,
+                    struct changed *ret_changed)
+{
+    return change_by_hash(s, q->hash, request_arg(q, 1), change, ret_changed);
+}
+
+bool counter_change_at(struct resp_session *s, const struct request *q, uint32_t index, const struct change *change,
+                       struct changed *ret_changed)
+{
+    const struct bytes name = request_arg(q, index);
+    return change_by_hash(s, keyspace_hash(s->keyspace, name), name, change, ret_changed);
+}
+
+static inline void counter_add(struct resp_session *s, const struct request *q, int64_t delta)
+{
+    struct seen seen;
+    enum err err = keyspace_add(s->keyspace, q->hash, request_arg(q, 1), delta, &seen);
+    if (__builtin_expect(err == ERR_OK, 1)) {
+        s->increments++;
+        gate_raise(s, seen.commit);
+        reply_integer(&s->reply, seen.value);
+        return;
+    }
+    if (err == ERR_RANGE) gate_raise(s, seen.commit); /* that it would overflow says what the value is */
+    reply_refused(s, err);
+}
+
+void counter_incr(struct resp_session *s, const struct request *q)
+{
+    counter_add(s, q, 1);
+}
+
+void counter_decr(struct resp_session *s, const struct request *q)
+{
+    counter_add(s, q, -1);
+}
+
+void counter_incrby(struct resp_session *s, const struct request *q)
+{
+    int64_t delta;
+    if (read_integer(s, request_arg(q, 2), &delta)) counter_add(s, q, delta);
+}
+
+void counter_decrby(struct resp_session *s, const struct request *q)
+{
+    int64_t delta;
+    if (!read_integer(s, request_arg(q, 2), &delta)) return;
+    if (delta == INT64_MIN) {
+        reply_error(&s->reply, "ERR decrement would overflow");
+        return;
+    }
+    counter_add(s, q, -delta);
+}
+
+void counter_get(struct resp_session *s, const struct request *q)
+{
+    struct seen seen;
+    if (counter_see(s, q, &seen)) reply_value(s, &seen);
+}
+
+/* Looks up all arguments; what is seen goes to a visitor in their order. */
+typedef void seen_visitor(struct resp_session *s, const struct seen *seen, uint64_t *count);
+
+static void visit_all(struct resp_session *s, const struct request *q, seen_visitor *visitor, uint64_t *count)
+{
+    uint64_t hashes[AHEAD];
+    for (uint32_t i = 1; i < q->argc; i += AHEAD) {
+        uint32_t here = q->argc - i < AHEAD ? q->argc - i : AHEAD;
+        for (uint32_t j = 0; j < here; j++) hashes[j] = keyspace_hash(s->keyspace, request_arg(q, i + j));
+        if (here > 1) keyspace_prefetch(s->keyspace, hashes, here, NULL);
+        for (uint32_t j = 0; j < here; j++) {
+            struct seen seen;
+            keyspace_get(s->keyspace, hashes[j], request_arg(q, i + j), &seen);
+            visitor(s, &seen, count);
+        }
+    }
+    s->reads += q->argc - 1;
+}
+
+static void visit_value(struct resp_session *s, const struct seen *seen, uint64_t *count)
+{
+    (void)count;
+    reply_value(s, seen);
+}
+
+static void visit_existence(struct resp_session *s, const struct seen *seen, uint64_t *count)
+{
+    gate_raise(s, seen->commit);
+    *count += seen->exists;
+}
+
+void counter_mget(struct resp_session *s, const struct request *q)
+{
+    if (!names_are_sound(s, q, 1, 1)) return;
+    reply_array(&s->reply, q->argc - 1);
+    visit_all(s, q, visit_value, NULL);
+}
+
+void counter_exists(struct resp_session *s, const struct request *q)
+{
+    if (!names_are_sound(s, q, 1, 1)) return;
+    uint64_t count = 0;
+    visit_all(s, q, visit_existence, &count);
+    reply_integer(&s->reply, (int64_t)count);
+}

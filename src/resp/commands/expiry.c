@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Time to live: EXPIRE and its kin, TTL and its kin, and the options of other commands. */
+#include "resp/commands/expiry.h"
+
+#include "resp/commands/counter.h"
+
+#define SECOND 1000
+
+/* A number in units of unit_ms, counted from now or from 1970. */
+struct moment {
+    int64_t unit_ms;
+    bool is_absolute;
+};
+
+static const struct moment in_seconds = { SECOND, false }, in_ms = { 1, false }, at_second = { SECOND, true },
+                           at_ms = { 1, true };
+
+static void reply_bad_time(struct resp_session *s, const struct request *q)
+{
+    reply_errorf(&s->reply, "ERR invalid expire time in '%.*s' command", q->command->name_len, q->command->name);
+}
+
+/* The change is to end the counter then; what is past is 1970. False if it does not fit. */
+static bool moment_set(const struct resp_session *s, struct moment m, int64_t number, struct change *change)
+{
+    int64_t now_ms = m.is_absolute ? 0 : (int64_t)keyspace_clock_ms(s->keyspace), ms, end_ms;
+    if (__builtin_mul_overflow(number, m.unit_ms, &ms) || __builtin_add_overflow(ms, now_ms, &end_ms)) return false;
+    change->life = m.is_absolute || ms <= 0 ? LIFE_ENDS : LIFE_LASTS;
+    change->at_ms = ms > 0 ? (uint64_t)ms : 0;
+    return true;
+}
+
+/* Options */
+
+bool expiry_take(struct expiry *e, const struct request *q, uint32_t *index)
+{
+    static const struct {
+        const char *word;
+        enum expiry_option option;
+    } options[] = { { "ex", EXPIRY_EX },     { "px", EXPIRY_PX },           { "exat", EXPIRY_EXAT },
+                    { "pxat", EXPIRY_PXAT }, { "persist", EXPIRY_PERSIST }, { "keepttl", EXPIRY_KEEPTTL } };
+    for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
+        const enum expiry_option option = options[i].option;
+        if (!arg_is(request_arg(q, *index), options[i].word)) continue;
+        if (e->option != EXPIRY_NONE && e->option != option) return false;
+        if (option <= EXPIRY_PXAT) {
+            if (*index + 1 == q->argc) return false;
+            e->time = request_arg(q, ++*index);
+        }
+        e->option = option;
+        return true;
+    }
+    return false;
+}
+
+bool expiry_apply(struct resp_session *s, const struct request *q, const struct expiry *e, struct change *change)
+{
+    static const struct moment *const moments[] = {
+        [EXPIRY_EX] = &in_seconds, [EXPIRY_PX] = &in_ms, [EXPIRY_EXAT] = &at_second, [EXPIRY_PXAT] = &at_ms
+    };
+    if (e->option == EXPIRY_NONE) return true;
+    if (e->option > EXPIRY_PXAT) {
+        change->life = e->option == EXPIRY_PERSIST ? LIFE_FOREVER : LIFE_KEEP;
+        return true;
+    }
+    int64_t number;
+    if (!read_integer(s, e->time, &number)) return false;
+    if (number > 0 && moment_set(s, *moments[e->option], number, change)) return true;
+    reply_bad_time(s, q);
+    return false;
+}
+
+/* EXPIRE */
+
+static bool conditions_read(struct resp_session *s, const struct request *q, uint32_t *ret_conditions)
+{
+    uint32_t all = 0;
+    for (uint32_t i = 3; i < q->argc; i++) {
+        struct bytes word = request_arg(q, i);
+        if (arg_is(word, "nx")) {
+            all |= IF_IMMORTAL;
+        } else if (arg_is(word, "xx")) {
+            all |= IF_MORTAL;
+        } else if (arg_is(word, "gt")) {
+            all |= IF_ENDS_LATER;
+        } else if (arg_is(word, "lt")) {
+            all |= IF_ENDS_SOONER;
+        } else {
+            reply_errorf(&s->reply, "ERR Unsupported option %.*s", reply_shown(word, 512), (const char *)word.ptr);
+            return false;
+        }
+    }
+    if (all & IF_IMMORTAL && all != IF_IMMORTAL) {
+        reply_error(&s->reply, "ERR NX and XX, GT or LT options at the same time are not compatible");
+        return false;
+    }
+    if (all & IF_ENDS_LATER && all & IF_ENDS_SOONER) {
+        reply_error(&s->reply, "ERR GT and LT options at the same time are not compatible");
+        return false;
+    }
+    *ret_conditions = all;
+    return true;
+}
+
+static void expire(struct resp_session *s, const struct request *q, struct moment moment)
+{
+    struct change change = { .kind = CHANGE_LIFE };
+    int64_t number;
+    if (!conditions_read(s, q, &change.conditions) || !read_integer(s, request_arg(q, 2), &number)) return;
+    if (!moment_set(s, moment, number, &change)) {
+        reply_bad_time(s, q);
+        return;
+    }
+    struct changed changed;
+    if (counter_change(s, q, &change, &changed)) reply_integer(&s->reply, changed.done);
+}
+
+void expiry_expire(struct resp_session *s, const struct request *q)
+{
+    expire(s, q, in_seconds);
+}
+
+void expiry_pexpire(struct resp_session *s, const struct request *q)
+{
+    expire(s, q, in_ms);
+}
+
+void expiry_expireat(struct resp_session *s, const struct request *q)
+{
+    expire(s, q, at_second);
+}
+
+void expiry_pexpireat(struct resp_session *s, const struct request *q)
+{
+    expire(s, q, at_ms);
+}
+
+void expiry_persist(struct resp_session *s, const struct request *q)
+{
+    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER };
+    struct changed changed;
+    if (counter_change(s, q, &change, &changed)) reply_integer(&s->reply, changed.done);
+}
+
+/* TTL */
+
+/* The deadline, or the time until then; seconds are rounded as Redis does it. */
+static void reply_deadline(struct resp_session *s, const struct request *q, struct moment moment)
+{
+    struct seen seen;
+    if (!counter_see(s, q, &seen)) return;
+    if (!seen.exists || seen.expires_ms == 0) {
+        reply_integer(&s->reply, seen.exists ? -1 : -2);
+        return;
+    }
+    const uint64_t now_ms = moment.is_absolute ? 0 : keyspace_clock_ms(s->keyspace);
+    const uint64_t left_ms = seen.expires_ms > now_ms ? seen.expires_ms - now_ms : 0;
+    const uint64_t unit_ms = (uint64_t)moment.unit_ms;
+    reply_integer(&s->reply, (int64_t)((left_ms + unit_ms / 2) / unit_ms));
+}
+
+void expiry_ttl(struct resp_session *s, const struct request *q)
+{
+    reply_deadline(s, q, in_seconds);
+}
+
+void expiry_pttl(struct resp_session *s, const struct request *q)
+{
+    reply_deadline(s, q, in_ms);
+}
+
+void expiry_expiretime(struct resp_session *s, const struct request *q)
+{
+    reply_deadline(s, q, at_second);
+}
+
+void expiry_pexpiretime(struct resp_session *s, const struct request *q)
+{
+    reply_deadline(s, q, at_ms);
+}

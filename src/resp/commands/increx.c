@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* INCREX: an increment within bounds and the counter's time to live, in one step. */
+#include "resp/commands/counter.h"
+#include "resp/commands/expiry.h"
+
+struct increx {
+    bool has_amount, saturates, only_new;
+    struct bytes lower, upper; /* ptr NULL: none */
+    struct expiry expiry;
+    struct change change;
+};
+
+/* What is wrong with a number is said with its name. */
+static bool read_named(struct resp_session *s, struct bytes text, const char *what, int64_t *ret_value)
+{
+    if (bytes_to_int64(text, ret_value) == ERR_OK) return true;
+    reply_errorf(&s->reply, "ERR %s is not an integer or out of range", what);
+    return false;
+}
+
+/* Each option may stand once. False after an error reply. */
+static bool option_read(struct resp_session *s, const struct request *q, struct increx *x, uint32_t *index)
+{
+    const struct bytes word = request_arg(q, *index);
+    const bool has_next = *index + 1 < q->argc;
+    const struct bytes next = has_next ? request_arg(q, *index + 1) : bytes_of(NULL, 0);
+    if (arg_is(word, "byfloat") && has_next && !x->has_amount) {
+        reply_error(&s->reply, "ERR BYFLOAT is not supported: counters are integers");
+        return false;
+    }
+    if (arg_is(word, "byint") && has_next && !x->has_amount) {
+        x->has_amount = true;
+        ++*index;
+        return read_named(s, next, "Increment", &x->change.amount);
+    }
+    if (arg_is(word, "lbound") && has_next && !x->lower.ptr) {
+        x->lower = next;
+        ++*index;
+    } else if (arg_is(word, "ubound") && has_next && !x->upper.ptr) {
+        x->upper = next;
+        ++*index;
+    } else if (arg_is(word, "saturate") && !x->saturates) {
+        x->saturates = true;
+    } else if (arg_is(word, "enx") && !x->only_new && x->expiry.option != EXPIRY_PERSIST) {
+        x->only_new = true;
+    } else if (x->expiry.option != EXPIRY_NONE || arg_is(word, "keepttl") || (arg_is(word, "persist") && x->only_new) ||
+               !expiry_take(&x->expiry, q, index)) {
+        reply_syntax_error(s);
+        return false;
+    }
+    return true;
+}
+
+static bool increx_read(struct resp_session *s, const struct request *q, struct increx *x)
+{
+    for (uint32_t i = 2; i < q->argc; i++) {
+        if (!option_read(s, q, x, &i)) return false;
+    }
+    struct change *change = &x->change;
+    if (x->lower.ptr && !read_named(s, x->lower, "LBOUND", &change->lower)) return false;
+    if (x->upper.ptr && !read_named(s, x->upper, "UBOUND", &change->upper)) return false;
+    if (change->lower > change->upper) {
+        reply_error(&s->reply, "ERR LBOUND can't be greater than UBOUND");
+        return false;
+    }
+    if (x->only_new && x->expiry.option == EXPIRY_NONE) {
+        reply_error(&s->reply, "ERR ENX flag requires an expiration");
+        return false;
+    }
+    change->saturate = x->saturates;
+    if (x->only_new) change->life_conditions = IF_IMMORTAL;
+    return expiry_apply(s, q, &x->expiry, change);
+}
+
+void counter_increx(struct resp_session *s, const struct request *q)
+{
+    struct increx x = { .change = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX } };
+    if (!increx_read(s, q, &x)) return;
+    struct changed changed;
+    enum err err = keyspace_change(s->keyspace, q->hash, request_arg(q, 1), &x.change, &changed);
+    if (err == ERR_RANGE) {
+        gate_raise(s, changed.before.commit);
+        reply_error(&s->reply, "ERR applied increment would overflow");
+        return;
+    }
+    if (err != ERR_OK) {
+        reply_refused(s, err);
+        return;
+    }
+    s->increments += changed.done;
+    gate_raise(s, changed.after.commit);
+    reply_array(&s->reply, 2);
+    /* A deadline that has passed already ends the counter with this very increment, whose result is shown still. */
+    reply_integer(&s->reply, changed.after.exists ? changed.after.value : changed.before.value + changed.applied);
+    reply_integer(&s->reply, changed.applied);
+}

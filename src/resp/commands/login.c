@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* AUTH, HELLO and ACL WHOAMI. A password is verified elsewhere; until the answer is there the session pauses. */
+#include "resp/commands/login.h"
+
+#include "access/password.h"
+#include "resp/shared.h"
+#include "resp/transaction.h"
+
+static const char too_many[] = "ERR too many passwords are being checked, try again";
+static const char wrong_pass[] = "WRONGPASS invalid username-password pair or user is disabled.";
+
+/* NULL: nobody. */
+static void set_user(struct resp_session *s, const struct user *user)
+{
+    s->user = user;
+    s->is_limited = !user || user->role < ROLE_WRITER || !user->has_all_names;
+    s->looks_closer = s->times_all || s->is_limited;
+    atomic_store(&s->client.user, user);
+}
+
+void login_begin(struct resp_session *s)
+{
+    set_user(s, s->service->resp->access ? NULL : &user_anybody);
+}
+
+bool resp_session_is_stranger(const struct resp_session *s)
+{
+    return !s->user;
+}
+
+/* What he may do */
+
+static bool is_login(const struct request *q)
+{
+    uint32_t index = 1;
+    while (index < q->argc && !login_is_secret(q, index)) index++;
+    return index < q->argc;
+}
+
+static bool names_are_his(const struct user *user, const struct request *q, const struct command *c)
+{
+    if (c->key_first == 0 || user->has_all_names) return true;
+    const uint32_t last = c->key_last < 0 ? q->argc - 1 : (uint32_t)c->key_last;
+    for (uint32_t i = (uint32_t)c->key_first; i <= last; i += c->key_step) {
+        if (!user_has_name(user, request_arg(q, i))) return false;
+    }
+    return true;
+}
+
+bool login_permits(struct resp_session *s, const struct request *q, const struct command *parent,
+                   const struct command *c)
+{
+    char name[COMMAND_FULL_NAME_BYTES_MAX];
+    if (!s->user && c->right != RIGHT_OPEN) {
+        reply_errorf(&s->reply, "%sNOAUTH Authentication required.",
+                     c->handler == command_exec ? "EXECABORT Transaction discarded because of: " : "");
+    } else if (transaction_length(s) >= 0 && is_login(q)) {
+        /* What was kept would have to be permitted anew; and what is kept is not wiped. */
+        reply_error(&s->reply, "ERR Command not allowed inside a transaction");
+    } else if (!user_may(s->user, (enum right)c->right)) {
+        command_full_name(parent, c, name);
+        reply_errorf(&s->reply, "NOPERM this user has no permissions to run the '%s' command", name);
+    } else if (!names_are_his(s->user, q, c)) {
+        reply_error(&s->reply, "NOPERM this user has no permissions to access one of the keys used as arguments");
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* Who he is */
+
+bool login_is_secret(const struct request *q, uint32_t index)
+{
+    if (q->command->handler == command_auth) return index > 0;
+    return q->command->handler == command_hello && ((index > 2 && arg_is(request_arg(q, index - 1), "auth")) ||
+                                                    (index > 3 && arg_is(request_arg(q, index - 2), "auth")));
+}
+
+static void login_arrived(void *context, enum err err, const struct user *user)
+{
+    struct resp_session *s = context;
+    s->pause.err = err;
+    s->pause.user = user;
+    pause_over(s);
+}
+
+/* A wrong password leaves the user who was there. False after an error reply. */
+static bool login_end(struct resp_session *s)
+{
+    secret_wipe(s->parser.inline_text.ptr, s->parser.inline_text.cap);
+    if (s->pause.err == ERR_OK)
+        set_user(s, s->pause.user);
+    else
+        reply_error(&s->reply, s->pause.err == ERR_FULL ? too_many : wrong_pass);
+    return s->pause.err == ERR_OK;
+}
+
+static void log_in(struct resp_session *s, struct bytes name, struct bytes password, pause_finish *finish)
+{
+    const struct access *access = s->service->resp->access;
+    pause_begin(s, finish);
+    pause_set(s, access->log_in(s->service->worker, name, password, login_arrived, s), access->log_in_cancel);
+}
+
+static void auth_finish(struct resp_session *s)
+{
+    if (login_end(s)) reply_ok(&s->reply);
+}
+
+/* Where there are no users everybody is `default`, who needs no password. False after an error reply. */
+static bool is_default(struct resp_session *s, struct bytes name)
+{
+    if (bytes_equal(name, bytes_of_text(user_anybody.name))) return true;
+    reply_error(&s->reply, wrong_pass);
+    return false;
+}
+
+void command_auth(struct resp_session *s, const struct request *q)
+{
+    const struct bytes name = q->argc == 2 ? bytes_of_text(user_anybody.name) : request_arg(q, 1);
+    if (q->argc > 3) {
+        reply_syntax_error(s);
+    } else if (s->service->resp->access) {
+        log_in(s, name, request_arg(q, q->argc - 1), auth_finish);
+    } else if (q->argc == 2) {
+        reply_error(&s->reply, "ERR AUTH <password> called without any password configured for the default user. "
+                               "Are you sure your configuration is correct?");
+    } else if (is_default(s, name)) {
+        reply_ok(&s->reply);
+    }
+}
+
+struct hello {
+    int64_t version;
+    bool has_user, has_name;
+    struct bytes user, password, name;
+};
+
+static bool hello_read(struct resp_session *s, const struct request *q, struct hello *h)
+{
+    *h = (struct hello){ .version = s->reply.version };
+    if (q->argc >= 2 && bytes_to_int64(request_arg(q, 1), &h->version) != ERR_OK) {
+        reply_error(&s->reply, "ERR Protocol version is not an integer or out of range");
+        return false;
+    }
+    if (h->version < 2 || h->version > 3) {
+        reply_error(&s->reply, "NOPROTO unsupported protocol version");
+        return false;
+    }
+    for (uint32_t i = 2; i < q->argc; i++) {
+        struct bytes option = request_arg(q, i);
+        uint32_t more = q->argc - i - 1;
+        if (arg_is(option, "auth") && more >= 2) {
+            h->has_user = true;
+            h->user = request_arg(q, i + 1);
+            h->password = request_arg(q, i + 2);
+            i += 2;
+        } else if (arg_is(option, "setname") && more >= 1) {
+            h->has_name = true;
+            h->name = request_arg(q, ++i);
+        } else {
+            reply_errorf(&s->reply, "ERR Syntax error in HELLO option '%.*s'", reply_shown(option, 512),
+                         (const char *)option.ptr);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void hello_reply(struct resp_session *s, uint8_t version)
+{
+    s->reply.version = version;
+    struct reply *r = &s->reply;
+    reply_map(r, 7);
+    reply_bulk_text(r, "server");
+    reply_bulk_text(r, "redis");
+    reply_bulk_text(r, "version");
+    reply_bulk_text(r, REDIS_VERSION);
+    reply_bulk_text(r, "proto");
+    reply_integer(r, version);
+    reply_bulk_text(r, "id");
+    reply_integer(r, (int64_t)s->peer->id);
+    reply_bulk_text(r, "mode");
+    reply_bulk_text(r, "standalone");
+    reply_bulk_text(r, "role");
+    reply_bulk_text(r, "master");
+    reply_bulk_text(r, "modules");
+    reply_array(r, 0);
+}
+
+static void hello_finish(struct resp_session *s)
+{
+    if (login_end(s)) hello_reply(s, s->pause.version);
+}
+
+void command_hello(struct resp_session *s, const struct request *q)
+{
+    struct hello h;
+    const struct access *access = s->service->resp->access;
+    if (!hello_read(s, q, &h)) return;
+    if (!s->user && !h.has_user) {
+        reply_error(&s->reply, "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
+                               "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
+                               "protocol version at the same time");
+        return;
+    }
+    if (h.has_user && !access && !is_default(s, h.user)) return;
+    if (h.has_name && !client_introduce(s, &s->client.introduction.name, h.name, "Client names")) return;
+    s->pause.version = (uint8_t)h.version;
+    if (h.has_user && access)
+        log_in(s, h.user, h.password, hello_finish);
+    else
+        hello_reply(s, (uint8_t)h.version);
+}
+
+void acl_whoami(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    reply_bulk_text(&s->reply, s->user->name);
+}

@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: Apache-2.0
+resp_sources += files(
+  'admin.c',
+  'assign.c',
+  'client.c',
+  'commands.c',
+  'config.c',
+  'connection.c',
+  'counters.c',
+  'ears.c',
+  'expiry.c',
+  'increx.c',
+  'info.c',
+  'keys.c',
+  'login.c',
+  'notify.c',
+  'own.c',
+  'saving.c',
+  'scan.c',
+  'slowlog.c',
+  'wait.c',
+)

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* WAIT and WAITAOF. A peer acknowledges a write once it is on its disk, so both count the same peers. */
+#include "resp/commands/counter.h"
+#include "resp/transaction.h"
+
+static void ack_arrived(void *context, const struct acked *acked)
+{
+    struct resp_session *s = context;
+    s->pause.acked = *acked;
+    pause_over(s);
+}
+
+static void put_peers(struct resp_session *s)
+{
+    reply_integer(&s->reply, s->pause.acked.peers);
+}
+
+bool session_has_disk(const struct resp_session *s)
+{
+    struct service_info info = { 0 };
+    s->service->ops->info(s->service->server, &info);
+    return !info.data_dir_none;
+}
+
+static void put_local_and_peers(struct resp_session *s)
+{
+    reply_array(&s->reply, 2);
+    reply_integer(&s->reply, s->pause.acked.local && session_has_disk(s));
+    reply_integer(&s->reply, s->pause.acked.peers);
+}
+
+/* What was shown to this client counts as well: it stands on others' writes. */
+void ack_wait(struct resp_session *s, struct ack_wanted *wanted, pause_finish *finish)
+{
+    const struct service *service = s->service;
+    if (transaction_is_running(s)) wanted->timeout_ms = 1; /* as in Redis: what is so now */
+    if (wanted->commit != ACK_ALL) wanted->commit = s->gate > s->gate_last ? s->gate : s->gate_last;
+    wanted->first = s->gate_first;
+    pause_begin(s, finish);
+    pause_set(s, service->ops->ack(service->worker, wanted, ack_arrived, s), service->ops->ack_cancel);
+}
+
+static bool read_timeout(struct resp_session *s, struct bytes text, uint64_t *ret_ms)
+{
+    int64_t ms;
+    const int64_t now_ms = (int64_t)(s->service->ops->wall_us(s->service->server) / 1000);
+    const char *wrong = NULL;
+    if (bytes_to_int64(text, &ms) != ERR_OK)
+        wrong = "ERR timeout is not an integer or out of range";
+    else if (ms < 0)
+        wrong = "ERR timeout is negative";
+    else if (ms > INT64_MAX - now_ms)
+        wrong = "ERR timeout is out of range";
+    if (wrong) {
+        reply_error(&s->reply, wrong);
+        return false;
+    }
+    *ret_ms = (uint64_t)ms;
+    return true;
+}
+
+static uint32_t peers_of(int64_t number)
+{
+    if (number < 0) return 0;
+    return number < UINT32_MAX ? (uint32_t)number : UINT32_MAX;
+}
+
+void command_wait(struct resp_session *s, const struct request *q)
+{
+    struct ack_wanted wanted = { 0 };
+    int64_t peers;
+    if (!read_integer(s, request_arg(q, 1), &peers) || !read_timeout(s, request_arg(q, 2), &wanted.timeout_ms)) return;
+    wanted.peers = peers_of(peers);
+    ack_wait(s, &wanted, put_peers);
+}
+
+void command_waitaof(struct resp_session *s, const struct request *q)
+{
+    struct ack_wanted wanted = { 0 };
+    int64_t local, peers;
+    if (!read_integer(s, request_arg(q, 1), &local)) return;
+    if (local < 0 || local > 1) {
+        reply_error(&s->reply, "ERR value is out of range, value must between 0 and 1");
+        return;
+    }
+    if (!read_integer(s, request_arg(q, 2), &peers)) return;
+    if (peers < 0) {
+        reply_error(&s->reply, "ERR value is out of range, must be positive");
+        return;
+    }
+    if (!read_timeout(s, request_arg(q, 3), &wanted.timeout_ms)) return;
+    if (local > 0 && !session_has_disk(s)) {
+        reply_error(&s->reply, "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.");
+        return;
+    }
+    wanted.local = local > 0;
+    wanted.peers = peers_of(peers);
+    ack_wait(s, &wanted, put_local_and_peers);
+}

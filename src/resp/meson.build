@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: Apache-2.0
+resp_sources = files(
+  'audience.c',
+  'chore.c',
+  'clients.c',
+  'parser.c',
+  'reply.c',
+  'session.c',
+  'shared.c',
+  'sieve.c',
+  'table.c',
+  'tally.c',
+  'transaction.c',
+)
+subdir('commands')

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/disk/inspect.h"
+
+#include "node/node.h"
+#include "os/clock.h"
+#include "os/entropy.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <uv.h>
+
+static enum err read_journal(struct files *files, journal_sink *sink, void *context, struct journal_report *ret_report)
+{
+    const struct journal_options options = { .storage = files_storage_to_look(files), .id = entropy_id() };
+    struct journal *journal = NULL;
+    enum err err = journal_open(&options, sink, context, &journal, ret_report);
+    journal_close(journal);
+    return err;
+}
+
+/* A node takes the records of its own cluster only. So whose they are is asked first, and the record that says so ends
+ * that: with ERR_EXISTS. */
+static enum err find_cluster(void *context, uint8_t kind, struct bytes record)
+{
+    struct contents *contents = context;
+    struct reader r;
+    if (kind != RECORD_IDENTITY) return ERR_OK;
+    reader_init(&r, record);
+    (void)reader_u8(&r); /* version and replica: the node will judge them */
+    (void)reader_id(&r);
+    const struct bytes cluster = reader_string(&r, sizeof contents->cluster - 1);
+    if (r.failed || cluster.len == 0) return ERR_OK;
+    memcpy(contents->cluster, cluster.ptr, cluster.len);
+    return ERR_EXISTS;
+}
+
+static enum err make_node(const struct contents *contents, struct stats *stats, struct node **ret_node)
+{
+    const struct node_options options = {
+        .name = "localhost:1",
+        .cluster = contents->cluster[0] ? contents->cluster : "quipu",
+        .heartbeat_ms = 500,
+        .peer_timeout_ms = 3000,
+        .backoff_ms_min = 500,
+        .backoff_ms_max = 30000,
+        .shards = 64,
+        .hash_seed = entropy_u64(),
+        .random_seed = entropy_u64(),
+        .nonce = entropy_u64(),
+        .replica = entropy_id(),
+        .stats = stats,
+    };
+    return node_new(&options, ret_node);
+}
+
+enum err inspect(struct files *files, struct contents *ret_contents)
+{
+    struct stats stats = { 0 };
+    struct node *node = NULL;
+    struct actions actions = { 0 };
+    *ret_contents = (struct contents){ 0 };
+    enum err err = read_journal(files, find_cluster, ret_contents, &ret_contents->journal);
+    if (err == ERR_OK && ret_contents->journal.fresh) return ERR_NOT_FOUND;
+    if (err != ERR_OK && err != ERR_EXISTS) return err;
+    err = make_node(ret_contents, &stats, &node);
+    if (err == ERR_OK) err = read_journal(files, node_recover, node, &ret_contents->journal);
+    if (err == ERR_OK) err = node_start(node, clock_ms(), clock_wall_us() / 1000, &actions);
+    const struct view *view = NULL;
+    if (err == ERR_OK) err = node_view(node, clock_ms(), &view);
+    if (err == ERR_OK) ret_contents->counters = keyspace_count(node_keyspace(node));
+    if (err == ERR_OK) ret_contents->replica = view->replica;
+    for (uint32_t i = 0; err == ERR_OK && i < view->replicas_count; i++) {
+        if (id128_equal(&view->replicas[i].id, &view->replica)) ret_contents->own_seq = view->replicas[i].known;
+    }
+    view_drop(view);
+    actions_release(&actions);
+    node_free(node);
+    return err;
+}
+
+void inspect_hole_text(const struct journal_hole *hole, char ret_text[INSPECT_TEXT_BYTES])
+{
+    char what[64] = "what should follow is gone";
+    if (hole->bytes > 0) (void)snprintf(what, sizeof what, "%" PRIu64 " bytes cannot be read", hole->bytes);
+    (void)snprintf(ret_text, INSPECT_TEXT_BYTES, "damaged: %s at byte %" PRIu64 ": %s", hole->file, hole->offset, what);
+}
+
+void inspect_refusal_text(const struct files *files, const struct journal_report *report, enum err err,
+                          char ret_text[INSPECT_TEXT_BYTES])
+{
+    char place[STORAGE_NAME_MAX + 40] = "";
+    const int number = files ? files_last_error(files) : 0;
+    if (report->file[0]) (void)snprintf(place, sizeof place, "%s at byte %" PRIu64 ": ", report->file, report->offset);
+    const char *what = err == ERR_IO && number != 0 ? uv_strerror(-number) : err_text(err);
+    if (err == ERR_CORRUPT) what = "not what this program wrote there";
+    if (err == ERR_NEWER) what = "written by a newer version of quipu";
+    if (err == ERR_INVALID) what = "it belongs to another cluster";
+    (void)snprintf(ret_text, INSPECT_TEXT_BYTES, "%s%s", place, what);
+}

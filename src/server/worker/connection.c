@@ -1,0 +1,433 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The way in: bytes, the choice of a protocol, and feeding of the session; and how a connection ends. */
+#include "server/worker/connection_private.h"
+
+#include "access/password.h"
+#include "cluster/link.h"
+#include "net/sniff.h"
+#include "os/clock.h"
+#include "os/log.h"
+
+#include <errno.h>
+#include <fcntl.h>
+
+#define READ_ROOM_MIN (16u << 10)
+#define STRANGER_BYTES_MAX (1u << 20) /* of commands without a login, or of replies that wait for their reader */
+
+static const char too_many_resp[] = "-ERR max number of clients reached\r\n";
+static const char too_many_http[] = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\n"
+                                    "Content-Length: %zu\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s";
+static const char too_many_problem[] = "{\"type\":\"urn:quipu:problem:too-many-clients\","
+                                       "\"title\":\"The node has as many clients as it takes\",\"status\":503,"
+                                       "\"indeterminate\":false}";
+
+/* The end */
+
+static void session_free(struct connection *c)
+{
+    if (c->protocol == PROTOCOL_RESP) resp_session_free(c->session.resp);
+    if (c->protocol == PROTOCOL_HTTP) http_session_free(c->session.http);
+    if (c->protocol != PROTOCOL_UNKNOWN) atomic_fetch_sub(&c->set->options.traffic->clients, 1);
+    c->protocol = PROTOCOL_UNKNOWN;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct connection *c = handle->data;
+    c->is_shut = true;
+    if (c->protocol == PROTOCOL_UNKNOWN) connections_forget(c);
+}
+
+/* What has begun is done whole, though nobody reads of it any more. */
+static bool has_begun(const struct connection *c)
+{
+    return c->protocol == PROTOCOL_RESP && resp_session_has_begun(c->session.resp);
+}
+
+void connection_close(struct connection *c)
+{
+    if (c->phase == PHASE_CLOSED) return;
+    c->phase = PHASE_CLOSED;
+    connections_unwait(c);
+    connections_unsilence(c);
+    if (has_begun(c))
+        resp_session_abandon(c->session.resp);
+    else
+        session_free(c);
+    uv_close((uv_handle_t *)&c->tcp, on_closed);
+}
+
+void connection_call_off(struct connection *c)
+{
+    if (c->protocol == PROTOCOL_UNKNOWN) return;
+    session_free(c);
+    if (c->is_shut) connections_forget(c);
+}
+
+/* To close with input unread would make the kernel throw away replies that are still on their way. */
+static void connection_linger(struct connection *c)
+{
+    uv_os_fd_t fd = -1;
+    bool can_wait = !c->has_ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && shutdown(fd, SHUT_WR) == 0;
+    if (!can_wait) {
+        connection_close(c);
+        return;
+    }
+    connection_end_session(c);
+    c->phase = PHASE_LINGERING;
+    c->since_ms = uv_now(c->set->options.loop);
+    c->in_at = c->in.len;
+}
+
+/* Which protocol */
+
+static void on_wake(void *context);
+
+static void refuse_client(struct connection *c, enum sniff kind)
+{
+    if (kind == SNIFF_HTTP) {
+        buffer_printf(&c->out.bytes, too_many_http, sizeof too_many_problem - 1, too_many_problem);
+    } else {
+        buffer_text(&c->out.bytes, too_many_resp);
+    }
+    outbox_close(&c->out, 0, gate_released(c->set->options.gate));
+    stats_add(c->set->options.service.stats, STAT_connections_refused, 1);
+    c->phase = PHASE_FLUSHING;
+}
+
+static void begin_session(struct connection *c, enum sniff kind)
+{
+    struct connections *set = c->set;
+    if (atomic_fetch_add(&set->options.traffic->clients, 1) >= set->options.traffic->clients_max) {
+        atomic_fetch_sub(&set->options.traffic->clients, 1);
+        refuse_client(c, kind);
+        return;
+    }
+    bool is_made;
+    if (kind == SNIFF_HTTP) {
+        c->session.http = http_session_new(&set->options.service, &c->peer, on_wake, c);
+        is_made = c->session.http != NULL;
+    } else {
+        c->session.resp = resp_session_new(&set->options.service, &c->peer);
+        is_made = c->session.resp != NULL;
+        if (is_made) resp_session_set_wake(c->session.resp, on_wake, c);
+    }
+    if (is_made) {
+        connections_unsilence(c);
+        c->protocol = kind == SNIFF_HTTP ? PROTOCOL_HTTP : PROTOCOL_RESP;
+        c->stranger_since_ms = c->since_ms;
+        return;
+    }
+    atomic_fetch_sub(&set->options.traffic->clients, 1);
+    log_line(LOG_WARN, "connection from %s closed: out of memory", c->peer.address);
+    connection_close(c);
+}
+
+/* The socket changes its thread as a second descriptor; this one's loop closes its own. */
+static void hand_over_peer(struct connection *c, struct bytes first)
+{
+    uv_os_fd_t fd = -1;
+    int moved = uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
+    if (moved < 0) { /* errno is fcntl's: the handle is open */
+        log_line(LOG_WARN, "connection of the peer at %s closed: %s", c->peer.address, uv_strerror(-errno));
+    } else {
+        struct bytes rest = bytes_of(first.ptr + LINK_GREETING_BYTES, first.len - LINK_GREETING_BYTES);
+        c->set->options.peer(c->set->options.peer_context, moved, c->tls, rest, c->peer.address);
+        c->tls = NULL;
+    }
+    connection_close(c);
+}
+
+/* Why who speaks so is not let in; NULL: he is. */
+static const char *objection(const struct connection *c, enum sniff kind)
+{
+    const struct tls_door *door = c->set->options.tls;
+    if (kind == SNIFF_TLS) return c->tls ? "TLS within TLS" : "TLS needs a certificate of this node (--tls-cert)";
+    if (kind == SNIFF_PEER && c->is_writing) return "it did not wait for the end of the handshake";
+    if (kind == SNIFF_PEER && !tls_door_lets_peer(door, c->tls)) return "a peer needs a certificate for servers";
+    if (kind != SNIFF_PEER && !tls_door_lets_client(door, c->tls)) return "a client needs TLS and a certificate";
+    return NULL;
+}
+
+/* True once there is a session to feed. */
+static bool choose_protocol(struct connection *c, struct bytes first)
+{
+    enum sniff kind = sniff_protocol(first);
+    const char *reason = kind == SNIFF_MORE ? NULL : objection(c, kind);
+    if (reason) {
+        log_line(LOG_INFO, "connection from %s closed: %s", c->peer.address, reason);
+        connection_close(c);
+        return false;
+    }
+    switch (kind) {
+    case SNIFF_MORE:
+    case SNIFF_TLS: /* was objected to */
+        return false;
+    case SNIFF_PEER:
+        /* Its first frame comes along, so that who says nothing more stays here, where patience ends. */
+        if (first.len > LINK_GREETING_BYTES) hand_over_peer(c, first);
+        return false;
+    case SNIFF_HTTP:
+    case SNIFF_RESP:
+        begin_session(c, kind);
+        return c->protocol != PROTOCOL_UNKNOWN;
+    }
+    return false;
+}
+
+/* Feeding */
+
+/* Since when a part of a request has been coming. */
+static void note_since(const struct connection *c, bool is_so, bool is_another, uint64_t *since_ms)
+{
+    if (!is_so)
+        *since_ms = 0;
+    else if (*since_ms == 0 || is_another)
+        *since_ms = uv_now(c->set->options.loop);
+}
+
+static void feed_once(struct connection *c, struct bytes input, struct session_result *ret_result)
+{
+    *ret_result = (struct session_result){ 0 };
+    struct buffer *out = &c->out.bytes;
+    if (!c->set->fed)
+        keyspace_tick_clock(c->set->options.service.keyspace, clock_wall_us(), clock_us()); /* once a turn */
+    c->set->fed = true;
+    if (!out->ptr) *out = connections_get_buffer(c->set);
+    size_t before = out->len;
+    serving_begin(c->set->options.serving, c->set->options.worker);
+    if (c->protocol == PROTOCOL_RESP) {
+        resp_session_feed(c->session.resp, input, out, ret_result);
+    } else {
+        http_session_feed(c->session.http, input, out, ret_result);
+        const bool is_another = out->len > before; /* the one before has its answer */
+        note_since(c, http_session_in_head(c->session.http), is_another, &c->head_since_ms);
+        note_since(c, http_session_in_body(c->session.http), is_another, &c->body_since_ms);
+    }
+    serving_end(c->set->options.serving, c->set->options.worker);
+    REQUIRE(ret_result->consumed <= input.len);
+    c->set->fed_bytes += ret_result->consumed;
+    const uint64_t released = gate_released(c->set->options.gate);
+    outbox_close(&c->out, ret_result->gate, released);
+    c->set->answered |= ret_result->gate <= released && out->len > before;
+}
+
+void connection_end_session(struct connection *c)
+{
+    c->phase = PHASE_FLUSHING;
+    c->is_held = c->listens = c->streams = false;
+    session_free(c);
+}
+
+bool connection_is_stranger(const struct connection *c)
+{
+    if (!c->set->options.has_users || c->protocol == PROTOCOL_UNKNOWN) return false;
+    return c->protocol == PROTOCOL_RESP ? resp_session_is_stranger(c->session.resp)
+                                        : http_session_is_stranger(c->session.http);
+}
+
+/* Feeds as long as that leads anywhere. Returns how much of the input is done with. */
+static size_t feed(struct connection *c, struct bytes input)
+{
+    size_t at = 0;
+    if (c->protocol == PROTOCOL_UNKNOWN && !choose_protocol(c, input)) return 0;
+    for (;;) {
+        struct session_result result;
+        feed_once(c, bytes_of(input.len > at ? input.ptr + at : NULL, input.len - at), &result);
+        at += result.consumed;
+        if (c->out.bytes.failed) {
+            log_line(LOG_WARN, "connection from %s closed: out of memory", c->peer.address);
+            connection_close(c);
+            return at;
+        }
+        c->is_held = result.wait;
+        c->is_working = result.works;
+        c->listens = result.listens;
+        c->streams = result.streams;
+        c->is_paused = connection_unread_bytes(c) > UNREAD_BYTES_MAX;
+        if (result.close) connection_end_session(c);
+        const bool waits = result.wait || result.streams || c->is_paused;
+        if (result.consumed == 0 || at == input.len || result.close || waits) return at;
+    }
+}
+
+/* Keeps what the session left of input, which is in the shared read buffer or the connection's own. */
+static void keep_rest(struct connection *c, struct bytes input, size_t consumed)
+{
+    bool is_own = c->in.len > 0;
+    if (c->phase != PHASE_OPEN) consumed = input.len;
+    if (is_own) {
+        c->in_at += consumed;
+    } else if (consumed < input.len) {
+        if (!c->in.ptr) c->in = connections_get_buffer(c->set);
+        buffer_bytes(&c->in, bytes_of(input.ptr + consumed, input.len - consumed));
+    }
+    if (c->in.failed || c->in.len - c->in_at > INPUT_BYTES_MAX) {
+        log_line(LOG_WARN, "connection from %s closed: %s", c->peer.address,
+                 c->in.failed ? "out of memory" : "a command is too large");
+        connection_close(c);
+    }
+    if (c->in_at == c->in.len && c->in.ptr) {
+        connections_give_input(c->set, &c->in);
+        c->in = (struct buffer){ 0 };
+        c->in_at = 0;
+    }
+}
+
+static void take_input(struct connection *c, struct bytes input)
+{
+    size_t consumed = feed(c, input);
+    if (c->phase == PHASE_CLOSED) return;
+    keep_rest(c, input, consumed);
+}
+
+struct bytes connection_rest_of_input(const struct connection *c)
+{
+    return bytes_of(c->in.len > c->in_at ? c->in.ptr + c->in_at : NULL, c->in.len - c->in_at);
+}
+
+static void go_on_unread(struct connection *c)
+{
+    struct session_result result;
+    connections_give_buffer(c->set, &c->out.bytes);
+    c->out = (struct outbox){ 0 };
+    feed_once(c, bytes_of(NULL, 0), &result);
+    if (!has_begun(c)) connection_call_off(c);
+}
+
+/* The answer that the session waited for is there, or something has changed that it listens for. */
+static void on_wake(void *context)
+{
+    struct connection *c = context;
+    if (c->phase == PHASE_OPEN && c->listens && connection_unread_bytes(c) > UNREAD_BYTES_MAX) {
+        log_line(LOG_INFO, "connection from %s closed: it did not read what it asked to be told", c->peer.address);
+        connection_close(c);
+    }
+    if (c->phase == PHASE_CLOSED) { /* what has begun may have waited for this very call */
+        if (c->protocol != PROTOCOL_UNKNOWN) go_on_unread(c);
+        return;
+    }
+    if (c->phase != PHASE_OPEN || !(c->is_held || c->listens)) return;
+    c->is_held = false;
+    take_input(c, connection_rest_of_input(c));
+    if (c->phase != PHASE_CLOSED) connection_go_on(c);
+}
+
+/* Reading */
+
+uint8_t *connection_input_room(struct connection *c, size_t len)
+{
+    if (c->in_at >= c->in.len - c->in_at) { /* moves each byte at most once for each byte that was done with */
+        buffer_drop(&c->in, c->in_at);
+        c->in_at = 0;
+    }
+    return buffer_reserve(&c->in, len);
+}
+
+void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
+{
+    (void)suggested;
+    struct connection *c = handle->data;
+    if (c->in.len == c->in_at || c->tls) {
+        *ret_buf = uv_buf_init((char *)c->set->read_buffer, READ_BYTES);
+        return;
+    }
+    uint8_t *room = connection_input_room(c, READ_ROOM_MIN);
+    size_t room_bytes = room ? c->in.cap - c->in.len : 0; /* no room: libuv reports ENOBUFS */
+    *ret_buf = uv_buf_init((char *)room, room_bytes < READ_BYTES ? (unsigned)room_bytes : READ_BYTES);
+}
+
+/* Where there are users, after each read. Nobody needs as much as this to log in. */
+static void mind_stranger(struct connection *c, size_t got)
+{
+    if (c->phase != PHASE_OPEN) return;
+    if (!connection_is_stranger(c)) {
+        c->stranger_bytes = 0;
+        return;
+    }
+    if (c->protocol == PROTOCOL_RESP) c->stranger_bytes += got;
+    if (c->stranger_bytes <= STRANGER_BYTES_MAX && connection_unread_bytes(c) <= STRANGER_BYTES_MAX) return;
+    log_line(LOG_INFO, "connection from %s closed: it goes on without logging in", c->peer.address);
+    connection_close(c);
+}
+
+void connection_hear(struct connection *c, struct bytes input, size_t got)
+{
+    take_input(c, input);
+    if (c->set->options.has_users) mind_stranger(c, got);
+}
+
+/* Only its very first byte can say so. */
+static bool speaks_tls(const struct connection *c, struct bytes came)
+{
+    return c->set->options.tls && !c->tls && c->in.len == 0 && sniff_protocol(came) == SNIFF_TLS;
+}
+
+void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
+{
+    struct connection *c = stream->data;
+    if (got == 0) return;
+    if (got == UV_EOF) { /* it may still want its replies */
+        c->has_ended = true;
+        connection_go_on(c);
+        return;
+    }
+    if (got < 0) {
+        connection_close(c);
+        return;
+    }
+    stats_add(c->set->options.service.stats, STAT_bytes_in, (uint64_t)got);
+    if (c->phase != PHASE_OPEN) return; /* lingering */
+    moderation_note(&c->set->moderation, &c->heard, c->protocol == PROTOCOL_RESP && got >= MODERATION_BULK_BYTES_MIN);
+    const struct bytes came = bytes_of(buf->base, (size_t)got);
+    if (c->protocol == PROTOCOL_UNKNOWN && speaks_tls(c, came) && !connection_begin_tls(c)) return;
+    if (c->tls) {
+        connection_take_coded(c, came);
+    } else {
+        const bool is_own = c->in.len > 0;
+        if (is_own) c->in.len += (size_t)got;
+        connection_hear(c, is_own ? connection_rest_of_input(c) : came, (size_t)got);
+    }
+    struct connections *set = c->set;
+    if (set->options.has_users) secret_wipe(set->read_buffer, (size_t)got); /* there may be a password in it */
+    if (c->phase != PHASE_CLOSED) connection_go_on(c);
+    if (set->fed_bytes >= FED_BYTES_MUCH && set->options.fed_much) set->options.fed_much(set->options.fed_context);
+}
+
+static void set_reading(struct connection *c)
+{
+    const bool waits = c->has_ended || c->is_dismissed || c->is_held || c->streams || c->is_paused;
+    const bool wants = c->phase == PHASE_LINGERING || (c->phase == PHASE_OPEN && !waits);
+    if (wants == c->is_reading) return;
+    c->is_reading = wants;
+    if (!wants) {
+        (void)uv_read_stop((uv_stream_t *)&c->tcp); /* always 0 */
+        return;
+    }
+    if (uv_read_start((uv_stream_t *)&c->tcp, connection_alloc, connection_on_read) != 0) connection_close(c);
+}
+
+/* Whether enough has left that the session may say more. */
+static bool resumes(const struct connection *c)
+{
+    const size_t unread = connection_unread_bytes(c);
+    if (c->phase != PHASE_OPEN) return false;
+    return c->streams ? !c->is_held && unread == 0 : c->is_paused && unread < UNREAD_BYTES_RESUME;
+}
+
+void connection_go_on(struct connection *c)
+{
+    while (connection_flush(c) && resumes(c)) {
+        c->is_paused = false;
+        c->head_since_ms = c->body_since_ms = 0;
+        if (c->streams || connection_rest_of_input(c).len > 0) take_input(c, connection_rest_of_input(c));
+    }
+    if (c->phase == PHASE_CLOSED) return;
+    bool has_said_all = outbox_is_empty(&c->out) && !c->is_writing && !c->is_held && !c->streams;
+    const bool was_last = (c->has_ended || c->is_dismissed) && c->phase != PHASE_LINGERING && !c->is_paused;
+    bool ends = has_said_all && (c->phase == PHASE_FLUSHING || was_last);
+    if (ends && !connection_say_end(c)) return;
+    if (ends) connection_linger(c);
+    if (has_said_all && c->has_ended && !c->is_paused) connection_close(c);
+    if (c->phase != PHASE_CLOSED) set_reading(c);
+}

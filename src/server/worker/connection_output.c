@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The way out: the gate, then one send for a batch of replies, and uv_write for what the kernel did not take. For TLS a
+ * batch is encrypted in steps, each when the one before has left: what waits for a slow reader waits plain. */
+#include "server/worker/connection_private.h"
+
+#include <errno.h>
+#include <sys/socket.h>
+
+#define CODED_STEP_BYTES (64u << 10)
+#define CODED_BYTES_MAX (64u << 10) /* of answers to the other side's TLS that it does not read */
+
+size_t connection_unread_bytes(const struct connection *c)
+{
+    size_t queued = c->is_writing ? uv_stream_get_write_queue_size((const uv_stream_t *)&c->tcp) : 0;
+    return outbox_bytes(&c->out) + queued;
+}
+
+static void on_written(uv_write_t *write, int status)
+{
+    struct connection *c = write->data;
+    c->is_writing = false;
+    connections_give_buffer(c->set, &c->writing);
+    if (c->phase == PHASE_CLOSED) return;
+    if (status != 0) {
+        connection_close(c);
+        return;
+    }
+    stats_add(c->set->options.service.stats, STAT_bytes_out, c->writing_bytes);
+    connection_go_on(c);
+}
+
+/* What is in c->writing, from there on. */
+static bool write_later(struct connection *c, size_t from)
+{
+    c->writing_bytes = c->writing.len - from;
+    c->write.data = c;
+    uv_buf_t buf = { .base = (char *)c->writing.ptr + from, .len = c->writing_bytes };
+    if (uv_write(&c->write, (uv_stream_t *)&c->tcp, &buf, 1, on_written) != 0) {
+        connection_close(c);
+        return false;
+    }
+    c->is_writing = true;
+    return true;
+}
+
+/* The bytes go with the buffer that holds them, so that replies to come can be appended to another one. */
+static bool write_ready_later(struct connection *c)
+{
+    struct buffer fresh = connections_get_buffer(c->set);
+    size_t from = 0;
+    if (outbox_detach(&c->out, &fresh, &c->writing, &from) == ERR_OK) return write_later(c, from);
+    connections_give_buffer(c->set, &fresh);
+    connection_close(c);
+    return false;
+}
+
+/* How much the kernel took at once. False: the connection was closed. Not uv_try_write: its write(2) goes through the
+ * kernel's layer for files, which is a hundredth of what a request costs. */
+static bool try_write(struct connection *c, struct bytes ready, size_t *ret_wrote)
+{
+    uv_os_fd_t fd = -1;
+    REQUIRE(uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && !c->is_writing);
+    ssize_t wrote = send(fd, ready.ptr, ready.len, MSG_NOSIGNAL);
+    if (wrote < 0 && (errno == EAGAIN || errno == EINTR || errno == ENOBUFS)) wrote = 0;
+    if (wrote < 0) {
+        connection_close(c);
+        return false;
+    }
+    stats_add(c->set->options.service.stats, STAT_bytes_out, (uint64_t)wrote);
+    *ret_wrote = (size_t)wrote;
+    return true;
+}
+
+static bool write_now(struct connection *c)
+{
+    struct bytes ready = outbox_ready(&c->out);
+    size_t wrote = 0;
+    if (c->is_writing || ready.len == 0) return true;
+    if (!try_write(c, ready, &wrote)) return false;
+    outbox_take(&c->out, wrote);
+    return outbox_ready(&c->out).len == 0 || write_ready_later(c);
+}
+
+/* Encrypts the next step behind what TLS itself has to say. */
+static bool encode_step(struct connection *c, struct buffer *coded)
+{
+    struct bytes ready = outbox_ready(&c->out);
+    if (ready.len > CODED_STEP_BYTES) ready.len = CODED_STEP_BYTES;
+    if (ready.len == 0) return true;
+    if (!coded->ptr) *coded = connections_get_buffer(c->set);
+    if (tls_put(c->tls, ready) != ERR_OK) {
+        connection_close(c);
+        return false;
+    }
+    outbox_take(&c->out, ready.len);
+    return true;
+}
+
+static bool write_coded(struct connection *c)
+{
+    struct buffer *coded = tls_coded(c->tls);
+    while (!c->is_writing) {
+        size_t wrote = 0;
+        if (!encode_step(c, coded)) return false;
+        if (coded->len == 0) break;
+        if (!try_write(c, buffer_view(coded), &wrote)) return false;
+        if (wrote < coded->len) {
+            c->writing = *coded;
+            *coded = (struct buffer){ 0 };
+            return write_later(c, wrote);
+        }
+        buffer_clear(coded);
+    }
+    if (coded->len > CODED_BYTES_MAX) {
+        connection_close(c);
+        return false;
+    }
+    if (coded->ptr && coded->len == 0) connections_give_buffer(c->set, coded);
+    return true;
+}
+
+/* True: what waits will be let out by a wake-up, or nothing waits. False: the gate has opened meanwhile. */
+static bool wait_for_gate(struct connection *c)
+{
+    uint64_t commit = outbox_waits_for(&c->out);
+    if (commit == 0) {
+        connections_unwait(c);
+        return true;
+    }
+    if (c->is_waiting) return true; /* the worker's wake-up is for this commit or an earlier one */
+    if (!gate_wait(c->set->options.gate, c->set->options.waiter, commit)) return false;
+    connections_wait(c);
+    return true;
+}
+
+bool connection_flush(struct connection *c)
+{
+    if (c->phase == PHASE_CLOSED) return false;
+    do {
+        outbox_release(&c->out, gate_released(c->set->options.gate));
+        if (!(c->tls ? write_coded(c) : write_now(c))) return false;
+    } while (!wait_for_gate(c));
+    if (c->out.bytes.ptr && c->out.bytes.len == 0) connections_give_buffer(c->set, &c->out.bytes);
+    return true;
+}

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What connections.c (the set, and patience), connection.c (the way in), connection_output.c (the way out) and
+ * connection_tls.c (what is between them and the client, for some) share. */
+#ifndef QUIPU_SERVER_CONNECTION_PRIVATE_H
+#define QUIPU_SERVER_CONNECTION_PRIVATE_H
+
+#include "server/worker/connection.h"
+
+enum connection_phase {
+    PHASE_OPEN,
+    PHASE_FLUSHING,  /* takes no more input; ends when all replies have left */
+    PHASE_LINGERING, /* all was sent and the end said; waits for the other side, so that it sees the last reply */
+    PHASE_CLOSED,    /* uv_close was called; its session may still have something to finish */
+};
+enum protocol { PROTOCOL_UNKNOWN, PROTOCOL_RESP, PROTOCOL_HTTP };
+
+struct connection {
+    uv_tcp_t tcp;
+    uv_write_t write;
+    struct connections *set;
+    struct tls *tls;                /* NULL: it speaks without, or has said nothing yet */
+    struct connection *next, *prev; /* in all, or spare (next alone) */
+    struct connection *next_waiting, *prev_waiting;
+    struct connection *next_silent, *prev_silent;
+    bool is_silent; /* is in set->silent */
+    enum connection_phase phase;
+    enum protocol protocol;
+    union {
+        struct resp_session *resp;
+        struct http_session *http;
+    } session;
+    bool is_waiting; /* for the gate: is in set->waiting */
+    bool is_held;    /* the session waits for its wake */
+    bool listens;    /* ... or may be woken at any time, to tell its client something */
+    bool is_working; /* what it waits for is work of its own */
+    bool streams;    /* an answer comes in parts: the session is fed whenever all has left */
+    bool is_paused;  /* too many unread replies */
+    bool is_reading, is_writing;
+    bool has_ended;    /* no more input will come */
+    bool is_dismissed; /* no more input is taken: the node stops */
+    bool is_shut;      /* its handle is closed */
+    struct buffer in;  /* what the session left, from in_at on */
+    size_t in_at;
+    struct outbox out;
+    struct buffer writing;                                   /* while is_writing: owned by libuv */
+    size_t writing_bytes;                                    /* of that, at first */
+    size_t stalled_bytes;                                    /* what was not taken at the last sweep */
+    uint64_t since_ms;                                       /* accepted, or began to linger */
+    uint64_t head_since_ms, body_since_ms, stalled_since_ms; /* 0: not so */
+    uint64_t stranger_since_ms, stranger_bytes;              /* has not logged in since; what he has said; 0: not so */
+    uint64_t gone_since_ms; /* nothing more comes from it, and its session waits; 0: not so */
+    uint64_t heard;         /* for moderation_note */
+    struct peer_info peer;
+};
+
+void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf);
+void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf);
+/* Whatever may have changed: writes, goes on feeding, closes. The connection may be gone afterwards. */
+void connection_go_on(struct connection *c);
+void connection_close(struct connection *c);
+void connection_call_off(struct connection *c); /* one that is closed: whatever it has to finish is left undone */
+bool connection_is_stranger(const struct connection *c); /* has to log in, and has not */
+/* Feeds what the client has said. Input is all that is there, in the connection's own buffer or another one; got are
+ * the bytes of it that are new. */
+void connection_hear(struct connection *c, struct bytes input, size_t got);
+struct bytes connection_rest_of_input(const struct connection *c);
+/* Room for len more bytes behind what the session has left; NULL if there is no memory. */
+MUST_USE uint8_t *connection_input_room(struct connection *c, size_t len);
+void connection_end_session(struct connection *c); /* what it has under way is called off: only replies are left */
+/* connection_tls.c */
+/* Its first bytes were those of TLS; they are still to be taken. False: it was closed. */
+MUST_USE bool connection_begin_tls(struct connection *c);
+void connection_take_coded(struct connection *c, struct bytes coded);
+/* Tells the client that all was said, if he speaks TLS. False: that has not left yet, or the connection was closed. */
+MUST_USE bool connection_say_end(struct connection *c);
+/* connection_output.c: writes what may leave. False: the connection was closed. */
+MUST_USE bool connection_flush(struct connection *c);
+size_t connection_unread_bytes(const struct connection *c);
+/* connections.c */
+void connections_give_buffer(struct connections *set, struct buffer *buffer);
+struct buffer connections_get_buffer(struct connections *set);
+void connections_give_input(struct connections *set, struct buffer *buffer); /* one that clients wrote to */
+void connections_forget(struct connection *c); /* its handle is closed and its session gone */
+void connections_wait(struct connection *c);
+void connections_unwait(struct connection *c);
+void connections_unsilence(struct connection *c); /* it has said which protocol, or is closed */
+
+#endif

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a client says over TLS is made plain in a buffer that all connections of the worker share, or behind what its
+ * session has left, and goes on from there as if it had come so. The way out is connection_output.c's. */
+#include "server/worker/connection_private.h"
+
+#include "access/password.h"
+#include "os/log.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+#define RECORD_ROOM (17u << 10) /* one that was not whole at the last read comes out with the next */
+
+bool connection_begin_tls(struct connection *c)
+{
+    if (tls_door_accept(c->set->options.tls, &c->tls) == ERR_OK) return true;
+    log_line(LOG_WARN, "connection from %s closed: out of memory", c->peer.address);
+    connection_close(c);
+    return false;
+}
+
+/* Its alert is all that can still be said. */
+static void break_off(struct connection *c)
+{
+    log_line(LOG_INFO, "connection from %s closed: TLS: %s", c->peer.address, tls_reason(c->tls));
+    connection_end_session(c);
+    connections_give_buffer(c->set, &c->out.bytes);
+    c->out = (struct outbox){ 0 };
+}
+
+/* In TLS 1.3 the client has the last word of the handshake. Many keep back what they want until that is acknowledged,
+ * which the kernel would do with our next words or after 40 ms. */
+static void acknowledge(struct connection *c)
+{
+    const int on = 1;
+    uv_os_fd_t fd = -1;
+    if (uv_fileno((uv_handle_t *)&c->tcp, &fd) != 0) return;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on); /* at worst it takes that long */
+}
+
+/* Room enough that the buffer does not move while it is written to, which would leave a copy behind. */
+static struct buffer *plain_room(struct connection *c, size_t coded_bytes)
+{
+    const bool is_own = c->in.len > 0;
+    struct buffer *plain = is_own ? &c->in : &c->set->plain;
+    const uint8_t *room =
+        is_own ? connection_input_room(c, coded_bytes + RECORD_ROOM) : buffer_reserve(plain, READ_BYTES + RECORD_ROOM);
+    return room ? plain : NULL;
+}
+
+void connection_take_coded(struct connection *c, struct bytes coded)
+{
+    struct connections *set = c->set;
+    const bool was_ready = tls_is_ready(c->tls);
+    struct buffer *plain = plain_room(c, coded.len);
+    const size_t before = plain ? plain->len : 0;
+    if (!plain || tls_take(c->tls, coded, plain) != ERR_OK) {
+        if (plain)
+            break_off(c);
+        else
+            connection_close(c);
+    } else {
+        const size_t got = plain->len - before;
+        const bool has_ended = tls_has_ended(c->tls); /* a peer's session goes with it */
+        if (got == 0 && !was_ready && tls_is_ready(c->tls)) acknowledge(c);
+        if (got > 0) connection_hear(c, plain == &c->in ? connection_rest_of_input(c) : buffer_view(plain), got);
+        c->has_ended |= has_ended;
+    }
+    if (set->options.has_users) secret_wipe(set->plain.ptr, set->plain.len);
+    buffer_clear(&set->plain);
+}
+
+bool connection_say_end(struct connection *c)
+{
+    if (!c->tls) return true;
+    tls_end(c->tls);
+    return connection_flush(c) && !c->is_writing;
+}

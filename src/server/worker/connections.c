@@ -1,0 +1,397 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "access/password.h"
+#include "base/alloc.h"
+#include "os/log.h"
+#include "server/worker/connection_private.h"
+
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#define SPARE_CONNECTIONS_MAX 1024
+#define KEEPALIVE_S 60
+#define STRANGER_MS 30000  /* to log in */
+#define BODY_MS 30000      /* for a request body */
+#define STANDSTILL_MS 3000 /* without a sweep, which comes each second */
+
+void traffic_limit(struct traffic *t, uint64_t descriptors)
+{
+    const uint64_t most = CLIENTS_MAX + CONNECTIONS_EXTRA + CONNECTIONS_LATE;
+    const uint64_t open_max = descriptors < most ? descriptors : most;
+    /* In the same proportions, but some of each. */
+    const uint64_t late = (open_max * CONNECTIONS_LATE + most - 1) / most;
+    const uint64_t extra = (open_max * CONNECTIONS_EXTRA + most - 1) / most;
+    REQUIRE(open_max > late + extra);
+    t->open_max = (uint32_t)open_max;
+    t->quiet_max = (uint32_t)(open_max - late);
+    t->clients_max = (uint32_t)(open_max - late - extra);
+}
+
+enum err connections_init(struct connections *set, const struct connections_options *options)
+{
+    *set = (struct connections){ .options = *options, .read_buffer = mem_alloc(READ_BYTES) };
+    return set->read_buffer ? ERR_OK : ERR_NOMEM;
+}
+
+void connections_release(struct connections *set)
+{
+    REQUIRE(!set->all);
+    while (set->spare) {
+        struct connection *c = set->spare;
+        set->spare = c->next;
+        mem_free(c);
+    }
+    while (set->spare_buffers_count > 0) buffer_release(&set->spare_buffers[--set->spare_buffers_count]);
+    buffer_release(&set->plain);
+    mem_free(set->read_buffer);
+    set->read_buffer = NULL;
+}
+
+/* Buffers: the one given back last is the one still in the processor's cache. */
+
+struct buffer connections_get_buffer(struct connections *set)
+{
+    if (set->spare_buffers_count > 0) return set->spare_buffers[--set->spare_buffers_count];
+    struct buffer fresh = { .ptr = mem_alloc(SPARE_BUFFER_BYTES_MIN) };
+    if (fresh.ptr) fresh.cap = SPARE_BUFFER_BYTES_MIN;
+    return fresh; /* an empty one asks again when it is written to, and says so if that fails */
+}
+
+void connections_give_buffer(struct connections *set, struct buffer *buffer)
+{
+    bool is_kept = buffer->cap >= SPARE_BUFFER_BYTES_MIN && buffer->cap <= SPARE_BUFFER_BYTES_MAX &&
+                   set->spare_buffers_count < SPARE_BUFFERS_MAX;
+    if (is_kept) {
+        buffer_clear(buffer);
+        set->spare_buffers[set->spare_buffers_count++] = *buffer;
+        *buffer = (struct buffer){ 0 };
+    } else {
+        buffer_release(buffer);
+    }
+}
+
+void connections_give_input(struct connections *set, struct buffer *buffer)
+{
+    if (set->options.has_users) secret_wipe(buffer->ptr, buffer->cap);
+    connections_give_buffer(set, buffer);
+}
+
+/* Coming and going */
+
+static void address_text(const struct sockaddr_storage *address, char *ret_text, size_t cap)
+{
+    char host[INET6_ADDRSTRLEN] = "?";
+    unsigned port = 0;
+    bool is_v6 = address->ss_family == AF_INET6;
+    if (is_v6) {
+        const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
+        (void)uv_ip6_name(v6, host, sizeof host);
+        port = ntohs(v6->sin6_port);
+    } else if (address->ss_family == AF_INET) {
+        const struct sockaddr_in *v4 = (const struct sockaddr_in *)address;
+        (void)uv_ip4_name(v4, host, sizeof host);
+        port = ntohs(v4->sin_port);
+    }
+    (void)snprintf(ret_text, cap, is_v6 ? "[%s]:%u" : "%s:%u", host, port);
+}
+
+static void fill_peer_info(struct connection *c, int fd, const struct sockaddr_storage *from)
+{
+    const struct service *service = &c->set->options.service;
+    struct sockaddr_storage local = { 0 };
+    socklen_t local_bytes = sizeof local;
+    if (getsockname(fd, (struct sockaddr *)&local, &local_bytes) != 0) local.ss_family = AF_UNSPEC;
+    c->peer.id = atomic_fetch_add(&c->set->options.traffic->id_last, 1) + 1;
+    c->peer.connected_ms = service->ops->wall_us(service->server) / 1000;
+    address_text(from, c->peer.address, sizeof c->peer.address);
+    address_text(&local, c->peer.local, sizeof c->peer.local);
+}
+
+static struct connection *connection_new(struct connections *set)
+{
+    struct connection *c = set->spare;
+    if (c) {
+        set->spare = c->next;
+        set->spare_count--;
+    } else {
+        c = mem_alloc(sizeof *c);
+    }
+    if (!c) return NULL;
+    memset(c, 0, sizeof *c);
+    c->set = set;
+    return c;
+}
+
+static void connection_recycle(struct connection *c)
+{
+    struct connections *set = c->set;
+    if (set->spare_count >= SPARE_CONNECTIONS_MAX) {
+        mem_free(c);
+        return;
+    }
+    c->next = set->spare;
+    set->spare = c;
+    set->spare_count++;
+}
+
+static void silent_add(struct connections *set, struct connection *c)
+{
+    c->is_silent = true;
+    c->prev_silent = set->silent_last;
+    if (set->silent_last)
+        set->silent_last->next_silent = c;
+    else
+        set->silent = c;
+    set->silent_last = c;
+}
+
+void connections_unsilence(struct connection *c)
+{
+    struct connections *set = c->set;
+    if (!c->is_silent) return;
+    c->is_silent = false;
+    if (c->prev_silent) c->prev_silent->next_silent = c->next_silent;
+    if (c->next_silent) c->next_silent->prev_silent = c->prev_silent;
+    if (set->silent == c) set->silent = c->next_silent;
+    if (set->silent_last == c) set->silent_last = c->prev_silent;
+}
+
+/* Whoever opens connections and says nothing keeps out nobody who does. */
+static void make_room(struct connections *set)
+{
+    struct connection *oldest = set->silent;
+    if (!oldest || atomic_load(&set->options.traffic->open) <= set->options.traffic->quiet_max) return;
+    log_line(LOG_INFO, "connection from %s closed: others came, and it did not say which protocol",
+             oldest->peer.address);
+    connection_close(oldest);
+}
+
+void connections_take(struct connections *set, int fd, const struct sockaddr_storage *from)
+{
+    struct connection *c = connection_new(set);
+    if (!c || uv_tcp_init(set->options.loop, &c->tcp) != 0) {
+        log_line(LOG_WARN, "a connection was closed at once: out of memory");
+        if (c) connection_recycle(c);
+        (void)close(fd);
+        atomic_fetch_sub(&set->options.traffic->open, 1);
+        return;
+    }
+    c->tcp.data = c;
+    c->since_ms = uv_now(set->options.loop);
+    fill_peer_info(c, fd, from);
+    if (!set->all) set->swept_ms = c->since_ms; /* nobody was swept while there was nobody */
+    c->next = set->all;
+    if (set->all) set->all->prev = c;
+    set->all = c;
+    set->count++;
+    make_room(set);
+    silent_add(set, c);
+    stats_add(set->options.service.stats, STAT_connections, 1);
+    if (uv_tcp_open(&c->tcp, fd) != 0) {
+        (void)close(fd);
+        connection_close(c);
+        return;
+    }
+    (void)uv_tcp_nodelay(&c->tcp, 1); /* fails only on a socket that is broken already; reading tells */
+    (void)uv_tcp_keepalive(&c->tcp, 1, KEEPALIVE_S);
+    connection_go_on(c);
+}
+
+void connections_forget(struct connection *c)
+{
+    struct connections *set = c->set;
+    if (c->prev) c->prev->next = c->next;
+    if (c->next) c->next->prev = c->prev;
+    if (set->all == c) set->all = c->next;
+    set->count--;
+    if (c->out.bytes.ptr) connections_give_buffer(set, &c->out.bytes);
+    if (c->in.ptr) connections_give_input(set, &c->in);
+    if (c->writing.ptr) connections_give_buffer(set, &c->writing);
+    tls_free(c->tls);
+    atomic_fetch_sub(&set->options.traffic->open, 1);
+    connection_recycle(c);
+}
+
+/* Waiting for the gate */
+
+void connections_wait(struct connection *c)
+{
+    struct connections *set = c->set;
+    if (c->is_waiting) return;
+    c->is_waiting = true;
+    c->prev_waiting = NULL;
+    c->next_waiting = set->waiting;
+    if (set->waiting) set->waiting->prev_waiting = c;
+    set->waiting = c;
+}
+
+void connections_unwait(struct connection *c)
+{
+    if (!c->is_waiting) return;
+    c->is_waiting = false;
+    if (c->prev_waiting) c->prev_waiting->next_waiting = c->next_waiting;
+    if (c->next_waiting) c->next_waiting->prev_waiting = c->prev_waiting;
+    if (c->set->waiting == c) c->set->waiting = c->next_waiting;
+}
+
+/* Lets out what may leave. Returns the lowest commit that is still waited for. */
+static uint64_t pass_once(struct connections *set)
+{
+    uint64_t lowest = GATE_NOTHING;
+    struct connection *next;
+    for (struct connection *c = set->waiting; c; c = next) {
+        next =
+            c->next_waiting; /* going on takes at most this one from the list; one that is put on it is put in front */
+        if (outbox_waits_for(&c->out) <= gate_released(set->options.gate)) connection_go_on(c);
+    }
+    for (struct connection *c = set->waiting; c; c = c->next_waiting) {
+        uint64_t commit = outbox_waits_for(&c->out);
+        if (commit < lowest) lowest = commit;
+    }
+    return lowest;
+}
+
+void connections_pass_gate(struct connections *set)
+{
+    uint64_t lowest;
+    do lowest = pass_once(set);
+    while (!gate_wait_anew(set->options.gate, set->options.waiter, lowest));
+}
+
+/* Patience */
+
+/* Of what the kernel has taken, the bytes that the client's has not acknowledged. A socket has room again only once a
+ * third of its buffer has left, which may be megabytes: minutes on a slow line. */
+static size_t unacknowledged(const struct connection *c)
+{
+    int bytes = 0;
+    uv_os_fd_t fd = -1;
+    if (uv_fileno((const uv_handle_t *)&c->tcp, &fd) != 0 || ioctl(fd, SIOCOUTQ, &bytes) != 0 || bytes < 0) return 0;
+    return (size_t)bytes;
+}
+
+/* A client that does not take its replies, while they keep us from going on. */
+static bool is_stalled(struct connection *c, uint64_t now_ms)
+{
+    const bool is_last = c->has_ended || c->is_dismissed || c->phase == PHASE_FLUSHING;
+    bool matters = c->is_writing && (c->is_paused || c->streams || is_last);
+    /* Over TLS the queue holds one step of many, which are all as long. */
+    size_t left = c->tls ? connection_unread_bytes(c) : uv_stream_get_write_queue_size((uv_stream_t *)&c->tcp);
+    if (matters) left += unacknowledged(c);
+    if (!matters || left != c->stalled_bytes || c->stalled_since_ms == 0) {
+        c->stalled_bytes = left;
+        c->stalled_since_ms = matters ? now_ms : 0;
+        return false;
+    }
+    return now_ms - c->stalled_since_ms >= PATIENCE_MS;
+}
+
+/* Nothing is read while the session waits, perhaps for ever (WAIT with a timeout of 0), so its end has to be looked
+ * for; so it is while replies wait for a disk that hangs. Who has only closed its own side may still read the reply,
+ * and gets it if it is sure to come. */
+static bool is_gone(struct connection *c, uint64_t now_ms)
+{
+    struct pollfd polled = { .events = POLLRDHUP };
+    uv_os_fd_t fd = -1;
+    if ((c->is_held || c->is_waiting) && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0) {
+        polled.fd = fd;
+        (void)poll(&polled, 1, 0); /* a failure tells nothing, as it should */
+    }
+    if (polled.revents == 0 || c->is_working)
+        c->gone_since_ms = 0;
+    else if (c->gone_since_ms == 0)
+        c->gone_since_ms = now_ms;
+    return polled.revents & (POLLERR | POLLHUP) || (c->gone_since_ms > 0 && now_ms - c->gone_since_ms >= PATIENCE_MS);
+}
+
+static bool is_late_to_log_in(struct connection *c, uint64_t now_ms)
+{
+    if (!connection_is_stranger(c)) {
+        c->stranger_since_ms = 0;
+        return false;
+    }
+    if (c->stranger_since_ms == 0) c->stranger_since_ms = now_ms;
+    return now_ms - c->stranger_since_ms >= STRANGER_MS;
+}
+
+/* Whoever is dismissed may have sent much that nobody will read, and to close would then throw away what he has not got
+ * yet: replies to what has counted. The end that was said is one byte of that, and is not waited for. */
+static bool has_lingered(const struct connection *c, uint64_t now_ms)
+{
+    return c->is_dismissed ? unacknowledged(c) <= 1 : now_ms - c->since_ms >= LINGER_MS;
+}
+
+static const char *patience_ends(struct connection *c, uint64_t now_ms)
+{
+    if (c->phase == PHASE_LINGERING) return has_lingered(c, now_ms) ? "lingering" : NULL;
+    if (is_stalled(c, now_ms)) return "did not read its replies";
+    if (is_late_to_log_in(c, now_ms)) return "did not log in";
+    if (is_gone(c, now_ms)) return "ended while it waited for an answer";
+    if (c->phase != PHASE_OPEN || c->is_paused) return NULL;
+    if (c->protocol == PROTOCOL_UNKNOWN && now_ms - c->since_ms >= PATIENCE_MS) return "did not say which protocol";
+    if (c->head_since_ms > 0 && now_ms - c->head_since_ms >= PATIENCE_MS) return "did not complete its request head";
+    if (c->body_since_ms > 0 && now_ms - c->body_since_ms >= BODY_MS) return "did not complete its request body";
+    return NULL;
+}
+
+/* What the client sent meanwhile, or took, has not been seen yet. */
+static void patience_renew(struct connection *c, uint64_t now_ms)
+{
+    c->since_ms = now_ms;
+    if (c->head_since_ms > 0) c->head_since_ms = now_ms;
+    if (c->body_since_ms > 0) c->body_since_ms = now_ms;
+    if (c->stalled_since_ms > 0) c->stalled_since_ms = now_ms;
+    if (c->gone_since_ms > 0) c->gone_since_ms = now_ms;
+    if (c->stranger_since_ms > 0) c->stranger_since_ms = now_ms;
+}
+
+void connections_sweep(struct connections *set)
+{
+    uint64_t now_ms = uv_now(set->options.loop);
+    const bool stood_still = now_ms - set->swept_ms >= STANDSTILL_MS;
+    set->swept_ms = now_ms;
+    for (struct connection *c = set->all; c; c = c->next) {
+        if (c->phase == PHASE_CLOSED) continue;
+        if (stood_still) patience_renew(c, now_ms);
+        const char *reason = patience_ends(c, now_ms);
+        if (!reason) continue;
+        if (c->phase != PHASE_LINGERING)
+            log_line(LOG_INFO, "connection from %s closed: it %s", c->peer.address, reason);
+        connection_close(c);
+    }
+}
+
+void connections_finish(struct connections *set)
+{
+    for (struct connection *c = set->all; c; c = c->next) {
+        if (c->phase == PHASE_CLOSED) continue;
+        c->is_dismissed = true;
+        if (c->streams) { /* it could take longer than there is time */
+            connection_close(c);
+        } else if (c->phase != PHASE_LINGERING) {
+            connection_go_on(c);
+        }
+    }
+}
+
+void connections_close_all(struct connections *set)
+{
+    struct connection *next;
+    for (struct connection *c = set->all; c; c = next) {
+        next = c->next;
+        connection_close(c);
+        connection_call_off(c);
+    }
+}
+
+void connections_end_killed(struct connections *set)
+{
+    for (struct connection *c = set->all; c; c = c->next) {
+        const bool is_killed =
+            c->phase != PHASE_CLOSED && c->protocol == PROTOCOL_RESP && resp_session_is_killed(c->session.resp);
+        if (is_killed && c->phase == PHASE_OPEN) connection_close(c);
+    }
+}

@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A login that finds fewer than LOGINS_AT_ONCE threads at work brings one along: a job for the pool, which takes care
+ * of whatever waits, of all loops, until nothing does. */
+#include "server/worker/logins.h"
+
+#include "access/password.h"
+#include "base/alloc.h"
+
+#include <stdatomic.h>
+
+/* First come, first served. */
+struct queue {
+    struct login *first, **end;
+    uint32_t count;
+};
+
+struct logins {
+    const struct users *users;
+    uv_mutex_t lock;
+    struct queue fresh, unknown;
+    uint32_t threads, verifying; /* verifying: of the threads */
+    uint64_t each_us;            /* about how long it takes to verify one */
+};
+
+struct login {
+    struct logins *all;
+    uv_async_t back; /* sent once, by the thread that has the result, ... */
+    atomic_uint err; /* ... after it has set this, and before that the user */
+    const struct user *user;
+    char name[USER_NAME_BYTES_MAX], password[PASSWORD_BYTES_MAX];
+    size_t name_len, password_len;
+    struct login *next;  /* under the lock, as ... */
+    struct queue *queue; /* ... where it waits; NULL: a thread has it, or had */
+    /* The loop's thread only. */
+    login_done *done;
+    void *context;
+    bool is_cancelled;
+};
+
+enum err logins_new(const struct users *users, struct logins **ret_logins)
+{
+    struct logins *all = mem_alloc_zero(1, sizeof *all);
+    if (!all) return ERR_NOMEM;
+    if (uv_mutex_init(&all->lock) != 0) {
+        mem_free(all);
+        return ERR_NOMEM;
+    }
+    all->users = users;
+    all->fresh.end = &all->fresh.first;
+    all->unknown.end = &all->unknown.first;
+    *ret_logins = all;
+    return ERR_OK;
+}
+
+void logins_free(struct logins *all)
+{
+    if (!all) return;
+    REQUIRE(all->fresh.count + all->unknown.count + all->threads == 0);
+    uv_mutex_destroy(&all->lock);
+    mem_free(all);
+}
+
+static void queue_add(struct queue *q, struct login *login)
+{
+    *q->end = login;
+    q->end = &login->next;
+    q->count++;
+    login->queue = q;
+}
+
+static void queue_remove(struct login *login)
+{
+    struct queue *q = login->queue;
+    struct login **at = &q->first;
+    while (*at != login) at = &(*at)->next;
+    *at = login->next;
+    if (!*at) q->end = at;
+    q->count--;
+    login->next = NULL;
+    login->queue = NULL;
+}
+
+/* The pool */
+
+/* NULL: nobody waits, and this thread has gone. Both are seen at once, so nobody who comes relies on it in vain. */
+static struct login *take_next(struct logins *all, bool *ret_is_fresh)
+{
+    uv_mutex_lock(&all->lock);
+    const bool is_unknowns_turn = all->unknown.first && (all->verifying == 0 || !all->fresh.first);
+    struct login *login = is_unknowns_turn ? all->unknown.first : all->fresh.first;
+    *ret_is_fresh = !is_unknowns_turn;
+    all->verifying += is_unknowns_turn;
+    if (login)
+        queue_remove(login);
+    else
+        all->threads--;
+    uv_mutex_unlock(&all->lock);
+    return login;
+}
+
+static void set_result(struct login *login, enum err err, const struct user *user)
+{
+    login->user = user;
+    atomic_store_explicit(&login->err, (unsigned)err, memory_order_release);
+}
+
+/* False: it is to be verified, and waits for that; somebody else may have it by now. */
+static bool recall(struct logins *all, struct login *login, struct bytes name, struct bytes password)
+{
+    const struct user *user = users_recall(all->users, name, password);
+    if (user) {
+        set_result(login, ERR_OK, user);
+        return true;
+    }
+    set_result(login, ERR_FULL, NULL);
+    uv_mutex_lock(&all->lock);
+    const uint64_t wait_us = all->unknown.count * all->each_us / LOGINS_AT_ONCE;
+    const bool has_time = wait_us < LOGINS_WAIT_MS_MAX * UINT64_C(1000);
+    if (has_time) queue_add(&all->unknown, login);
+    uv_mutex_unlock(&all->lock);
+    return !has_time;
+}
+
+static void verify(struct logins *all, struct login *login, struct bytes name, struct bytes password)
+{
+    const uint64_t began_ns = uv_hrtime();
+    const struct user *user = users_log_in(all->users, name, password);
+    const uint64_t us = (uv_hrtime() - began_ns) / 1000;
+    uv_mutex_lock(&all->lock);
+    all->verifying--;
+    all->each_us = all->each_us > 0 ? (7 * all->each_us + us) / 8 : us;
+    uv_mutex_unlock(&all->lock);
+    set_result(login, user ? ERR_OK : ERR_INVALID, user);
+}
+
+static void work_off(uv_work_t *work)
+{
+    struct logins *all = work->data;
+    struct login *login;
+    bool is_fresh;
+    while ((login = take_next(all, &is_fresh))) {
+        const struct bytes name = bytes_of(login->name, login->name_len);
+        const struct bytes password = bytes_of(login->password, login->password_len);
+        if (is_fresh && !recall(all, login, name, password)) continue;
+        if (!is_fresh) verify(all, login, name, password);
+        secret_wipe(login->password, sizeof login->password);
+        uv_async_send(&login->back);
+    }
+}
+
+static void after_work(uv_work_t *work, int status)
+{
+    REQUIRE(status == 0); /* nobody calls uv_cancel on it */
+    mem_free(work);
+}
+
+/* The loop */
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct login *login = handle->data;
+    secret_wipe(login, sizeof *login);
+    mem_free(login);
+}
+
+static void on_back(uv_async_t *async)
+{
+    struct login *login = async->data;
+    uv_close((uv_handle_t *)async, on_closed);
+    const enum err err = (enum err)atomic_load_explicit(&login->err, memory_order_acquire);
+    if (!login->is_cancelled) login->done(login->context, err, login->user);
+}
+
+static struct login *login_new(struct logins *all, uv_loop_t *loop, struct bytes name, struct bytes password)
+{
+    struct login *login = mem_alloc_zero(1, sizeof *login);
+    if (!login) return NULL;
+    if (uv_async_init(loop, &login->back, on_back) != 0) {
+        mem_free(login);
+        return NULL;
+    }
+    login->back.data = login;
+    login->all = all;
+    /* What is too long is nobody's, and is verified as such. */
+    login->name_len = name.len <= sizeof login->name ? name.len : 0;
+    login->password_len = password.len <= sizeof login->password ? password.len : 0;
+    if (login->name_len > 0) memcpy(login->name, name.ptr, login->name_len);
+    if (login->password_len > 0) memcpy(login->password, password.ptr, login->password_len);
+    return login;
+}
+
+enum err logins_begin(struct logins *all, uv_loop_t *loop, struct bytes name, struct bytes password, login_done *done,
+                      void *context, struct login **ret_login)
+{
+    uv_work_t *work = mem_alloc_zero(1, sizeof *work);
+    struct login *login = work ? login_new(all, loop, name, password) : NULL;
+    if (!login) {
+        mem_free(work);
+        return ERR_NOMEM;
+    }
+    login->done = done;
+    login->context = context;
+    uv_mutex_lock(&all->lock);
+    queue_add(&all->fresh, login);
+    const bool needs_thread = all->threads < LOGINS_AT_ONCE;
+    all->threads += needs_thread;
+    uv_mutex_unlock(&all->lock);
+    if (needs_thread) {
+        work->data = all;
+        REQUIRE(uv_queue_work(loop, work, work_off, after_work) == 0); /* it refuses only work without a call */
+    } else {
+        mem_free(work);
+    }
+    *ret_login = login;
+    return ERR_OK;
+}
+
+void logins_cancel(struct login *login)
+{
+    struct logins *all = login->all;
+    uv_mutex_lock(&all->lock);
+    const bool was_waiting = login->queue != NULL;
+    if (was_waiting) queue_remove(login);
+    uv_mutex_unlock(&all->lock);
+    login->is_cancelled = true;
+    if (was_waiting) uv_close((uv_handle_t *)&login->back, on_closed);
+}

@@ -1,0 +1,14 @@
+# SPDX-License-Identifier: Apache-2.0
+server_sources += files(
+  'connection.c',
+  'connection_output.c',
+  'connection_tls.c',
+  'connections.c',
+  'logins.c',
+  'outbox.c',
+  'serving.c',
+  'stand_in.c',
+  'turns.c',
+  'verifier.c',
+  'worker.c',
+)

@@ -1,0 +1,465 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/worker/worker.h"
+
+#include "base/alloc.h"
+#include "base/random.h"
+#include "command/herald.h"
+#include "http/site.h"
+#include "os/clock.h"
+#include "os/log.h"
+#include "resp/shared.h"
+#include "server/worker/stand_in.h"
+#include "server/worker/turns.h"
+#include "server/worker/verifier.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#define SWEEP_MS 1000
+#define FINISH_MOMENT_MS 200 /* for requests that are on their way when the end is announced */
+#define FINISH_SWEEP_MS 20
+#define VALUES_PERIOD_MS 50 /* INTERFACE: at most one event for a counter in that time */
+#define VALUES_ALIVE_MS 15000
+#define COMMIT_HERE_BYTES (256u << 10) /* of commands: more would keep the others waiting for milliseconds */
+#define AWAIT_BYTES_MAX (16u << 10)    /* of commands in a turn: who sends more has more on its way */
+#define HELP_CELLS_MAX 4096u           /* of another's commit at a time: a quarter of a millisecond */
+#define SYNC_QUICK_US 1000u
+#define AWAIT_US_MAX 1000u
+
+struct arrival {
+    int fd;
+    struct sockaddr_storage from;
+};
+
+/* What others have for the worker. Under the lock. */
+struct worker_inbox {
+    uv_mutex_t lock;
+    struct arrival *arrivals;
+    uint32_t count, cap;
+    uint64_t finish_deadline_ms; /* 0: not asked */
+    bool end_killed, quit;
+};
+
+struct worker {
+    struct worker_options options;
+    struct worker_inbox inbox;
+    uv_loop_t loop;
+    uv_async_t async;
+    uv_timer_t sweep, speak;
+    uv_prepare_t prepare;
+    uv_thread_t thread;
+    bool is_started;
+    /* Who runs the loop only. */
+    struct connections connections;
+    struct verifier verifier;
+    struct turns turns;
+    struct herald *values, *events; /* as in struct service */
+    uint64_t speak_ms;              /* when they are due */
+    uint64_t noted;                 /* the last change in the feed that this thread has told others of */
+    uint64_t turn_bytes;            /* fed in this turn of the loop, and committed */
+    struct arrival *arrivals;       /* changes places with the inbox's */
+    uint32_t arrivals_cap;
+    struct random random;
+    struct tally *tally;                          /* the sessions' */
+    uint64_t finish_since_ms, finish_deadline_ms; /* 0: not asked */
+    bool is_input_over, is_finish_told;
+    atomic_bool listens; /* to be woken when there is something new in the feed; taken down by who does so */
+    /* Written by the worker's thread, read by all. */
+    struct stats stats;
+};
+
+/* The end */
+
+static void finish_check(struct worker *w)
+{
+    if (w->finish_deadline_ms == 0) return;
+    uint64_t now_ms = clock_ms();
+    if (!w->is_input_over && now_ms - w->finish_since_ms >= FINISH_MOMENT_MS) {
+        w->is_input_over = true;
+        connections_finish(&w->connections);
+    }
+    if (now_ms >= w->finish_deadline_ms) connections_close_all(&w->connections);
+    if (w->connections.count > 0 || w->is_finish_told) return;
+    w->is_finish_told = true;
+    w->options.finished(w->options.finished_context);
+}
+
+static void on_sweep(uv_timer_t *timer);
+
+static void finish_begin(struct worker *w, uint64_t deadline_ms)
+{
+    if (deadline_ms == 0 || w->finish_deadline_ms > 0) return;
+    w->finish_since_ms = clock_ms();
+    w->finish_deadline_ms = deadline_ms;
+    REQUIRE(uv_timer_start(&w->sweep, on_sweep, FINISH_SWEEP_MS, FINISH_SWEEP_MS) == 0);
+    finish_check(w);
+}
+
+static void quit(struct worker *w)
+{
+    connections_close_all(&w->connections);
+    uv_close((uv_handle_t *)&w->async, NULL);
+    uv_close((uv_handle_t *)&w->sweep, NULL);
+    uv_close((uv_handle_t *)&w->speak, NULL);
+    uv_close((uv_handle_t *)&w->prepare, NULL);
+    turns_close(&w->turns);
+}
+
+/* The loop's calls */
+
+static void on_sweep(uv_timer_t *timer)
+{
+    struct worker *w = timer->data;
+    connections_sweep(&w->connections);
+    finish_check(w);
+    if (w->connections.count == 0 && w->finish_deadline_ms == 0) (void)uv_timer_stop(timer);
+}
+
+static void on_speak(uv_timer_t *timer)
+{
+    struct worker *w = timer->data;
+    keyspace_tick_clock(w->options.keyspace, clock_wall_us(), clock_us());
+    serving_begin(w->options.serving, w->options.number); /* nobody is told of half a transaction */
+    herald_tell(w->values, clock_ms());
+    herald_tell(w->events, clock_ms());
+    serving_end(w->options.serving, w->options.number);
+    herald_wake(w->values);
+    herald_wake(w->events);
+}
+
+/* Sees to it that the heralds speak when they have to. As with the gate no change is missed: this thread first says
+ * that it listens and then looks at the feed; others first put something there and then look who listens. */
+static void arm_heralds(struct worker *w)
+{
+    if (herald_waits(w->values) || herald_waits(w->events)) atomic_store(&w->listens, true);
+    const uint64_t values_ms = herald_due_ms(w->values), events_ms = herald_due_ms(w->events);
+    const uint64_t due_ms = values_ms < events_ms ? values_ms : events_ms;
+    const bool is_armed = uv_is_active((uv_handle_t *)&w->speak);
+    if (due_ms == HERALD_NEVER || (is_armed && due_ms == w->speak_ms)) return;
+    const uint64_t now_ms = clock_ms();
+    w->speak_ms = due_ms;
+    REQUIRE(uv_timer_start(&w->speak, on_speak, due_ms > now_ms ? due_ms - now_ms : 0, 0) == 0);
+}
+
+/* When nobody got an answer in this turn, what there is waits for the disk. If that is quick, it is the best time to
+ * look away: what comes in meanwhile is committed together, which takes fewer syncs and wake-ups. A disk that is slow
+ * this time, or hangs, makes nobody else wait for more than a moment. */
+static bool may_await_sync(const struct worker *w)
+{
+    const unsigned sync_us = atomic_load_explicit(&w->options.gate->sync_us, memory_order_relaxed);
+    const bool is_quick = sync_us > 0 && sync_us <= SYNC_QUICK_US;
+    return is_quick && !w->connections.answered && w->turn_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
+}
+
+/* Between two turns, where the loop can be left to the stand-in. To sync here saves two wake-ups, and the journal
+ * thread does not have to find a core. */
+static void sync_fed(struct worker *w)
+{
+    const struct worker_options *o = &w->options;
+    if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(o->keyspace)) return;
+    if (!stand_in_claim(o->stand_in)) return;
+    (void)gate_look_away(o->waiter); /* whoever has the loop next passes the gate, and says anew what he waits for */
+    stand_in_leave(o->stand_in, &w->async, AWAIT_US_MAX);
+    o->commit_and_sync(o->dirty_context);
+    stand_in_return(o->stand_in);
+    connections_pass_gate(&w->connections);
+}
+
+/* What was fed is committed here, where its counters are still in the cache and nobody has to be woken; then its
+ * replies leave at once. */
+static void commit_fed(struct worker *w, bool is_turn_over)
+{
+    struct connections *set = &w->connections;
+    const bool is_small = set->fed_bytes <= COMMIT_HERE_BYTES;
+    const bool may_stand = is_turn_over && may_await_sync(w);
+    w->turn_bytes += set->fed_bytes;
+    set->fed_bytes = 0;
+    if (is_turn_over) {
+        set->fed = set->answered = false;
+        w->turn_bytes = 0;
+    }
+    if (!keyspace_is_dirty(w->options.keyspace)) return;
+    (void)keyspace_help(w->options.keyspace, HELP_CELLS_MAX); /* its own commit comes after that one */
+    if (!is_small) {
+        w->options.dirty(w->options.dirty_context);
+        return;
+    }
+    const uint64_t wanted = gate_look_away(w->options.waiter);
+    w->options.commit(w->options.dirty_context);
+    if (may_stand && wanted != GATE_NOTHING)
+        gate_stand(w->options.gate, w->options.waiter, wanted, AWAIT_US_MAX * 1000);
+    if (!gate_wait_anew(w->options.gate, w->options.waiter, wanted)) connections_pass_gate(set);
+}
+
+/* The first clients of a long turn get their replies, and go on, while the last ones are still to be served. */
+static void on_fed_much(void *context)
+{
+    commit_fed(context, false);
+}
+
+/* Before the loop sleeps. (A check handle would not do: callbacks of writes feed too, and may run between the check and
+ * the sleep.) Replies that leave may let more be fed, of what was read already. */
+static void on_prepare(uv_prepare_t *prepare)
+{
+    struct worker *w = prepare->data;
+    const struct feed *feed = keyspace_feed(w->options.keyspace);
+    const bool was_fed = w->connections.fed;
+    while (w->connections.fed) commit_fed(w, true);
+    arm_heralds(w);
+    if (!was_fed) return;
+    if (feed_is_on(feed) && feed_last(feed) != w->noted) {
+        w->noted = feed_last(feed); /* what is read may turn out to have ended */
+        w->options.changed(w->options.changed_context);
+    }
+    const uint32_t pause_us = moderation_pause_us(&w->connections.moderation, clock_us());
+    if (!w->connections.waiting) moderation_pause(pause_us); /* replies that wait would wait for the pause as well */
+}
+
+static void take_arrivals(struct worker *w, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) connections_take(&w->connections, w->arrivals[i].fd, &w->arrivals[i].from);
+    if (count > 0 && !uv_is_active((uv_handle_t *)&w->sweep))
+        REQUIRE(uv_timer_start(&w->sweep, on_sweep, SWEEP_MS, SWEEP_MS) == 0);
+}
+
+static void on_async(uv_async_t *async)
+{
+    struct worker *w = async->data;
+    struct worker_inbox *in = &w->inbox;
+    uv_mutex_lock(&in->lock);
+    struct arrival *arrivals = in->arrivals;
+    uint32_t count = in->count, cap = in->cap;
+    in->arrivals = w->arrivals;
+    in->cap = w->arrivals_cap;
+    in->count = 0;
+    uint64_t finish_deadline_ms = in->finish_deadline_ms;
+    bool asked_to_quit = in->quit, asked_to_end_killed = in->end_killed;
+    in->end_killed = false;
+    uv_mutex_unlock(&in->lock);
+    w->arrivals = arrivals;
+    w->arrivals_cap = cap;
+    take_arrivals(w, count);
+    if (asked_to_end_killed) connections_end_killed(&w->connections);
+    connections_pass_gate(&w->connections);
+    finish_begin(w, finish_deadline_ms);
+    if (asked_to_quit) quit(w);
+}
+
+static void run(void *context)
+{
+    struct worker *w = context;
+    while (uv_run(&w->loop, UV_RUN_ONCE)) sync_fed(w);
+}
+
+/* Life */
+
+static enum err loop_init(struct worker *w)
+{
+    if (uv_loop_init(&w->loop) != 0) return ERR_NOMEM;
+    bool is_made = uv_async_init(&w->loop, &w->async, on_async) == 0;
+    if (!is_made) {
+        REQUIRE(uv_loop_close(&w->loop) == 0);
+        return ERR_NOMEM;
+    }
+    REQUIRE(uv_timer_init(&w->loop, &w->sweep) == 0);
+    REQUIRE(uv_timer_init(&w->loop, &w->speak) == 0);
+    REQUIRE(uv_prepare_init(&w->loop, &w->prepare) == 0);
+    REQUIRE(uv_prepare_start(&w->prepare, on_prepare) == 0);
+    turns_init(&w->turns, &w->loop);
+    w->async.data = w;
+    w->sweep.data = w;
+    w->speak.data = w;
+    w->prepare.data = w;
+    return ERR_OK;
+}
+
+static void loop_release(struct worker *w)
+{
+    if (!w->is_started) {
+        quit(w);
+        run(w);
+    }
+    REQUIRE(uv_loop_close(&w->loop) == 0);
+}
+
+static enum err connections_open(struct worker *w)
+{
+    const struct worker_options *o = &w->options;
+    struct connections_options options = {
+        .loop = &w->loop,
+        .service = { .ops = o->ops,
+                     .server = o->server,
+                     .worker = w,
+                     .keyspace = o->keyspace,
+                     .values = w->values,
+                     .events = w->events,
+                     .resp = o->resp,
+                     .tally = w->tally,
+                     .site = o->site,
+                     .stats = &w->stats,
+                     .random = &w->random },
+        .serving = o->serving,
+        .worker = o->number,
+        .has_users = o->site->access != NULL,
+        .tls = o->tls,
+        .gate = o->gate,
+        .waiter = o->waiter,
+        .traffic = o->traffic,
+        .fed_much = on_fed_much,
+        .fed_context = w,
+        .peer = o->peer,
+        .peer_context = o->peer_context,
+    };
+    return connections_init(&w->connections, &options);
+}
+
+static enum err heralds_new(struct worker *w)
+{
+    const struct herald_options values = {
+        .keyspace = w->options.keyspace,
+        .period_ms = VALUES_PERIOD_MS,
+        .alive_ms = VALUES_ALIVE_MS,
+        .is_latest = true,
+    };
+    const struct herald_options events = { .keyspace = w->options.keyspace };
+    enum err err = herald_new(&values, &w->values);
+    return err == ERR_OK ? herald_new(&events, &w->events) : err;
+}
+
+enum err worker_new(const struct worker_options *options, struct worker **ret_worker)
+{
+    struct worker *w = aligned_alloc(_Alignof(struct worker), sizeof *w);
+    if (!w) return ERR_NOMEM;
+    memset(w, 0, sizeof *w);
+    w->options = *options;
+    random_init(&w->random, options->random_seed);
+    verifier_init(&w->verifier, &w->loop, options->server);
+    w->tally = tally_new(&options->resp->tallies);
+    if (!w->tally || heralds_new(w) != ERR_OK || uv_mutex_init(&w->inbox.lock) != 0) goto failed;
+    if (!gate_waiter_init(options->waiter, &w->async)) goto failed_lock;
+    if (connections_open(w) != ERR_OK) goto failed_waiter;
+    if (loop_init(w) != ERR_OK) goto failed_connections;
+    *ret_worker = w;
+    return ERR_OK;
+failed_connections:
+    connections_release(&w->connections);
+failed_waiter:
+    gate_waiter_release(options->waiter);
+failed_lock:
+    uv_mutex_destroy(&w->inbox.lock);
+failed:
+    herald_free(w->events);
+    herald_free(w->values);
+    free(w);
+    return ERR_NOMEM;
+}
+
+enum err worker_start(struct worker *w)
+{
+    if (uv_thread_create(&w->thread, run, w) != 0) return ERR_NOMEM;
+    w->is_started = true;
+    return ERR_OK;
+}
+
+void worker_free(struct worker *w)
+{
+    if (!w) return;
+    loop_release(w);
+    verifier_release(&w->verifier);
+    connections_release(&w->connections);
+    gate_waiter_release(w->options.waiter);
+    herald_free(w->events);
+    herald_free(w->values);
+    for (uint32_t i = 0; i < w->inbox.count; i++) (void)close(w->inbox.arrivals[i].fd);
+    mem_free(w->inbox.arrivals);
+    mem_free(w->arrivals);
+    uv_mutex_destroy(&w->inbox.lock);
+    free(w);
+}
+
+/* From other threads */
+
+static enum err inbox_grow(struct worker_inbox *in)
+{
+    uint32_t cap = in->cap > 0 ? 2 * in->cap : 16;
+    struct arrival *grown = mem_resize(in->arrivals, cap * sizeof *grown);
+    if (!grown) return ERR_NOMEM;
+    in->arrivals = grown;
+    in->cap = cap;
+    return ERR_OK;
+}
+
+enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *from)
+{
+    struct worker_inbox *in = &w->inbox;
+    uv_mutex_lock(&in->lock);
+    enum err err = in->count < in->cap ? ERR_OK : inbox_grow(in);
+    if (err == ERR_OK) in->arrivals[in->count++] = (struct arrival){ fd, *from };
+    uv_mutex_unlock(&in->lock);
+    if (err == ERR_OK) uv_async_send(&w->async);
+    return err;
+}
+
+void worker_finish(struct worker *w, uint64_t deadline_ms)
+{
+    uv_mutex_lock(&w->inbox.lock);
+    w->inbox.finish_deadline_ms = deadline_ms;
+    uv_mutex_unlock(&w->inbox.lock);
+    uv_async_send(&w->async);
+}
+
+void worker_end_killed(struct worker *w)
+{
+    uv_mutex_lock(&w->inbox.lock);
+    w->inbox.end_killed = true;
+    uv_mutex_unlock(&w->inbox.lock);
+    uv_async_send(&w->async);
+}
+
+void worker_ring(struct worker *w)
+{
+    if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) uv_async_send(&w->async);
+}
+
+void worker_quit(struct worker *w)
+{
+    if (!w->is_started) return;
+    uv_mutex_lock(&w->inbox.lock);
+    w->inbox.quit = true;
+    uv_mutex_unlock(&w->inbox.lock);
+    uv_async_send(&w->async);
+    (void)uv_thread_join(&w->thread);
+}
+
+const struct stats *worker_stats(const struct worker *w)
+{
+    return &w->stats;
+}
+
+uv_loop_t *worker_loop(struct worker *w)
+{
+    return &w->loop;
+}
+
+struct server *worker_server(struct worker *w)
+{
+    return w->options.server;
+}
+
+struct verifier *worker_verifier(struct worker *w)
+{
+    return &w->verifier;
+}
+
+struct turns *worker_turns(struct worker *w)
+{
+    return &w->turns;
+}
+
+void worker_serve_alone(struct worker *w, bool is_alone)
+{
+    if (is_alone)
+        serving_begin_alone(w->options.serving, w->options.number);
+    else
+        serving_end_alone(w->options.serving, w->options.number);
+}
