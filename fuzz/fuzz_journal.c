@@ -8,7 +8,7 @@
 #include "fuzz/harness.h"
 #include "journal/journal.h"
 #include "journal/segment.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 #include <stdio.h>
 #include <stdlib.h>

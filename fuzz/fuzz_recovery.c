@@ -13,7 +13,7 @@
 #include "journal/journal.h"
 #include "journal/segment.h"
 #include "node/internal.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "test/unit/lone_peer.h"
 
 #define FILES_MAX 12u

@@ -5,7 +5,7 @@
  * that a crash in the core names its seed as well. */
 #include "sim/options.h"
 #include "sim/run.h"
-#include "sim/scenarios.h"
+#include "sim/scenarios/scenarios.h"
 
 #include "base/err.h"
 

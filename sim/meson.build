@@ -7,42 +7,14 @@ core_forced = static_library('core_forced',
   include_directories: root, dependencies: [xxhash, lz4], c_args: '-DQUIPU_FORCE', build_by_default: false)
 
 sim_sources = files(
-  'cell.c', 'clients.c',
-  'commands.c',
-  'deeds.c',
-  'deeds_reset.c',
-  'disk.c',
-  'disk_file.c',
-  'faults.c',
-  'forces.c',
-  'frames.c',
-  'lives.c',
-  'look.c',
-  'machine.c',
-  'network.c',
-  'oracle.c',
-  'oracle_acks.c',
-  'oracle_floor.c',
-  'oracle_fork.c',
-  'oracle_frames.c',
-  'oracle_look.c',
-  'oracle_members.c',
-  'oracle_pledge.c',
-  'oracle_reset.c',
-  'oracle_rest.c',
-  'registry.c',
+  'cell.c',
   'report.c',
   'run.c',
-  'scenarios.c',
-  'schedule.c',
-  'stories_cluster.c',
-  'stories_damage.c',
-  'stories_late.c',
-  'stories_lone.c',
-  'stories_reset.c',
-  'stories_store.c',
-  'world.c',
 )
+subdir('oracle')
+subdir('scale')
+subdir('scenarios')
+subdir('world')
 
 sim = static_library('sim', sim_sources, include_directories: root, dependencies: xxhash, c_args: '-DQUIPU_FORCE',
   link_with: core_forced, build_by_default: false)
@@ -51,5 +23,5 @@ executable('quipu-sim', 'main.c', 'options.c', include_directories: root,
   c_args: ['-D_GNU_SOURCE', '-DQUIPU_FORCE'], link_with: sim, build_by_default: false)
 
 # What a cluster costs, by its size: `./dev scale`. The core as it ships, but for the allocator, which counts.
-executable('scale', 'mesh.c', 'mesh_alloc.c', 'played.c', 'probe.c', 'scale.c', include_directories: root,
+executable('quipu-scale', scale_sources, include_directories: root,
   c_args: '-D_GNU_SOURCE', dependencies: xxhash, link_with: node, build_by_default: false)

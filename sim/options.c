@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/options.h"
 
-#include "sim/faults.h"
 #include "sim/run.h"
-#include "sim/scenarios.h"
+#include "sim/scenarios/scenarios.h"
+#include "sim/world/faults.h"
 
 #include <errno.h>
 #include <getopt.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/report.h"
 
-#include "sim/scenarios.h"
+#include "sim/scenarios/scenarios.h"
 
 #include <inttypes.h>
 #include <stdio.h>

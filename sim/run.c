@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/run.h"
 
-#include "sim/faults.h"
-#include "sim/lives.h"
-#include "sim/world.h"
+#include "sim/world/faults.h"
+#include "sim/world/lives.h"
+#include "sim/world/world.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -324,7 +324,7 @@ def check_guarantees(root: Path, every: list[Source]) -> Iterator[Finding]:
     if page is None:
         return
     tests = {name for source in every if source.folder == "test" for name in TEST_NAME.findall(source.text)}
-    scenarios = "".join(source.text for source in every if source.path == "sim/scenarios.c")
+    scenarios = "".join(source.text for source in every if source.path == "sim/scenarios/scenarios.c")
     stories = set(re.findall(r'\{ "(SIM-\w+)",[^{}]*\bstory_', scenarios))
     for number, line in enumerate(page.lines, 1):
         if not line.startswith("| ") or line.startswith("| when |"):

@@ -120,8 +120,8 @@ def test_guarantee_without_a_test_that_exists_is_found(tmp_path):
     assert findings(tmp_path, {
         "docs/GUARANTEES.md": head + "| a | b | `test_there`, `SIM-1` |\n| a | b | `SIM-2` |\n| a | `c` | nothing |\n",
         "test/process/test_a.py": "# SPDX-License-Identifier: Apache-2.0\ndef test_there():\n    pass\n",
-        "sim/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('scenarios.c')\n",
-        "sim/scenarios.c": SPDX + '{ "SIM-1", "a story", story_a },\n{ "SIM-2", "waits", NULL },\n',
+        "sim/meson.build": "# SPDX-License-Identifier: Apache-2.0\nfiles('scenarios/scenarios.c')\n",
+        "sim/scenarios/scenarios.c": SPDX + '{ "SIM-1", "a story", story_a },\n{ "SIM-2", "waits", NULL },\n',
     }) == ["docs/GUARANTEES.md:4: guarantee", "docs/GUARANTEES.md:5: guarantee"]
 
 

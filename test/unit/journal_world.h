@@ -8,7 +8,7 @@
 
 #include "journal/journal.h"
 #include "journal/segment.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -13,7 +13,7 @@
 #include "journal/journal.h"
 #include "keyspace/keyspace_change.h"
 #include "node/node.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 #define PAIR_COUNTERS 64u
 #define PAIR_SEGMENT_BYTES 4096u

@@ -7,9 +7,9 @@
 
 #include "keyspace/keyspace_change.h"
 #include "node/internal.h"
-#include "sim/bulk.h"
 #include "sim/sim.h"
-#include "sim/world.h"
+#include "sim/world/bulk.h"
+#include "sim/world/world.h"
 
 #include <stdio.h>
 

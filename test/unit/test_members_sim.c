@@ -4,8 +4,8 @@
 #include "test/unit/testing.h"
 
 #include "node/internal.h"
-#include "sim/disk.h"
 #include "sim/sim.h"
+#include "sim/world/disk.h"
 
 #include <stdio.h>
 

@@ -2,9 +2,9 @@
 /* The core as users meet it: several nodes over virtual links, disks and clock. */
 #include "test/unit/testing.h"
 
-#include "sim/disk.h"
 #include "sim/run.h"
 #include "sim/sim.h"
+#include "sim/world/disk.h"
 
 #include <stdio.h>
 

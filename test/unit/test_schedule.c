@@ -3,7 +3,7 @@
 #include "test/unit/testing.h"
 
 #include "base/random.h"
-#include "sim/schedule.h"
+#include "sim/world/schedule.h"
 
 #define ALL 20000u
 #define DELAY_MS_MAX (3 * SCHEDULE_SPAN_MS)

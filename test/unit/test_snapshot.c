@@ -8,7 +8,7 @@
 #include "journal/journal.h"
 #include "journal/segment.h"
 #include "keyspace/merge/keyspace_replica.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 #include <stdio.h>
 

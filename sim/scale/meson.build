@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+scale_sources = files(
+  'mesh.c',
+  'mesh_alloc.c',
+  'played.c',
+  'probe.c',
+  'scale.c',
+)

@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+sim_sources += files(
+  'scenarios.c',
+  'stories_cluster.c',
+  'stories_damage.c',
+  'stories_late.c',
+  'stories_lone.c',
+  'stories_reset.c',
+  'stories_store.c',
+)

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/scenarios/scenarios.h"
+
+#include "sim/scenarios/stories.h"
+
+#include <stddef.h>
+#include <string.h>
+
+static const struct scenario scenarios[] = {
+    { "SIM-1a", "a counter written to during every sync is seen elsewhere", story_hot_counter },
+    { "SIM-1b", "a version under way does not hide the durable one", story_hidden_entry },
+    { "SIM-2", "a disk goes back in time, and its node writes on before it is told", story_disk_goes_back },
+    { "SIM-2b", "... and others meet before its owner does", story_others_meet_first },
+    { "SIM-2c", "a disk is copied, and both nodes count", story_disk_is_copied },
+    { "SIM-2d", "... and both are settled when they meet: the past stays apart until one side is emptied",
+      story_settled_copies_meet },
+    { "SIM-2g", "... what is counted after an alarm reaches everybody, also if their owners cannot meet yet",
+      story_settled_copies_are_met_by_others },
+    { "SIM-2e", "a disk is copied whose node has met nobody, and both count and delete", story_lone_disk_is_copied },
+    { "SIM-2f", "copies of it, of those, and backups: who meets whom when is random", story_lone_disks },
+    { "SIM-2h", "... with `quipu restore`, restarts while nodes meet, and nodes that die for good",
+      story_lone_backups },
+    { "SIM-3", "tiny frames, lost, repeated and swapped", story_tiny_frames },
+    { "SIM-4", "late frames, and those of earlier connections", story_old_frames },
+    { "SIM-5", "bytes at rest are constant beside dead and retired replicas", story_idle_constant },
+    { "SIM-6", "a member forgotten at different times stays forgotten", story_forgotten_stays },
+    { "SIM-7", "a dead node returns with increments nobody saw", story_dead_returns },
+    { "SIM-7b", "... or soon, and counts all the time: what is deleted goes nevertheless", story_deleted_under_load },
+    { "SIM-7c", "... or never: who has more of it does not leave with that", story_leaves_with_more_of_the_dead },
+    { "SIM-7d", "... nor does anybody leave what is on a disk to a node without one",
+      story_leaves_beside_a_diskless_one },
+    { "SIM-7e", "waits for folding the shares of dead replicas: two sides fold the same, or one resets it", NULL },
+    { "SIM-8", "resets clear what they saw, and no more, whatever is cut off meanwhile", story_resets_in_partitions },
+    { "SIM-8b", "all agree when nodes let go what resets leave behind", story_tidy },
+    { "SIM-8c", "a reset by a node that was struck off takes nothing off what was counted since",
+      story_reset_by_who_was_struck_off },
+    { "SIM-8d", "nodes are struck off and come back, while counters go: what nobody resets is exact",
+      story_struck_off_again_and_again },
+    { "SIM-8e", "what was deleted does not come back from an old disk by way of an empty one",
+      story_old_disk_beside_an_empty_one },
+    { "SIM-8f", "nor by a crash before what came from there was looked through", story_killed_before_it_looked },
+    { "SIM-8g", "a counter is counted all the time while a node returns that was struck off",
+      story_counted_while_a_node_returns },
+    { "SIM-8h", "... two of them, and the owner is gone for good: nothing is cleared by who has a part",
+      story_two_return },
+    { "SIM-8i", "... while the owner is away, and a new node has a part: what was deleted is gone in the end",
+      story_owner_away },
+    { "SIM-8j", "... or anything happens, while members are struck off and resets go on",
+      story_resets_beside_the_struck_off },
+    { "SIM-9", "records taken twice and in any order give the same", story_everything_twice },
+    { "SIM-10", "bulk on a slow link does not starve heartbeats", story_bulk_and_heartbeats },
+    { "SIM-10b", "... and who was away during many restarts is filled in bounded time", story_restarts_on_a_slow_link },
+    { "SIM-11", "a node that stood still blames nobody", story_paused_blames_nobody },
+    { "SIM-12", "fifty nodes are killed at once and come back", story_mass_restart },
+    { "SIM-13", "a partition of ten minutes heals by itself", story_long_partition },
+    { "SIM-14", "clocks are years off and jump", story_wild_clocks },
+    { "SIM-15", "a sync fails, the cache still shows the data, then the power goes", story_failed_sync },
+    { "SIM-16", "a bit or a sector of the journal is lost: all is there, or a new replica id", story_damaged_journal },
+    { "SIM-16b", "... of a disk that is also copied and put back: no increment counts twice", story_damaged_copies },
+    { "SIM-17", "one of five is off for a hundred hours under load", story_long_absence },
+    { "SIM-17b", "... while names are used once and deleted, until it is struck off", story_absence_under_resets },
+    { "SIM-18", "a receiver crashes right after saying what is on its disk", story_crash_after_word },
+    { "SIM-18b", "... that a counter is gone", story_crash_after_word_on_resets },
+    { "SIM-19", "a thousand restarts in order", story_many_restarts },
+    { "SIM-19b", "... beside a dead member", story_many_restarts_beside_a_dead_one },
+    { "SIM-19c", "... with a new disk each: the total is exact", story_many_new_disks },
+    { "SIM-19d", "waits for folding the shares of dead replicas: new disks make a counter no larger", NULL },
+    { "SIM-19e", "a new disk each, beside a dead member", story_many_new_disks_beside_a_dead_one },
+    { "SIM-20", "a heal sends what is missing about once", story_heal_is_cheap },
+    { "SIM-21", "all peers refuse for an hour", story_all_peers_refuse },
+    { "SIM-22", "both sides of a partition count to the limit", story_limits_meet },
+    { "SIM-23", "a node without its own history counts anew", story_own_history_lost },
+    { "SIM-24", "a deleted name is used again, and an old copy comes back", story_name_used_again },
+    { "SIM-24b", "... after the others have let go of it", story_name_used_after_it_was_dropped },
+    { "SIM-25", "waits for tokens: each counts once", NULL },
+    { "SIM-26", "waits for bounded counters: the bound holds", NULL },
+    { "SIM-27", "waits for bounded counters: rights are conserved", NULL },
+};
+_Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
+
+uint32_t scenarios_count(void)
+{
+    return sizeof scenarios / sizeof *scenarios;
+}
+
+const struct scenario *scenario_at(uint32_t index)
+{
+    return &scenarios[index];
+}
+
+const struct scenario *scenario_find(const char *name, uint32_t *ret_index)
+{
+    for (uint32_t i = 0; i < scenarios_count(); i++) {
+        if (strcmp(scenarios[i].name, name) != 0) continue;
+        *ret_index = i;
+        return &scenarios[i];
+    }
+    return NULL;
+}

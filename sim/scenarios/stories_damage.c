@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stories about disks that do not hold any more what was written. */
+#include "sim/scenarios/stories.h"
+
+#include "sim/run.h"
+#include "sim/world/lives.h"
+#include "sim/world/world.h"
+
+#include <stdio.h>
+
+static struct id128 replica_of(struct sim *s, uint32_t node)
+{
+    const struct view *view = sim_view(s, node);
+    struct id128 id = view->replica;
+    view_drop(view);
+    return id;
+}
+
+static uint64_t known_of(struct sim *s, uint32_t node, const struct id128 *replica)
+{
+    const struct replicas *replicas = node_replicas(sim_node(s, node));
+    uint32_t index = replicas_find(replicas, replica);
+    return index == REPLICA_NONE ? 0 : replicas_known(replicas, index)->known;
+}
+
+/* A bit or a sector, anywhere in any file. */
+static void damage_disk(struct sim *s, uint32_t node)
+{
+    struct disk *disk = sim_disk(s, node);
+    char name[STORAGE_NAME_MAX];
+    uint64_t bytes;
+    story_expect(s, disk_pick(disk, random_u64(&s->random), name, &bytes) && bytes > 0, "there is something to damage");
+    uint64_t at = random_below(&s->random, bytes);
+    oracle_damaged(s, node);
+    if (sim_random(s, 1) == 0)
+        disk_flip_bit(disk, name, at, sim_random(s, 7));
+    else
+        disk_zero_sector(disk, name, at / DISK_SECTOR_BYTES);
+}
+
+/* SIM-16: a file that does not hold any more what was written. Whoever cuts the journal there and goes on under the
+ * same replica id gives out seqs that others have entries of, and what was behind is forgotten (riak, scylladb). */
+void story_damaged_journal(uint64_t seed, struct tally *tally)
+{
+    struct sim_options options = { .nodes = 3, .seed = seed, .segment_bytes = 4096, .snapshot_bytes = 10000 };
+    struct sim *s = story_begin(&options, tally);
+    uint32_t renamed = 0;
+    story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
+    for (uint32_t round = 1; round <= 60; round++) {
+        for (uint32_t i = 0; i < 3; i++) {
+            story_add_many(s, i, "c", 10);
+            sim_run_ms(s, 20);
+        }
+        story_settle(s, RUN_AGREE_MS);
+        struct id128 before = replica_of(s, 0);
+        uint64_t known = known_of(s, 0, &before);
+        sim_kill(s, 0);
+        damage_disk(s, 0);
+        sim_start(s, 0);
+        bool is_whole = known_of(s, 0, &before) == known;
+        story_add(s, 0, "k", 1);
+        story_settle(s, RUN_AGREE_MS);
+        struct id128 after = replica_of(s, 0);
+        bool is_same = id128_equal(&before, &after);
+        renamed += !is_same;
+        story_expect(s, is_whole || !is_same, "all of its own entries are there, or it has a new replica id");
+        story_expect(s, sim_value(s, 0, "k") == round, "all that was counted after the damage is there");
+        for (uint32_t i = 0; i < 10; i++) {
+            char name[8];
+            snprintf(name, sizeof name, "c%u", i);
+            story_expect(s, sim_value(s, 0, name) == 3 * (int64_t)round, "all that was answered counts once");
+        }
+    }
+    story_expect(s, renamed > 0, "some of the damage had to be seen");
+    story_end(s);
+}
+
+#define WITNESS 0u /* the node to whose disk nothing happens */
+#define MARKED_COUNTERS 6u
+#define MARKS_MAX 30u
+#define TWICE INT64_C(0x2aaaaaaaaaaaaaaa)
+#define MACHINES_MAX 5u
+
+/* The nth increment of a counter is 4^n, so its value says of each one how often it counts. */
+struct marks {
+    uint32_t given[MARKED_COUNTERS];
+    int64_t sure[MARKED_COUNTERS]; /* those that the witness has shown */
+};
+
+static const char *marked(uint32_t counter)
+{
+    static const char *const names[MARKED_COUNTERS] = { "a", "b", "c", "d", "e", "f" };
+    return names[counter];
+}
+
+/* Nodes have said that totals may be wrong. */
+static bool is_excused(const struct sim *s)
+{
+    return s->guessed > 0 || s->histories;
+}
+
+static void marks_check(struct sim *s, struct marks *m, bool is_at_rest)
+{
+    for (uint32_t node = 0; node < s->options.nodes && !is_excused(s); node++) {
+        for (uint32_t c = 0; c < MARKED_COUNTERS; c++) {
+            const int64_t value = sim_value(s, node, marked(c));
+            story_expect(s, (value & TWICE) == 0, "no increment counts twice");
+            if (node == WITNESS) m->sure[c] |= value;
+            if (is_at_rest) story_expect(s, value == m->sure[c], "what a sound disk had is everywhere");
+        }
+    }
+}
+
+static void count_some(struct sim *s, struct marks *m, uint32_t node)
+{
+    for (uint32_t i = sim_random(s, 4); i > 0; i--) {
+        const uint32_t c = sim_random(s, MARKED_COUNTERS - 1);
+        if (m->given[c] < MARKS_MAX && sim_add(s, node, marked(c), INT64_C(1) << 2 * m->given[c]) == ERR_OK)
+            m->given[c]++;
+        const struct change change = { .kind = sim_random(s, 2) == 0 ? CHANGE_DELETE : CHANGE_SET, .amount = 7 };
+        const enum err err = s->options.commands ? sim_change(s, node, c % 2 ? "x" : "y", &change) : ERR_OK;
+        story_expect(s, err == ERR_OK || err == ERR_FENCED, "a change is made, or put off");
+        sim_run_ms(s, sim_random(s, 10));
+    }
+}
+
+static void befall(struct sim *s, uint32_t node)
+{
+    const uint32_t what = sim_random(s, 11);
+    if (what == 0) sim_isolate(s, node);
+    if (what == 1) sim_mend_all(s);
+    if (what == 2) sim_run_ms(s, sim_random(s, 8000));
+    if (what == 3 && s->options.nodes < MACHINES_MAX) {
+        const uint32_t copy = sim_add_copy(s, node);
+        if (sim_random(s, 1) == 0) sim_isolate(s, copy);
+        sim_start(s, copy);
+    }
+    if (what == 4 && !sim_has_image(s, node)) sim_keep_image(s, node);
+    if (what < 5 || what > 8) return;
+    sim_kill(s, node);
+    if (what == 5 && sim_has_image(s, node)) sim_restore_image(s, node);
+    if (what >= 7) damage_disk(s, node);
+    sim_start(s, node);
+}
+
+/* SIM-16b: disks are copied, put back and damaged in any order, mostly before anybody has noticed the last of it. What
+ * stands behind a hole may be of a history that others have split off, or have another of; and two copies may both
+ * find it there. */
+void story_damaged_copies(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .seeds = 3,
+                                         .commands = seed % 2 == 0,
+                                         .tidies = seed % 2 == 0,
+                                         .segment_bytes = 4096,
+                                         .snapshot_bytes = 3000u << seed / 2 % 4,
+                                         .backoff_ms_max = 2000 };
+    struct sim *s = story_begin(&options, tally);
+    struct marks marks = { 0 };
+    story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
+    for (uint32_t step = 10 + sim_random(s, 60); step > 0; step--) {
+        const uint32_t node = sim_random(s, s->options.nodes - 1);
+        count_some(s, &marks, node);
+        if (node != WITNESS) befall(s, node);
+        sim_run_ms(s, sim_random(s, 100));
+        marks_check(s, &marks, false);
+    }
+    sim_mend_all(s);
+    story_settle(s, RUN_AGREE_MS);
+    marks_check(s, &marks, true);
+    story_end(s);
+}

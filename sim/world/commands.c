@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What clients do beside increments and reads: two runs in five have none of it, and all their checks; the others have
+ * some of it, at rates of their own. */
+#include "sim/run.h"
+
+#include "crdt/replicas.h"
+#include "sim/world/faults.h"
+#include "sim/world/world.h"
+
+#define COUNTERS_WITH_DEADLINES_MAX 20u
+#define SKEW_MS_MAX 2000u
+#define EMPTY_MS_MAX 600000u /* what third nodes have is told to one peer a second */
+
+void commands_allow(struct run *r, uint32_t skew_ms)
+{
+    struct sim_options *o = &r->sim->options;
+    o->commands = true;
+    o->drains_only = true;
+    for (uint32_t i = COMMAND_DRAIN + 1; i < COMMAND_COUNT; i++) o->drains_only &= r->command_every[i] == 0;
+    o->grow_only = false;
+    o->skew_ms = skew_ms;
+    for (uint32_t i = 0; i < o->nodes && skew_ms > 0; i++)
+        sim_wall_offset(r->sim, i, (int64_t)run_draw(r, 2 * skew_ms + 1) - skew_ms);
+}
+
+/* A frame of long ago may bring back what was dropped since, and no TCP does that. */
+void commands_tidy(struct run *r)
+{
+    static const enum fault excluded[] = { FAULT_WALL_JUMP, FAULT_FRAME_LATE, FAULT_FRAME_REPLAY };
+    for (uint32_t i = 0; i < sizeof excluded / sizeof *excluded; i++) r->every_ms[excluded[i]] = 0;
+    if (run_draw(r, 2) == 0 && !fault_is_sure(FAULT_FORGET) && !fault_is_sure(FAULT_LEAVE))
+        r->every_ms[FAULT_FORGET] = r->every_ms[FAULT_LEAVE] = 0; /* then all reads are looked at */
+    r->sim->options.tidies = true;
+}
+
+void commands_draw(struct run *r)
+{
+    struct random random = r->random; /* the rest of the run is drawn as without this */
+    random_init(&r->random, r->options.seed * 104729 + 3);
+    /* After damage nobody can say what a reset has seen, and all that is judged of values is that they agree. */
+    if (run_draw(r, 4) > (r->damages ? 2u : 0u)) {
+        const bool mortal = r->every_ms[FAULT_WALL_JUMP] == 0 && run_draw(r, 2) == 0;
+        const uint32_t first = run_draw(r, COMMAND_FLUSHALL); /* one there is at least */
+        const uint32_t end = mortal ? COMMAND_COUNT : run_draw(r, 6) == 0 ? COMMAND_SET : COMMAND_EXPIRE;
+        for (uint32_t i = 0; i < end; i++) {
+            if (i == first || run_draw(r, 2) == 0) r->command_every[i] = 4u << run_draw(r, 7);
+        }
+        if (end == COMMAND_SET) r->command_every[COMMAND_DRAIN] = 16; /* it alone */
+        if (r->command_every[COMMAND_FLUSHALL] > 0) r->command_every[COMMAND_FLUSHALL] *= 32;
+        if (mortal && r->counters > COUNTERS_WITH_DEADLINES_MAX) r->counters = COUNTERS_WITH_DEADLINES_MAX;
+        commands_allow(r, mortal ? 1 + run_draw(r, SKEW_MS_MAX) : 0);
+        if (run_draw(r, 8) > 0) commands_tidy(r);
+    }
+    r->random = random;
+}
+
+static struct change set_of(struct run *r)
+{
+    return (struct change){ .kind = CHANGE_SET,
+                            .amount = (int64_t)run_draw(r, 2000) - 1000,
+                            .life = LIFE_FOREVER,
+                            .conditions = (uint32_t[]){ 0, 0, IF_ABSENT, IF_PRESENT }[run_draw(r, 4)] };
+}
+
+/* With bounds around 0 that many a value is beyond. */
+static struct change increx_of(struct run *r)
+{
+    const int64_t bound = (int64_t)random_below(&r->random, 16 * (uint64_t)r->delta_max);
+    const int64_t amount = 1 + (int64_t)random_below(&r->random, (uint64_t)r->delta_max);
+    return (struct change){ .kind = CHANGE_ADD,
+                            .amount = run_draw(r, 3) == 0 ? -amount : amount,
+                            .lower = -bound,
+                            .upper = bound,
+                            .saturate = run_draw(r, 2) == 0,
+                            .life_conditions = run_draw(r, 2) == 0 ? IF_IMMORTAL : 0 };
+}
+
+static struct change expire_of(struct run *r)
+{
+    static const uint32_t conditions[] = {
+        0, 0, 0, IF_IMMORTAL, IF_MORTAL, IF_ENDS_LATER, IF_ENDS_SOONER, IF_MORTAL | IF_ENDS_SOONER
+    };
+    return (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .conditions = conditions[run_draw(r, 8)] };
+}
+
+static struct change change_of(struct run *r, uint32_t node, enum command command)
+{
+    struct change change = { .kind = command == COMMAND_DRAIN ? CHANGE_DRAIN : CHANGE_DELETE };
+    if (command == COMMAND_SET) change = set_of(r);
+    if (command == COMMAND_INCREX) change = increx_of(r);
+    if (command == COMMAND_EXPIRE) change = expire_of(r);
+    if (command == COMMAND_PERSIST) change = (struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER };
+    const bool may_end = command == COMMAND_SET || command == COMMAND_INCREX;
+    if (may_end && r->sim->options.skew_ms > 0) change.life = (enum change_life)run_draw(r, 3);
+    change.at_ms = sim_judged_ms(r->sim, node) + 1 + run_draw(r, 1 + run_draw(r, TTL_MS_MAX));
+    if (command == COMMAND_EXPIRE && run_draw(r, 16) == 0) change.at_ms -= TTL_MS_MAX + 1; /* deletes it */
+    return change;
+}
+
+/* What a node resets before it knows the others may meet what those have forgotten. */
+static bool have_all_met(const struct run *r)
+{
+    struct sim *s = r->sim;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (!sim_is_up(s, i)) continue;
+        const struct view *view = sim_view(s, i);
+        uint32_t members = 0;
+        for (uint32_t m = 0; m < view->members_count; m++)
+            members += view->members[m].state != MEMBER_LEFT || r->resets_beside_struck_off;
+        view_drop(view);
+        if (members < s->options.nodes) return false; /* itself among them */
+    }
+    return true;
+}
+
+/* MSETNX of this counter and of another one, if there is one that may have a deadline more. */
+static enum err set_absent(struct run *r, uint32_t node, const char *name)
+{
+    const struct registry *registry = &r->sim->registry;
+    const struct fate *other = &registry->fates[run_draw(r, registry->fates_count)];
+    const struct named_amount items[] = { { bytes_of_text(name), run_draw(r, 2000) },
+                                          { bytes_of(other->name, other->name_len), -(int64_t)run_draw(r, 2000) } };
+    const bool has_other = !bytes_equal(items[0].name, items[1].name) && oracle_may_end(r->sim, items[1].name);
+    return sim_set_absent(r->sim, node, items, has_other ? 2 : 1);
+}
+
+bool command_runs(struct run *r, uint32_t node, const char *name)
+{
+    struct sim *s = r->sim;
+    enum command command = COMMAND_DRAIN;
+    if (!s->options.commands || (s->options.tidies && !have_all_met(r))) return false;
+    while (command < COMMAND_COUNT && (r->command_every[command] == 0 || run_draw(r, r->command_every[command]) > 0))
+        command++;
+    if (command == COMMAND_COUNT || !oracle_may_end(s, bytes_of_text(name))) return false;
+    enum err err;
+    if (command == COMMAND_FLUSHALL) {
+        err = sim_flush(s, node, 1 + run_draw(r, 2 * r->counters));
+    } else if (command == COMMAND_MSETNX) {
+        err = set_absent(r, node, name);
+    } else {
+        const struct change change = change_of(r, node, command);
+        err = sim_change(s, node, name, &change);
+    }
+    const bool is_refused = err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED;
+    REQUIRE(err == ERR_OK || is_refused || err == ERR_RANGE || err == ERR_SKEWED); /* after a jump of its clock */
+    return true;
+}
+
+static void count_cell(void *context, const struct visit *visit)
+{
+    uint32_t *cells = context;
+    *cells += visit->name.len > 0;
+}
+
+static bool is_empty(struct sim *s)
+{
+    uint32_t cells = 0;
+    for (uint32_t i = 0; i < s->options.nodes && cells == 0; i++) {
+        struct walk walk = { 0 };
+        if (!sim_is_up(s, i)) return false;
+        while (cells == 0 && keyspace_walk(node_keyspace(sim_node(s, i)), &walk, 4, count_cell, &cells)) continue;
+    }
+    return cells == 0;
+}
+
+/* A boot that nobody has settled, its owner neither, keeps what it wrote, and what that superseded. */
+static bool is_loose_everywhere(struct sim *s, const struct id128 *replica)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        const struct replicas *replicas = node_replicas(sim_node(s, i));
+        if (!trail_is_loose(replicas_trail(replicas, replicas_find(replicas, replica)), 0, UINT64_MAX)) return false;
+    }
+    return true;
+}
+
+#define COUNTED_AFTERWARDS 8u
+#define WRITES_MS_MAX 10000u
+
+/* A node comes back with a disk on which all is still there that the others have let go of. */
+static void bring_old_back(struct run *r, uint32_t node)
+{
+    struct sim *s = r->sim;
+    const uint32_t other = (node + 1) % s->options.nodes;
+    for (uint32_t i = 0; i < COUNTED_AFTERWARDS && s->registry.fates_count > 0; i++) {
+        const char *name = s->registry.fates[run_draw(r, s->registry.fates_count)].name;
+        REQUIRE(sim_add(s, other, name, 1 + run_draw(r, 100)) == ERR_OK);
+    }
+    sim_run_ms(s, 1000);
+    sim_kill(s, node);
+    sim_restore_image(s, node);
+    sim_start(s, node);
+    run_agree(r, "after an old disk");
+}
+
+/* A disk that was full has room again, but nodes notice that only when they try. */
+static bool all_take_writes(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (sim_is_up(s, i) && keyspace_writes_refused(node_keyspace(sim_node(s, i))) != ERR_OK) return false;
+    }
+    return true;
+}
+
+void commands_end(struct run *r)
+{
+    struct sim *s = r->sim;
+    const uint32_t old = run_draw(r, 2 * s->options.nodes);
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (!s->options.tidies || sim_machine(s, i)->stopped_for_good) return;
+        if (replicas_count(node_replicas(sim_node(s, i))) != s->options.nodes + 1) return;
+    }
+    if (old < s->options.nodes) sim_keep_image(s, old);
+    if (!sim_run_until(s, all_take_writes, WRITES_MS_MAX)) oracle_fail(s, 0, "WRITES", "are refused at rest");
+    REQUIRE(sim_flush(s, 0, 100) == ERR_OK);
+    s->options.drains_only = false;
+    const bool has_ended = sim_run_until(s, is_empty, EMPTY_MS_MAX);
+    const struct replicas *replicas = node_replicas(sim_node(s, 0));
+    for (uint32_t i = 1; i < replicas_count(replicas); i++) {
+        if (is_loose_everywhere(s, replicas_id(replicas, i))) return;
+    }
+    for (uint32_t i = 0; i < s->options.nodes && !has_ended; i++) {
+        for (uint32_t c = 0; c < s->registry.fates_count; c++) oracle_explain(s, i, c);
+    }
+    s->tally->checks[CHECK_NOTHING_LEFT]++;
+    if (!has_ended) oracle_fail(s, 0, "NOTHING_LEFT", "something is left of deleted counters");
+    if (old < s->options.nodes && s->options.nodes > 1) bring_old_back(r, old);
+}

@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: Apache-2.0
+sim_sources += files(
+  'clients.c',
+  'commands.c',
+  'disk.c',
+  'disk_file.c',
+  'faults.c',
+  'forces.c',
+  'frames.c',
+  'lives.c',
+  'look.c',
+  'machine.c',
+  'network.c',
+  'schedule.c',
+  'world.c',
+)
