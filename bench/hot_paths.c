@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Does one thing on a hot path so many times, for whoever counts its instructions (test/process/test_instructions.py):
  * two runs differ by the cost of the operations alone, whatever comes before them. One thread, no socket, no disk. */
-#include "test/unit/resp_fixture.h"
+#include "test/unit/resp/resp_fixture.h"
 
 #include "crdt/block.h"
 #include "keyspace/merge/keyspace_replica.h"

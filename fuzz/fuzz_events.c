@@ -12,7 +12,7 @@
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "node/internal.h"
-#include "test/unit/lone_peer.h"
+#include "test/unit/node/lone_peer.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "node/internal.h"
-#include "test/unit/lone_peer.h"
+#include "test/unit/node/lone_peer.h"
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8 };
 

@@ -5,8 +5,8 @@
  *
  * With the last value of that byte the client is a stranger who has to log in. Then a request that is refused ends the
  * connection if its body is still to come, and only until there the pieces mean what the whole does. */
-#include "test/unit/access_fixture.h"
-#include "test/unit/http_fixture.h"
+#include "test/unit/access/access_fixture.h"
+#include "test/unit/http/http_fixture.h"
 
 #include "fuzz/harness.h"
 

@@ -14,7 +14,7 @@
 #include "journal/segment.h"
 #include "node/internal.h"
 #include "sim/world/disk.h"
-#include "test/unit/lone_peer.h"
+#include "test/unit/node/lone_peer.h"
 
 #define FILES_MAX 12u
 #define FILE_BYTES_MAX 60000u

@@ -3,8 +3,8 @@
  * of its own. The first byte of the input says how the pieces are cut; the replies, the gates, the end of the
  * connection and the counters must be the same. With the last value of that byte the client is a stranger who has to
  * log in. */
-#include "test/unit/access_fixture.h"
-#include "test/unit/resp_fixture.h"
+#include "test/unit/access/access_fixture.h"
+#include "test/unit/resp/resp_fixture.h"
 
 #include "fuzz/harness.h"
 

@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The users file line by line, passwords, and what a user may do. */
+#include "test/unit/testing.h"
+
+#include "access/password.h"
+#include "test/unit/access/access_fixture.h"
+
+#include <stdio.h>
+#include <time.h>
+
+static struct users *parse(struct bytes text)
+{
+    struct users *users = NULL;
+    struct users_complaint wrong = { 0 };
+    struct fenced input = fenced_copy(text);
+    if (users_parse(input.bytes, &users, &wrong) != ERR_OK) fail_msg("line %u: %s", wrong.line, wrong.reason);
+    fenced_release(&input);
+    return users;
+}
+
+static const struct user *find(const struct users *users, const char *name)
+{
+    return users_find(users, bytes_of_text(name));
+}
+
+static void test_a_user_a_line(void **state)
+{
+    (void)state;
+    struct users *users = parse(bytes_of_text(USERS_TEXT));
+    const struct user *ann = find(users, "ann"), *rob = find(users, "rob"), *eve = find(users, "eve");
+    assert_true(ann->role == ROLE_WRITER && rob->role == ROLE_READER && eve->role == ROLE_ADMIN);
+    assert_true(!ann->has_all_names && !rob->has_all_names && eve->has_all_names);
+    assert_int_equal(ann->prefixes_count, 2);
+    assert_true(bytes_equal(ann->prefixes[1], bytes_of_text("page:")));
+    assert_string_equal(ann->hash, ANNS_HASH);
+    assert_null(find(users, "Ann"));
+    assert_null(find(users, "an"));
+    assert_null(find(users, ""));
+    assert_null(find(users, "#"));
+    users_free(users);
+}
+
+static const struct {
+    const char *text;
+    uint32_t line;
+    const char *reason; /* a part of it */
+} wrong_files[] = {
+    { "", 0, "no user" },
+    { "\n# ann writer * " ANNS_HASH "\n", 0, "no user" },
+    { "ann", 1, "fewer than four" },
+    { "\n\nann writer " ANNS_HASH, 3, "fewer than four" },
+    { "ann writer * " ANNS_HASH " # count", 1, "more than four" },
+    { "a:b writer * " ANNS_HASH, 1, "without a colon" },
+    { "\xef\xbb\xbf"
+      "ann writer * " ANNS_HASH,
+      1, "printable ASCII" },
+    { "ann writer * " ANNS_HASH "\r\n", 1, "carriage return" },
+    { "ann Writer * " ANNS_HASH, 1, "reader, writer, admin" },
+    { "ann root * " ANNS_HASH, 1, "reader, writer, admin" },
+    { "ann writer user:* " ANNS_HASH, 1, "star" },
+    { "ann writer a,* " ANNS_HASH, 1, "star" },
+    { "ann writer a,,b " ANNS_HASH, 1, "empty" },
+    { "ann writer a, " ANNS_HASH, 1, "empty" },
+    { "ann writer a\x01 " ANNS_HASH, 1, "control" },
+    { "ann admin user: " ANNS_HASH, 1, "all names" },
+    { "ann writer * secret", 1, "hash" },
+    { "ann writer * $6$salt$hash", 1, "$y$" },
+    { "ann writer * " ANNS_HASH "B", 1, "hash" },
+    { "ann writer * $y$j75$$ejzaBES9/7ZisArR7o18n/7IzoCm7x7TUEU0m.yjDZB", 1, "hash" },
+    { "ann writer * $y$j75$XsAazHS7HZfhOFudFpCAR1$", 1, "hash" },
+    { "ann writer * " ANNS_HASH "\nrob reader * " ANNS_HASH "\nann reader * " ANNS_HASH, 3, "earlier line" },
+};
+
+static void expect_wrong(struct bytes text, uint32_t line, const char *reason)
+{
+    struct users *users = NULL;
+    struct users_complaint wrong = { 0 };
+    struct fenced input = fenced_copy(text);
+    assert_err(users_parse(input.bytes, &users, &wrong), ERR_INVALID);
+    fenced_release(&input);
+    if (wrong.line != line || !strstr(wrong.reason, reason))
+        fail_msg("\"%.*s\": line %u: %s", (int)text.len, (const char *)text.ptr, wrong.line, wrong.reason);
+}
+
+static void test_what_is_wrong_is_said_with_its_line(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof wrong_files / sizeof wrong_files[0]; i++)
+        expect_wrong(bytes_of_text(wrong_files[i].text), wrong_files[i].line, wrong_files[i].reason);
+    expect_wrong(bytes_of("ann\0 writer", 11), 1, "NUL");
+}
+
+/* A line with a long name, and one with many and long prefixes. */
+static void test_limits_of_a_line(void **state)
+{
+    (void)state;
+    struct buffer text = { 0 };
+    for (size_t names = USER_NAME_BYTES_MAX; names <= USER_NAME_BYTES_MAX + 1; names++) {
+        buffer_clear(&text);
+        for (size_t i = 0; i < names; i++) buffer_u8(&text, 'n');
+        buffer_text(&text, " reader ");
+        for (size_t i = 0; i < 1024; i++) buffer_u8(&text, 'p');
+        for (size_t i = 1; i < USER_PREFIXES_MAX; i++) buffer_text(&text, ",p");
+        const size_t end = text.len;
+        buffer_text(&text, " " ANNS_HASH);
+        if (names == USER_NAME_BYTES_MAX) {
+            users_free(parse(buffer_view(&text)));
+            text.len = end;
+            buffer_text(&text, ",p " ANNS_HASH);
+            expect_wrong(buffer_view(&text), 1, "64 prefixes");
+        } else {
+            expect_wrong(buffer_view(&text), 1, "longer than 64");
+        }
+    }
+    buffer_clear(&text);
+    buffer_text(&text, "ann reader ");
+    for (size_t i = 0; i < 1025; i++) buffer_u8(&text, 'p');
+    buffer_text(&text, " " ANNS_HASH);
+    expect_wrong(buffer_view(&text), 1, "longer than a counter's name");
+    buffer_release(&text);
+}
+
+static enum err parse_story(void *context)
+{
+    (void)context;
+    struct users *users = NULL;
+    struct users_complaint wrong;
+    enum err err = users_parse(bytes_of_text(USERS_TEXT), &users, &wrong);
+    users_free(users);
+    return err;
+}
+
+static void test_without_memory_there_are_no_users(void **state)
+{
+    (void)state;
+    assert_int_equal(each_allocation_fails(parse_story, NULL), 5);
+}
+
+/* Passwords */
+
+static const struct user *log_in(const struct users *users, const char *name, const char *password)
+{
+    return users_log_in(users, bytes_of_text(name), bytes_of_text(password));
+}
+
+static void test_only_the_right_password_lets_in(void **state)
+{
+    (void)state;
+    struct users *users = parse(bytes_of_text(USERS_TEXT));
+    assert_ptr_equal(log_in(users, "ann", "ann's"), find(users, "ann"));
+    assert_ptr_equal(log_in(users, "eve", "eve's"), find(users, "eve"));
+    assert_null(log_in(users, "eve", "ann's"));
+    assert_null(log_in(users, "nobody", "ann's")); /* whose hash stands in for one */
+    assert_null(log_in(users, "ann", ""));
+    assert_null(log_in(users, "ann", "ann's "));
+    assert_null(log_in(users, "ann", ANNS_HASH));
+    assert_null(users_log_in(users, bytes_of_text("ann"), bytes_of("ann's\0x", 7)));
+    mem_fail_at(1);
+    assert_null(log_in(users, "ann", "ann's"));
+    mem_fail_at(0);
+    users_free(users);
+}
+
+/* Of the processor, in the best of some tries. */
+static double seconds_to_refuse(const struct users *users, const char *name)
+{
+    double best = 1000;
+    for (int i = 0; i < 7; i++) {
+        struct timespec from, to;
+        assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &from), 0);
+        assert_null(log_in(users, name, "wrong"));
+        assert_null(users_recall(users, bytes_of_text(name), bytes_of_text("wrong")));
+        assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &to), 0);
+        const double took = (double)(to.tv_sec - from.tv_sec) + (double)(to.tv_nsec - from.tv_nsec) / 1e9;
+        if (took < best) best = took;
+    }
+    return best;
+}
+
+static void test_time_does_not_tell_who_exists(void **state)
+{
+    (void)state;
+    struct users *users = parse(bytes_of_text(USERS_TEXT));
+    const double known = seconds_to_refuse(users, "eve"), unknown = seconds_to_refuse(users, "nobody");
+    if (known > 2 * unknown || unknown > 2 * known) fail_msg("%f s for eve, %f s for nobody", known, unknown);
+    users_free(users);
+}
+
+static const struct user *recall(const struct users *users, const char *name, const char *password)
+{
+    return users_recall(users, bytes_of_text(name), bytes_of_text(password));
+}
+
+static void test_who_was_here_before_is_known_at_once(void **state)
+{
+    (void)state;
+    struct users *users = parse(bytes_of_text(USERS_TEXT));
+    assert_null(recall(users, "ann", "ann's"));
+    assert_null(log_in(users, "ann", "eve's"));
+    assert_null(recall(users, "ann", "eve's"));
+    assert_non_null(log_in(users, "ann", "ann's"));
+    assert_ptr_equal(recall(users, "ann", "ann's"), find(users, "ann"));
+    assert_null(recall(users, "ann", "eve's"));
+    assert_null(recall(users, "ann", ""));
+    assert_null(recall(users, "eve", "ann's"));
+    assert_null(recall(users, "nobody", "ann's"));
+    users_free(users);
+}
+
+static void test_a_hash_is_of_its_password_and_salt(void **state)
+{
+    (void)state;
+    static const uint8_t salts[2][PASSWORD_SALT_BYTES] = { { 1 }, { 2 } };
+    char hash[PASSWORD_HASH_BYTES], other[PASSWORD_HASH_BYTES], longest[PASSWORD_BYTES_MAX + 1];
+    memset(longest, 'x', sizeof longest);
+    const struct bytes password = bytes_of(longest, PASSWORD_BYTES_MAX);
+    assert_ok(password_hash(password, salts[0], hash));
+    assert_ok(password_hash(password, salts[1], other));
+    assert_string_not_equal(hash, other);
+    assert_true(password_is_hash(bytes_of_text(hash)));
+    assert_true(password_is_right(password, hash));
+    assert_false(password_is_right(bytes_of(longest, PASSWORD_BYTES_MAX - 1), hash));
+    assert_false(password_is_right(bytes_of(longest, PASSWORD_BYTES_MAX + 1), hash));
+    assert_err(password_hash(bytes_of(longest, PASSWORD_BYTES_MAX + 1), salts[0], hash), ERR_INVALID);
+    assert_err(password_hash(bytes_of(NULL, 0), salts[0], hash), ERR_INVALID);
+    assert_err(password_hash(bytes_of("a\0b", 3), salts[0], hash), ERR_INVALID);
+}
+
+static void test_secrets_are_wiped(void **state)
+{
+    (void)state;
+    char secret[] = "secret";
+    assert_true(secret_is_equal(bytes_of_text(secret), bytes_of_text("secret")));
+    assert_false(secret_is_equal(bytes_of_text(secret), bytes_of_text("Secret")));
+    assert_false(secret_is_equal(bytes_of_text(secret), bytes_of_text("secre")));
+    secret_wipe(secret, sizeof secret);
+    assert_memory_equal(secret, "\0\0\0\0\0\0", sizeof secret);
+    secret_wipe(NULL, 0);
+}
+
+/* Rules */
+
+static void test_each_role_has_its_rights(void **state)
+{
+    (void)state;
+    static const enum right rights[] = { RIGHT_UNDECIDED, RIGHT_OPEN,  RIGHT_READ,
+                                         RIGHT_READ_ALL,  RIGHT_WRITE, RIGHT_ADMIN };
+    struct users *users = parse(bytes_of_text(USERS_TEXT));
+    const struct {
+        const struct user *user;
+        const char *expected; /* a letter for each right that he has */
+    } rows[] = {
+        { NULL, "-o----" },
+        { find(users, "rob"), "-or---" },
+        { find(users, "ann"), "-or-w-" },
+        { find(users, "default"), "-oraw-" },
+        { find(users, "eve"), "-orawA" },
+        { &user_anybody, "-orawA" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char seen[7] = "------";
+        for (size_t k = 0; k < 6; k++)
+            if (user_may(rows[i].user, rights[k])) seen[k] = "-orawA"[k];
+        assert_string_equal(seen, rows[i].expected);
+    }
+    users_free(users);
+}
+
+static void test_prefixes_decide_over_names(void **state)
+{
+    (void)state;
+    struct users *users = parse(bytes_of_text(USERS_TEXT));
+    const struct user *ann = find(users, "ann");
+    assert_true(user_has_name(ann, bytes_of_text("user:")));
+    assert_true(user_has_name(ann, bytes_of_text("page:home")));
+    assert_false(user_has_name(ann, bytes_of_text("user")));
+    assert_false(user_has_name(ann, bytes_of_text("User:1")));
+    assert_false(user_has_name(ann, bytes_of(NULL, 0)));
+    assert_false(user_has_name(find(users, "rob"), bytes_of_text("page:home")));
+    assert_true(user_has_name(find(users, "default"), bytes_of_text("whatever")));
+    users_free(users);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_user_a_line),
+        cmocka_unit_test(test_what_is_wrong_is_said_with_its_line),
+        cmocka_unit_test(test_limits_of_a_line),
+        cmocka_unit_test(test_without_memory_there_are_no_users),
+        cmocka_unit_test(test_only_the_right_password_lets_in),
+        cmocka_unit_test(test_time_does_not_tell_who_exists),
+        cmocka_unit_test(test_who_was_here_before_is_known_at_once),
+        cmocka_unit_test(test_a_hash_is_of_its_password_and_salt),
+        cmocka_unit_test(test_secrets_are_wiped),
+        cmocka_unit_test(test_each_role_has_its_rights),
+        cmocka_unit_test(test_prefixes_decide_over_names),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

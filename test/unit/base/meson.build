@@ -1,0 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
+unit_tests = {
+  'base': { 'link': base, 'threaded': true },
+}

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* HTTP where clients have to log in. */
+#include "test/unit/http/test_http_expect.h"
+
+#include "test/unit/access/access_fixture.h"
+
+#define ANN "Authorization: Basic YW5uOmFubidz\r\n"
+#define ROB "Authorization: basic  cm9iOnJvYidz\r\n"
+#define EVE "Authorization: BASIC ZXZlOmV2ZSdz\r\n"
+#define ANN_WITH_ROBS "Authorization: Basic YW5uOnJvYidz\r\n"
+#define STRANGER                                                                                                       \
+    PROBLEM("unauthenticated", "The name and password of a user are needed", "401",                                    \
+            "The name and password of a user are needed")
+#define FORBIDDEN PROBLEM("forbidden", "The user may not do this", "403", "The user may not do this")
+#define NOT_HIS                                                                                                        \
+    PROBLEM("forbidden", "The user may not do this", "403", "the user may not work with counters of this name")
+
+#define TOO_MANY                                                                                                       \
+    PROBLEM("too-many-logins", "Too many passwords are being checked at this moment", "429",                           \
+            "Too many passwords are being checked at this moment")
+
+static struct site site = { .origins = "https://app.example.org" };
+
+static void begin(struct world *w)
+{
+    world_init(w);
+    site.access = access_play();
+    w->service.site = &site;
+}
+
+static void end(struct world *w)
+{
+    world_release(w);
+    access_end();
+}
+
+static void test_only_health_and_the_page_are_open(void **state)
+{
+    (void)state;
+    struct world w;
+    begin(&w);
+    ask_with(&w, "GET /ping", "", NULL, "200\n");
+    ask_with(&w, "GET /livez", ANN_WITH_ROBS, NULL, "200 ok\n\n");
+    ask_with(&w, "GET /readyz", "", NULL, "200 ok\n\n");
+    ask_with(&w, "GET /", "If-None-Match: *\r\n", NULL, "304\n");
+    assert_int_equal(played.asked, 0);
+    static const char *const closed[] = { "GET /metrics",  "GET /openapi.json", "GET /peers",      "GET /count",
+                                          "GET /v1/watch", "GET /v1/counters",  "GET /v1/cluster", "GET /v1/verify" };
+    for (size_t i = 0; i < sizeof closed / sizeof *closed; i++) ask_with(&w, closed[i], "", NULL, STRANGER);
+    assert_non_null(
+        find_text(buffer_view(&w.out), "\r\nWWW-Authenticate: Basic realm=\"quipu\", charset=\"UTF-8\"\r\n"));
+    ask_with(&w, "POST /increment", "", "{}", STRANGER);
+    assert_true(http_session_is_stranger(w.session));
+    assert_int_equal(keyspace_count(w.service.keyspace), 0);
+    end(&w);
+}
+
+static void test_a_connection_pays_once(void **state)
+{
+    (void)state;
+    struct world w;
+    begin(&w);
+    for (int i = 0; i < 3; i++) ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
+    assert_int_equal(played.asked, 1);
+    assert_false(http_session_is_stranger(w.session));
+    ask_with(&w, "GET /v1/counters", ANN_WITH_ROBS, NULL, STRANGER); /* what was right before does not help */
+    ask_with(&w, "GET /v1/counters", "", NULL, STRANGER);
+    ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
+    assert_int_equal(played.asked, 2);
+    ask_with(&w, "POST /v1/cluster/leave", ANN, NULL, FORBIDDEN);
+    ask_with(&w, "GET /v1/counters", EVE, NULL, "200 {\"counters\":[]}\n");
+    assert_int_equal(played.asked, 3);
+    end(&w);
+}
+
+static void test_what_is_no_login_is_not_verified(void **state)
+{
+    (void)state;
+    static const char *const fields[] = {
+        "Authorization: Bearer YW5uOmFubidz\r\n", "Authorization: Basic\r\n",
+        "Authorization: Basic YW5uOmFubid\r\n",   "Authorization: Basic YW5u\r\n",
+        "Authorization: Basic ====\r\n",          "Authorization: YW5uOmFubidz\r\n",
+    };
+    struct world w;
+    begin(&w);
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) ask_with(&w, "GET /peers", fields[i], NULL, STRANGER);
+    struct buffer longest = { 0 };
+    buffer_text(&longest, "Authorization: Basic ");
+    for (int i = 0; i < 1000; i++) buffer_text(&longest, "YTph");
+    buffer_printf(&longest, "\r\n%c", 0);
+    ask_with(&w, "GET /peers", (const char *)longest.ptr, NULL, STRANGER);
+    buffer_release(&longest);
+    assert_int_equal(played.asked, 0);
+    played.is_busy = true;
+    ask_with(&w, "GET /peers", ANN, NULL, TOO_MANY);
+    assert_non_null(find_text(buffer_view(&w.out), "\r\nRetry-After: 1\r\n"));
+    played.is_out_of_memory = true;
+    ask_with(&w, "GET /peers", ANN, NULL, TOO_MANY);
+    end(&w);
+}
+
+/* Both the target and the body outlive the wait, however the request comes in pieces. */
+static void test_a_request_waits_for_the_password(void **state)
+{
+    (void)state;
+    const char input[] =
+        "POST /v1/counters/user%3A1/increment HTTP/1.1\r\n" HOST ANN
+        "Content-Length: 11\r\n\r\n{\"delta\":5}GET /count?counter=user:1 HTTP/1.1\r\n" HOST ANN "\r\n";
+    for (size_t cut = 1; cut < sizeof input - 1; cut += 3) {
+        struct world w;
+        begin(&w);
+        played.waits = true;
+        world_send(&w, bytes_of(input, cut));
+        if (w.waits) access_answer();
+        world_send(&w, bytes_of(input + cut, sizeof input - 1 - cut));
+        if (w.waits) access_answer();
+        world_send(&w, bytes_of(NULL, 0));
+        assert_int_equal(played.asked, 1);
+        world_expect(&w, "200 {\"name\":\"user:1\",\"value\":5,\"value_string\":\"5\",\"applied\":5}\n"
+                         "200 {\"count\":5}\n");
+        end(&w);
+    }
+}
+
+static void test_who_goes_away_meanwhile(void **state)
+{
+    (void)state;
+    struct world w;
+    begin(&w);
+    played.waits = true;
+    world_send_text(&w, "GET /peers HTTP/1.1\r\n" HOST ANN "\r\n");
+    assert_true(w.waits);
+    end(&w);
+    assert_int_equal(played.cancelled, 1);
+}
+
+/* A large body is refused before it comes. */
+static void test_no_body_is_taken_from_a_stranger(void **state)
+{
+    (void)state;
+    struct world w;
+    begin(&w);
+    world_send_text(&w, "POST /v1/increments HTTP/1.1\r\n" HOST "Content-Length: 1000000\r\n\r\n[");
+    world_expect(&w, STRANGER "closed\n");
+    end(&w);
+    begin(&w);
+    world_send_text(&w, "POST /v1/increments HTTP/1.1\r\n" HOST ROB "Transfer-Encoding: chunked\r\n\r\n");
+    world_expect(&w, FORBIDDEN "closed\n");
+    end(&w);
+}
+
+static void test_names_of_others_are_refused(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *line, *body;
+    } rows[] = {
+        { "GET /v1/counters/x", NULL },
+        { "GET /v1/counters/user", NULL },
+        { "GET /v1/counters/x/explain", NULL },
+        { "PUT /v1/counters/x", "{\"value\":1}" },
+        { "DELETE /v1/counters/x", NULL },
+        { "POST /v1/counters/x/increment", NULL },
+        { "POST /v1/counters/x/drain", NULL },
+        { "POST /v1/increments", "[{\"name\":\"user:1\"},{\"name\":\"x\"}]" },
+        { "POST /increment", "{}" },
+        { "POST /increment", "{\"counter\":\"x\"}" },
+        { "GET /count", NULL },
+        { "GET /count?counter=x", NULL },
+        { "GET /v1/watch?name=user:1&name=x", NULL },
+    };
+    struct world w;
+    begin(&w);
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) ask_with(&w, rows[i].line, ANN, rows[i].body, NOT_HIS);
+    assert_int_equal(keyspace_count(w.service.keyspace), 0);
+    ask_with(&w, "PUT /v1/counters/x", EVE, "{\"value\":1}",
+             "200 {\"name\":\"x\",\"value\":1,\"value_string\":\"1\"}\n");
+    ask_with(&w, "POST /increment", ANN, "{\"counter\":\"user:1\"}", "200 {\"success\":true,\"count\":1}\n");
+    ask_with(&w, "GET /v1/counters", ANN, NULL,
+             "200 {\"counters\":[{\"name\":\"user:1\",\"value\":1,\"value_string\":\"1\"}]}\n");
+    ask_with(&w, "GET /v1/counters?prefix=x", ANN, NULL, "200 {\"counters\":[]}\n");
+    ask_with(&w, "GET /v1/verify", ANN, NULL, FORBIDDEN);
+    ask_with(&w, "PUT /v1/counters/user:1", ROB, "{\"value\":1}", FORBIDDEN);
+    end(&w);
+}
+
+/* A browser sends the password along for pages of strangers, too. */
+static void test_a_login_does_not_help_a_foreign_page(void **state)
+{
+    (void)state;
+    struct world w;
+    begin(&w);
+    ask_with(&w, "POST /increment", ANN "Origin: https://evil.example\r\n", "{\"counter\":\"user:1\"}",
+             "403 {\"success\":false,\"error\":\"other sites than its own are those that it was started with: "
+             "--allow-origin\"}\n");
+    assert_int_equal(played.asked, 0);
+    assert_null(find_text(buffer_view(&w.out), "Access-Control"));
+    ask_with(&w, "OPTIONS /increment", "Origin: https://app.example.org\r\n", NULL, "204\n");
+    assert_non_null(find_text(buffer_view(&w.out), "Access-Control-Allow-Headers: Authorization, Content-Type"));
+    assert_null(find_text(buffer_view(&w.out), "Allow-Credentials"));
+    end(&w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_only_health_and_the_page_are_open),
+        cmocka_unit_test(test_a_connection_pays_once),
+        cmocka_unit_test(test_what_is_no_login_is_not_verified),
+        cmocka_unit_test(test_a_request_waits_for_the_password),
+        cmocka_unit_test(test_who_goes_away_meanwhile),
+        cmocka_unit_test(test_no_body_is_taken_from_a_stranger),
+        cmocka_unit_test(test_names_of_others_are_refused),
+        cmocka_unit_test(test_a_login_does_not_help_a_foreign_page),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

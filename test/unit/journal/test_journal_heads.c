@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Heads of segments that are lost or not their own. */
+#include "test/unit/journal/journal_world.h"
+
+#define SEGMENT_1 "journal-0000000000000001"
+#define SEGMENT_2 "journal-0000000000000002"
+#define SEGMENT_3 "journal-0000000000000003"
+
+/* As a write that went astray leaves it: the head of one segment, or all of it, at the beginning of another. */
+static void test_segment_at_the_place_of_another_is_damage(void **state)
+{
+    (void)state;
+    for (int whole = 0; whole < 2; whole++) {
+        struct world w = { .disk = world_disk(1, 20) };
+        struct bytes first = disk_content(w.disk, SEGMENT_1), second = disk_content(w.disk, SEGMENT_2);
+        struct buffer mixed = { 0 };
+        buffer_bytes(&mixed, bytes_of(second.ptr, whole ? second.len : SEGMENT_HEAD_BYTES));
+        if (!whole) buffer_bytes(&mixed, bytes_of(first.ptr + mixed.len, first.len - mixed.len));
+        disk_put(w.disk, SEGMENT_1, buffer_view(&mixed));
+        buffer_release(&mixed);
+        assert_ok(world_open(&w));
+        assert_false(w.was_strange);
+        assert_int_equal(w.holes, 1);
+        assert_int_equal(w.recovered, 20);
+        assert_int_equal(w.lost > 0, whole);
+        world_close(&w);
+        disk_free(w.disk);
+    }
+}
+
+/* The journal's id is in the spare too, and what is behind the first sector is found by it. */
+static void test_lost_head_of_the_only_segment_costs_its_sector(void **state)
+{
+    (void)state;
+    struct world w = { .disk = world_disk(1, 8) };
+    assert_false(disk_has(w.disk, SEGMENT_2));
+    disk_zero_sector(w.disk, SEGMENT_1, 0);
+    for (int round = 0; round < 2; round++) {
+        assert_ok(world_open(&w));
+        assert_int_equal(w.recovered, 8);
+        assert_in_range(w.lost, 1, 5);
+        world_close(&w);
+        disk_kill(w.disk);
+    }
+    disk_free(w.disk);
+}
+
+/* One block was synced in the last segment, and nothing behind it says so. */
+static void test_damaged_head_of_the_last_segment_costs_no_block(void **state)
+{
+    (void)state;
+    struct world w = { .disk = world_disk(1, 5) };
+    uint64_t segment;
+    assert_ok(world_open(&w));
+    assert_ok(journal_rotate(w.journal, &segment));
+    assert_int_equal(segment, 3);
+    assert_ok(world_run(&w, 1, 1));
+    world_close(&w);
+    disk_flip_bit(w.disk, SEGMENT_3, 20, 3);
+    disk_restart(w.disk);
+    assert_ok(world_open(&w));
+    assert_int_equal(w.recovered, 6);
+    assert_int_equal(w.report.holes, 1);
+    world_close(&w);
+    disk_free(w.disk);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_segment_at_the_place_of_another_is_damage),
+        cmocka_unit_test(test_lost_head_of_the_only_segment_costs_its_sector),
+        cmocka_unit_test(test_damaged_head_of_the_last_segment_costs_no_block),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "test/unit/keyspace/keyspace_cluster.h"
+
+void cluster_start(struct node *n, uint32_t index, int64_t skew_us)
+{
+    *n = (struct node){ .index = index, .skew_us = skew_us };
+    assert_ok(replicas_new(&n->replicas));
+    for (uint32_t i = 1; i <= NODES_MAX; i++) {
+        uint32_t replica;
+        assert_ok(replicas_intern(n->replicas, &(struct id128){ { (uint8_t)i } }, &replica));
+        assert_int_equal(replica, i);
+    }
+    assert_ok(keyspace_new(&(struct keyspace_options){ .shards = 1, .replicas = n->replicas }, &n->keyspace));
+    keyspace_set_own(n->keyspace, index + 1);
+}
+
+uint64_t cluster_wake(const struct cluster *c, const struct node *n)
+{
+    const uint64_t clock_us = c->now_us + (uint64_t)n->skew_us;
+    keyspace_set_clock(n->keyspace, clock_us);
+    while (keyspace_end_due(n->keyspace, 10)) continue;
+    return clock_us / 1000;
+}
+
+static uint64_t known_seq(const struct cluster *c, const struct node *n, uint32_t of)
+{
+    const uint32_t count = n->index == of ? n->published_count : n->heard[of];
+    return count > 0 ? c->nodes[of].published[count - 1]->to : 0;
+}
+
+void cluster_publish(struct node *n)
+{
+    if (n->flying == 0) return;
+    struct flight f = n->flights[0];
+    memmove(n->flights, n->flights + 1, --n->flying * sizeof f);
+    keyspace_publish(n->keyspace, &f.batch);
+    replicas_raise_known(n->replicas, n->index + 1, f.block->to, 5);
+    replicas_raise_durable(n->replicas, n->index + 1, f.block->to);
+    batch_release(&f.batch);
+    n->published[n->published_count++] = f.block;
+}
+
+void cluster_take(const struct cluster *c, struct node *n, uint32_t step)
+{
+    struct block *block = calloc(1, sizeof *block);
+    struct block_writer writer;
+    const struct block_head head = {
+        .kind = BLOCK_DELTA, .replica = *replicas_id(n->replicas, n->index + 1), .nonce = 5, .from = n->seq
+    };
+    if (n->flying == FLIGHTS_MAX) cluster_publish(n);
+    assert_true(block && n->published_count + FLIGHTS_MAX < BLOCKS_MAX);
+    struct flight *f = &n->flights[n->flying++];
+    *f = (struct flight){ .block = block };
+    block->step = step;
+    block->at_ms = cluster_wake(c, n);
+    for (uint32_t i = 0; i < c->count; i++) block->seen[i] = known_seq(c, n, i);
+    block_begin(&writer, &block->bytes, &head);
+    n->commit++;
+    mem_fail_at(n->fails);
+    enum err err;
+    while ((err = keyspace_take(n->keyspace, n->commit, n->seq + 1, &f->batch, &writer)) == ERR_NOMEM) continue;
+    mem_fail_at(0);
+    assert_ok(err);
+    n->seq = block->to = n->seq + f->batch.count;
+    block_end(&writer, n->seq);
+    assert_ok(buffer_end(&block->bytes));
+}
+
+void cluster_publish_all(struct node *n)
+{
+    while (n->flying > 0) cluster_publish(n);
+}
+
+void cluster_release(struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        struct node *n = &c->nodes[i];
+        cluster_publish_all(n);
+        for (uint32_t b = 0; b < n->published_count; b++) {
+            buffer_release(&n->published[b]->bytes);
+            free(n->published[b]);
+        }
+        keyspace_free(n->keyspace);
+        replicas_free(n->replicas);
+    }
+}
+
+static void hear_block(struct node *n, uint32_t from, const struct block *block)
+{
+    struct block_reader r;
+    struct bytes found;
+    struct entry entry;
+    cell_ref cell;
+    assert_ok(block_open(&r, buffer_view(&block->bytes)));
+    while (block_next(&r, n->replicas, &found, &entry) == ERR_OK) {
+        const bool moves = entry.extras && (entry.extras->due.set.time > 0 || entry.extras->assigned.stamp.time > 0);
+        const uint64_t hash = keyspace_hash(n->keyspace, found);
+        enum err err;
+        mem_fail_at(n->fails);
+        while ((err = keyspace_join(n->keyspace, from + 1, hash, found, &entry, &cell)) == ERR_NOMEM) continue;
+        assert_ok(err);
+        mem_fail_at(n->fails);
+        while (moves && (err = keyspace_follow(n->keyspace, cell)) == ERR_NOMEM) continue;
+        mem_fail_at(0);
+        assert_ok(err);
+    }
+}
+
+void cluster_hear(struct node *n, const struct node *from, uint32_t step)
+{
+    uint32_t *heard = &n->heard[from->index];
+    while (*heard < from->published_count && from->published[*heard]->step <= step)
+        hear_block(n, from->index, from->published[(*heard)++]);
+}
+
+void cluster_ask(const struct cluster *c, struct node *n, const struct node *other)
+{
+    n->told[other->index] = other->published_count;
+    for (uint32_t i = 0; i < c->count; i++) n->says[other->index][i] = known_seq(c, other, i);
+}
+
+void cluster_tidy(const struct cluster *c, struct node *n)
+{
+    uint64_t stable[NODES_MAX + 1] = { 0 };
+    struct tidying t = { .spread = { .stable = stable,
+                                     .count = NODES_MAX + 1,
+                                     .settled = known_seq(c, n, n->index),
+                                     .past_ms = UINT64_MAX },
+                         .round = ++n->rounds,
+                         .may_drop = true };
+    for (uint32_t i = 0; i < c->count; i++) stable[i + 1] = known_seq(c, n, i);
+    for (uint32_t other = 0; other < c->count; other++) {
+        if (other == n->index) continue;
+        for (uint32_t i = 0; i < c->count; i++) {
+            if (n->says[other][i] < stable[i + 1]) stable[i + 1] = n->says[other][i];
+        }
+        const uint32_t count = n->told[other] < n->heard[other] ? n->told[other] : n->heard[other];
+        const struct block nothing = { 0 }, *last = count > 0 ? c->nodes[other].published[count - 1] : &nothing;
+        if (last->seen[n->index] < t.spread.settled) t.spread.settled = last->seen[n->index];
+        if (last->at_ms < t.spread.past_ms) t.spread.past_ms = last->at_ms;
+    }
+    enum err err;
+    mem_fail_at(n->fails);
+    do {
+        t.cells_max = 10;
+        err = keyspace_tidy(n->keyspace, &t);
+    } while (err == ERR_NOMEM || (err == ERR_OK && t.more));
+    mem_fail_at(0);
+    assert_ok(err);
+}

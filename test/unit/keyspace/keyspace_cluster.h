@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Some nodes that are no more than a keyspace each: they commit, hear each other's blocks as late as a test likes, and
+ * tidy up by what they know of each other. */
+#ifndef QUIPU_TEST_UNIT_KEYSPACE_CLUSTER_H
+#define QUIPU_TEST_UNIT_KEYSPACE_CLUSTER_H
+
+#include "test/unit/testing.h"
+
+#include "base/random.h"
+#include "crdt/replicas.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/merge/keyspace_tidy.h"
+
+#define NODES_MAX 4u
+#define BLOCKS_MAX 256u
+#define FLIGHTS_MAX 3u
+
+struct block {
+    struct buffer bytes;
+    uint32_t step;
+    uint64_t to, at_ms;       /* the last seq, and when it began */
+    uint64_t seen[NODES_MAX]; /* how far its writer knew the others then */
+};
+
+struct flight {
+    struct batch batch;
+    struct block *block;
+};
+
+struct node {
+    uint32_t index;
+    int64_t skew_us;
+    struct replicas *replicas;
+    struct keyspace *keyspace;
+    uint64_t commit, seq, rounds;
+    uint64_t fails;                     /* so many requests on memory runs out, once in each call; 0: never */
+    struct flight flights[FLIGHTS_MAX]; /* commits on their way to the disk */
+    uint32_t flying;
+    struct block *published[BLOCKS_MAX];
+    uint32_t published_count;
+    uint32_t heard[NODES_MAX];           /* blocks of each node */
+    uint32_t told[NODES_MAX];            /* blocks that each node had published when it was asked last, */
+    uint64_t says[NODES_MAX][NODES_MAX]; /* ... and how far it knew each other */
+};
+
+struct cluster {
+    struct node nodes[NODES_MAX];
+    uint32_t count;
+    uint64_t now_us;
+};
+
+/* All know each other, node i as replica i + 1. */
+void cluster_start(struct node *n, uint32_t index, int64_t skew_us);
+void cluster_release(struct cluster *c);
+/* Returns what its clock shows. */
+uint64_t cluster_wake(const struct cluster *c, const struct node *n);
+/* A commit begins; the oldest one ends. */
+void cluster_take(const struct cluster *c, struct node *n, uint32_t step);
+void cluster_publish(struct node *n);
+void cluster_publish_all(struct node *n);
+/* All that was published up to that step. */
+void cluster_hear(struct node *n, const struct node *from, uint32_t step);
+/* What the other has heard of all; cluster_tidy goes by that. */
+void cluster_ask(const struct cluster *c, struct node *n, const struct node *other);
+void cluster_tidy(const struct cluster *c, struct node *n);
+
+#endif

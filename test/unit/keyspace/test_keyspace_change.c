@@ -1,0 +1,759 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a change does and answers on one node. */
+#include "test/unit/keyspace/keyspace_fixture.h"
+
+#include "keyspace/keyspace_change.h"
+
+#include <stdio.h>
+
+#define SET(n) ((struct change){ .kind = CHANGE_SET, .amount = (n), .life = LIFE_FOREVER })
+#define DELETE ((struct change){ .kind = CHANGE_DELETE })
+#define DRAIN ((struct change){ .kind = CHANGE_DRAIN })
+#define EXPIRE_AT(ms) ((struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = (ms) })
+#define ADD(n) ((struct change){ .kind = CHANGE_ADD, .amount = (n), .lower = INT64_MIN, .upper = INT64_MAX })
+
+static enum err try_change(struct fixture *f, const char *name, const struct change *change,
+                           struct changed *ret_changed)
+{
+    struct bytes bytes = bytes_of_text(name);
+    return keyspace_change(f->keyspace, hash_of(f, bytes), bytes, change, ret_changed);
+}
+
+static struct extras *extras_new(struct extras what)
+{
+    struct extras *extras = malloc(sizeof *extras);
+    assert_non_null(extras);
+    *extras = what;
+    return extras;
+}
+
+static struct changed change(struct fixture *f, const char *name, struct change what)
+{
+    struct changed changed;
+    assert_ok(try_change(f, name, &what, &changed));
+    return changed;
+}
+
+static int setup(void **state)
+{
+    static struct fixture f;
+    assert_ok(fixture_new(4, &f));
+    *state = &f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    fixture_release(*state);
+    return 0;
+}
+
+static void assert_change(struct changed changed, bool done, int64_t before, int64_t after, bool exists)
+{
+    assert_int_equal(changed.done, done);
+    assert_int_equal(changed.before.value, before);
+    assert_int_equal(changed.after.value, after);
+    assert_int_equal(changed.after.exists, exists);
+}
+
+static void test_set_get_delete_and_the_name_is_usable_at_once(void **state)
+{
+    struct fixture *f = *state;
+    assert_change(change(f, "a", SET(5)), true, 0, 5, true);
+    assert_int_equal(get(f, "a").value, 5);
+    assert_int_equal(get(f, "a").commit, 1);
+    assert_int_equal(keyspace_count(f->keyspace), 1);
+    assert_int_equal(add(f, "a", 2).value, 7);
+    assert_change(change(f, "a", SET(0)), true, 7, 0, true);
+    assert_change(change(f, "a", DELETE), true, 0, 0, false);
+    assert_change(change(f, "a", DELETE), false, 0, 0, false);
+    assert_change(change(f, "never", DELETE), false, 0, 0, false);
+    assert_int_equal(keyspace_count(f->keyspace), 0);
+    assert_int_equal(add(f, "a", 3).value, 3);
+    commit_all(f);
+    assert_int_equal(get(f, "a").value, 3);
+    assert_int_equal(get(f, "a").commit, 0);
+}
+
+static void test_a_reset_clears_what_was_seen_and_leaves_what_comes_later(void **state)
+{
+    struct fixture *f = *state;
+    join(f, 2, "a", 4, 40);
+    add(f, "a", 1);
+    assert_change(change(f, "a", SET(100)), true, 41, 100, true);
+    join(f, 2, "a", 5, 43);
+    assert_int_equal(get(f, "a").value, 103);
+    join(f, 3, "a", 1, 7);
+    assert_int_equal(get(f, "a").value, 110);
+    commit_all(f);
+    assert_change(change(f, "a", DELETE), true, 110, 0, false);
+    join(f, 3, "a", 2, 8);
+    assert_int_equal(get(f, "a").value, 1);
+}
+
+static void test_a_drain_takes_the_own_increments_alone(void **state)
+{
+    struct fixture *f = *state;
+    join(f, 2, "a", 4, 40);
+    add(f, "a", 2);
+    struct changed changed = change(f, "a", DRAIN);
+    assert_change(changed, true, 42, 40, true);
+    assert_int_equal(changed.applied, 2);
+    commit_all(f);
+    add(f, "a", 3);
+    changed = change(f, "a", DRAIN);
+    assert_int_equal(changed.applied, 3);
+    assert_change(changed, true, 43, 40, true);
+    add(f, "b", 1);
+    assert_change(change(f, "b", DRAIN), true, 1, 0, false);
+    assert_change(change(f, "b", DRAIN), false, 0, 0, false);
+}
+
+static void test_a_drain_that_finds_nothing_writes_nothing(void **state)
+{
+    struct fixture *f = *state;
+    join(f, 2, "theirs", 4, 40);
+    add(f, "ours", 2);
+    change(f, "ours", DRAIN);
+    join(f, 2, "ours", 4, 40);
+    commit_all(f);
+    const uint64_t bytes = keyspace_bytes(f->keyspace);
+    assert_change(change(f, "theirs", DRAIN), false, 40, 40, true);
+    assert_change(change(f, "ours", DRAIN), false, 40, 40, true);
+    assert_false(keyspace_is_dirty(f->keyspace));
+    assert_int_equal(keyspace_bytes(f->keyspace), bytes);
+}
+
+static void test_bounds_refuse_or_saturate(void **state)
+{
+    struct fixture *f = *state;
+    struct change limit = ADD(7);
+    limit.upper = 10;
+    struct changed changed = change(f, "a", limit);
+    assert_change(changed, true, 0, 7, true);
+    assert_int_equal(changed.applied, 7);
+    changed = change(f, "a", limit);
+    assert_change(changed, false, 7, 7, true);
+    assert_int_equal(changed.applied, 0);
+    limit.saturate = true;
+    changed = change(f, "a", limit);
+    assert_change(changed, true, 7, 10, true);
+    assert_int_equal(changed.applied, 3);
+    changed = change(f, "a", limit);
+    assert_change(changed, true, 10, 10, true);
+    assert_int_equal(changed.applied, 0);
+
+    change(f, "low", SET(INT64_MIN));
+    struct change up = ADD(1);
+    up.lower = up.upper = INT64_MAX;
+    up.saturate = true;
+    struct changed none;
+    assert_err(try_change(f, "low", &up, &none), ERR_RANGE);
+    assert_int_equal(get(f, "low").value, INT64_MIN);
+}
+
+static void test_conditions_are_judged_before_anything_changes(void **state)
+{
+    struct fixture *f = *state;
+    struct change only_new = SET(1), only_old = SET(2);
+    only_new.conditions = IF_ABSENT;
+    only_old.conditions = IF_PRESENT;
+    assert_change(change(f, "a", only_old), false, 0, 0, false);
+    assert_change(change(f, "a", only_new), true, 0, 1, true);
+    assert_change(change(f, "a", only_new), false, 1, 1, true);
+    assert_change(change(f, "a", only_old), true, 1, 2, true);
+    assert_change(change(f, "a", (struct change){ .kind = CHANGE_NOTHING }), true, 2, 2, true);
+}
+
+static void test_refused_writes_change_nothing_and_reads_go_on(void **state)
+{
+    struct fixture *f = *state;
+    add(f, "a", 1);
+    keyspace_refuse_writes(f->keyspace, ERR_FULL);
+    struct changed changed;
+    assert_err(try_change(f, "a", &SET(5), &changed), ERR_FULL);
+    assert_err(try_change(f, "a", &DELETE, &changed), ERR_FULL);
+    assert_int_equal(change(f, "a", (struct change){ .kind = CHANGE_NOTHING }).after.value, 1);
+    assert_err(try_change(f, "", &SET(5), &changed), ERR_INVALID);
+}
+
+static struct change set_until(int64_t amount, uint64_t at_ms)
+{
+    return (struct change){ .kind = CHANGE_SET, .amount = amount, .life = LIFE_ENDS, .at_ms = at_ms };
+}
+
+static void test_a_counter_ends_and_is_not_counted_though_nobody_reads_it(void **state)
+{
+    struct fixture *f = *state;
+    keyspace_set_clock(f->keyspace, 1000000);
+    assert_int_equal(change(f, "a", set_until(5, 2000)).after.expires_ms, 2000);
+    change(f, "b", set_until(6, 3000));
+    assert_int_equal(add(f, "a", 1).expires_ms, 2000);
+    uint64_t ended;
+    assert_int_equal(keyspace_count(f->keyspace), 2);
+    assert_int_equal(keyspace_count_mortal(f->keyspace, &ended), 2);
+    assert_int_equal(ended, 0);
+    keyspace_set_clock(f->keyspace, 2000000);
+    assert_false(keyspace_end_due(f->keyspace, 10));
+    assert_int_equal(keyspace_count(f->keyspace), 1);
+    assert_int_equal(keyspace_count_mortal(f->keyspace, &ended), 1);
+    assert_int_equal(ended, 1);
+    assert_false(get(f, "a").exists);
+    assert_int_equal(add(f, "a", 1).value, 1);
+    assert_int_equal(get(f, "a").expires_ms, 0);
+    assert_change(change(f, "b", set_until(7, 1000)), true, 6, 0, false);
+}
+
+/* As in Redis: a key that is gone has no time to live that the next one could inherit. */
+static void test_what_is_counted_after_a_drain_does_not_end_with_the_old_deadline(void **state)
+{
+    struct fixture *f = *state;
+    keyspace_set_clock(f->keyspace, 1000000);
+    add(f, "a", 1);
+    change(f, "a", EXPIRE_AT(2000));
+    assert_change(change(f, "a", DRAIN), true, 1, 0, false);
+    assert_int_equal(add(f, "a", 10).expires_ms, 0);
+    keyspace_set_clock(f->keyspace, 3000000);
+    assert_int_equal(get(f, "a").value, 10);
+}
+
+static void test_a_deadline_without_a_counter_ends_nothing(void **state)
+{
+    struct fixture *f = *state;
+    const struct extras theirs = { .self_base = { 1, 0 }, .due = { { 900000, 2 }, 2000 } }; /* EXPIRE beside a DEL */
+    const char *const names[] = { "a", "b", "c" };
+    keyspace_set_clock(f->keyspace, 1000000);
+    for (uint32_t i = 0; i < 3; i++) assert_ok(try_join(f, 2, names[i], i + 1, 0, extras_new(theirs)));
+    assert_false(get(f, "a").exists);
+    assert_int_equal(add(f, "a", 10).expires_ms, 0);
+    assert_int_equal(change(f, "b", ADD(10)).after.expires_ms, 0);
+    struct flush flush = { 0 };
+    while (!flush.has_ended) assert_ok(keyspace_flush(f->keyspace, &flush, 4));
+    assert_true(keyspace_is_dirty(f->keyspace));
+    keyspace_set_clock(f->keyspace, 3000000);
+    assert_int_equal(add(f, "a", 10).value, 10);
+}
+
+/* It is to end then, also with what is counted now, and does. */
+static void assert_ends(struct fixture *f, const char *name, uint64_t at_ms)
+{
+    assert_int_equal(get(f, name).expires_ms, at_ms);
+    assert_int_equal(add(f, name, 10).expires_ms, at_ms);
+    keyspace_set_clock(f->keyspace, at_ms * 1000);
+    assert_false(get(f, name).exists);
+}
+
+/* Another node had set a sooner one, which has ended when this one hears of it. */
+static void test_what_is_counted_ends_with_the_deadline_that_is_shown(void **state)
+{
+    struct fixture *f = *state;
+    const struct extras theirs = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, 2000 } };
+    keyspace_set_clock(f->keyspace, 1000000);
+    add(f, "a", 1);
+    change(f, "a", EXPIRE_AT(9000));
+    commit_all(f);
+    keyspace_set_clock(f->keyspace, 3000000);
+    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
+    assert_ends(f, "a", 9000);
+}
+
+/* The counter was drained here, and begins anew without a deadline. Nobody asked for a reset of what others do. */
+static void test_what_begins_after_a_drain_takes_nothing_from_others(void **state)
+{
+    struct fixture *f = *state;
+    const struct extras set = { .self_base = { 1, 0 }, .assigned = { { 2000000, 2 }, true, 100 } };
+    const struct extras window = { .add_seq = 2, .due = { { 900000, 2 }, 9000 } };
+    keyspace_set_clock(f->keyspace, 1000000);
+    for (const char *name = "a"; name; name = *name == 'a' ? "b" : NULL) {
+        add(f, name, 1);
+        change(f, name, EXPIRE_AT(8000));
+        assert_change(change(f, name, DRAIN), true, 1, 0, false);
+    }
+    keyspace_set_clock(f->keyspace, 2001000);
+    assert_int_equal(add(f, "a", 10).expires_ms, 0);
+    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(set))); /* a millisecond before */
+    assert_int_equal(get(f, "a").value, 110);
+    assert_ok(try_join(f, 2, "b", 2, 5, extras_new(window)));
+    assert_int_equal(get(f, "b").value, 5);
+    assert_int_equal(get(f, "b").expires_ms, 8000);
+    keyspace_set_clock(f->keyspace, 9000000);
+    assert_int_equal(get(f, "a").value, 110);
+    assert_false(get(f, "b").exists);
+}
+
+/* Who deletes a rate limit while others count against it must not lock them out. */
+static void test_a_delete_takes_no_deadline_from_what_it_had_not_seen(void **state)
+{
+    struct fixture *f = *state;
+    const struct extras window = { .add_seq = 1, .due = { { 1999000, 2 }, 9000 } };
+    keyspace_set_clock(f->keyspace, 1000000);
+    add(f, "a", 7);
+    keyspace_set_clock(f->keyspace, 2000000);
+    assert_change(change(f, "a", DELETE), true, 7, 0, false);
+    assert_ok(try_join(f, 2, "a", 1, 1, extras_new(window)));
+    assert_ends(f, "a", 9000);
+}
+
+/* Known, and in docs/GUARANTEES.md: an entry has no room for a window that may not have ended. */
+static void test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard(void **state)
+{
+    struct fixture *f = *state;
+    struct extras theirs = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, DEADLINE_NEVER } }; /* PERSIST */
+    keyspace_set_clock(f->keyspace, 1000000);
+    add(f, "a", 100);
+    change(f, "a", EXPIRE_AT(2000));
+    add(f, "b", 100);
+    change(f, "b", EXPIRE_AT(2000));
+    keyspace_set_clock(f->keyspace, 3000000);
+    add(f, "a", 1000);
+    commit_all(f);
+    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
+    assert_ok(try_join(f, 2, "b", 2, 0, extras_new(theirs)));
+    assert_int_equal(get(f, "a").value, 1000);
+    assert_int_equal(get(f, "b").value, 100); /* nothing was counted here since */
+}
+
+/* s26. The node has just started, and nobody has told it the time. Its own deadline has passed, but was moved before.
+ * A third node never heard of that, and has opened the next window. */
+static void test_who_doubts_the_time_counts_under_no_deadline_that_has_passed(void **state)
+{
+    struct fixture *f = *state;
+    struct extras moved = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, 9000 } };
+    struct extras next = { .self_base = { 1, 0 }, .due = { { 2500000, 3 }, 20000 } };
+    keyspace_set_clock(f->keyspace, 1000000);
+    add(f, "a", 100);
+    change(f, "a", EXPIRE_AT(2000));
+    commit_all(f);
+    keyspace_correct_clock(f->keyspace, 0, 3600000, 0);
+    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(moved)));
+    keyspace_set_clock(f->keyspace, 3000000);
+    assert_int_equal(add(f, "a", 5).value, 105);
+    commit_all(f);
+    assert_ok(try_join(f, 3, "a", 1, 0, extras_new(next)));
+    assert_int_equal(get(f, "a").value, 105);
+}
+
+/* s32. While the hybrid clock is ahead of the wall's it only counts on, so two histories of one replica come to the
+ * same stamp. One of them is replica 3 by now. It must not matter which is heard of first. */
+static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(void **state)
+{
+    struct fixture *f = *state;
+    static const char *const names[] = { "a", "b" };
+    const struct stamp stamp = { 1500000, 2 };
+    keyspace_set_clock(f->keyspace, 1000000);
+    for (uint32_t i = 0; i < 4; i++) {
+        const uint32_t name = i / 2, replica = 2 + (i + name) % 2;
+        const struct extras theirs = { .self_base = { 1, 0 },
+                                       .assigned = { stamp, true, 10 * replica },
+                                       .due = { stamp, 3000 * replica } };
+        assert_ok(try_join(f, replica, names[name], 1 + name, 0, extras_new(theirs)));
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        assert_int_equal(get(f, names[i]).value, 30);
+        assert_int_equal(get(f, names[i]).expires_ms, 9000);
+    }
+}
+
+/* A clock is set back: the counter has a time to come again, for which there must be room. */
+static void test_a_window_that_begins_again_finds_room_among_any_number_of_others(void **state)
+{
+    struct fixture *f = *state;
+    char name[16];
+    keyspace_set_clock(f->keyspace, 1000000);
+    change(f, "a", set_until(5, 2000));
+    for (uint32_t i = 0; i < 100; i++) {
+        keyspace_set_clock(f->keyspace, 70000000);
+        while (keyspace_end_due(f->keyspace, 10)) continue;
+        snprintf(name, sizeof name, "other %u", i);
+        change(f, name, set_until(1, 90000));
+        keyspace_set_clock(f->keyspace, 1000000);
+        assert_int_equal(add(f, "a", 1).value, 6 + i);
+    }
+}
+
+/* A clock is set back: what had ended is there again, and is read before anybody changes it. */
+static void test_windows_that_begin_again_all_find_room_when_they_are_read(void **state)
+{
+    struct fixture *f = *state;
+    char name[16];
+    keyspace_set_clock(f->keyspace, 1000000);
+    for (uint32_t i = 0; i < 64; i++) {
+        snprintf(name, sizeof name, "old %u", i);
+        change(f, name, set_until(5, 2000));
+    }
+    keyspace_set_clock(f->keyspace, 70000000);
+    while (keyspace_end_due(f->keyspace, 10)) continue;
+    for (uint32_t i = 0; i < 64; i++) {
+        snprintf(name, sizeof name, "new %u", i);
+        change(f, name, set_until(1, 90000));
+    }
+    keyspace_set_clock(f->keyspace, 1000000);
+    for (uint32_t i = 0; i < 64; i++) {
+        snprintf(name, sizeof name, "old %u", i);
+        assert_int_equal(get(f, name).value, 5);
+    }
+}
+
+/* A peer set the value while its clock was a year ahead. It has been right again for long when that peer extends a
+ * window, and has not seen the last increment. */
+static void test_a_window_can_be_extended_after_a_clock_was_ahead(void **state)
+{
+    struct fixture *f = *state;
+    const uint64_t year_us = 31536000000000;
+    struct extras theirs = { .self_base = { 1, 0 }, .assigned = { { year_us, 2 }, true, 0 } };
+    struct change hit = ADD(5);
+    struct follow follow = { .has_ended = false };
+    hit.life = LIFE_ENDS;
+    hit.at_ms = 1060000;
+    keyspace_set_clock(f->keyspace, 1000000000);
+    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
+    change(f, "a", hit);
+    commit_all(f);
+    struct replica_base *seen = calloc(1, sizeof *seen);
+    assert_non_null(seen);
+    *seen = (struct replica_base){ .replica = OWN, .base = { f->seq, 5 } };
+    assert_int_equal(add(f, "a", 3).value, 8);
+    commit_all(f);
+    theirs.due = (struct deadline){ { year_us + 1000000, 2 }, 1120000 };
+    theirs.later = (struct base_list){ .items = seen, .count = 1 };
+    keyspace_set_clock(f->keyspace, 1011000000);
+    assert_ok(try_join(f, 2, "a", 2, 0, extras_new(theirs)));
+    assert_int_equal(get(f, "a").value, 8);
+    while (!follow.has_ended) assert_ok(keyspace_follow_all(f->keyspace, &follow, 10));
+    keyspace_set_clock(f->keyspace, 1061000000);
+    assert_int_equal(get(f, "a").value, 8);
+    keyspace_set_clock(f->keyspace, 1120000000);
+    assert_false(get(f, "a").exists);
+}
+
+/* The same, of PERSIST. */
+static void test_a_window_can_be_made_to_last_after_a_clock_was_ahead(void **state)
+{
+    struct fixture *f = *state;
+    const uint64_t year_us = 31536000000000;
+    struct extras theirs = { .self_base = { 1, 0 }, .assigned = { { year_us, 2 }, true, 0 } };
+    struct change hit = ADD(5);
+    struct follow follow = { .has_ended = false };
+    hit.life = LIFE_ENDS;
+    hit.at_ms = 1060000;
+    keyspace_set_clock(f->keyspace, 1000000000);
+    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
+    change(f, "a", hit);
+    commit_all(f);
+    struct replica_base *seen = calloc(1, sizeof *seen);
+    assert_non_null(seen);
+    *seen = (struct replica_base){ .replica = OWN, .base = { f->seq, 5 } };
+    assert_int_equal(add(f, "a", 3).value, 8);
+    commit_all(f);
+    theirs.due = (struct deadline){ { year_us + 1000000, 2 }, DEADLINE_NEVER };
+    theirs.later = (struct base_list){ .items = seen, .count = 1 };
+    keyspace_set_clock(f->keyspace, 1011000000);
+    assert_ok(try_join(f, 2, "a", 2, 0, extras_new(theirs)));
+    assert_int_equal(get(f, "a").value, 8);
+    while (!follow.has_ended) assert_ok(keyspace_follow_all(f->keyspace, &follow, 10));
+    keyspace_set_clock(f->keyspace, 1061000000);
+    assert_int_equal(get(f, "a").value, 8);
+}
+
+/* Nothing of the counter is to end any more, so it is on no list of those that will. If its share stayed under the
+ * deadline that a peer took away, the next one that is set would find it over. */
+static void test_what_a_peer_made_to_last_is_followed_as_well(void **state)
+{
+    struct fixture *f = *state;
+    struct follow follow = { .has_ended = false };
+    uint32_t calls = 0;
+    keyspace_set_clock(f->keyspace, 1000000);
+    change(f, "a", set_until(5, 2000));
+    add(f, "a", 1);
+    commit_all(f);
+    struct extras *persist = calloc(1, sizeof *persist);
+    assert_non_null(persist);
+    persist->due = (struct deadline){ { 1500000, 2 }, DEADLINE_NEVER };
+    assert_ok(try_join(f, 2, "a", 1, 0, persist));
+    assert_int_equal(get(f, "a").expires_ms, 0);
+    assert_false(keyspace_is_dirty(f->keyspace));
+    for (; !follow.has_ended; calls++) assert_ok(keyspace_follow_all(f->keyspace, &follow, 1));
+    assert_int_equal(calls, 4); /* shards */
+    assert_true(keyspace_is_dirty(f->keyspace));
+}
+
+/* A deadline of its own has passed, and a peer has changed the counter since. What is counted then says at once which
+ * deadline it is under: after a restart, when all counters are looked at, it must not be written again. */
+static void test_what_is_counted_after_the_end_is_written_once(void **state)
+{
+    struct fixture *f = *state;
+    struct follow follow = { .has_ended = false };
+    const struct stamp later = { 2500000, 2 };
+    const struct extras theirs[] = { { .self_base = { 1, 0 }, .assigned = { later, true, 100 } },
+                                     { .self_base = { 2, 0 }, .assigned = { later, false, 0 } },
+                                     { .self_base = { 3, 0 }, .due = { later, DEADLINE_NEVER } },
+                                     { .self_base = { 4, 0 }, .due = { later, 9000 } } };
+    const char *const names[] = { "a", "b", "c", "d" };
+    keyspace_set_clock(f->keyspace, 1000000);
+    for (uint32_t i = 0; i < 4; i++) change(f, names[i], set_until(5, 2000));
+    commit_all(f);
+    keyspace_set_clock(f->keyspace, 3000000);
+    for (uint32_t i = 0; i < 4; i++) {
+        assert_ok(try_join(f, 2, names[i], i + 1, 0, extras_new(theirs[i])));
+        assert_int_equal(add(f, names[i], 10).value, i == 0 ? 110 : 10);
+    }
+    commit_all(f);
+    while (!follow.has_ended) assert_ok(keyspace_follow_all(f->keyspace, &follow, 10));
+    assert_false(keyspace_is_dirty(f->keyspace));
+}
+
+/* What a read had found to be over was there again for the increment, which went over the bound. */
+static void test_a_change_after_the_clock_was_set_back_is_judged_by_one_time(void **state)
+{
+    struct fixture *f = *state;
+    struct change hit = ADD(3);
+    hit.upper = 6;
+    keyspace_set_clock(f->keyspace, 1000000);
+    change(f, "a", set_until(5, 2000));
+    keyspace_set_clock(f->keyspace, 70000000);
+    assert_false(get(f, "a").exists);
+    keyspace_set_clock(f->keyspace, 1000000);
+    assert_change(change(f, "a", hit), false, 5, 5, true);
+}
+
+static void test_a_thread_that_tells_the_time_late_brings_nothing_back(void **state)
+{
+    struct fixture *f = *state;
+    keyspace_set_clock(f->keyspace, 1000000);
+    change(f, "a", set_until(5, 2000));
+    keyspace_set_clock(f->keyspace, 2000000);
+    assert_false(get(f, "a").exists);
+    keyspace_set_clock(f->keyspace, 1999999);
+    assert_int_equal(add(f, "a", 1).value, 1);
+}
+
+static void test_conditions_on_deadlines_are_those_of_redis(void **state)
+{
+    struct fixture *f = *state;
+    struct change life = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 100 };
+    assert_false(change(f, "a", life).done);
+    add(f, "a", 1);
+    life.conditions = IF_ENDS_LATER; /* than never */
+    assert_false(change(f, "a", life).done);
+    life.conditions = IF_ENDS_SOONER;
+    assert_true(change(f, "a", life).done);
+    life.conditions = IF_IMMORTAL;
+    assert_false(change(f, "a", life).done);
+    life.conditions = IF_MORTAL;
+    life.at_ms = 200;
+    assert_int_equal(change(f, "a", life).after.expires_ms, 200);
+    const struct change persist = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER };
+    assert_true(change(f, "a", persist).done);
+    assert_false(change(f, "a", persist).done);
+    keyspace_refuse_deadlines(f->keyspace, true);
+    struct changed changed;
+    life.conditions = 0;
+    assert_err(try_change(f, "a", &life, &changed), ERR_SKEWED);
+    assert_int_equal(get(f, "a").expires_ms, 0);
+}
+
+/* INCREX ratelimit BYINT 1 UBOUND 2 EX 1 ENX */
+static void test_a_limit_ends_with_its_window_and_not_later(void **state)
+{
+    struct fixture *f = *state;
+    struct change hit = ADD(1);
+    hit.upper = 2;
+    hit.life = LIFE_ENDS;
+    hit.life_conditions = IF_IMMORTAL;
+    for (uint64_t ms = 1; ms <= 5; ms++) {
+        keyspace_set_clock(f->keyspace, ms * 1000);
+        hit.at_ms = ms + 1000;
+        const struct changed changed = change(f, "a", hit);
+        assert_int_equal(changed.done, ms <= 2);
+        assert_int_equal(changed.after.expires_ms, 1001);
+    }
+    keyspace_set_clock(f->keyspace, 1001000);
+    hit.at_ms = 2001;
+    assert_change(change(f, "a", hit), true, 0, 1, true);
+    assert_int_equal(get(f, "a").expires_ms, 2001);
+}
+
+static void test_several_are_set_together_or_not_at_all(void **state)
+{
+    struct fixture *f = *state;
+    const struct named_amount items[] = { { bytes_of_text("a"), 1 },
+                                          { bytes_of_text("b"), 2 },
+                                          { bytes_of_text("a"), 3 } };
+    bool done = false;
+    uint64_t commit = 0;
+    assert_ok(keyspace_set_all(f->keyspace, items, 3, true, &done, &commit));
+    assert_true(done && commit == 1);
+    assert_int_equal(get(f, "a").value, 3);
+    change(f, "a", DELETE);
+    assert_ok(keyspace_set_all(f->keyspace, items, 3, true, &done, &commit));
+    assert_false(done || get(f, "a").exists);
+    assert_ok(keyspace_set_all(f->keyspace, items, 3, false, &done, &commit));
+    assert_true(done && get(f, "a").value == 3 && get(f, "b").value == 2);
+}
+
+/* With half of the names made there would be no room for anybody's, though nothing was set. */
+static void test_several_that_are_too_many_for_the_limit_take_no_memory(void **state)
+{
+    enum { COUNT = 10000 };
+    static char names[COUNT][32];
+    static struct named_amount items[COUNT];
+    struct fixture *f = *state;
+    bool done = false;
+    uint64_t commit = 0;
+    for (uint32_t i = 0; i < COUNT; i++) {
+        snprintf(names[i], sizeof names[i], "one of very many names %u", i);
+        items[i] = (struct named_amount){ bytes_of_text(names[i]), 1 };
+    }
+    const uint64_t before = keyspace_bytes(f->keyspace);
+    keyspace_limit_bytes(f->keyspace, before + (1u << 20));
+    assert_err(keyspace_set_all(f->keyspace, items, COUNT, true, &done, &commit), ERR_NOMEM);
+    assert_false(done);
+    assert_err(keyspace_set_all(f->keyspace, items, COUNT, false, &done, &commit), ERR_NOMEM);
+    assert_false(done);
+    assert_int_equal(keyspace_bytes(f->keyspace), before);
+    assert_ok(keyspace_set_all(f->keyspace, items, COUNT / 10, true, &done, &commit));
+    assert_true(done);
+    assert_int_equal(keyspace_count(f->keyspace), COUNT / 10);
+}
+
+static void test_flush_deletes_all_that_was_there(void **state)
+{
+    struct fixture *f = *state;
+    char name[2] = "a";
+    for (; name[0] <= 'z'; name[0]++) add(f, name, 1);
+    struct flush flush = { 0 };
+    uint32_t calls = 0;
+    for (; !flush.has_ended; calls++) assert_ok(keyspace_flush(f->keyspace, &flush, 4));
+    assert_true(calls > 5 && flush.commit == 1);
+    assert_int_equal(keyspace_count(f->keyspace), 0);
+    assert_int_equal(add(f, "a", 1).value, 1);
+}
+
+static void test_at_the_limit_of_memory_no_counter_begins_to_exist(void **state)
+{
+    struct fixture *f = *state;
+    const struct named_amount items[] = { { bytes_of_text("new"), 1 } };
+    const struct change bounded = { .kind = CHANGE_ADD, .amount = 1, .upper = 9, .lower = -9 };
+    const struct change set = { .kind = CHANGE_SET, .amount = 1 };
+    struct seen seen;
+    struct changed changed;
+    bool done = false;
+    uint64_t commit = 0;
+    add(f, "old", 1);
+    add(f, "gone", 1);
+    change(f, "gone", DELETE);
+    keyspace_limit_bytes(f->keyspace, keyspace_bytes(f->keyspace));
+    const char *const names[] = { "new", "gone" }; /* also one whose name is still known */
+    for (int i = 0; i < 2; i++) {
+        assert_err(try_add(f, names[i], 1, &seen), ERR_NOMEM);
+        assert_err(try_change(f, names[i], &bounded, &changed), ERR_NOMEM);
+        assert_err(try_change(f, names[i], &set, &changed), ERR_NOMEM);
+        assert_false(changed.done || get(f, names[i]).exists);
+    }
+    assert_err(keyspace_set_all(f->keyspace, items, 1, true, &done, &commit), ERR_NOMEM);
+    assert_int_equal(keyspace_count(f->keyspace), 1);
+    assert_int_equal(add(f, "old", 1).value, 2); /* what exists goes on, whatever that takes */
+    assert_true(change(f, "old", set).done);
+    assert_true(change(f, "old", (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 1 << 30 }).done);
+    join(f, 2, "theirs", 1, 5);
+    assert_int_equal(add(f, "theirs", 1).value, 6);
+    assert_true(change(f, "old", DELETE).done);
+    keyspace_limit_bytes(f->keyspace, 0);
+    assert_int_equal(add(f, "new", 1).value, 1);
+}
+
+static void test_the_limit_of_memory_is_met_closely(void **state)
+{
+    struct fixture *f = *state;
+    char name[64];
+    struct seen seen;
+    const uint64_t limit = keyspace_bytes(f->keyspace) + (1u << 20);
+    keyspace_limit_bytes(f->keyspace, limit);
+    uint32_t made = 0;
+    enum err err = ERR_OK;
+    for (; err == ERR_OK && made < 1u << 20; made++) {
+        snprintf(name, sizeof name, "a name that takes memory of its own, number %u", made);
+        err = try_add(f, name, 1, &seen);
+    }
+    assert_err(err, ERR_NOMEM);
+    assert_in_range(keyspace_bytes(f->keyspace), limit, limit + (64u << 10)); /* what grew last, and open records */
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+/* Two peers' shares together. */
+static void test_a_bound_holds_for_a_value_that_is_beyond_64_bits(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(fixture_new(1, &f));
+    join(&f, 2, "a", 1, INT64_MAX);
+    join(&f, 3, "a", 1, 10);
+    const struct change change = {
+        .kind = CHANGE_ADD, .amount = -1, .lower = INT64_MIN, .upper = 100, .saturate = true
+    };
+    struct changed changed;
+    const struct bytes name = bytes_of_text("a");
+    assert_ok(keyspace_change(f.keyspace, hash_of(&f, name), name, &change, &changed));
+    assert_int_equal(get(&f, "a").value, 100);
+    fixture_release(&f);
+}
+
+/* An increment that is to stop at the end of 64 bits takes nothing out of what is counted beyond it. */
+static void test_who_saturates_at_64_bits_takes_nothing_away(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(fixture_new(1, &f));
+    join(&f, 2, "a", 1, INT64_MAX);
+    join(&f, 3, "a", 1, 10);
+    const struct change change = {
+        .kind = CHANGE_ADD, .amount = 5, .lower = INT64_MIN, .upper = INT64_MAX, .saturate = true
+    };
+    struct changed changed;
+    const struct bytes name = bytes_of_text("a");
+    assert_ok(keyspace_change(f.keyspace, hash_of(&f, name), name, &change, &changed));
+    assert_int_equal(changed.applied, 0);
+    assert_true(changed.after.value == INT64_MAX);
+    fixture_release(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_bound_holds_for_a_value_that_is_beyond_64_bits),
+        cmocka_unit_test(test_who_saturates_at_64_bits_takes_nothing_away),
+        TEST(test_set_get_delete_and_the_name_is_usable_at_once),
+        TEST(test_a_reset_clears_what_was_seen_and_leaves_what_comes_later),
+        TEST(test_a_drain_takes_the_own_increments_alone),
+        TEST(test_a_drain_that_finds_nothing_writes_nothing),
+        TEST(test_bounds_refuse_or_saturate),
+        TEST(test_conditions_are_judged_before_anything_changes),
+        TEST(test_refused_writes_change_nothing_and_reads_go_on),
+        TEST(test_a_counter_ends_and_is_not_counted_though_nobody_reads_it),
+        TEST(test_what_is_counted_after_a_drain_does_not_end_with_the_old_deadline),
+        TEST(test_a_deadline_without_a_counter_ends_nothing),
+        TEST(test_what_is_counted_ends_with_the_deadline_that_is_shown),
+        TEST(test_what_begins_after_a_drain_takes_nothing_from_others),
+        TEST(test_a_delete_takes_no_deadline_from_what_it_had_not_seen),
+        TEST(test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard),
+        TEST(test_who_doubts_the_time_counts_under_no_deadline_that_has_passed),
+        TEST(test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order),
+        TEST(test_a_window_that_begins_again_finds_room_among_any_number_of_others),
+        TEST(test_windows_that_begin_again_all_find_room_when_they_are_read),
+        TEST(test_a_window_can_be_extended_after_a_clock_was_ahead),
+        TEST(test_a_window_can_be_made_to_last_after_a_clock_was_ahead),
+        TEST(test_what_a_peer_made_to_last_is_followed_as_well),
+        TEST(test_what_is_counted_after_the_end_is_written_once),
+        TEST(test_a_change_after_the_clock_was_set_back_is_judged_by_one_time),
+        TEST(test_a_thread_that_tells_the_time_late_brings_nothing_back),
+        TEST(test_conditions_on_deadlines_are_those_of_redis),
+        TEST(test_a_limit_ends_with_its_window_and_not_later),
+        TEST(test_several_are_set_together_or_not_at_all),
+        TEST(test_several_that_are_too_many_for_the_limit_take_no_memory),
+        TEST(test_flush_deletes_all_that_was_there),
+        TEST(test_at_the_limit_of_memory_no_counter_begins_to_exist),
+        TEST(test_the_limit_of_memory_is_met_closely),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Entries that may not stay after a hole in the journal. */
+#include "test/unit/keyspace/keyspace_fixture.h"
+
+#include "keyspace/keyspace_change.h"
+#include "keyspace/merge/keyspace_drop.h"
+#include "keyspace/merge/keyspace_replica.h"
+
+#include <stdio.h>
+
+#define FORMER 2u
+#define OTHER 3u
+
+static bool all_but_others_above_5(void *context, uint32_t replica, uint64_t seq)
+{
+    (void)context;
+    return replica != OTHER || seq <= 5;
+}
+
+static void test_entries_that_do_not_stay_are_taken_out(void **state)
+{
+    (void)state;
+    struct fixture fixture, *f = &fixture;
+    assert_ok(fixture_new(2, f));
+    join(f, FORMER, "mine", 9, 50);
+    join(f, FORMER, "both", 8, 7);
+    join(f, OTHER, "claimed", 3, 4);
+    const uint64_t print = replicas_known(f->replicas, OTHER)->print;
+    join(f, OTHER, "theirs", 9, 100);
+    join(f, OTHER, "both", 6, 1);
+    assert_ok(keyspace_drop(f->keyspace, all_but_others_above_5, NULL));
+    assert_false(get(f, "theirs").exists);
+    assert_int_equal(get(f, "theirs").value, 0);
+    assert_int_equal(get(f, "mine").value, 50);
+    assert_int_equal(get(f, "both").value, 7);
+    assert_int_equal(get(f, "claimed").value, 4);
+    assert_int_equal(keyspace_count(f->keyspace), 3);
+    assert_int_equal(replicas_known(f->replicas, OTHER)->print, print);
+    assert_false(keyspace_is_dirty(f->keyspace));
+    join(f, OTHER, "theirs", 9, 100); /* fetched again, by and by */
+    assert_int_equal(get(f, "theirs").value, 100);
+    assert_int_equal(keyspace_count(f->keyspace), 4);
+    fixture_release(f);
+}
+
+static struct extras *under(struct deadline due, uint64_t add_seq)
+{
+    struct extras *extras = malloc(sizeof *extras);
+    assert_non_null(extras);
+    *extras = (struct extras){ .add_seq = add_seq, .due = due };
+    return extras;
+}
+
+/* Two nodes had counted in one window, and the share of who set it goes. */
+static void test_what_stays_ends_with_its_window(void **state)
+{
+    (void)state;
+    struct fixture f;
+    const struct deadline due = { { 1000000, OTHER }, 2000 };
+    assert_ok(fixture_new(1, &f));
+    assert_ok(try_join(&f, FORMER, "a", 5, 7, under(due, 5)));
+    assert_ok(try_join(&f, OTHER, "a", 7, 10, under(due, 1)));
+    assert_ok(keyspace_drop(f.keyspace, all_but_others_above_5, NULL));
+    assert_int_equal(get(&f, "a").value, 7);
+    keyspace_set_clock(f.keyspace, 2000000);
+    assert_false(get(&f, "a").exists);
+    fixture_release(&f);
+}
+
+static enum err story_without_memory(void *context)
+{
+    (void)context;
+    struct fixture fixture, *f = &fixture;
+    enum err err = fixture_new(2, f);
+    if (err != ERR_OK) return err;
+    char name[32];
+    for (uint32_t i = 0; i < 12 && err == ERR_OK; i++) {
+        snprintf(name, sizeof name, "%s%u", i % 2 ? "a name too long for a cell " : "", i);
+        err = try_join(f, OTHER, name, 1 + i, 10, NULL);
+        if (err == ERR_OK && i % 3 == 0) err = try_join(f, FORMER, name, 1 + i, 10, NULL);
+    }
+    if (err == ERR_OK) err = keyspace_drop(f->keyspace, all_but_others_above_5, NULL);
+    fixture_release(f);
+    return err;
+}
+
+static void test_any_allocation_may_fail(void **state)
+{
+    (void)state;
+    assert_true(each_allocation_fails(story_without_memory, NULL) > 15);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_entries_that_do_not_stay_are_taken_out),
+        cmocka_unit_test(test_what_stays_ends_with_its_window),
+        cmocka_unit_test(test_any_allocation_may_fail),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

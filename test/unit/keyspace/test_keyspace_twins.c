@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Two clusters live through the same history of one counter, deadlines among it. The nodes of one tidy up, which nobody
+ * may notice: at rest both show the same, and of a counter that is not there the tidy ones have nothing left.
+ *
+ * On the way they may differ, since an owner that tidies says itself what a reset has cleared: others may hear it from
+ * the owner before they hear of the reset. Nothing is changed on a node while they do. */
+#include "test/unit/keyspace/keyspace_cluster.h"
+
+#define HISTORIES 6000
+#define ROUNDS 12
+#define CHANGES 25u /* of 100 steps */
+
+static const struct bytes name = { (const uint8_t *)"a", 1 };
+
+static void commit(const struct cluster *c, struct node *n, uint32_t step)
+{
+    cluster_take(c, n, step);
+    cluster_publish(n);
+}
+
+/* What happens in one step, to both. */
+struct step {
+    uint32_t number, node, other, dice;
+    uint32_t heard; /* up to that step */
+    struct change change;
+};
+
+static struct change draw_change(struct random *random)
+{
+    static const struct change changes[] = {
+        { .kind = CHANGE_ADD, .lower = INT64_MIN, .upper = INT64_MAX },
+        { .kind = CHANGE_SET, .life = LIFE_FOREVER },
+        { .kind = CHANGE_SET, .life = LIFE_LASTS },
+        { .kind = CHANGE_SET, .life = LIFE_KEEP },
+        { .kind = CHANGE_LIFE, .life = LIFE_LASTS },
+        { .kind = CHANGE_LIFE, .life = LIFE_FOREVER },
+        { .kind = CHANGE_DELETE },
+        { .kind = CHANGE_DRAIN },
+    };
+    struct change change = changes[random_below(random, sizeof changes / sizeof *changes)];
+    change.amount = 1 + (int64_t)random_below(random, 99);
+    change.at_ms = 1 + random_below(random, random_below(random, 2) ? 20 : 200);
+    return change;
+}
+
+static struct seen look(const struct node *n)
+{
+    struct seen seen;
+    keyspace_get(n->keyspace, keyspace_hash(n->keyspace, name), name, &seen);
+    return seen;
+}
+
+static bool is_alike(const struct cluster clusters[2], uint32_t node)
+{
+    const struct seen one = look(&clusters[0].nodes[node]), other = look(&clusters[1].nodes[node]);
+    return one.value == other.value && one.exists == other.exists;
+}
+
+static void play(struct cluster *c, const struct step *s, bool tidies)
+{
+    struct node *n = &c->nodes[s->node], *other = &c->nodes[s->other];
+    struct changed changed;
+    if (s->dice < CHANGES)
+        assert_ok(keyspace_change(n->keyspace, keyspace_hash(n->keyspace, name), name, &s->change, &changed));
+    else if (s->dice < 45)
+        commit(c, n, s->number);
+    else if (s->dice < 75 && n != other)
+        cluster_hear(n, other, s->heard);
+    else if (s->dice < 88 && n != other)
+        cluster_ask(c, n, other);
+    else if (s->dice >= 88 && tidies)
+        cluster_tidy(c, n);
+}
+
+static void rest(struct cluster *c, uint32_t step, bool tidies)
+{
+    c->now_us += 300000;
+    for (uint32_t i = 0; i < c->count; i++) commit(c, &c->nodes[i], step);
+    for (uint32_t i = 0; i < c->count * c->count; i++) {
+        if (i % c->count != i / c->count) cluster_hear(&c->nodes[i % c->count], &c->nodes[i / c->count], step);
+    }
+    for (uint32_t i = 0; i < c->count * c->count; i++) {
+        if (i % c->count != i / c->count) cluster_ask(c, &c->nodes[i % c->count], &c->nodes[i / c->count]);
+    }
+    for (uint32_t i = 0; i < c->count && tidies; i++) cluster_tidy(c, &c->nodes[i]);
+}
+
+static void count_cell(void *context, const struct visit *visit)
+{
+    uint32_t *cells = context;
+    *cells += visit->name.len > 0;
+}
+
+static void compare(const struct cluster clusters[2])
+{
+    for (uint32_t i = 0; i < clusters[0].count; i++) {
+        const struct node *n = &clusters[0].nodes[i];
+        struct walk walk = { 0 };
+        uint32_t cells = 0;
+        assert_true(is_alike(clusters, i));
+        while (keyspace_walk(n->keyspace, &walk, 100, count_cell, &cells)) continue;
+        assert_int_equal(cells, look(n).exists);
+    }
+}
+
+static void history_run(uint64_t seed)
+{
+    struct random random;
+    struct cluster clusters[2] = { 0 };
+    random_init(&random, seed);
+    const uint32_t count = 2 + (uint32_t)random_below(&random, NODES_MAX - 1), steps = 5 + (uint32_t)(seed % 120);
+    const uint64_t pace_us = 1000 * (1 + random_below(&random, 20)), skew_us = seed % 2 ? 30000 : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const int64_t skew = (int64_t)random_below(&random, 2 * skew_us + 1) - (int64_t)skew_us;
+        for (uint32_t twin = 0; twin < 2; twin++) cluster_start(&clusters[twin].nodes[i], i, skew);
+    }
+    clusters[0].count = clusters[1].count = count;
+    clusters[0].now_us = clusters[1].now_us = 1000000;
+    for (uint32_t number = 1; number <= steps; number++) {
+        const uint64_t later_us = random_below(&random, 4) ? random_below(&random, pace_us) : 0;
+        struct step s = { .number = number, .heard = number };
+        s.node = (uint32_t)random_below(&random, count);
+        s.other = (uint32_t)random_below(&random, count);
+        s.dice = (uint32_t)random_below(&random, 100);
+        s.change = draw_change(&random);
+        if (random_below(&random, 3) == 0) s.heard -= (uint32_t)random_below(&random, number);
+        for (uint32_t twin = 0; twin < 2; twin++) {
+            clusters[twin].now_us += later_us;
+            (void)cluster_wake(&clusters[twin], &clusters[twin].nodes[s.node]);
+        }
+        if (s.dice < CHANGES && !is_alike(clusters, s.node)) continue;
+        for (uint32_t twin = 0; twin < 2; twin++) play(&clusters[twin], &s, twin == 0);
+    }
+    for (uint32_t round = 0; round < ROUNDS; round++) {
+        for (uint32_t twin = 0; twin < 2; twin++) rest(&clusters[twin], steps + 1, twin == 0);
+    }
+    compare(clusters);
+    for (uint32_t twin = 0; twin < 2; twin++) cluster_release(&clusters[twin]);
+}
+
+static void test_nobody_notices_who_tidies_up(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= HISTORIES; seed++) history_run(seed);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_nobody_notices_who_tidies_up),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: Apache-2.0
+# Two nodes whose journals, memory and disks may fail at any call.
+pair = static_library('pair', 'pair.c', include_directories: root, dependencies: [cmocka], link_with: sim)
+
+unit_tests = {
+  'faults': { 'link': [pair, sim], 'threaded': false },
+  'heartbeat': { 'link': node, 'threaded': false },
+  'members_sim': { 'link': sim, 'threaded': false },
+  'node': { 'link': sim, 'threaded': false },
+  'node_life': { 'link': node, 'threaded': false },
+  'orders': { 'link': node, 'threaded': false },
+  'protocol': { 'link': node, 'threaded': false },
+  'protocol_limits': { 'link': node, 'threaded': false },
+  'records': { 'link': node, 'threaded': false },
+  'wrong_clocks': { 'link': sim, 'threaded': false },
+}

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What heartbeats tell of the others' wall clocks, and what a node does whose own is off. */
+#include "test/unit/node/protocol_stage.h"
+
+#define WALL_S 1700000000u /* of the node, and the time since it started */
+
+/* Heartbeats of a peer whose clock is ahead of the node's, for as long as a verdict takes. */
+static void beat(struct stage *s, const struct lone_link *l, int64_t ahead_s)
+{
+    struct buffer token = { 0 };
+    uint64_t wall_s = (uint64_t)((int64_t)(WALL_S + s->w.now_ms / 1000) + ahead_s);
+    beat_write(&token, &(struct beat){ 5, wall_s });
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_PING, &token));
+}
+
+struct clocks {
+    struct lone_link *links[4];
+    int64_t ahead_s[4];
+    uint32_t count;
+};
+
+static void beat_for_ms(struct stage *s, const struct clocks *c, uint64_t ms)
+{
+    for (uint64_t end = s->w.now_ms + ms; s->w.now_ms < end;) {
+        for (uint32_t i = 0; i < c->count; i++) beat(s, c->links[i], c->ahead_s[i]);
+        assert_ok(lone_run_ms(&s->w, 500));
+    }
+}
+
+static enum err give_life(struct stage *s)
+{
+    struct keyspace *k = node_keyspace(s->w.node);
+    struct bytes name = bytes_of_text("mortal");
+    struct change change = { .kind = CHANGE_SET, .life = LIFE_ENDS, .at_ms = keyspace_clock_ms(k) + 60000 };
+    struct changed changed;
+    return keyspace_change(k, keyspace_hash(k, name), name, &change, &changed);
+}
+
+static void meet_three(struct stage *s, struct clocks *c)
+{
+    static const char *const names[] = { "x:1", "y:1" };
+    *c = (struct clocks){ .links = { s->good }, .count = 3 };
+    for (uint8_t i = 0; i < 2; i++) assert_ok(lone_meet(&s->w, names[i], (uint8_t)(4 + i), &c->links[1 + i]));
+}
+
+static void test_a_clock_that_most_peers_contradict_sets_no_deadlines(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct clocks c;
+    meet_three(s, &c);
+    c.ahead_s[0] = 59;
+    c.ahead_s[1] = 100;
+    beat_for_ms(s, &c, 3000);
+    assert_ok(give_life(s));
+    c.ahead_s[2] = 62;
+    beat_for_ms(s, &c, 3000);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 1);
+    assert_string_equal(s->w.last[NOTICE_CLOCK_OFF].detail, "behind");
+    assert_in_range(s->w.last[NOTICE_CLOCK_OFF].number, 61, 62);
+    assert_in_range(-skew_ahead_ms(s->w.node), 61000, 62000);
+    assert_err(give_life(s), ERR_SKEWED);
+    assert_ok(count_one(&s->w, "ours")); /* all else goes on */
+    c.ahead_s[2] = -5;
+    beat_for_ms(s, &c, 500);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_RIGHT], 1);
+    assert_ok(give_life(s));
+    stage_free(s);
+}
+
+static void test_peers_that_disagree_prove_nothing(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct clocks c;
+    meet_three(s, &c);
+    c.ahead_s[0] = -400000000;
+    c.ahead_s[1] = 400000000;
+    beat_for_ms(s, &c, 5000);
+    c.count = 2; /* the third says nothing new, and still counts */
+    beat_for_ms(s, &c, 5000);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
+    assert_int_equal(skew_ahead_ms(s->w.node), 0);
+    stage_free(s);
+}
+
+/* They lay in the socket while this process stood still. */
+static void test_heartbeats_that_come_late_are_no_proof(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct clocks c = { .links = { s->good }, .count = 1 };
+    beat_for_ms(s, &c, 1000);
+    s->w.now_ms += 120000;
+    for (int64_t i = 0; i < 5; i++) beat(s, s->good, i - 120);
+    assert_ok(lone_run_ms(&s->w, 100));
+    beat_for_ms(s, &c, 3000);
+    assert_int_equal(s->w.notices[NOTICE_PAUSED], 1);
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
+    stage_free(s);
+}
+
+/* Version 0.1.0 sends its monotonic clock, and sends back whatever comes. */
+static void test_peers_of_version_0_1_0_tell_no_wall_clock(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct frame frame;
+    for (uint32_t i = 0; i < 10; i++) {
+        struct buffer token = { 0 };
+        buffer_u64(&token, s->w.now_ms * 1000);
+        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_PING, &token));
+        assert_ok(lone_run_ms(&s->w, 500));
+    }
+    assert_int_equal(s->w.notices[NOTICE_CLOCK_OFF], 0);
+    while (lone_hears(s->good, FRAME_PING, &frame)) continue;
+    while (!lone_hears(s->good, FRAME_PING, &frame)) assert_ok(lone_run_ms(&s->w, 1));
+    s->w.now_ms += 3;
+    assert_ok(lone_say(&s->w, s->good, FRAME_PONG, frame.body));
+    assert_int_equal(s->w.node->links[0]->rtt_us, 3000);
+    stage_free(s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_clock_that_most_peers_contradict_sets_no_deadlines),
+        cmocka_unit_test(test_peers_that_disagree_prove_nothing),
+        cmocka_unit_test(test_heartbeats_that_come_late_are_no_proof),
+        cmocka_unit_test(test_peers_of_version_0_1_0_tell_no_wall_clock),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,6 @@
+# SPDX-License-Identifier: Apache-2.0
+unit_tests = {
+  'log': { 'link': server, 'threaded': true },
+  'tar': { 'link': server, 'threaded': false },
+  'text': { 'link': server, 'threaded': false },
+}

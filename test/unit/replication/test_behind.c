@@ -1,0 +1,837 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A node that is behind what others have dropped, and peers that say word by word what the test wants: who is asked for
+ * the replica, what is taken in meanwhile, and what becomes of entries that nobody has any more. */
+#include "test/unit/replication/fork_stage.h"
+
+#include "journal/journal.h"
+
+#include <stdio.h>
+
+#define DEAD 9u /* the replica that all this is about; its owner is gone */
+#define NONCE 0x909u
+#define FLOOR 50u
+#define FAR 1000000u
+
+static enum err say_options(struct stage *s, const struct lone_link *l)
+{
+    struct buffer options = { 0 };
+    options_put(&options, OPTION_TIDY);
+    return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
+}
+
+static enum err say_floor(struct stage *s, const struct lone_link *l, uint64_t floor)
+{
+    struct buffer floors = { 0 };
+    const struct floor_item item = { peer_id(DEAD), floor };
+    floor_put(&floors, &item);
+    return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
+}
+
+static enum err say_known(struct stage *s, const struct lone_link *l, uint64_t known)
+{
+    struct buffer digest = { 0 };
+    const struct digest_item item = { .replica = peer_id(DEAD), .known = known, .durable = known, .nonce = NONCE };
+    digest_begin(&digest, false);
+    digest_put(&digest, &item);
+    return lone_say_buffer(&s->w, l, FRAME_DIGEST, &digest);
+}
+
+/* Counters name0, name1 ..., each of which has counted 1, the last with seq `to`. */
+static struct buffer entries(const struct lone *w, const char *name, uint64_t from, uint64_t to, uint32_t count)
+{
+    struct buffer body = { 0 };
+    struct block_writer writer;
+    const struct block_head head = {
+        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .nonce = NONCE, .base = from > 0 ? NONCE : 0, .from = from
+    };
+    block_begin(&writer, &body, &head);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct entry entry = { .seq = to - count + 1 + i, .net = 1 };
+        char text[NAME_BYTES_MAX];
+        const int len = snprintf(text, sizeof text, "%s%u", name, i);
+        block_put(&writer, w->node->replicas, bytes_of(text, (size_t)len), &entry);
+    }
+    block_end(&writer, to);
+    return body;
+}
+
+static enum err say_entries(struct stage *s, const struct lone_link *l, const char *name, uint64_t from, uint64_t to,
+                            uint32_t count)
+{
+    struct buffer body = entries(&s->w, name, from, to, count);
+    return lone_say_buffer(&s->w, l, FRAME_BLOCK, &body);
+}
+
+/* Whether the node has asked for all of the replica since the last look. */
+static bool is_asked_for_all(struct lone_link *l)
+{
+    const struct id128 dead = peer_id(DEAD);
+    struct frame frame;
+    struct reader items;
+    struct want want;
+    bool is_asked = false;
+    while (lone_hears(l, FRAME_WANT, &frame)) {
+        assert_ok(wants_read(frame.body, &items));
+        while (want_next(&items, &want)) is_asked |= id128_equal(&want.replica, &dead) && want.from == 0;
+    }
+    return is_asked;
+}
+
+/* Time passes; the peers are alive. */
+static enum err live(struct stage *s, struct lone_link *other, uint32_t seconds)
+{
+    enum err err = ERR_OK;
+    for (uint32_t i = 0; i < seconds && err == ERR_OK; i++) {
+        err = lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8));
+        if (err == ERR_OK && other) err = lone_say(&s->w, other, FRAME_PING, bytes_of("12345678", 8));
+        if (err == ERR_OK) err = lone_run_ms(&s->w, 1000);
+    }
+    return err;
+}
+
+/* A node that has the first ten counters, and hears that others have dropped entries up to FLOOR. */
+static struct stage *behind_new(void)
+{
+    struct stage *s = stage_new();
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
+    assert_int_equal(value(s, "old3"), 1);
+    assert_ok(say_floor(s, s->good, FLOOR));
+    return s;
+}
+
+/* It may be the owner, who sends none of its own before this node has sent what it has, which waits for this. */
+static void test_who_does_not_send_it_is_not_the_only_one_who_is_asked(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    struct lone_link *other = enemy(s);
+    bool is_first_asked = false, is_other_asked = false;
+    assert_ok(say_known(s, s->good, 60));
+    assert_ok(say_known(s, other, 60));
+    for (uint32_t i = 0; i < 60; i++) {
+        assert_ok(live(s, other, 1));
+        is_first_asked |= is_asked_for_all(s->good);
+        is_other_asked |= is_asked_for_all(other);
+    }
+    assert_true(is_first_asked && is_other_asked);
+    stage_free(s);
+}
+
+static void test_what_no_peer_has_is_done_without_until_somebody_comes(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    assert_ok(say_known(s, s->good, 20));
+    assert_ok(live(s, NULL, 20));
+    assert_ok(say_entries(s, s->good, "new", 10, 20, 10));
+    assert_int_equal(value(s, "new3"), 0);
+    assert_ok(live(s, NULL, 20));
+    assert_ok(say_entries(s, s->good, "new", 10, 20, 10));
+    assert_int_equal(value(s, "new3"), 1);
+    assert_int_equal(value(s, "old3"), 1); /* it may have been cleared, or not have come to the peer */
+    struct lone_link *other = enemy(s);
+    assert_ok(say_known(s, other, 60));
+    for (uint32_t i = 0; i < 10 && !is_asked_for_all(other); i++) assert_ok(live(s, other, 1));
+    assert_ok(say_entries(s, other, "new", 0, 60, 4));
+    assert_ok(say_known(s, other, 60));
+    assert_ok(live(s, other, 1));
+    assert_int_equal(value(s, "new3"), 1);
+    assert_int_equal(value(s, "old3"), 0);
+    stage_free(s);
+}
+
+/* The same node in its next life, which knows who it is and is to recover the rest. */
+static struct stage *recovering(struct stage *s)
+{
+    struct stage *again = calloc(1, sizeof *again);
+    struct record records[IDENTITY_RECORDS_MAX];
+    uint32_t count;
+    assert_non_null(again);
+    identity_records(s->w.node, records, &count, false);
+    const struct node_options options = lone_options(&again->w, LONE_NAME, NULL, 4);
+    assert_ok(node_new(&options, &again->w.node));
+    for (uint32_t i = 0; i < count; i++) {
+        const struct bytes record = bytes_of(records[i].bytes->ptr, records[i].bytes->len);
+        assert_ok(node_recover(again->w.node, records[i].kind, record));
+        shared_drop(records[i].bytes);
+    }
+    return again;
+}
+
+static void recover_entries(struct lone *w, const char *name, uint64_t from, uint64_t to, uint32_t count)
+{
+    struct buffer body = entries(w, name, from, to, count);
+    assert_ok(buffer_end(&body));
+    assert_ok(node_recover(w->node, RECORD_PEER, buffer_view(&body)));
+    buffer_release(&body);
+}
+
+/* The node went without, and somebody comes who has all. His first block, perhaps his own, is there before he was asked
+ * for the whole replica; then the process ends. What is in the journal then must not look like all there is. */
+static void test_a_crash_before_it_was_looked_through_brings_nothing_back(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    assert_ok(say_known(s, s->good, 20));
+    assert_ok(live(s, NULL, 40));
+    assert_ok(say_entries(s, s->good, "new", 10, 20, 10));
+    assert_int_equal(value(s, "new3"), 1);
+    struct lone_link *other = enemy(s);
+    assert_ok(say_known(s, other, 60));
+    assert_ok(say_entries(s, other, "far", 20, 60, 4));
+    const bool is_taken = value(s, "far0") == 1;
+    struct stage *again = recovering(s);
+    recover_entries(&again->w, "old", 0, 10, 10);
+    recover_entries(&again->w, "new", 10, 20, 10);
+    if (is_taken) recover_entries(&again->w, "far", 20, 60, 4);
+    assert_ok(lone_begin(&again->w));
+    assert_ok(lone_meet(&again->w, "good:1", 2, &again->good));
+    assert_ok(say_options(again, again->good));
+    assert_ok(say_floor(again, again->good, FLOOR));
+    assert_ok(say_known(again, again->good, 60));
+    for (uint32_t i = 0; i < 10 && !is_asked_for_all(again->good); i++) assert_ok(live(again, NULL, 1));
+    assert_ok(say_entries(again, again->good, "far", 0, 60, 4));
+    assert_ok(say_known(again, again->good, 60));
+    assert_ok(live(again, NULL, 1));
+    assert_int_equal(value(again, "old3"), 0);
+    stage_free(again);
+    stage_free(s);
+}
+
+/* One record of the journal would be too long for all of them. */
+static void test_many_that_went_meanwhile_are_written_in_several_records(void **state)
+{
+    (void)state;
+    enum { MANY = 70000, EACH = 1000 };
+    struct stage *s = stage_new();
+    struct lone *w = &s->w;
+    char name[600];
+    assert_ok(say_options(s, s->good));
+    for (uint32_t i = 0; i < MANY / EACH; i++) {
+        memset(name, 'x', sizeof name);
+        snprintf(name + 580, sizeof name - 580, "%u-", i);
+        assert_ok(say_entries(s, s->good, name, (uint64_t)i * EACH, (uint64_t)(i + 1) * EACH, EACH));
+    }
+    assert_int_equal(keyspace_count(node_keyspace(w->node)), MANY);
+    assert_ok(say_floor(s, s->good, FAR));
+    assert_ok(say_known(s, s->good, FAR));
+    for (uint32_t i = 0; i < 10 && !is_asked_for_all(s->good); i++) assert_ok(live(s, NULL, 1));
+    const uint64_t records = w->records;
+    assert_ok(say_entries(s, s->good, "new", 0, FAR, 1));
+    assert_ok(say_known(s, s->good, FAR));
+    assert_int_equal(keyspace_count(node_keyspace(w->node)), 0);
+    assert_true(w->records - records > 2);
+    assert_ok(say_entries(s, s->good, "new", MANY, FAR, 1));
+    assert_int_equal(keyspace_count(node_keyspace(w->node)), 1);
+    stage_free(s);
+}
+
+/* Who joins hears up to where others have dropped entries before it has got so far itself. */
+static void test_a_snapshot_keeps_a_floor_that_was_not_reached_yet(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone later = { 0 };
+    struct record records[IDENTITY_RECORDS_MAX];
+    uint32_t count, dead;
+    const struct id128 id = peer_id(DEAD);
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_floor(s, s->good, FLOOR));
+    assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
+    identity_records(s->w.node, records, &count, true);
+    const struct node_options options = lone_options(&later, LONE_NAME, NULL, 1);
+    assert_ok(node_new(&options, &later.node));
+    for (uint32_t i = 0; i < count; i++) {
+        assert_ok(node_recover(later.node, records[i].kind, bytes_of(records[i].bytes->ptr, records[i].bytes->len)));
+        shared_drop(records[i].bytes);
+    }
+    dead = replicas_find(later.node->replicas, &id);
+    assert_int_equal(replicas_known(later.node->replicas, dead)->known, 10);
+    assert_int_equal(replicas_known(later.node->replicas, dead)->floor, FLOOR);
+    lone_end(&later);
+    stage_free(s);
+}
+
+/* Floors of replicas that the node has not heard of. */
+static enum err say_strangers(struct stage *s, const struct lone_link *l, uint32_t count)
+{
+    struct buffer floors = { 0 };
+    for (uint32_t i = 0; i < count; i++) {
+        struct floor_item item = { .replica = { { 0xdd } }, .floor = 1 };
+        memcpy(item.replica.bytes + 1, &i, sizeof i);
+        floor_put(&floors, &item);
+    }
+    return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
+}
+
+/* It hears that it is behind, asks for all there is, clears what does not come, and then takes in what is newer. */
+static enum err catch_up(struct stage *s, struct lone_link *other)
+{
+    enum err err = say_floor(s, s->good, FLOOR);
+    if (err == ERR_OK) err = say_strangers(s, s->good, 300);
+    if (err == ERR_OK) err = say_known(s, s->good, 60);
+    for (uint32_t i = 0; i < 10 && err == ERR_OK && !is_asked_for_all(s->good); i++) err = live(s, other, 1);
+    if (err == ERR_OK) err = say_entries(s, s->good, "new", 0, 60, 4);
+    if (err == ERR_OK) err = say_known(s, s->good, 60);
+    return err == ERR_OK ? say_entries(s, s->good, "new", 10, 60, 4) : err;
+}
+
+/* If it went on without it would take in what is newer, and keep what is not there any more. Only recent places may go
+ * without: they are forgotten, and it catches up all the same. */
+static void test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catches_up(void **state)
+{
+    (void)state;
+    uint64_t nth = 0, requests, forgiven = 0;
+    do {
+        struct stage *s = stage_new();
+        struct lone_link *other = enemy(s);
+        assert_ok(say_options(s, s->good));
+        assert_ok(say_options(s, other));
+        assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
+        mem_fail_at(++nth);
+        const enum err err = catch_up(s, other);
+        requests = mem_requests();
+        mem_fail_at(0);
+        assert_true(err == ERR_OK || (err == ERR_NOMEM && requests >= nth));
+        if (err == ERR_OK) {
+            forgiven += requests >= nth;
+            assert_int_equal(value(s, "old3"), 0);
+            assert_int_equal(value(s, "new3"), 1);
+        }
+        stage_free(s);
+    } while (requests >= nth);
+    assert_true(requests > 50 && forgiven <= 2);
+}
+
+/* Releases before this one do not say behind the last entry where the replica ends, and nothing else is new there. */
+static void test_a_peer_of_an_older_release_says_no_end(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    uint32_t asked = 0;
+    assert_ok(say_known(s, s->good, 60));
+    for (uint32_t i = 0; i < 60; i++) {
+        assert_ok(live(s, NULL, 1));
+        if (!is_asked_for_all(s->good)) continue;
+        asked++;
+        assert_ok(say_entries(s, s->good, "new", 0, 60, 4));
+    }
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    assert_int_equal(value(s, "old3"), 0);
+    assert_int_equal(asked, 1);
+    stage_free(s);
+}
+
+/* Older releases say it as soon as the entries are on their own disk, so before they send them. */
+static void test_a_peer_of_an_older_release_says_its_cut_first(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    const struct cut cut = { .seen = 7, .to = 1, .at_ms = 1 };
+    struct buffer body = { 0 };
+    assert_ok(say_options(s, s->good));
+    cut_write(&body, &cut);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_CUT, &body));
+    assert_ok(say_block(s, s->good, 2, 0, 1));
+    cut_write(&body, &(struct cut){ .seen = 8, .to = 2, .at_ms = 2 });
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_CUT, &body));
+    assert_int_equal(s->w.node->links[0]->cuts.settled, 7);
+    stage_free(s);
+}
+
+/* ... and others count there all the time, so that it is never silent, and what it claims is never all here. */
+static void test_a_peer_of_an_older_release_that_is_busy_is_enough_too(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    assert_ok(say_known(s, s->good, 60));
+    for (uint32_t i = 0; i < 10 && !is_asked_for_all(s->good); i++) assert_ok(live(s, NULL, 1));
+    assert_ok(say_entries(s, s->good, "new", 0, 60, 4));
+    for (uint64_t to = 70; to < 370; to += 10) {
+        assert_ok(live(s, NULL, 1));
+        assert_ok(say_known(s, s->good, to)); /* what is behind it is still to come */
+        assert_ok(say_entries(s, s->good, "busy", to - 10, to, 1));
+    }
+    assert_ok(say_entries(s, s->good, "new", 10, 370, 4)); /* if it was asked to go on from there */
+    assert_int_equal(value(s, "new3"), 1);
+    assert_int_equal(value(s, "old3"), 0);
+    stage_free(s);
+}
+
+/* A peer with so many counters that it looks through them for seven seconds before it can send the first. */
+#define LOOKS_MS 7000u
+
+static void say_part(struct stage *s, uint8_t number, uint64_t from, uint64_t to, const char *name)
+{
+    say_entry(s, s->good, (struct said_block){ peer_id(number), from, to, 0, 7, from ? 7 : 0, 1, name });
+}
+
+static void test_who_has_many_counters_is_listened_to(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct buffer options = { 0 }, floors = { 0 };
+    uint64_t due_ms[12] = { 0 };
+    options_put(&options, OPTION_TIDY | OPTION_ENDS);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
+    for (uint8_t i = 9; i <= 10; i++) {
+        const struct floor_item floor = { peer_id(i), 50 };
+        say_part(s, i, 0, 10, "old");
+        floor_put(&floors, &floor);
+    }
+    assert_int_equal(value(s, "old"), 20);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
+    for (uint8_t i = 9; i <= 10; i++) {
+        struct buffer body = { 0 };
+        digest_begin(&body, false);
+        digest_put(&body, &(struct digest_item){ .replica = peer_id(i), .known = 60, .durable = 60, .nonce = 7 });
+        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &body));
+    }
+    for (uint32_t i = 0; i < 6000; i++) { /* ten minutes */
+        struct frame frame;
+        if (i % 10 == 0) assert_ok(lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
+        assert_ok(lone_run_ms(&s->w, 100));
+        while (lone_hears(s->good, FRAME_WANT, &frame)) {
+            struct reader items;
+            struct want want;
+            assert_ok(wants_read(frame.body, &items));
+            while (want_next(&items, &want)) {
+                for (uint8_t r = 9; r <= 10; r++) {
+                    const struct id128 id = peer_id(r);
+                    if (!id128_equal(&id, &want.replica) || want.from != 0 || due_ms[r] > 0) continue;
+                    due_ms[r] = s->w.now_ms + LOOKS_MS;
+                }
+            }
+        }
+        for (uint8_t r = 9; r <= 10; r++) {
+            if (due_ms[r] == 0 || s->w.now_ms < due_ms[r]) continue;
+            struct buffer body = { 0 };
+            due_ms[r] = 0;
+            say_part(s, r, 0, 60, "new");
+            digest_begin(&body, false);
+            digest_put(&body, &(struct digest_item){ .replica = peer_id(r), .known = 60, .durable = 60, .nonce = 7 });
+            assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &body));
+        }
+    }
+    assert_int_equal(value(s, "old"), 0);
+    stage_free(s);
+}
+
+static enum err say_part_floor(struct stage *s, const struct lone_link *l, uint64_t floor)
+{
+    struct buffer floors = { 0 };
+    floor_put(&floors, &(struct floor_item){ peer_id(DEAD), floor });
+    floor_put(&floors, &(struct floor_item){ peer_id(DEAD), 0 });
+    return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
+}
+
+static enum err say_ends(struct stage *s, const struct lone_link *l)
+{
+    struct buffer options = { 0 };
+    options_put(&options, OPTION_TIDY | OPTION_ENDS);
+    return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
+}
+
+/* What the node says last of DEAD in its floors: whether it may lack some of what it claims. */
+static bool says_part(struct lone_link *l)
+{
+    const struct id128 dead = peer_id(DEAD);
+    struct frame frame;
+    struct reader items;
+    struct floor_item item;
+    bool is_part = false;
+    while (lone_hears(l, FRAME_FLOORS, &frame)) {
+        assert_ok(floors_read(frame.body, &items));
+        while (floor_next(&items, &item)) {
+            if (id128_equal(&item.replica, &dead)) is_part = item.floor == 0;
+        }
+    }
+    return is_part;
+}
+
+/* The node was struck off and returns. It has looked its disk through, and is being sent the rest by the owner, without
+ * what was written anew meanwhile, when that dies. The next one that returns must not clear by it what it never had. */
+static void test_who_has_looked_through_is_still_being_told(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *owner;
+    assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
+    assert_ok(say_ends(s, owner));
+    assert_ok(say_entries(s, owner, "old", 0, 10, 10));
+    assert_ok(say_known(s, owner, 10)); /* the end: that was all */
+    assert_ok(lone_say(&s->w, owner, FRAME_GOODBYE, bytes_of("", 0)));
+    assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
+    assert_ok(say_ends(s, owner));
+    assert_ok(say_floor(s, owner, FLOOR));
+    assert_ok(say_known(s, owner, 60));
+    for (uint32_t i = 0; i < 10 && !is_asked_for_all(owner); i++) assert_ok(live(s, owner, 1));
+    assert_ok(say_entries(s, owner, "new", 0, 60, 4));
+    assert_ok(say_known(s, owner, 60)); /* the end */
+    assert_int_equal(value(s, "old3"), 0);
+    assert_ok(say_known(s, owner, 61));                 /* new3 is counted again, */
+    assert_ok(say_entries(s, owner, "new", 10, 59, 3)); /* ... and not among the rest */
+    assert_int_equal(value(s, "new2"), 1);
+    assert_int_equal(value(s, "new3"), 0);
+    assert_int_equal(known_of(s, peer_id(DEAD)), 59);
+    struct lone_link *other = enemy(s);
+    assert_ok(say_ends(s, other));
+    assert_true(says_part(other));
+    stage_free(s);
+}
+
+/* The owner's disk went back in time: it does not know any more what is missing here. */
+static void test_an_owner_who_has_forgotten_is_no_witness(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *owner, *other;
+    assert_ok(say_ends(s, s->good));
+    assert_ok(say_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, 61));
+    assert_ok(say_entries(s, s->good, "new", 0, 60, 3)); /* another was counted again */
+    assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
+    assert_ok(say_known(s, owner, 5));
+    other = enemy(s);
+    assert_ok(say_ends(s, other));
+    assert_true(says_part(other));
+    stage_free(s);
+}
+
+/* Nobody had all, so the node has kept what is here, and taken the rest from one who has a part. It has no more than a
+ * part itself. */
+static void test_who_took_from_a_part_has_a_part(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    assert_ok(say_part_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, 60));
+    assert_ok(live(s, NULL, 40));
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    struct lone_link *other = enemy(s);
+    assert_ok(say_ends(s, other));
+    assert_true(says_part(other));
+    stage_free(s);
+}
+
+/* The node had a part before anybody named a floor; who names the first one is to hear of that as well. */
+static void test_who_names_a_floor_hears_who_has_a_part(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    assert_ok(say_entries(s, s->good, "new", 0, 60, 3));
+    struct lone_link *other = enemy(s);
+    assert_ok(say_ends(s, other));
+    assert_ok(say_floor(s, other, FLOOR));
+    assert_true(says_part(other));
+    stage_free(s);
+}
+
+/* good:1 has the same part, and says so only when it has heard of the floor. */
+static void test_who_knows_of_no_floor_is_no_witness_at_once(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct buffer digest = { 0 };
+    assert_ok(say_ends(s, s->good));
+    assert_ok(say_entries(s, s->good, "new", 0, 60, 3));
+    const struct id128 dead = peer_id(DEAD);
+    const struct digest_item same = digest_item_of(s->w.node->replicas, replicas_find(s->w.node->replicas, &dead));
+    digest_begin(&digest, false);
+    digest_put(&digest, &same);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
+    assert_ok(live(s, NULL, 10));
+    struct lone_link *other = enemy(s);
+    assert_ok(say_ends(s, other));
+    assert_ok(say_floor(s, other, FLOOR));
+    assert_ok(live(s, other, 2));
+    assert_true(says_part(other));
+    assert_ok(live(s, other, 6)); /* it has said nothing: it lacks nothing */
+    assert_false(replicas_known(s->w.node->replicas, replicas_find(s->w.node->replicas, &dead))->is_part);
+    stage_free(s);
+}
+
+static uint64_t mixed(uint64_t seq)
+{
+    seq = (seq ^ seq >> 30) * 0xbf58476d1ce4e5b9u;
+    seq = (seq ^ seq >> 27) * 0x94d049bb133111ebu;
+    return seq ^ seq >> 31;
+}
+
+/* For so long good:1 says that it hears far:1, whenever it is asked. */
+static void live_beside_a_witness(struct stage *s, uint32_t seconds)
+{
+    struct frame frame;
+    for (uint32_t i = 0; i < seconds; i++) {
+        assert_ok(live(s, NULL, 1));
+        if (!lone_hears(s->good, FRAME_ASK, &frame)) continue;
+        struct buffer answer = { 0 };
+        heard_write(&answer, bytes_of_text("far:1"), true);
+        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_HEARD, &answer));
+    }
+}
+
+/* s28. What far:1 has, good:1 gets from it: that may take a while, but it is no reason to wait for ever. */
+static void test_a_member_that_others_hear_is_waited_for_while_they_get_more(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *far;
+    assert_ok(lone_meet(&s->w, "far:1", 7, &far));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
+    assert_ok(lone_say(&s->w, far, FRAME_GOODBYE, bytes_of("", 0)));
+    assert_ok(say_part_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, 60));
+    assert_ok(live(s, NULL, 60));
+    live_beside_a_witness(s, 25);
+    struct buffer digest = { 0 }; /* good:1 knows no more than before, and has entries that it had lacked */
+    digest_begin(&digest, false);
+    digest_put(&digest, &(struct digest_item){
+                            .replica = peer_id(DEAD), .known = 60, .durable = 60, .nonce = NONCE, .print = 1 });
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
+    live_beside_a_witness(s, 25);
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 0);
+    live_beside_a_witness(s, 10);
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    stage_free(s);
+}
+
+/* The owner was only away for a minute. */
+static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *owner;
+    uint32_t asked = 0;
+    assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner)); /* it is a member */
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_entries(s, owner, "old", 0, 10, 10));
+    assert_ok(lone_say(&s->w, owner, FRAME_GOODBYE, bytes_of("", 0)));
+    assert_ok(say_part_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, 60));
+    assert_ok(live(s, NULL, 60));
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_int_equal(value(s, "new3"), 0); /* the price of waiting: r173 */
+    assert_int_equal(s->w.notices[NOTICE_HELD_BACK], 1);
+    assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
+    assert_ok(say_ends(s, owner));
+    assert_ok(say_floor(s, owner, FLOOR));
+    struct digest_item item = { .replica = peer_id(DEAD), .known = 60, .durable = 60, .nonce = NONCE };
+    for (uint64_t seq = 57; seq <= 60; seq++) item.print ^= mixed(seq);
+    for (uint32_t i = 0; i < 600; i++) {
+        struct buffer digest = { 0 };
+        digest_begin(&digest, false);
+        digest_put(&digest, &item);
+        if (i == 0) assert_ok(lone_say_buffer(&s->w, owner, FRAME_DIGEST, &digest));
+        buffer_release(&digest);
+        assert_ok(live(s, owner, 1));
+        if (!is_asked_for_all(owner)) continue;
+        asked++;
+        assert_ok(say_entries(s, owner, "new", 0, 60, 4));
+        digest_begin(&digest, false);
+        digest_put(&digest, &item);
+        assert_ok(lone_say_buffer(&s->w, owner, FRAME_DIGEST, &digest));
+        assert_ok(say_entries(s, owner, "new", 10, 60, 4)); /* if it was asked to go on from there */
+    }
+    assert_int_equal(value(s, "old3"), 0);
+    assert_true(asked < 5);
+    stage_free(s);
+}
+
+/* The node starts. Its only peer has a part, and a member stays away. It has gone without for a while. */
+static void begin_beside_a_part(struct stage *s, uint64_t peer_knows)
+{
+    struct lone_link *away;
+    assert_ok(lone_begin(&s->w));
+    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_meet(&s->w, "away:1", 3, &away));
+    assert_ok(lone_say(&s->w, away, FRAME_GOODBYE, bytes_of("", 0)));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_part_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, peer_knows));
+    assert_ok(live(s, NULL, 40));
+}
+
+/* What stands behind a hole of the node's journal is past the floor. */
+static struct stage *damaged_past_the_floor(uint64_t peer_knows)
+{
+    struct stage *before = stage_new(), *s = recovering(before);
+    stage_free(before);
+    recover_entries(&s->w, "old", 0, 10, 10);
+    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
+    recover_entries(&s->w, "far", 55, 60, 4);
+    begin_beside_a_part(s, peer_knows);
+    return s;
+}
+
+/* s29. It knows of the replica, and has no entry of it that could have been cleared. */
+static void test_who_holds_nothing_of_it_waits_for_nobody(void **state)
+{
+    (void)state;
+    struct stage *before = stage_new(), *s = recovering(before);
+    stage_free(before);
+    recover_entries(&s->w, "none", 0, 10, 0);
+    begin_beside_a_part(s, 64);
+    assert_ok(say_entries(s, s->good, "new", 0, 64, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    stage_free(s);
+}
+
+static void test_who_is_behind_by_a_hole_alone_takes_and_gives(void **state)
+{
+    (void)state;
+    struct stage *s = damaged_past_the_floor(64);
+    assert_ok(say_entries(s, s->good, "new", 10, 64, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    struct buffer want = { 0 };
+    struct frame frame;
+    while (lone_hears(s->good, FRAME_BLOCK, &frame)) continue;
+    want_put(&want, &(struct want){ .replica = peer_id(DEAD) });
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &want));
+    assert_ok(live(s, NULL, 1));
+    assert_true(lone_hears(s->good, FRAME_BLOCK, &frame));
+    stage_free(s);
+}
+
+static void test_who_has_claimed_past_the_floor_takes_in_what_is_new(void **state)
+{
+    (void)state;
+    struct stage *s = damaged_past_the_floor(10);
+    assert_ok(say_known(s, s->good, 64));
+    assert_ok(live(s, NULL, 5));
+    assert_ok(say_entries(s, s->good, "new", 60, 64, 4));
+    assert_int_equal(value(s, "new3"), 1);
+    stage_free(s);
+}
+
+/* It has claimed ten entries, and one of them is replaced by one that no claim reaches. Who is behind is sent neither,
+ * and must not conclude that the counter was cleared. */
+static void expect_part_after_damage(uint8_t kind, struct block_head head, int64_t shown)
+{
+    struct stage *before = stage_new(), *s = recovering(before);
+    struct buffer newer = { 0 };
+    struct block_writer writer;
+    stage_free(before);
+    recover_entries(&s->w, "old", 0, 10, 10);
+    assert_ok(node_recover(s->w.node, JOURNAL_HOLE, bytes_of_text("somewhere")));
+    block_begin(&writer, &newer, &head);
+    block_put(&writer, s->w.node->replicas, bytes_of_text("old3"), &(struct entry){ .seq = 60, .net = 2 });
+    block_end(&writer, 60);
+    assert_ok(node_recover(s->w.node, kind, buffer_view(&newer)));
+    buffer_release(&newer);
+    assert_ok(lone_begin(&s->w));
+    assert_int_equal(value(s, "old3"), shown);
+    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_floor(s, s->good, 5));
+    assert_true(says_part(s->good));
+    stage_free(s);
+}
+
+static void test_who_has_dropped_entries_after_damage_has_a_part(void **state)
+{
+    (void)state;
+    expect_part_after_damage(RECORD_ENTRIES, (struct block_head){ .kind = BLOCK_SNAPSHOT, .replica = peer_id(DEAD) },
+                             0);
+}
+
+static void test_who_keeps_entries_behind_a_hole_has_a_part(void **state)
+{
+    (void)state;
+    const struct block_head head = {
+        .kind = BLOCK_DELTA, .replica = peer_id(DEAD), .nonce = NONCE, .base = NONCE, .from = 55
+    };
+    expect_part_after_damage(RECORD_PEER, head, 2);
+}
+
+/* The first block is on its way to the disk when the node compares what it has with a peer that has nothing. */
+static void test_who_has_nothing_is_no_witness(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *other = enemy(s);
+    assert_ok(say_ends(s, s->good));
+    assert_ok(say_ends(s, other));
+    assert_ok(say_floor(s, s->good, FLOOR));
+    assert_ok(say_known(s, s->good, 60));
+    struct buffer body = entries(&s->w, "new", 0, 20, 4);
+    assert_ok(buffer_end(&body));
+    struct shared *frame = frame_new(FRAME_BLOCK, buffer_view(&body));
+    buffer_release(&body);
+    struct event event = { .kind = EVENT_LINK_BYTES };
+    event.as.link.link = s->good->id;
+    event.as.link.bytes = bytes_of(frame->ptr, frame->len);
+    assert_ok(lone_step(&s->w, event));
+    for (uint32_t i = 0; i < 15; i++) { /* a slow disk; a round of gossip each second */
+        s->w.now_ms += 100;
+        assert_ok(lone_step(&s->w, (struct event){ .kind = EVENT_TICK }));
+    }
+    shared_drop(frame);
+    assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
+    assert_int_equal(known_of(s, peer_id(DEAD)), 20);
+    assert_true(says_part(other));
+    stage_free(s);
+}
+
+/* Who joins is sent 1,000 replicas of which others have dropped entries. */
+static void test_who_joins_says_little(void **state)
+{
+    (void)state;
+    enum { MANY = 1000 };
+    struct stage *s = stage_new();
+    struct buffer floors = { 0 };
+    struct lone_link *other = enemy(s);
+    assert_ok(say_ends(s, s->good));
+    assert_ok(say_ends(s, other));
+    for (uint32_t i = 0; i < MANY; i++) {
+        struct floor_item item = { .replica = { { 0xdd } }, .floor = 1 };
+        memcpy(item.replica.bytes + 1, &i, sizeof i);
+        floor_put(&floors, &item);
+    }
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
+    const size_t before = other->len;
+    for (uint32_t i = 0; i < MANY; i++) {
+        struct said_block b = { { { 0xdd } }, 0, 2, 0, 7, 0, 1, "x" };
+        memcpy(b.replica.bytes + 1, &i, sizeof i);
+        say_entry(s, s->good, b);
+    }
+    assert_true(other->len - before < 1u << 20);
+    stage_free(s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_who_has_looked_through_is_still_being_told),
+        cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
+        cmocka_unit_test(test_who_took_from_a_part_has_a_part),
+        cmocka_unit_test(test_who_holds_nothing_of_it_waits_for_nobody),
+        cmocka_unit_test(test_a_member_that_others_hear_is_waited_for_while_they_get_more),
+        cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
+        cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
+        cmocka_unit_test(test_who_keeps_entries_behind_a_hole_has_a_part),
+        cmocka_unit_test(test_who_knows_of_no_floor_is_no_witness_at_once),
+        cmocka_unit_test(test_who_is_behind_by_a_hole_alone_takes_and_gives),
+        cmocka_unit_test(test_who_has_claimed_past_the_floor_takes_in_what_is_new),
+        cmocka_unit_test(test_who_has_nothing_is_no_witness),
+        cmocka_unit_test(test_who_joins_says_little),
+        cmocka_unit_test(test_who_names_a_floor_hears_who_has_a_part),
+        cmocka_unit_test(test_a_peer_of_an_older_release_that_is_busy_is_enough_too),
+        cmocka_unit_test(test_a_peer_of_an_older_release_says_its_cut_first),
+        cmocka_unit_test(test_a_peer_of_an_older_release_says_no_end),
+        cmocka_unit_test(test_who_does_not_send_it_is_not_the_only_one_who_is_asked),
+        cmocka_unit_test(test_what_no_peer_has_is_done_without_until_somebody_comes),
+        cmocka_unit_test(test_a_crash_before_it_was_looked_through_brings_nothing_back),
+        cmocka_unit_test(test_a_snapshot_keeps_a_floor_that_was_not_reached_yet),
+        cmocka_unit_test(test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catches_up),
+        cmocka_unit_test(test_many_that_went_meanwhile_are_written_in_several_records),
+        cmocka_unit_test(test_who_has_many_counters_is_listened_to),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

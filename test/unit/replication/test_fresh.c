@@ -1,0 +1,290 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How a node's own entries go out to peers that keep up: commits as they are, or merged, and compressed for who takes
+ * that. */
+#include "test/unit/node/protocol_stage.h"
+
+#include "keyspace/feed.h"
+
+#define NAMES 300u /* of a commit that is worth its heads */
+
+static void commit_names(struct lone *w, uint32_t first, uint32_t count)
+{
+    struct keyspace *k = node_keyspace(w->node);
+    for (uint32_t i = first; i < first + count; i++) {
+        char text[32];
+        struct seen seen;
+        const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "views:%08u", i));
+        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
+    }
+    assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
+}
+
+/* A first entry has just gone out, so that those to come wait for the next burst. */
+static struct stage *stage_busy(struct lone_link **ret_other, uint64_t options)
+{
+    struct stage *s = stage_new();
+    struct buffer body = { 0 };
+    assert_ok(lone_meet(&s->w, "other:1", 3, ret_other));
+    options_put(&body, options);
+    assert_ok(lone_say_buffer(&s->w, *ret_other, FRAME_WANT, &body));
+    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    assert_ok(count_one(&s->w, "first"));
+    s->good->read = s->good->len;
+    (*ret_other)->read = (*ret_other)->len;
+    return s;
+}
+
+static struct block_head head_of(struct bytes block)
+{
+    struct block_reader r;
+    assert_ok(block_check(block));
+    assert_ok(block_open(&r, block));
+    return r.head;
+}
+
+static void test_commits_of_different_counters_go_to_all_as_they_are(void **state)
+{
+    (void)state;
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, OPTION_LZ4);
+    struct frame one, two;
+    for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, i * NAMES, NAMES);
+    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    for (uint32_t i = 0; i < 3; i++) {
+        assert_true(lone_hears(s->good, FRAME_BLOCK, &one) && lone_hears(other, FRAME_BLOCK, &two));
+        assert_int_equal(head_of(one.body).from, 1 + i * NAMES);
+        assert_int_equal(head_of(one.body).count, NAMES);
+        assert_true(bytes_equal(one.body, two.body));
+    }
+    assert_int_equal(s->w.node->fresh.count, 0); /* nothing is kept that all have */
+    stage_free(s);
+}
+
+static void test_a_small_commit_among_large_ones_does_not_have_them_merged(void **state)
+{
+    (void)state;
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, OPTION_LZ4);
+    struct frame frame;
+    const uint32_t counts[] = { NAMES, 1, NAMES, NAMES };
+    for (uint32_t i = 0; i < 4; i++) commit_names(&s->w, i * NAMES, counts[i]);
+    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    for (uint32_t i = 0; i < 4; i++) {
+        assert_true(lone_hears(other, FRAME_BLOCK, &frame));
+        assert_int_equal(head_of(frame.body).count, counts[i]);
+    }
+    stage_free(s);
+}
+
+static void expect_merged(bool is_watched)
+{
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, OPTION_LZ4);
+    if (is_watched) assert_ok(feed_start(keyspace_feed(node_keyspace(s->w.node))));
+    struct frame plain, compressed;
+    struct buffer expanded = { 0 };
+    for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, 0, NAMES);
+    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    assert_true(lone_hears(s->good, FRAME_BLOCK, &plain) && lone_hears(other, FRAME_LZ4, &compressed));
+    assert_int_equal(head_of(plain.body).to, 1 + 3 * NAMES);
+    assert_int_equal(head_of(plain.body).count, NAMES);
+    assert_ok(frame_expand(compressed.body, &expanded));
+    assert_true(bytes_equal(buffer_view(&expanded), plain.body));
+    assert_true(2 * compressed.body.len < plain.body.len);
+    buffer_release(&expanded);
+    stage_free(s);
+}
+
+static void test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it(void **state)
+{
+    (void)state;
+    expect_merged(false);
+    expect_merged(true); /* then none is published the short way */
+}
+
+/* Who says anew how far it is may have another history behind it than the one that the frames were kept for. */
+static void test_who_asks_again_gets_what_is_there_now(void **state)
+{
+    (void)state;
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, 0);
+    struct buffer body = { 0 };
+    struct frame frame;
+    commit_names(&s->w, 0, NAMES);
+    commit_names(&s->w, 0, 1);
+    want_put(&body, &(struct want){ .replica = peer_id(1), .from = 1, .nonce = s->w.node->nonce });
+    assert_ok(lone_say_buffer(&s->w, other, FRAME_WANT, &body));
+    assert_ok(lone_run_ms(&s->w, PACE_MS));
+    assert_true(lone_hears(other, FRAME_BLOCK, &frame));
+    assert_int_equal(head_of(frame.body).to, 2 + NAMES); /* and not the first commit as it was */
+    stage_free(s);
+}
+
+static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing(void **state)
+{
+    (void)state;
+    const uint32_t commits = 2 * FRESH_FRAMES_MAX;
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, 0);
+    struct frame frame;
+    other->deaf = true;
+    for (uint32_t i = 0; i < commits; i++) {
+        commit_names(&s->w, i * 2 * NAMES, 2 * NAMES);
+        assert_ok(lone_run_ms(&s->w, 1));
+        assert_true(s->w.node->fresh.bytes <= FRESH_BYTES_MAX);
+    }
+    other->deaf = false;
+    assert_ok(lone_run_ms(&s->w, 10 * PACE_MS));
+    uint64_t known = 1, entries = 0;
+    for (; lone_hears(other, FRAME_BLOCK, &frame); known = head_of(frame.body).to) {
+        assert_int_equal(head_of(frame.body).from, known);
+        entries += head_of(frame.body).count;
+    }
+    assert_int_equal(entries, commits * 2 * NAMES);
+    stage_free(s);
+}
+
+static void test_under_async_each_sync_is_followed_by_its_burst_at_once(void **state)
+{
+    (void)state;
+    struct lone_link *other;
+    struct stage *s = stage_busy(&other, 0);
+    struct frame frame;
+    commit_names(&s->w, 0, NAMES);
+    assert_false(lone_hears(other, FRAME_BLOCK, &frame));
+    s->w.node->durability_sync = false;
+    commit_names(&s->w, NAMES, NAMES);
+    assert_true(lone_hears(other, FRAME_BLOCK, &frame));
+    stage_free(s);
+}
+
+static void test_a_node_that_was_alone_has_kept_no_places_and_tells_all(void **state)
+{
+    (void)state;
+    struct stage *s = calloc(1, sizeof *s);
+    struct frame frame;
+    uint64_t entries = 0;
+    assert_non_null(s);
+    assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
+    commit_names(&s->w, 0, NAMES);
+    assert_null(sync_of(s->w.node, s->w.node->own)->recent.places);
+    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
+    assert_ok(lone_run_ms(&s->w, 10 * PACE_MS));
+    while (lone_hears(s->good, FRAME_BLOCK, &frame)) entries += head_of(frame.body).count;
+    assert_int_equal(entries, NAMES);
+    check_serves(s);
+    stage_free(s);
+}
+
+/* --- Compressed frames that come in --- */
+
+static struct shared *compressed_block(void)
+{
+    struct buffer body = { 0 };
+    struct block_writer writer;
+    block_begin(&writer, &body, &(struct block_head){ .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = 7 });
+    for (uint32_t i = 1; i <= NAMES; i++) {
+        char text[32];
+        block_put_plain(&writer, bytes_of(text, (size_t)snprintf(text, sizeof text, "theirs:%u", i)), i, i);
+    }
+    block_end(&writer, NAMES);
+    struct shared *frame = frame_new(FRAME_BLOCK, buffer_view(&body));
+    assert_non_null(frame);
+    struct shared *compressed = frame_compress(frame);
+    assert_true(compressed && compressed != frame);
+    shared_drop(frame);
+    buffer_release(&body);
+    return compressed;
+}
+
+static struct bytes body_of(const struct shared *frame)
+{
+    return bytes_of(frame->ptr + FRAME_HEAD_BYTES, frame->len - FRAME_HEAD_BYTES);
+}
+
+static void test_a_compressed_block_counts_and_a_cut_one_ends_its_link(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *bad = enemy(s);
+    struct shared *frame = compressed_block();
+    assert_ok(lone_say(&s->w, bad, FRAME_LZ4, bytes_of(body_of(frame).ptr, body_of(frame).len - 1)));
+    assert_true(is_over(bad));
+    assert_int_equal(value(s, "theirs:7"), 0);
+    assert_ok(lone_say(&s->w, s->good, FRAME_LZ4, body_of(frame)));
+    assert_int_equal(value(s, "theirs:7"), 7);
+    check_serves(s);
+    shared_drop(frame);
+    stage_free(s);
+}
+
+static void test_a_compressed_block_cut_anywhere_or_of_another_length_is_damage(void **state)
+{
+    (void)state;
+    struct shared *frame = compressed_block();
+    struct buffer out = { 0 };
+    for (size_t len = 0; len < body_of(frame).len; len++) {
+        struct fenced cut = fenced_copy(bytes_of(body_of(frame).ptr, len));
+        assert_err(frame_expand(cut.bytes, &out), ERR_CORRUPT);
+        fenced_release(&cut);
+    }
+    const uint64_t right = little_endian_load(body_of(frame).ptr, 4);
+    const uint64_t wrong[] = { 0, right - 1, right + 1, FRAME_LZ4_BYTES_MAX + 1, UINT32_MAX };
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        little_endian_store(frame->ptr + FRAME_HEAD_BYTES, wrong[i], 4);
+        assert_err(frame_expand(body_of(frame), &out), ERR_CORRUPT);
+    }
+    assert_int_equal(out.len, 0);
+    assert_true(out.cap <= FRAME_LZ4_BYTES_MAX);
+    buffer_release(&out);
+    shared_drop(frame);
+}
+
+static enum err there_and_back(void *plain)
+{
+    struct buffer out = { 0 };
+    struct shared *compressed = frame_compress(plain);
+    const enum err err = compressed ? frame_expand(body_of(compressed), &out) : ERR_NOMEM;
+    if (err == ERR_OK) assert_true(bytes_equal(buffer_view(&out), body_of(plain)));
+    buffer_release(&out);
+    shared_drop(compressed);
+    return err;
+}
+
+static void test_what_gains_nothing_is_not_compressed_and_no_memory_is_an_error(void **state)
+{
+    (void)state;
+    static uint8_t bytes[FRAME_LZ4_BYTES_MAX + 1];
+    struct random random;
+    random_init(&random, 1);
+    for (size_t i = 0; i < 1000; i++) bytes[i] = (uint8_t)random_below(&random, 256);
+    const struct bytes bodies[] = { { bytes, 1000 },
+                                    { bytes + 1000, FRAME_LZ4_BYTES_MIN - 1 },
+                                    { bytes, sizeof bytes } };
+    for (size_t i = 0; i < sizeof bodies / sizeof *bodies; i++) {
+        struct shared *frame = frame_new(FRAME_BLOCK, bodies[i]), *same = frame_compress(frame);
+        assert_ptr_equal(same, frame);
+        shared_drop(same);
+        shared_drop(frame);
+    }
+    struct shared *longest = frame_new(FRAME_BLOCK, bytes_of(bytes, FRAME_LZ4_BYTES_MAX));
+    assert_true(each_allocation_fails(there_and_back, longest) >= 3);
+    shared_drop(longest);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_commits_of_different_counters_go_to_all_as_they_are),
+        cmocka_unit_test(test_a_small_commit_among_large_ones_does_not_have_them_merged),
+        cmocka_unit_test(test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it),
+        cmocka_unit_test(test_who_asks_again_gets_what_is_there_now),
+        cmocka_unit_test(test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing),
+        cmocka_unit_test(test_under_async_each_sync_is_followed_by_its_burst_at_once),
+        cmocka_unit_test(test_a_node_that_was_alone_has_kept_no_places_and_tells_all),
+        cmocka_unit_test(test_a_compressed_block_counts_and_a_cut_one_ends_its_link),
+        cmocka_unit_test(test_a_compressed_block_cut_anywhere_or_of_another_length_is_damage),
+        cmocka_unit_test(test_what_gains_nothing_is_not_compressed_and_no_memory_is_an_error),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,545 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Two nodes, after deletions: nothing is left on either, whoever was away meanwhile. */
+#include "test/unit/node/pair.h"
+
+#include "keyspace/keyspace_change.h"
+#include "test/unit/node/protocol_stage.h"
+
+static void advance(struct pair *p, uint64_t ms)
+{
+    for (uint64_t at = 0; at < ms; at += 100) assert_ok(pair_advance(p, 100));
+}
+
+static void start_both(struct pair *p, uint64_t snapshot_bytes)
+{
+    pair_new(1, p);
+    p->snapshot_bytes = snapshot_bytes;
+    assert_ok(pair_start(p, 0));
+    assert_ok(pair_start(p, 1));
+    pair_settle(p);
+    advance(p, 12000); /* what is loose about the boots is settled */
+}
+
+static void count(struct pair *p, uint32_t which, int64_t delta)
+{
+    for (uint32_t i = 0; i < PAIR_COUNTERS; i++) assert_ok(pair_add(p, which, i, delta));
+}
+
+static void flush(struct pair *p, uint32_t which)
+{
+    struct flush flush = { 0 };
+    while (!flush.has_ended) assert_ok(keyspace_flush(p->nodes[which].keyspace, &flush, 100));
+    assert_int_equal(keyspace_count(p->nodes[which].keyspace), 0);
+    advance(p, 100);
+}
+
+static void change_one(struct pair *p, uint32_t which, uint32_t counter, enum change_kind kind)
+{
+    char text[40];
+    const struct bytes name = pair_name(counter, text);
+    struct keyspace *k = p->nodes[which].keyspace;
+    struct changed changed;
+    const struct change change = { .kind = kind, .amount = 1000 };
+    assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
+}
+
+static void change_life(struct pair *p, uint32_t which, enum change_kind kind, enum change_life life)
+{
+    char text[40];
+    const struct bytes name = pair_name(0, text);
+    struct keyspace *k = p->nodes[which].keyspace;
+    struct changed changed;
+    const struct change change = { .kind = kind, .amount = 1000, .life = life, .at_ms = 5000 };
+    assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
+    assert_true(changed.done);
+}
+
+static void expect_all(struct pair *p, int64_t value)
+{
+    for (uint32_t i = 0; i < PAIR_COUNTERS; i++) {
+        assert_int_equal(pair_value(p, 0, i), value);
+        assert_int_equal(pair_value(p, 1, i), value);
+    }
+}
+
+static uint64_t bytes_of_node(const struct pair *p, uint32_t which)
+{
+    return keyspace_bytes(p->nodes[which].keyspace);
+}
+
+static void wait_for_bytes(struct pair *p, uint64_t bytes)
+{
+    for (uint32_t i = 0; i < 200 && (bytes_of_node(p, 0) != bytes || bytes_of_node(p, 1) != bytes); i++)
+        advance(p, 100);
+    assert_int_equal(bytes_of_node(p, 0), bytes);
+    assert_int_equal(bytes_of_node(p, 1), bytes);
+}
+
+static void test_nothing_is_left_of_deleted_counters(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 20000);
+    const uint64_t first = bytes_of_node(&p, 0);
+    for (uint32_t round = 0; round < 3; round++) {
+        count(&p, 0, 3);
+        count(&p, 1, 4);
+        pair_settle(&p);
+        expect_all(&p, 7);
+        flush(&p, round % 2);
+        wait_for_bytes(&p, first);
+    }
+    count(&p, 0, 5);
+    pair_settle(&p);
+    expect_all(&p, 5);
+    pair_free(&p);
+}
+
+static void test_they_stay_until_a_member_that_is_down_knows(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 20000);
+    const uint64_t first = bytes_of_node(&p, 0);
+    count(&p, 0, 3);
+    count(&p, 1, 4);
+    pair_settle(&p);
+    pair_end(&p, 1);
+    flush(&p, 0);
+    advance(&p, 20000);
+    assert_true(bytes_of_node(&p, 0) > first);
+    assert_ok(pair_start(&p, 1));
+    pair_settle(&p);
+    expect_all(&p, 0);
+    wait_for_bytes(&p, first);
+    pair_free(&p);
+}
+
+/* The second node's disk as it was before all counters were deleted, and let go of on both. */
+static struct disk *drop_all_since(struct pair *p)
+{
+    const uint64_t first = bytes_of_node(p, 0);
+    count(p, 0, 3);
+    pair_settle(p);
+    advance(p, 2000);
+    pair_end(p, 1);
+    struct disk *old = disk_clone(p->nodes[1].disk, 7);
+    assert_ok(pair_start(p, 1));
+    pair_settle(p);
+    flush(p, 0);
+    wait_for_bytes(p, first);
+    return old;
+}
+
+/* The second node never wrote anything, so nothing but this tells of its disk's age. The first one has started again
+ * meanwhile, from a snapshot without what went, or from a journal that has it all. */
+static void old_disk(uint64_t snapshot_bytes)
+{
+    struct pair p;
+    start_both(&p, snapshot_bytes);
+    struct disk *old = drop_all_since(&p);
+    for (int64_t i = 0; i < 50; i++) assert_ok(pair_add(&p, 0, 0, 8));
+    advance(&p, 1000);
+    pair_end(&p, 1);
+    pair_end(&p, 0);
+    assert_ok(pair_start(&p, 0));
+    disk_restore(p.nodes[1].disk, old);
+    disk_free(old);
+    assert_ok(pair_start(&p, 1));
+    pair_settle(&p);
+    advance(&p, 10000);
+    for (uint32_t i = 0; i < PAIR_COUNTERS; i++) assert_int_equal(pair_value(&p, 1, i), i == 0 ? 400 : 0);
+    assert_int_equal(keyspace_count(p.nodes[1].keyspace), 1);
+    pair_free(&p);
+}
+
+static void test_old_disk_does_not_bring_them_back(void **state)
+{
+    (void)state;
+    old_disk(1u << 20);
+    old_disk(2000);
+}
+
+/* It deletes what it still has before it has met anybody. The other has let go of all that, and counts anew: nothing is
+ * taken off that. After so long, unless that is 0, it ends and starts again, in the middle of catching up. */
+static void reset_with_an_old_disk(uint64_t ends_after_ms)
+{
+    struct pair p;
+    start_both(&p, 20000);
+    struct disk *old = drop_all_since(&p);
+    count(&p, 0, 2);
+    pair_end(&p, 1);
+    disk_restore(p.nodes[1].disk, old);
+    disk_free(old);
+    p.is_cut = true;
+    assert_ok(pair_start(&p, 1));
+    for (uint32_t i = 0; i < PAIR_COUNTERS; i += 2) change_one(&p, 1, i, CHANGE_DELETE);
+    advance(&p, 1000);
+    p.is_cut = false;
+    for (uint64_t ms = 0; ms < ends_after_ms; ms += 50) assert_ok(pair_advance(&p, 50));
+    if (ends_after_ms > 0) pair_end(&p, 1);
+    if (ends_after_ms > 0) assert_ok(pair_start(&p, 1));
+    pair_settle(&p);
+    expect_all(&p, 2);
+    pair_free(&p);
+}
+
+static void test_who_resets_with_an_old_disk_takes_nothing_off_what_was_counted_since(void **state)
+{
+    (void)state;
+    reset_with_an_old_disk(0);
+}
+
+static void test_nor_does_it_after_a_crash_before_it_has_caught_up(void **state)
+{
+    (void)state;
+    for (uint64_t ms = 50; ms <= 3000; ms += 50) reset_with_an_old_disk(ms);
+}
+
+/* Both were struck off, each by the other. */
+static void test_two_that_come_back_at_once_agree(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 20000);
+    count(&p, 0, 1);
+    pair_settle(&p);
+    pair_end(&p, 0);
+    pair_end(&p, 1);
+    p.is_cut = true;
+    for (uint32_t i = 0; i < 2; i++) {
+        assert_ok(pair_start(&p, i));
+        behind_returns(p.nodes[i].node);
+        count(&p, i, 3);
+        change_one(&p, i, i, CHANGE_DELETE);
+    }
+    advance(&p, 1000);
+    p.is_cut = false;
+    pair_settle(&p);
+    for (uint32_t i = 2; i < PAIR_COUNTERS; i++) assert_int_equal(pair_value(&p, 0, i), 7);
+    pair_free(&p);
+}
+
+/* The next one begins at the same place of the journal, and stands for all that was written before. */
+static void test_nothing_goes_between_a_snapshot_that_failed_and_the_next(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 2000);
+    const uint64_t first = bytes_of_node(&p, 0);
+    p.snapshots_fail = true;
+    while (p.nodes[0].notices[NOTICE_SNAPSHOT_FAILED] == 0) count(&p, 0, 3);
+    flush(&p, 0);
+    advance(&p, 20000);
+    assert_true(p.nodes[0].notices[NOTICE_SNAPSHOT_FAILED] > 1);
+    assert_true(bytes_of_node(&p, 0) > first);
+    p.snapshots_fail = false;
+    wait_for_bytes(&p, first);
+    pair_free(&p);
+}
+
+/* What is left of that is a value that "none" has beaten, and a later "never". */
+static void test_a_counter_that_was_deleted_while_it_was_made_to_last_goes(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 20000);
+    const uint64_t first = bytes_of_node(&p, 0);
+    change_life(&p, 0, CHANGE_SET, LIFE_LASTS);
+    pair_settle(&p);
+    change_one(&p, 1, 0, CHANGE_DELETE);
+    change_life(&p, 0, CHANGE_LIFE, LIFE_LASTS);
+    change_life(&p, 0, CHANGE_LIFE, LIFE_FOREVER);
+    pair_settle(&p);
+    assert_int_equal(pair_value(&p, 0, 0), 0);
+    wait_for_bytes(&p, first);
+    pair_free(&p);
+}
+
+/* The deadline came a moment after the DEL that had not heard of it, and has nothing to end: neither waits for the
+ * other, nor for the deadline's time. */
+static void test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 20000);
+    const uint64_t first = bytes_of_node(&p, 0);
+    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 3600000 };
+    enum pair_outcome outcome;
+    assert_ok(pair_add(&p, 0, 0, 3));
+    pair_settle(&p);
+    change_one(&p, 1, 0, CHANGE_DELETE);
+    assert_ok(pair_change(&p, 0, 0, &change, &outcome));
+    assert_int_equal(outcome, PAIR_ANSWERED);
+    pair_settle(&p);
+    assert_int_equal(pair_value(&p, 0, 0), 0);
+    wait_for_bytes(&p, first);
+    pair_free(&p);
+}
+
+/* Both have counted before an end that the first node takes away; the second was down, and is back without a link. */
+static void miss_that_it_lasts(struct pair *p)
+{
+    change_life(p, 0, CHANGE_SET, LIFE_LASTS);
+    pair_settle(p);
+    assert_ok(pair_add(p, 1, 0, 3));
+    pair_settle(p);
+    pair_end(p, 1);
+    change_life(p, 0, CHANGE_LIFE, LIFE_FOREVER);
+    advance(p, 10000);
+    p->is_cut = true;
+    assert_ok(pair_start(p, 1));
+}
+
+/* The same, but "none" has the value's own stamp: the second node counts after the end, without having heard that the
+ * counter was made to last. */
+static void test_a_value_goes_that_had_ended_where_it_was_not_known_to_last(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 20000);
+    const uint64_t first = bytes_of_node(&p, 0);
+    miss_that_it_lasts(&p);
+    assert_ok(pair_add(&p, 1, 0, 5));
+    change_one(&p, 1, 0, CHANGE_DRAIN);
+    advance(&p, 1000);
+    p.is_cut = false;
+    pair_settle(&p);
+    assert_int_equal(pair_value(&p, 0, 0), 0);
+    wait_for_bytes(&p, first);
+    pair_free(&p);
+}
+
+/* It has seen the deadline pass before it hears that there is none any more. */
+static void test_who_was_away_does_not_end_what_was_made_to_last(void **state)
+{
+    (void)state;
+    struct pair p;
+    start_both(&p, 20000);
+    miss_that_it_lasts(&p);
+    assert_int_equal(pair_value(&p, 0, 0), 1003);
+    advance(&p, 1000);
+    p.is_cut = false;
+    pair_settle(&p);
+    assert_int_equal(pair_value(&p, 0, 0), 1003);
+    pair_free(&p);
+}
+
+/* Nodes end and come back, and may be away while the other writes. */
+static void test_random_stories_end_with_nothing(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 60; seed++) {
+        struct pair p;
+        start_both(&p, 20000);
+        random_init(&p.random, seed);
+        const uint64_t first = bytes_of_node(&p, 0);
+        for (uint32_t step = 0; step < 150; step++) {
+            const uint32_t which = (uint32_t)random_below(&p.random, 2), dice = (uint32_t)random_below(&p.random, 100);
+            const uint32_t counter = (uint32_t)random_below(&p.random, 6);
+            if (!p.nodes[which].node) {
+                if (dice < 30) assert_ok(pair_start(&p, which));
+            } else if (dice < 40) {
+                assert_ok(pair_add(&p, which, counter, 1 + dice));
+            } else if (dice < 65) {
+                change_one(&p, which, counter, dice < 60 ? CHANGE_DELETE : dice < 62 ? CHANGE_SET : CHANGE_DRAIN);
+            } else if (dice < 67) {
+                pair_end(&p, which);
+            }
+            assert_ok(pair_advance(&p, dice < 50 ? 50 : dice < 95 ? 300 : 6000));
+        }
+        for (uint32_t which = 0; which < 2; which++) {
+            if (!p.nodes[which].node) assert_ok(pair_start(&p, which));
+        }
+        pair_settle(&p);
+        flush(&p, (uint32_t)(seed % 2));
+        pair_settle(&p);
+        expect_all(&p, 0);
+        wait_for_bytes(&p, first);
+        pair_free(&p);
+    }
+}
+
+/* The good peer has all of this node's entries on disk, and keeps those from before its boots that may be split off. */
+static void say_all_is_there(struct stage *s, uint64_t firm)
+{
+    struct lone *w = &s->w;
+    const uint64_t known = w->node->own_seq;
+    const struct digest_item item = {
+        .replica = peer_id(1), .known = known, .durable = known, .nonce = w->node->nonce, .firm = firm, .pledged = known
+    };
+    const struct cut cut = { .seen = known };
+    struct buffer digest = { 0 }, cuts = { 0 };
+    digest_begin(&digest, false);
+    digest_put(&digest, &item);
+    cut_write(&cuts, &cut);
+    assert_ok(lone_say_buffer(w, s->good, FRAME_DIGEST, &digest));
+    assert_ok(lone_say_buffer(w, s->good, FRAME_CUT, &cuts));
+    assert_ok(lone_run_ms(w, 1000));
+}
+
+static void test_nothing_goes_while_a_peer_keeps_versions_from_before(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct keyspace *k = node_keyspace(s->w.node);
+    const uint64_t first = keyspace_bytes(k);
+    struct buffer options = { 0 };
+    struct flush flush = { 0 };
+    options_put(&options, OPTION_TIDY);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
+    assert_ok(count_one(&s->w, "ours"));
+    while (!flush.has_ended) assert_ok(keyspace_flush(k, &flush, 100));
+    for (uint32_t i = 0; i < 60; i++) say_all_is_there(s, 0); /* this node's boot is firm meanwhile, here */
+    assert_int_equal(replicas_trail(s->w.node->replicas, s->w.node->own)->firm, 1);
+    assert_true(keyspace_bytes(k) > first);
+    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
+    assert_int_equal(keyspace_bytes(k), first);
+    stage_free(s);
+}
+
+/* The good peer's only entry, a bare one. */
+static void say_theirs(struct stage *s)
+{
+    struct buffer block = { 0 }, digest = { 0 };
+    struct block_writer writer;
+    struct extras bare = { .add_seq = 1, .self_base = { .seq = 2 } };
+    const struct entry entry = { .seq = 2, .extras = &bare };
+    const uint64_t nonce = 0x2002;
+    const struct block_head head = {
+        .kind = BLOCK_DELTA, .replica = peer_id(2), .nonce = nonce, .firm = 1, .pledged = 1
+    };
+    const struct digest_item item = {
+        .replica = peer_id(2), .known = 2, .durable = 2, .nonce = nonce, .firm = 1, .pledged = 1
+    };
+    block_begin(&writer, &block, &head);
+    block_put(&writer, s->w.node->replicas, bytes_of_text("theirs"), &entry);
+    block_end(&writer, 2);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_BLOCK, &block));
+    digest_begin(&digest, false);
+    digest_put(&digest, &item);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
+}
+
+static void test_an_entry_goes_when_its_owner_says_that_all_have_it(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct keyspace *k = node_keyspace(s->w.node);
+    const uint64_t first = keyspace_bytes(k);
+    struct buffer options = { 0 }, spread = { 0 }, other = { 0 };
+    options_put(&options, OPTION_TIDY);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
+    say_theirs(s);
+    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
+    assert_true(keyspace_bytes(k) > first); /* it may have been written anew before somebody was sent it */
+    const uint64_t members = s->w.node->nonce + s->w.node->links[0]->nonce;
+    const struct spread_to all = { .seen = 2, .to = 2, .members = members };
+    const struct spread_to before = { .seen = 2, .to = 2, .members = members - 1 };
+    spread_write(&other, &before);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_SPREAD, &other));
+    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
+    assert_true(keyspace_bytes(k) > first); /* somebody has started again since */
+    spread_write(&spread, &all);
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_SPREAD, &spread));
+    for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
+    assert_int_equal(keyspace_bytes(k), first);
+    stage_free(s);
+}
+
+/* A name in a list of members. */
+static bool names(struct bytes members, const char *name)
+{
+    struct reader items;
+    struct member_item item;
+    bool is_there = false;
+    reader_init(&items, members);
+    while (member_next(&items, &item) == ERR_OK) is_there |= bytes_equal(item.node, bytes_of_text(name));
+    return is_there;
+}
+
+/* Who is new may have been sent something old by this node alone, and reset it. Whoever lets go of a counter has to
+ * know of him: what this node has heard (CUT) is said after who else may have it from here. */
+static void test_peers_hear_of_new_members_before_they_can_let_anything_go(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone *w = &s->w;
+    struct buffer options = { 0 };
+    options_put(&options, OPTION_TIDY);
+    assert_ok(lone_say_buffer(w, s->good, FRAME_WANT, &options));
+    uint32_t cuts = 0;
+    for (uint8_t i = 0; i < 60; i++) {
+        char name[16];
+        struct lone_link *l;
+        struct frame frame;
+        size_t len;
+        bool is_told = false;
+        snprintf(name, sizeof name, "new%u:1", i);
+        assert_ok(say_block(s, s->good, 2, i, i + 1u));
+        s->good->read = s->good->len;
+        assert_ok(lone_meet(w, name, (uint8_t)(100 + i), &l));
+        assert_ok(lone_run_ms(w, 30 + 5u * i));
+        for (;
+             frame_read(bytes_of(s->good->sent + s->good->read, s->good->len - s->good->read), &frame, &len) == ERR_OK;
+             s->good->read += len) {
+            is_told |= frame.kind == FRAME_MEMBERS && names(frame.body, name);
+            if (frame.kind != FRAME_CUT) continue;
+            assert_true(is_told);
+            cuts++;
+        }
+    }
+    assert_true(cuts > 0);
+    stage_free(s);
+}
+
+/* A rate limiter: a new name for each user and second, more of them than are looked at in a tick. */
+static void test_a_node_alone_keeps_up_with_what_is_deleted(void **state)
+{
+    (void)state;
+    enum { EACH = 6000 };
+    struct lone *w = calloc(1, sizeof *w);
+    uint64_t full = 0;
+    assert_non_null(w);
+    assert_ok(lone_start(w, LONE_NAME, NULL, 1));
+    assert_ok(lone_run_ms(w, 20000));
+    struct keyspace *k = node_keyspace(w->node);
+    for (uint32_t i = 0; i < 20 * EACH; i++) {
+        char text[40];
+        const struct bytes name = bytes_of(text, (size_t)snprintf(text, sizeof text, "a limit for user %u", i));
+        const struct change change = { .kind = CHANGE_DELETE };
+        struct changed changed;
+        struct seen seen;
+        assert_ok(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen));
+        assert_ok(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed));
+        if (i % (EACH / 10) == 0) assert_ok(lone_event(w, (struct event){ .kind = EVENT_DIRTY }));
+        if (i % (EACH / 10) == 0) assert_ok(lone_run_ms(w, 10));
+        if (i == 5 * EACH) full = keyspace_bytes(k);
+    }
+    assert_true(keyspace_bytes(k) < 2 * full);
+    lone_end(w);
+    free(w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_nothing_is_left_of_deleted_counters),
+        cmocka_unit_test(test_they_stay_until_a_member_that_is_down_knows),
+        cmocka_unit_test(test_old_disk_does_not_bring_them_back),
+        cmocka_unit_test(test_who_resets_with_an_old_disk_takes_nothing_off_what_was_counted_since),
+        cmocka_unit_test(test_nor_does_it_after_a_crash_before_it_has_caught_up),
+        cmocka_unit_test(test_two_that_come_back_at_once_agree),
+        cmocka_unit_test(test_nothing_goes_between_a_snapshot_that_failed_and_the_next),
+        cmocka_unit_test(test_a_counter_that_was_deleted_while_it_was_made_to_last_goes),
+        cmocka_unit_test(test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once),
+        cmocka_unit_test(test_a_value_goes_that_had_ended_where_it_was_not_known_to_last),
+        cmocka_unit_test(test_who_was_away_does_not_end_what_was_made_to_last),
+        cmocka_unit_test(test_random_stories_end_with_nothing),
+        cmocka_unit_test(test_nothing_goes_while_a_peer_keeps_versions_from_before),
+        cmocka_unit_test(test_peers_hear_of_new_members_before_they_can_let_anything_go),
+        cmocka_unit_test(test_an_entry_goes_when_its_owner_says_that_all_have_it),
+        cmocka_unit_test(test_a_node_alone_keeps_up_with_what_is_deleted),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

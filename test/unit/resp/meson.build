@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+unit_tests = {
+  'resp': { 'link': resp, 'threaded': false },
+  'resp_access': { 'link': resp, 'threaded': false },
+  'resp_admin': { 'link': resp, 'threaded': false },
+  'resp_alike': { 'link': resp, 'threaded': false },
+  'resp_counters': { 'link': resp, 'threaded': false },
+  'resp_ears': { 'link': resp, 'threaded': false },
+  'short_ways': { 'link': resp, 'threaded': false },
+  'transaction': { 'link': resp, 'threaded': false },
+}

@@ -1,0 +1,342 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sessions of the Redis protocol where clients have to log in. */
+#include "test/unit/resp/resp_talk.h"
+
+#include "resp/commands/login.h"
+#include "test/unit/access/access_fixture.h"
+
+#include <stdio.h>
+
+#define NOAUTH "-NOAUTH Authentication required.\r\n"
+#define WRONGPASS "-WRONGPASS invalid username-password pair or user is disabled.\r\n"
+#define NOPERM_KEY "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
+#define NOPERM(command) "-NOPERM this user has no permissions to run the '" command "' command\r\n"
+
+static struct talk *talk_with_users(const char *name)
+{
+    struct talk *t = talk_new();
+    char login[100];
+    resp_session_free(t->s);
+    t->f.service.resp->access = access_play();
+    t->s = resp_session_new(&t->f.service, &t->f.peer);
+    assert_non_null(t->s);
+    (void)snprintf(login, sizeof login, "AUTH %s \"%s's\"\r\n", name, strcmp(name, "default") ? name : "everybody");
+    if (name[0]) assert_answer(t, login, "+OK\r\n");
+    return t;
+}
+
+static void talk_end(struct talk *t)
+{
+    talk_free(t);
+    access_end();
+}
+
+/* Logging in */
+
+static void test_nothing_is_done_for_a_stranger(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("");
+    assert_true(resp_session_is_stranger(t->s));
+    assert_answer(t, "INCR a\r\nPING\r\nSUBSCRIBE a\r\nMULTI\r\nACL WHOAMI\r\n", NOAUTH NOAUTH NOAUTH NOAUTH NOAUTH);
+    assert_answer(t, "EXEC\r\n", "-EXECABORT Transaction discarded because of: NOAUTH Authentication required.\r\n");
+    assert_answer(t, "RESET\r\n", "+RESET\r\n");
+    assert_answer(t, "AUTH ann eve's\r\n", "-ERR Protocol error: unbalanced quotes in request\r\n");
+    talk_end(t);
+    t = talk_with_users("");
+    assert_answer(t, "AUTH ann \"eve's\"\r\nAUTH \"ann's\"\r\nINCR a\r\n", WRONGPASS WRONGPASS NOAUTH);
+    assert_answer(t, "AUTH \"everybody's\"\r\nGET a\r\nACL WHOAMI\r\n", "+OK\r\n$-1\r\n$7\r\ndefault\r\n");
+    assert_false(resp_session_is_stranger(t->s));
+    talk_end(t);
+}
+
+static void test_what_follows_waits_for_the_password(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("");
+    const char text[] =
+        "*3\r\n$4\r\nAUTH\r\n$3\r\nann\r\n$5\r\nann's\r\nINCR user:1\r\n"
+        "*12\r\n$4\r\nMGET\r\n" /* more than a stranger may say, but he is none any more */
+        "$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n"
+        "$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n$6\r\nuser:1\r\n";
+    struct bytes input = bytes_of_text(text);
+    played.waits = true;
+    struct session_result result = feed_rest(t, &input);
+    assert_true(result.wait && result.consumed == 34);
+    result = feed_rest(t, &input);
+    assert_true(result.wait && result.consumed == 0);
+    expect_out(t, "");
+    access_answer();
+    while (input.len > 0) feed_rest(t, &input);
+    assert_memory_equal(t->o.out.ptr, "+OK\r\n:1\r\n*11\r\n$1\r\n1\r\n", 21);
+    assert_int_equal(keyspace_count(t->f.service.keyspace), 1);
+    talk_end(t);
+}
+
+static void test_who_goes_away_meanwhile(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("");
+    struct bytes input = bytes_of_text("AUTH ann secret\r\n");
+    played.waits = true;
+    assert_true(feed_rest(t, &input).wait);
+    talk_end(t);
+    assert_int_equal(played.cancelled, 1);
+}
+
+static void test_hello_logs_in(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("");
+    const char refusal[] =
+        "-NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
+        "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
+        "version at the same time\r\n";
+    assert_answer(t, "HELLO 3\r\n", refusal);
+    assert_answer(t, "HELLO 3 AUTH ann no\r\n", WRONGPASS);
+    struct bytes answer = ask(t, bytes_of_text("HELLO 3 AUTH ann \"ann's\" SETNAME x\r\n"));
+    assert_memory_equal(answer.ptr, "%7\r\n$6\r\nserver\r\n", 16);
+    assert_answer(t, "CLIENT GETNAME\r\nACL WHOAMI\r\nGET user:1\r\n", "$1\r\nx\r\n$3\r\nann\r\n_\r\n");
+    assert_answer(t, "AUTH rob no\r\nACL WHOAMI\r\n", WRONGPASS "$3\r\nann\r\n"); /* as in Redis */
+    assert_answer(t, "RESET\r\nGET user:1\r\n", "+RESET\r\n" NOAUTH);
+    talk_end(t);
+}
+
+static void test_a_busy_node_says_so(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("");
+    played.is_busy = true;
+    assert_answer(t, "AUTH ann \"ann's\"\r\nPING\r\n",
+                  "-ERR too many passwords are being checked, try again\r\n" NOAUTH);
+    played.is_out_of_memory = true;
+    assert_answer(t, "AUTH ann \"ann's\"\r\nPING\r\n", "-ERR out of memory\r\n" NOAUTH);
+    talk_end(t);
+}
+
+static void test_a_transaction_keeps_its_user(void **state)
+{
+    (void)state;
+    const char refusal[] = "+OK\r\n-ERR Command not allowed inside a transaction\r\n"
+                           "-EXECABORT Transaction discarded because of previous errors.\r\n";
+    struct talk *t = talk_with_users("ann");
+    assert_answer(t, "MULTI\r\nAUTH eve \"eve's\"\r\nEXEC\r\n", refusal);
+    assert_answer(t, "MULTI\r\nHELLO 3 AUTH eve auth SETNAME x\r\nEXEC\r\n", refusal);
+    assert_answer(t, "MULTI\r\nINCR x\r\nEXEC\r\n",
+                  "+OK\r\n" NOPERM_KEY "-EXECABORT Transaction discarded because of previous errors.\r\n");
+    assert_answer(t, "MULTI\r\nINCR user:x\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+    talk_end(t);
+}
+
+static void test_passwords_are_in_no_log(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("eve");
+    assert_answer(t, "CONFIG SET slowlog-log-slower-than 0\r\nAUTH eve \"eve's\"\r\nAUTH hush\r\n",
+                  "+OK\r\n+OK\r\n" WRONGPASS);
+    (void)ask(t, bytes_of_text("HELLO 2 SETNAME me AUTH eve \"eve's\"\r\n"));
+    struct bytes log = ask(t, bytes_of_text("SLOWLOG GET -1\r\n"));
+    buffer_u8(&t->o.out, '\0');
+    assert_non_null(strstr((const char *)log.ptr, "*7\r\n$5\r\nHELLO\r\n$1\r\n2\r\n$7\r\nSETNAME\r\n$2\r\nme\r\n"
+                                                  "$4\r\nAUTH\r\n$10\r\n(redacted)\r\n$10\r\n(redacted)\r\n"));
+    assert_non_null(strstr((const char *)log.ptr, "*2\r\n$4\r\nAUTH\r\n$10\r\n(redacted)\r\n"));
+    assert_null(strstr((const char *)log.ptr, "eve"));
+    assert_null(strstr((const char *)log.ptr, "hush"));
+    talk_end(t);
+}
+
+/* Limits of strangers */
+
+static void test_limits_before_the_login(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *input, *expected;
+    } rows[] = {
+        { "*11\r\n", "-ERR Protocol error: unauthenticated multibulk length\r\n" },
+        { "*2\r\n$4\r\nECHO\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length\r\n" },
+        { "*10\r\n$16384\r\n", "" },
+        { "*65537\r\n", "-ERR Protocol error: invalid multibulk length\r\n" },
+        { "*1\r\n$1048577\r\n", "-ERR Protocol error: invalid bulk length\r\n" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct talk *t = talk_with_users("");
+        assert_answer(t, rows[i].input, rows[i].expected);
+        assert_int_equal(t->o.close, rows[i].expected[0] != '\0');
+        talk_end(t);
+    }
+    struct talk *t = talk_with_users("rob");
+    assert_answer(t, "*11\r\n$1048576\r\n", "");
+    talk_end(t);
+}
+
+/* Whatever is wrong behind what is too much, and however it comes. */
+static void test_limits_do_not_depend_on_pieces(void **state)
+{
+    (void)state;
+    struct buffer input = { 0 };
+    buffer_text(&input, "*1\r\n$4\r\nPING\r\n*3\r\n$4\r\nECHO\r\n$16385\r\n");
+    const size_t head = input.len;
+    for (int i = 0; i < 16385; i++) buffer_u8(&input, 'x');
+    buffer_text(&input, "\r\nnonsense");
+    const size_t steps[] = { input.len, 4096, head, 1 };
+    for (size_t i = 0; i < 4; i++) {
+        struct conversation c = { "long", buffer_view(&input),
+                                  SAYS(NOAUTH "-ERR Protocol error: unauthenticated bulk length\r\n"), true };
+        converse_with(&c, 0, steps[i], access_play());
+        access_end();
+        c = (struct conversation){ "many", SAYS("*11\r\n$1\r\nx\r\n$-5\r\n"),
+                                   SAYS("-ERR Protocol error: unauthenticated multibulk length\r\n"), true };
+        converse_with(&c, 0, i + 1, access_play());
+        access_end();
+    }
+    buffer_release(&input);
+}
+
+/* Every command */
+
+/* Those that see names which are not in their arguments, and have a test below or need all names. */
+static const char *const nameless[] = { "scan", "keys", "subscribe", "psubscribe", "dbsize" };
+
+static bool is_among(const char *name, const char *const *list, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(name, list[i]) == 0) return true;
+    return false;
+}
+
+static void check_right(const struct command *parent, const struct command *c)
+{
+    char name[COMMAND_FULL_NAME_BYTES_MAX];
+    command_full_name(parent, c, name);
+    const uint32_t categories = command_categories(c);
+    const bool has_names = c->key_first > 0, reads = c->flags & COMMAND_READONLY, writes = c->flags & COMMAND_WRITE;
+    bool is_right = c->right != RIGHT_UNDECIDED && (c->right == RIGHT_OPEN) == !!(c->flags & COMMAND_NO_AUTH);
+    if (categories & CATEGORY_ADMIN) is_right = c->right == RIGHT_ADMIN;
+    if (writes) is_right = c->right == (has_names ? RIGHT_WRITE : RIGHT_ADMIN);
+    if (has_names && !writes) is_right = c->right == RIGHT_READ;
+    if (reads && !has_names)
+        is_right = c->right == RIGHT_READ_ALL || is_among(name, nameless, sizeof nameless / sizeof *nameless);
+    if (!is_right) fail_msg("%s has the wrong right, or none", name);
+}
+
+static void test_every_command_has_its_right(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < command_table_count(); i++) {
+        const struct command *c = command_table_at(i);
+        if (c->handler) check_right(NULL, c);
+        for (uint32_t k = 0; k < c->children_count; k++) check_right(c, &c->children[k]);
+    }
+}
+
+/* Whether the session may call the command with the fewest arguments, the first counter among them being `name`. */
+static bool is_permitted(struct talk *t, const struct command *parent, const struct command *c, const char *name)
+{
+    struct buffer text = { 0 };
+    struct span spans[8];
+    struct request q = { .spans = spans, .command = parent ? parent : c };
+    const uint32_t argc = (uint32_t)(c->arity < 0 ? -c->arity : c->arity);
+    for (; q.argc < argc; q.argc++) {
+        const char *word = q.argc == (uint32_t)c->key_first && q.argc > 0 ? name : "user:1";
+        spans[q.argc] = (struct span){ (uint32_t)text.len, (uint32_t)strlen(word) };
+        buffer_text(&text, word);
+    }
+    q.base = text.ptr;
+    t->s->reply.out = &t->o.out;
+    const bool is = login_permits(t->s, &q, parent, c);
+    buffer_release(&text);
+    return is;
+}
+
+static void ask_as(struct talk *t, const char *user, const bool *may, const struct command *parent,
+                   const struct command *c)
+{
+    if (is_permitted(t, parent, c, "user:1") != may[c->right])
+        fail_msg("%.*s, asked by \"%s\"", c->name_len, c->name, user);
+    const bool has_all = strcmp(user, "default") == 0 || strcmp(user, "eve") == 0;
+    if (c->key_first > 0 && is_permitted(t, parent, c, "other") != (has_all && may[c->right]))
+        fail_msg("%.*s of another name, asked by \"%s\"", c->name_len, c->name, user);
+}
+
+static void test_each_role_against_every_command(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *name;
+        bool may[6];
+    } users[] = {
+        { "", { [RIGHT_OPEN] = true } },
+        { "rob", { [RIGHT_OPEN] = true, [RIGHT_READ] = true } },
+        { "ann", { [RIGHT_OPEN] = true, [RIGHT_READ] = true, [RIGHT_WRITE] = true } },
+        { "default", { [RIGHT_OPEN] = true, [RIGHT_READ] = true, [RIGHT_READ_ALL] = true, [RIGHT_WRITE] = true } },
+        { "eve", { false, true, true, true, true, true } },
+    };
+    for (size_t u = 0; u < sizeof users / sizeof users[0]; u++) {
+        struct talk *t = talk_with_users(users[u].name);
+        for (uint32_t i = 0; i < command_table_count(); i++) {
+            const struct command *c = command_table_at(i);
+            if (c->handler) ask_as(t, users[u].name, users[u].may, NULL, c);
+            for (uint32_t k = 0; k < c->children_count; k++) ask_as(t, users[u].name, users[u].may, c, &c->children[k]);
+        }
+        talk_end(t);
+    }
+}
+
+static void test_any_of_several_names_can_be_refused(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("ann");
+    assert_answer(t, "MGET user:1 page:1 x\r\n", NOPERM_KEY);
+    assert_answer(t, "MSET user:1 1 x 2\r\nMSET user:1 1 page:1 2\r\nDEL user:1 x\r\n",
+                  NOPERM_KEY "+OK\r\n" NOPERM_KEY);
+    assert_answer(t, "OBJECT ENCODING x\r\nMEMORY USAGE x\r\nWATCH user:1 x\r\n", NOPERM_KEY NOPERM_KEY NOPERM_KEY);
+    assert_answer(t, "CONFIG GET save\r\nRANDOMKEY\r\n", NOPERM("config|get") NOPERM("randomkey"));
+    talk_end(t);
+}
+
+/* Lists and channels */
+
+static void test_only_his_counters_are_shown(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("eve");
+    assert_answer(t, "MSET user:1 1 page:1 1 x 1 user 1\r\nDBSIZE\r\n", "+OK\r\n:4\r\n");
+    assert_answer(t, "AUTH rob \"rob's\"\r\nKEYS *\r\nSCAN 0 COUNT 100\r\nKEYS x\r\n",
+                  "+OK\r\n*1\r\n$6\r\nuser:1\r\n*2\r\n$1\r\n0\r\n*1\r\n$6\r\nuser:1\r\n*0\r\n");
+    talk_end(t);
+}
+
+static void test_the_list_of_clients_names_users(void **state)
+{
+    (void)state;
+    struct talk *t = talk_with_users("eve");
+    struct bytes list = ask(t, bytes_of_text("CLIENT LIST\r\n"));
+    buffer_u8(&t->o.out, '\0');
+    assert_non_null(strstr((const char *)list.ptr, " user=eve "));
+    assert_answer(t, "CLIENT KILL USER nobody\r\nCLIENT KILL USER ann SKIPME no\r\nCLIENT KILL USER eve SKIPME no\r\n",
+                  "-ERR No such user 'nobody'\r\n:0\r\n:1\r\n");
+    assert_true(t->o.close);
+    talk_end(t);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_nothing_is_done_for_a_stranger),
+        cmocka_unit_test(test_what_follows_waits_for_the_password),
+        cmocka_unit_test(test_who_goes_away_meanwhile),
+        cmocka_unit_test(test_hello_logs_in),
+        cmocka_unit_test(test_a_busy_node_says_so),
+        cmocka_unit_test(test_a_transaction_keeps_its_user),
+        cmocka_unit_test(test_passwords_are_in_no_log),
+        cmocka_unit_test(test_limits_before_the_login),
+        cmocka_unit_test(test_limits_do_not_depend_on_pieces),
+        cmocka_unit_test(test_every_command_has_its_right),
+        cmocka_unit_test(test_each_role_against_every_command),
+        cmocka_unit_test(test_any_of_several_names_can_be_refused),
+        cmocka_unit_test(test_only_his_counters_are_shown),
+        cmocka_unit_test(test_the_list_of_clients_names_users),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+unit_tests = {
+  'connections': { 'link': server, 'threaded': false },
+  'logins': { 'link': server, 'threaded': true },
+  'moderation': { 'link': base, 'threaded': false },
+  'server_outbox': { 'link': server, 'threaded': false },
+  'server_threads': { 'link': server, 'threaded': true },
+  'serving': { 'link': server, 'threaded': true },
+  'stand_in': { 'link': server, 'threaded': true },
+}
