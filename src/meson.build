@@ -51,7 +51,7 @@ crdt = static_library('crdt', crdt_sources, include_directories: root, dependenc
 keyspace = static_library('keyspace', keyspace_sources, include_directories: root, dependencies: xxhash,
   link_with: crdt)
 journal = static_library('journal', journal_sources, include_directories: root, dependencies: xxhash,
- 
+
   link_with: keyspace)
 cluster = static_library('cluster', cluster_sources, include_directories: root, dependencies: [xxhash, lz4],
   link_with: journal)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What src/http/routes/openapi.json promises, held against the answers that tests get. http_client.py asks for every one."""
+"""What openapi.json promises, held against the answers that tests get. http_client.py asks for every one."""
 import json
 import re
 from pathlib import Path
