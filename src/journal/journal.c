@@ -10,60 +10,9 @@
 #include "journal/recovery.h"
 #include "journal/state.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #define PENDING_BYTES_KEPT (1u << 20) /* more than this is given back after a write */
 
-/* Names */
-
-void name_of(const char *prefix, uint64_t number, char ret_name[STORAGE_NAME_MAX])
-{
-    int len = snprintf(ret_name, STORAGE_NAME_MAX, "%s%016" PRIx64, prefix, number);
-    REQUIRE(len > 0 && len < STORAGE_NAME_MAX);
-}
-
-bool name_number(const char *name, const char *prefix, uint64_t *ret_number)
-{
-    size_t len = strlen(prefix);
-    if (strncmp(name, prefix, len) != 0 || strlen(name) != len + 16) return false;
-    uint64_t number = 0;
-    for (const char *at = name + len; *at; at++) {
-        bool decimal = *at >= '0' && *at <= '9';
-        if (!decimal && (*at < 'a' || *at > 'f')) return false;
-        number = number << 4 | (uint64_t)(decimal ? *at - '0' : *at - 'a' + 10);
-    }
-    *ret_number = number;
-    return true;
-}
-
-enum err storage_create_anew(const struct storage *storage, const char *name, uint64_t reserve,
-                             struct storage_file **ret_file)
-{
-    enum err err = storage->ops->remove(storage->disk, name);
-    if (err != ERR_OK && err != ERR_NOT_FOUND) return err;
-    return storage->ops->create(storage->disk, name, reserve, ret_file);
-}
-
-void storage_discard(const struct storage *storage, const char *name)
-{
-    enum err err = storage->ops->remove(storage->disk, name);
-    (void)err; /* the failure before this one is what the caller reports */
-}
-
 /* Opening and closing */
-
-enum err journal_reserve_info(struct journal *j, uint32_t more)
-{
-    if (more <= j->segments_cap - j->segments_count) return ERR_OK;
-    uint32_t cap = j->segments_cap > 0 ? 2 * j->segments_cap : 16;
-    REQUIRE(more <= cap - j->segments_count);
-    struct segment_info *grown = mem_resize(j->segments, cap * sizeof *grown);
-    if (!grown) return ERR_NOMEM;
-    j->segments = grown;
-    j->segments_cap = cap;
-    return ERR_OK;
-}
 
 static enum err journal_new(const struct journal_options *options, struct journal **ret_journal)
 {

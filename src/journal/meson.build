@@ -4,8 +4,10 @@ journal_sources = files(
   'nowhere.c',
   'recovery.c',
   'recovery_begin.c',
+  'recovery_io.c',
   'recovery_segment.c',
   'recovery_snapshot.c',
   'segment.c',
   'snapshot.c',
+  'state.c',
 )

@@ -11,6 +11,7 @@
  * recovery.c            what is there, and the order of things
  * recovery_snapshot.c   reads a snapshot
  * recovery_segment.c    reads a segment, and tells a torn tail from a hole
+ * recovery_io.c         reads files, feeds the sink and fills the report
  * recovery_begin.c      the segment to go on with */
 #ifndef QUIPU_JOURNAL_RECOVERY_H
 #define QUIPU_JOURNAL_RECOVERY_H

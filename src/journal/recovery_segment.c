@@ -9,13 +9,6 @@
  * elsewhere can only be at the tail of the last segment, and is cut. */
 #include "journal/recovery.h"
 
-size_t recovery_image_used(const struct recovery *r, size_t from)
-{
-    size_t end = r->image.len;
-    while (end > from && r->image.ptr[end - 1] == 0) end--;
-    return end;
-}
-
 /* A segment on its way through here. */
 struct reading {
     struct found *f;
