@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What an increment costs in the keyspace alone, on one thread: one hot counter, and a million at random in batches of
  * 64 that are hashed and prefetched first, as a worker does with a pipeline. Commits are taken and published on the
- * same thread and are part of the time, which is the thread's CPU time. Then how long a large commit takes with a
- * worker who helps, by the clock; and bytes a counter, at all fills that come up on the way to a million. */
+ * same thread and are part of the time, which is the thread's CPU time. Then bytes a counter, at all fills that come up
+ * on the way to a million. */
 #include "base/random.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
@@ -10,10 +10,8 @@
 #include "keyspace/merge/keyspace_replica.h"
 
 #include <inttypes.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <threads.h>
 #include <time.h>
 
 #define COUNTERS 1000000u
@@ -136,49 +134,6 @@ static void measure_adds(const char *title, uint32_t counters, uint32_t commit_a
     bench_release(&b);
 }
 
-static atomic_bool is_help_wanted, is_over;
-
-static int help(void *keyspace)
-{
-    while (!atomic_load(&is_over)) {
-        if (atomic_load(&is_help_wanted)) (void)keyspace_help(keyspace, 4096);
-    }
-    return 0;
-}
-
-/* Every other commit is helped with. */
-static void measure_help(uint32_t shards, uint32_t commit_adds)
-{
-    struct bench b = bench_new(shards);
-    struct random random;
-    thrd_t helper;
-    char text[NAME_BYTES + 1];
-    double take_ns[2] = { 0 }, entries[2] = { 0 }, publish_ns = 0;
-    random_init(&random, 7);
-    for (uint32_t i = 0; i < COUNTERS; i++) add(&b, name_of(i, text), keyspace_hash(b.keyspace, name_of(i, text)));
-    bench_commit(&b);
-    if (thrd_create(&helper, help, b.keyspace) != thrd_success) check(ERR_NOMEM);
-    for (uint32_t commit = 0; commit < ADDS / 4 / commit_adds; commit++) {
-        for (uint32_t i = 0; i < commit_adds; i++) {
-            const struct bytes name = name_of((uint32_t)random_below(&random, COUNTERS), text);
-            add(&b, name, keyspace_hash(b.keyspace, name));
-        }
-        atomic_store(&is_help_wanted, commit % 2);
-        const double start_ns = clock_ns(CLOCK_MONOTONIC);
-        bench_take(&b);
-        const double taken_ns = clock_ns(CLOCK_MONOTONIC);
-        keyspace_publish(b.keyspace, &b.batch);
-        publish_ns += clock_ns(CLOCK_MONOTONIC) - taken_ns;
-        take_ns[commit % 2] += taken_ns - start_ns;
-        entries[commit % 2] += b.batch.count;
-    }
-    atomic_store(&is_over, true);
-    if (thrd_join(helper, NULL) != thrd_success) check(ERR_INVALID);
-    printf("a commit of %" PRIu32 " adds, an entry: taken in %.0f ns, with a helper in %.0f; published in %.0f\n",
-           commit_adds, take_ns[0] / entries[0], take_ns[1] / entries[1], publish_ns / (entries[0] + entries[1]));
-    bench_release(&b);
-}
-
 static void measure_growth(uint32_t shards)
 {
     struct bench b = bench_new(shards);
@@ -216,7 +171,6 @@ int main(void)
     measure_adds("1 M at random, a commit each 4,096 adds", COUNTERS, 4096, false);
     measure_adds("... while somebody listens", COUNTERS, 4096, true);
     measure_adds("1 M at random, a commit each 262,144 adds", COUNTERS, 262144, false);
-    measure_help(32, 32768);
     for (uint32_t shards = 64; shards <= 1024; shards *= 4) measure_growth(shards);
     return 0;
 }

@@ -26,8 +26,7 @@
     X(WANT_AGAIN, "what is missing is asked for again at once")                                                        \
     X(LINK_CLOSES, "this side closes a link")                                                                          \
     X(HANDSHAKE_REFUSED, "a connection that comes in is closed")                                                       \
-    X(JUDGE_EARLY, "a member is asked about before its time")                                                          \
-    X(COMMIT_HELPED, "a worker encodes a piece of a commit")
+    X(JUDGE_EARLY, "a member is asked about before its time")
 
 #define X(name, text) FORCE_##name,
 enum force { FORCE_LIST(X) FORCE_COUNT };

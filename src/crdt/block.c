@@ -334,16 +334,6 @@ void block_put(struct block_writer *w, const struct replicas *replicas, struct b
     block_put_older(w, replicas, name, entry, NULL, 0);
 }
 
-void block_put_all(struct block_writer *w, const struct block_writer *other)
-{
-    const size_t first = other->at + BLOCK_HEAD_BYTES;
-    REQUIRE(w->head.kind == BLOCK_DELTA && other->head.from == w->seq_last);
-    REQUIRE(other->count <= UINT32_MAX - w->count);
-    buffer_bytes(w->out, bytes_of(other->out->ptr + first, other->out->len - first));
-    w->seq_last = w->seq_max = other->seq_last;
-    w->count += other->count;
-}
-
 void block_end(struct block_writer *w, uint64_t to)
 {
     REQUIRE(to >= w->seq_max);

@@ -63,8 +63,6 @@ void block_put_older(struct block_writer *w, const struct replicas *replicas, st
                      const struct entry *entry, const struct entry *older, uint32_t count);
 /* The same for a plain entry (entry.h) without older versions. Its seq is less than 2^63 from the last. */
 void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, int64_t net);
-/* All entries that another writer has put, which began where this one stands. */
-void block_put_all(struct block_writer *w, const struct block_writer *other);
 /* Fills in count, and `to` where it became known only now. */
 void block_end(struct block_writer *w, uint64_t to);
 

@@ -8,7 +8,6 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
-#include "keyspace/merge/keyspace_piece.h"
 #include "keyspace/merge/keyspace_tidy.h"
 #include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_held.h"
@@ -34,9 +33,9 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     struct held *held = held_new(options);
     struct feed *feed = mem_alloc_zero(1, sizeof *feed);
     _Atomic(uint64_t) *marks = mem_alloc_zero(marks_words(options->shards), sizeof *marks);
-    struct pieces *pieces = pieces_new(options->shards);
-    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks || !pieces) {
-        pieces_free(pieces, options->shards);
+    uint32_t *drained = mem_alloc(options->shards * sizeof *drained);
+    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks || !drained) {
+        mem_free(drained);
         mem_free(marks);
         mem_free(feed);
         mem_free(held);
@@ -55,7 +54,7 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     k->held = held;
     k->feed = feed;
     k->marks = marks;
-    k->pieces = pieces;
+    k->drained.shards = drained;
     atomic_init(&k->next, 1);
     k->untidy = untidy;
     k->replicas = options->replicas;
@@ -91,7 +90,7 @@ void keyspace_free(struct keyspace *k)
         older_release(&k->olders[i]);
         ends_release(&k->ends[i]);
     }
-    pieces_free(k->pieces, k->count);
+    mem_free(k->drained.shards);
     feed_release(k->feed);
     mem_free(k->feed);
     mem_free(k->marks);

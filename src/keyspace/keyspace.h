@@ -73,8 +73,6 @@ MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
 struct feed *keyspace_feed(const struct keyspace *k);
 /* True if some dirty list may not be empty. */
 bool keyspace_is_dirty(const struct keyspace *k);
-/* While another thread takes a large commit: encodes about so many of its entries at most. False: none was left. */
-bool keyspace_help(struct keyspace *k, uint32_t cells_max);
 
 /* Where a counter is: shard and cell. */
 typedef uint64_t cell_ref;

@@ -2,14 +2,13 @@
 /* Commits: what this node has changed goes out. keyspace_join.c has what comes in.
  *
  * A commit takes a shard's dirty list with one short hold of the lock, which also raises the shard's number; the list
- * is then encoded in slices (keyspace_piece.h). What workers change in between is in the taken commit already, if that
+ * is then encoded in slices. What workers change in between is in the taken commit already, if that
  * has the counter. Their replies wait for the next one, which passes the counter over if that was all
  * (keyspace_cell.h). When memory runs out in the middle, the shards keep the rest for another call. */
 #include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/keyspace_piece.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/merge/keyspace_tidy.h"
@@ -19,6 +18,15 @@
 #include "keyspace/store/keyspace_tell.h"
 
 #define BATCH_ITEMS_MIN 16u
+
+/* Where entries go, and what they are numbered by. */
+struct taking {
+    uint64_t commit, seq_first;
+    struct batch *batch;
+    struct block_writer *block;
+    const struct trail *loose; /* the own trail while a boot of it is loose; else NULL */
+    uint64_t stood;            /* own entries up to this seq may have stood when such a boot began */
+};
 
 static void item_release(struct batch_item *item)
 {
@@ -209,16 +217,14 @@ static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number
     return err;
 }
 
-/* After an error the counter is still to be encoded. ERR_TOO_LONG: it is nothing for a helper. */
+/* After an error the counter is still to be encoded. */
 static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, struct cell *c,
                                          struct open_record *record, const struct taking *taking)
 {
     struct batch *batch = taking->batch;
     struct batch_item *item = &batch->items[batch->count];
     *item = (struct batch_item){ .cell = cell_ref_of(k, s, record->cell), .seq = taking->seq_first + batch->count };
-    enum err err = ERR_OK;
-    if (!cell_encode_plain(k, s, c, item, taking))
-        err = taking->is_help ? ERR_TOO_LONG : cell_encode(k, s, record->cell, item, taking);
+    enum err err = cell_encode_plain(k, s, c, item, taking) ? ERR_OK : cell_encode(k, s, record->cell, item, taking);
     if (err != ERR_OK) return err;
     batch->count++;
     record->commit = (uint32_t)taking->commit;
@@ -254,51 +260,20 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
     return ERR_OK;
 }
 
-/* Pieces */
-
-struct pieces *pieces_new(uint32_t shards)
-{
-    struct pieces *p = mem_alloc_zero(1, sizeof *p + shards * sizeof *p->of);
-    if (!p) return NULL;
-    p->offers = mem_alloc_zero(marks_words(shards), sizeof *p->offers);
-    p->shards = mem_alloc(shards * sizeof *p->shards);
-    if (p->offers && p->shards) return p;
-    pieces_free(p, shards);
-    return NULL;
-}
-
-static void piece_release(struct piece *p)
-{
-    batch_release(&p->batch);
-    buffer_release(&p->out);
-}
-
-void pieces_free(struct pieces *p, uint32_t shards)
-{
-    if (!p) return;
-    for (uint32_t i = 0; i < shards; i++) piece_release(&p->of[i]);
-    mem_free(p->shards);
-    mem_free(p->offers);
-    mem_free(p);
-}
-
-/* The shard's list becomes the next piece, unless it is the next commit's. */
+/* Takes the shard's dirty list, unless that belongs to the next commit. */
 static void shard_drain(struct keyspace *k, uint32_t shard, const struct taking *taking)
 {
     struct shard *s = &k->shards[shard];
-    struct pieces *pieces = k->pieces;
     spinlock_take(&s->lock);
     const bool is_due = s->dirty > 0 && s->number == taking->commit;
     REQUIRE(s->dirty == 0 || is_due || s->number == taking->commit + 1);
     if (is_due) {
         REQUIRE(s->taken == 0);
-        struct piece *p = &pieces->of[shard];
-        p->first = pieces->entries;
-        p->count = s->dirty_count;
         /* Of each entry the version that is durable may go along, which is hardly longer than the new one. */
-        p->bytes = taking->loose ? 2 * s->dirty_bytes + older_block_bytes(keyspace_older(k, s)) : s->dirty_bytes;
-        pieces->entries += p->count;
-        pieces->shards[pieces->count++] = shard;
+        k->drained.bytes +=
+            taking->loose ? 2 * s->dirty_bytes + older_block_bytes(keyspace_older(k, s)) : s->dirty_bytes;
+        k->drained.entries += s->dirty_count;
+        k->drained.shards[k->drained.count++] = shard;
         s->number = taking->commit + 1;
         s->taken = s->dirty;
         s->dirty = s->dirty_count = 0;
@@ -306,91 +281,6 @@ static void shard_drain(struct keyspace *k, uint32_t shard, const struct taking 
     }
     if (s->dirty > 0) shard_report_dirty(k, s); /* the mark is gone, and the list is the next commit's */
     spinlock_give(&s->lock);
-}
-
-static void shard_offer(struct keyspace *k, uint32_t shard, const struct taking *taking)
-{
-    struct piece *p = &k->pieces->of[shard];
-    spinlock_take(&k->shards[shard].lock);
-    p->taking = *taking;
-    p->taking.seq_first += p->first;
-    p->taking.batch = &p->batch;
-    p->taking.block = &p->block;
-    p->taking.is_help = true;
-    p->block.head = taking->block->head;
-    p->block.head.from = p->taking.seq_first - 1;
-    p->is_offered = true;
-    spinlock_give(&k->shards[shard].lock);
-    atomic_fetch_or(&k->pieces->offers[shard / 64], UINT64_C(1) << shard % 64);
-}
-
-/* False: somebody else was quicker. */
-static bool offer_take(struct pieces *pieces, uint32_t shard)
-{
-    const uint64_t bit = UINT64_C(1) << shard % 64;
-    return atomic_fetch_and(&pieces->offers[shard / 64], ~bit) & bit;
-}
-
-/* Under the lock. False without memory, which the taker is left to find out for himself. */
-static bool piece_begin(struct piece *p)
-{
-    const struct block_head head = p->block.head;
-    if (!batch_reserve(&p->batch, p->count) || !block_reserve(&p->out, BLOCK_HEAD_BYTES + p->bytes)) {
-        mem_forgive();
-        return false;
-    }
-    block_begin(&p->block, &p->out, &head);
-    return true;
-}
-
-/* A slice; false: there is no more for a helper. The offer that he took may be of a commit that is long over. Then he
- * helps with the present one, or not at all. */
-static bool shard_help(struct keyspace *k, uint32_t shard)
-{
-    struct shard *s = &k->shards[shard];
-    struct piece *p = &k->pieces->of[shard];
-    spinlock_take(&s->lock);
-    const bool is_open = p->is_offered && s->taken > 0 && (p->out.len > 0 || piece_begin(p));
-    const bool has_more = is_open && shard_encode_slice(k, s, &p->taking) == ERR_OK && s->taken > 0;
-    spinlock_give(&s->lock);
-    return has_more;
-}
-
-/* False: there is none. */
-static bool offer_take_last(struct keyspace *k, uint32_t *ret_shard)
-{
-    for (uint32_t word = marks_words(k->count); word-- > 0;) {
-        for (uint64_t offers; (offers = atomic_load_explicit(&k->pieces->offers[word], memory_order_relaxed)) > 0;) {
-            *ret_shard = 64 * word + 63 - (uint32_t)__builtin_clzll(offers);
-            if (offer_take(k->pieces, *ret_shard)) return true;
-        }
-    }
-    return false;
-}
-
-bool keyspace_help(struct keyspace *k, uint32_t cells_max)
-{
-    uint32_t cells = 0, shard = 0;
-    for (bool has_more = false; cells < cells_max && (has_more || offer_take_last(k, &shard)); cells += SLICE_ITEMS)
-        has_more = shard_help(k, shard);
-    return cells > 0;
-}
-
-/* What a helper has done becomes part of the commit, which has room for the piece. */
-static void shard_withdraw(struct keyspace *k, uint32_t shard, const struct taking *taking)
-{
-    struct piece *p = &k->pieces->of[shard];
-    struct batch *batch = taking->batch;
-    (void)offer_take(k->pieces, shard); /* if nobody has */
-    spinlock_take(&k->shards[shard].lock);
-    p->is_offered = false;
-    spinlock_give(&k->shards[shard].lock);
-    if (p->batch.count > 0) {
-        memcpy(batch->items + batch->count, p->batch.items, p->batch.count * sizeof *batch->items);
-        batch->count += p->batch.count;
-        block_put_all(taking->block, &p->block);
-    }
-    piece_release(p); /* plain items own nothing */
 }
 
 /* Ends a block that is long enough, and begins the next. */
@@ -419,26 +309,19 @@ static enum err batch_cut_block(struct batch *b, struct block_writer *block)
 static enum err shard_take(struct keyspace *k, uint32_t shard, const struct taking *taking)
 {
     struct shard *s = &k->shards[shard];
-    const struct piece *p = &k->pieces->of[shard];
     enum err err = batch_cut_block(taking->batch, taking->block);
-    if (err != ERR_OK) return err;
-    if (!block_reserve(taking->block->out, p->bytes)) return ERR_NOMEM;
-    if (p->is_offered && FORCE(COMMIT_HELPED)) (void)keyspace_help(k, SLICE_ITEMS);
-    if (p->is_offered) shard_withdraw(k, shard, taking);
     while (err == ERR_OK && s->taken > 0) { /* which nobody else changes now */
         spinlock_take(&s->lock);
         err = shard_encode_slice(k, s, taking);
         spinlock_give(&s->lock);
     }
-    REQUIRE(err != ERR_OK || taking->batch->count == p->first + p->count);
     return err;
 }
 
-/* Drains all lists that are this commit's, and offers them if they are long. */
-static void pieces_begin(struct keyspace *k, const struct taking *taking)
+/* Drains all lists that are this commit's. */
+static void shards_drain(struct keyspace *k, const struct taking *taking)
 {
-    struct pieces *pieces = k->pieces;
-    pieces->count = pieces->done = pieces->entries = 0;
+    k->drained = (struct drained){ .shards = k->drained.shards };
     /* In this order: see shard_begin_list. */
     atomic_store(&k->next, taking->commit + 1);
     atomic_store(&k->dirty, false);
@@ -447,31 +330,29 @@ static void pieces_begin(struct keyspace *k, const struct taking *taking)
         for (uint64_t ahead = marks; ahead > 0; ahead &= ahead - 1) { /* other cores had them last */
             const uint32_t shard = 64 * word + (uint32_t)__builtin_ctzll(ahead);
             __builtin_prefetch(&k->shards[shard].lock, 1);
-            __builtin_prefetch(&pieces->of[shard], 1);
         }
         for (; marks > 0; marks &= marks - 1) shard_drain(k, 64 * word + (uint32_t)__builtin_ctzll(marks), taking);
     }
-    if (pieces->entries < PIECES_OFFERED_ENTRIES_MIN && !FORCE(COMMIT_HELPED)) return;
-    for (uint32_t i = pieces->count; i-- > 0;) shard_offer(k, pieces->shards[i], taking);
 }
 
 enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, struct batch *batch,
                        struct block_writer *block)
 {
     struct taking taking = { .commit = commit, .seq_first = seq_first, .batch = batch, .block = block };
-    struct pieces *pieces = k->pieces;
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     if (own != REPLICA_NONE) taking.loose = replicas_trail(k->replicas, own);
     if (taking.loose && !trail_is_loose(taking.loose, 0, UINT64_MAX)) taking.loose = NULL;
     if (taking.loose) taking.stood = taking.loose->boots[taking.loose->count - 1].start;
-    if (pieces->done == pieces->count) pieces_begin(k, &taking); /* else an earlier call has left some */
-    enum err err = batch_reserve(batch, pieces->entries - batch->count) ? ERR_OK : ERR_NOMEM;
-    while (err == ERR_OK && pieces->done < pieces->count) {
-        err = shard_take(k, pieces->shards[pieces->done], &taking);
-        pieces->done += err == ERR_OK;
+    struct drained *drained = &k->drained;
+    if (drained->done == drained->count) shards_drain(k, &taking); /* else an earlier call has left some */
+    enum err err = batch_reserve(batch, drained->entries - batch->count) ? ERR_OK : ERR_NOMEM;
+    if (err == ERR_OK && drained->bytes > 0 && !block_reserve(block->out, drained->bytes)) err = ERR_NOMEM;
+    while (err == ERR_OK && drained->done < drained->count) {
+        err = shard_take(k, drained->shards[drained->done], &taking);
+        drained->done += err == ERR_OK;
     }
     if (err != ERR_OK) atomic_store(&k->dirty, true);
-    REQUIRE(err != ERR_OK || !block->out->failed);
+    REQUIRE(err != ERR_OK || (!block->out->failed && batch->count == drained->entries));
     return err;
 }
 

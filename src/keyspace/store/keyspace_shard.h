@@ -57,6 +57,14 @@ struct shard {
 _Static_assert(offsetof(struct shard, heap_bytes) < LINE_BYTES, "what an increment writes is on one line");
 _Static_assert(sizeof(struct shard) == 4 * LINE_BYTES, "two pairs of lines, which it shares with no neighbour");
 
+/* The dirty lists that the current commit has taken. */
+struct drained {
+    uint32_t *shards;
+    uint32_t count, done; /* shards in all, and those that are encoded */
+    uint32_t entries;
+    size_t bytes; /* estimated size of the entries in a block */
+};
+
 struct keyspace {
     struct shard *shards;
     void *memory;                /* shards before alignment */
@@ -68,7 +76,6 @@ struct keyspace {
     atomic_uint foreseen;        /* a shard will have so many sixteenths of its cells; 0: nobody knows */
     bool has_steps;              /* there may be some behind bases; the replica thread's (keyspace_steps.h) */
     struct held *held;           /* keyspace_held.h */
-    struct pieces *pieces;       /* keyspace_piece.h */
     struct feed *feed;           /* feed.h */
     struct replicas *replicas;
     uint64_t hash_seed;
@@ -87,6 +94,7 @@ struct keyspace {
     _Atomic(uint64_t) next;   /* the commit that will take a list that begins now; see shard_begin_list */
     _Atomic(uint64_t) given;  /* an own seq that no later commit gives */
     _Atomic(uint64_t) gone;   /* the highest of an own entry that was dropped; changes with a shard's lock held */
+    struct drained drained;
 };
 
 static inline uint32_t marks_words(uint32_t shards)

@@ -22,7 +22,6 @@
 #define VALUES_ALIVE_MS 15000
 #define COMMIT_HERE_BYTES (256u << 10) /* of commands: more would keep the others waiting for milliseconds */
 #define AWAIT_BYTES_MAX (16u << 10)    /* of commands in a turn: who sends more has more on its way */
-#define HELP_CELLS_MAX 4096u           /* of another's commit at a time: a quarter of a millisecond */
 #define SYNC_QUICK_US 1000u
 #define AWAIT_US_MAX 1000u
 
@@ -179,7 +178,6 @@ static void commit_fed(struct worker *w, bool is_turn_over)
         w->turn_bytes = 0;
     }
     if (!keyspace_is_dirty(w->options.keyspace)) return;
-    (void)keyspace_help(w->options.keyspace, HELP_CELLS_MAX); /* its own commit comes after that one */
     if (!is_small) {
         w->options.dirty(w->options.dirty_context);
         return;

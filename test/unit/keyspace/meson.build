@@ -13,7 +13,7 @@ unit_tests = {
   'keyspace_list': { 'link': keyspace, 'threaded': false },
   'keyspace_model': { 'link': keyspace, 'threaded': false },
   'keyspace_nomem': { 'link': keyspace, 'threaded': false },
-  'keyspace_pieces': { 'link': keyspace, 'threaded': true },
+  'keyspace_take': { 'link': keyspace, 'threaded': true },
   'keyspace_pool': { 'link': keyspace, 'threaded': false },
   'keyspace_resets': { 'link': keyspace, 'threaded': false },
   'keyspace_split': { 'link': keyspace, 'threaded': false },

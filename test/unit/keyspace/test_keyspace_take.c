@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Workers encode pieces of a large commit. Run it under ThreadSanitizer too. */
+/* Counters change while a commit is being taken. Run it under ThreadSanitizer too. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/alloc.h"
 #include "base/random.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/merge/keyspace_piece.h"
-#include "keyspace/store/keyspace_shard.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 #define SHARDS 8u
-#define NAMES (2 * PIECES_OFFERED_ENTRIES_MIN)
-#define ALL (2 * NAMES) /* cells to help with */
+#define NAMES 4096u
 #define NAME_BYTES 32
 
 static const char *name_of(uint32_t number, char text[NAME_BYTES])
@@ -28,7 +25,7 @@ static void add_to_all(struct fixture *f, uint32_t names)
     for (uint32_t i = 0; i < names; i++) add(f, name_of(i, text), 1 + i);
 }
 
-/* Its lists are drained and offered, and nothing is encoded. */
+/* Its lists are drained, and nothing is encoded. */
 static void commit_stall(struct fixture *f, struct commit *c)
 {
     mem_fail_at(2); /* the first is for the block's head */
@@ -36,111 +33,6 @@ static void commit_stall(struct fixture *f, struct commit *c)
     mem_fail_at(0);
     assert_int_equal(c->batch.count, 0);
     assert_true(keyspace_is_dirty(f->keyspace));
-}
-
-static uint32_t entries_of_helpers(const struct fixture *f)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < SHARDS; i++) count += f->keyspace->pieces->of[i].batch.count;
-    return count;
-}
-
-/* Two keyspaces get the same changes. The commit of one is helped with so many cells; returns with how many entries.
- */
-static uint32_t expect_as_without_help(void (*change)(struct fixture *f), uint32_t cells, uint64_t failing)
-{
-    struct fixture alone, helped;
-    struct commit one, other;
-    assert_ok(fixture_new(SHARDS, &alone));
-    assert_ok(fixture_new(SHARDS, &helped));
-    change(&alone);
-    change(&helped);
-    assert_ok(commit_take(&alone, &one));
-    commit_stall(&helped, &other);
-    mem_fail_at(failing);
-    assert_int_equal(keyspace_help(helped.keyspace, cells), cells > 0);
-    mem_fail_at(0);
-    const uint32_t entries = entries_of_helpers(&helped);
-    assert_ok(commit_take_again(&helped, &other));
-    assert_false(keyspace_help(helped.keyspace, ALL));
-    assert_true(bytes_equal(buffer_view(&one.out), buffer_view(&other.out)));
-    assert_int_equal(other.batch.count, NAMES);
-    for (uint32_t i = 0; i < NAMES; i++) {
-        const struct batch_item *a = &one.batch.items[i], *b = &other.batch.items[i];
-        assert_true(a->cell == b->cell && a->seq == b->seq && a->net == b->net);
-    }
-    commit_publish(&alone, &one);
-    commit_publish(&helped, &other);
-    assert_int_equal(get(&helped, "1").commit, 0);
-    fixture_release(&alone);
-    fixture_release(&helped);
-    return entries;
-}
-
-static void count_plainly(struct fixture *f)
-{
-    char text[NAME_BYTES];
-    add_to_all(f, NAMES);
-    commit_all(f);
-    for (uint32_t i = 0; i < NAMES; i += 3) join(f, 2, name_of(i, text), 1 + i, 7); /* these are packed */
-    for (uint32_t i = 0; i < NAMES; i++) add(f, name_of(i, text), 0);
-}
-
-static void test_a_commit_has_the_same_bytes_whoever_encodes_it(void **state)
-{
-    (void)state;
-    assert_int_equal(expect_as_without_help(count_plainly, 0, 0), 0);
-    assert_in_range(expect_as_without_help(count_plainly, NAMES / 4, 0), 1, NAMES / 4);
-}
-
-static void count_anew(struct fixture *f)
-{
-    add_to_all(f, NAMES);
-}
-
-static void test_helpers_may_do_all_of_it(void **state)
-{
-    (void)state;
-    assert_int_equal(expect_as_without_help(count_anew, ALL, 0), NAMES);
-}
-
-static void count_and_set_some(struct fixture *f)
-{
-    char text[NAME_BYTES];
-    struct changed changed;
-    add_to_all(f, NAMES);
-    for (uint32_t i = 0; i < NAMES; i += 100) {
-        const struct bytes name = bytes_of_text(name_of(i, text));
-        assert_ok(
-            keyspace_change(f->keyspace, hash_of(f, name), name, &(struct change){ .kind = CHANGE_SET }, &changed));
-    }
-}
-
-static void test_a_helper_leaves_a_piece_where_an_entry_is_not_plain(void **state)
-{
-    (void)state;
-    assert_in_range(expect_as_without_help(count_and_set_some, ALL, 0), 1, NAMES / 2);
-}
-
-static void test_a_helper_without_memory_leaves_his_piece(void **state)
-{
-    (void)state;
-    for (uint64_t failing = 1; failing <= 2; failing++)
-        assert_in_range(expect_as_without_help(count_anew, ALL, failing), NAMES / 2, NAMES - 1);
-}
-
-static void test_a_small_commit_is_not_offered(void **state)
-{
-    (void)state;
-    struct fixture f;
-    struct commit c;
-    assert_ok(fixture_new(SHARDS, &f));
-    add_to_all(&f, PIECES_OFFERED_ENTRIES_MIN - 1);
-    commit_stall(&f, &c);
-    assert_false(keyspace_help(f.keyspace, ALL));
-    assert_ok(commit_take_again(&f, &c));
-    commit_publish(&f, &c);
-    fixture_release(&f);
 }
 
 /* Seqs are given out by how many counters are dirty, which is not how many are on the list. */
@@ -174,8 +66,7 @@ static void test_a_counter_that_came_along_with_one_commit_takes_no_seq_of_the_n
 /* --- Side by side --- */
 
 #define WORKERS 3u
-#define COMMITS_MIN 40u
-#define HELPED_MIN 40u
+#define COMMITS 40u
 
 struct worker {
     struct keyspace *keyspace;
@@ -184,7 +75,6 @@ struct worker {
     int64_t added[NAMES];
 };
 
-static atomic_uint pieces_helped;
 static atomic_bool is_over;
 
 static void *worker_run(void *context)
@@ -198,7 +88,6 @@ static void *worker_run(void *context)
         const uint32_t number = (uint32_t)random_below(&random, NAMES);
         const struct bytes name = bytes_of_text(name_of(number, text));
         w->added[number] += keyspace_add(w->keyspace, keyspace_hash(w->keyspace, name), name, 1, &seen) == ERR_OK;
-        if (keyspace_help(w->keyspace, NAMES / SHARDS)) atomic_fetch_add(&pieces_helped, 1);
     }
     return NULL;
 }
@@ -224,7 +113,7 @@ static void commit_and_read(struct fixture *f, int64_t nets[NAMES])
     commit_publish(f, &c);
 }
 
-static void test_workers_add_and_help_while_commits_are_taken(void **state)
+static void test_workers_add_while_commits_are_taken(void **state)
 {
     (void)state;
     static struct worker workers[WORKERS];
@@ -237,7 +126,7 @@ static void test_workers_add_and_help_while_commits_are_taken(void **state)
         workers[i] = (struct worker){ .keyspace = f.keyspace, .index = i };
         assert_int_equal(pthread_create(&workers[i].thread, NULL, worker_run, &workers[i]), 0);
     }
-    for (; commits < COMMITS_MIN || atomic_load(&pieces_helped) < HELPED_MIN; commits++) {
+    for (; commits < COMMITS; commits++) {
         add_to_all(&f, NAMES);
         commit_and_read(&f, nets);
     }
@@ -256,13 +145,8 @@ static void test_workers_add_and_help_while_commits_are_taken(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_commit_has_the_same_bytes_whoever_encodes_it),
-        cmocka_unit_test(test_helpers_may_do_all_of_it),
-        cmocka_unit_test(test_a_helper_leaves_a_piece_where_an_entry_is_not_plain),
-        cmocka_unit_test(test_a_helper_without_memory_leaves_his_piece),
-        cmocka_unit_test(test_a_small_commit_is_not_offered),
         cmocka_unit_test(test_a_counter_that_came_along_with_one_commit_takes_no_seq_of_the_next),
-        cmocka_unit_test(test_workers_add_and_help_while_commits_are_taken),
+        cmocka_unit_test(test_workers_add_while_commits_are_taken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
