@@ -3,6 +3,8 @@
  * one: the last stays, since what is in it is to be read again, and an empty one follows it. */
 #include "journal/recovery.h"
 
+#define PAGE_BYTES 4096u
+
 static struct segment_head begin_head(const struct recovery *r, uint64_t number, uint64_t replaces)
 {
     return (struct segment_head){
@@ -30,6 +32,18 @@ static enum err begin_copy(struct recovery *r, uint64_t number)
     return j->storage.ops->rename(j->storage.disk, NAME_SEGMENT_NEW, name);
 }
 
+/* A full copy-on-write file system may refuse to overwrite. That is harmless when no byte changes: the sync alone has
+ * to do. A write of one page is refused whole, never in part. */
+static enum err rewrite_unchanged(const struct journal *j, struct bytes image)
+{
+    enum err err = ERR_OK;
+    for (size_t at = 0; err == ERR_OK && at < image.len; at += PAGE_BYTES) {
+        const size_t len = image.len - at < PAGE_BYTES ? image.len - at : PAGE_BYTES;
+        err = j->storage.ops->write(j->active, at, bytes_of(image.ptr + at, len));
+    }
+    return err == ERR_FULL ? ERR_OK : err;
+}
+
 /* Writes the same bytes over the last segment, which puts them on disk just as a copy would, and zeros over the torn
  * ones. A crash in between leaves at each place what was there or what holds. */
 static enum err write_over_last(struct recovery *r)
@@ -45,7 +59,9 @@ static enum err write_over_last(struct recovery *r)
     }
     size_t used = recovery_image_used(r, r->image_good);
     if (!r->tail_is_damaged) memset(r->image.ptr + r->image_good, 0, used - r->image_good);
-    err = j->storage.ops->write(j->active, 0, bytes_of(r->image.ptr, used));
+    const struct bytes image = bytes_of(r->image.ptr, used);
+    const bool is_unchanged = used == r->image_good && !r->last_is_rotation;
+    err = is_unchanged ? rewrite_unchanged(j, image) : j->storage.ops->write(j->active, 0, image);
     if (err == ERR_OK) err = j->storage.ops->sync(j->active);
     j->active_room = room;
     return err;

@@ -6,11 +6,15 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <unistd.h>
 
 #define LOCK_NAME "lock"
@@ -220,11 +224,27 @@ static enum err file_new(struct files *f, int fd, uint64_t bytes, struct storage
     return ERR_OK;
 }
 
+/* btrfs needs new blocks to overwrite reserved ones, unless the file opts out while it is still empty. */
+static int disable_copy_on_write(int fd)
+{
+    struct statfs system;
+    int flags = 0;
+    if (fstatfs(fd, &system) != 0) return errno;
+    if ((uint32_t)system.f_type != BTRFS_SUPER_MAGIC) return 0;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0) return errno;
+    /* An inherited compression flag excludes FS_NOCOW_FL, and has to be cleared in a call of its own. */
+    flags &= ~(FS_COMPR_FL | FS_NOCOMP_FL);
+    if (ioctl(fd, FS_IOC_SETFLAGS, &flags) != 0) return errno;
+    flags |= FS_NOCOW_FL;
+    return ioctl(fd, FS_IOC_SETFLAGS, &flags) == 0 || errno == EPERM ? 0 : errno; /* EPERM: a zoned device */
+}
+
 /* 0 or an error number, as posix_fallocate. */
 static int reserve_room(int fd, uint64_t bytes)
 {
     if (bytes > INT64_MAX) return EFBIG;
-    int error;
+    int error = bytes > 0 ? disable_copy_on_write(fd) : 0;
+    if (error != 0) return error;
     do error = bytes > 0 ? posix_fallocate(fd, 0, (off_t)bytes) : 0;
     while (error == EINTR);
     if (error == 0 && fsync(fd) != 0) error = errno;
