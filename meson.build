@@ -13,6 +13,9 @@ add_project_arguments(meson.get_compiler('c').get_supported_arguments('-mstringo
 if host_machine.cpu_family() == 'x86_64'
   add_project_arguments('-mprfchw', language: 'c')
 endif
+if get_option('b_sanitize').contains('address')
+  add_project_arguments('-DQUIPU_CHECK', language: 'c') # src/base/invariant.h
+endif
 
 subdir('src')
 subdir('packaging')

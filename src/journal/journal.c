@@ -7,6 +7,8 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "base/invariant.h"
+#include "journal/marker.h"
 #include "journal/recovery.h"
 #include "journal/state.h"
 
@@ -45,6 +47,7 @@ enum err journal_open(const struct journal_options *options, journal_sink *sink,
         journal_close(j);
         return err;
     }
+    CHECK_INVARIANTS(journal_check(j));
     *ret_journal = j;
     return ERR_OK;
 }
@@ -102,7 +105,8 @@ bool journal_is_full(const struct journal *j)
 
 enum err journal_reserve(struct journal *j)
 {
-    if (!journal_is_full(j)) return ERR_OK;
+    const enum err err = marker_update(j);
+    if (err != ERR_OK || !journal_is_full(j)) return err;
     return spare_make(j, j->room_wanted > j->segment_bytes ? j->room_wanted : j->segment_bytes);
 }
 
@@ -156,6 +160,7 @@ static enum err journal_advance(struct journal *j, uint64_t bytes)
     j->spare = NULL;
     j->room_wanted = 0;
     j->segments[j->segments_count++] = (struct segment_info){ number, j->block_written + 1, SEGMENT_HEAD_BYTES, false };
+    CHECK_INVARIANTS(journal_check(j));
     return reserve_if_possible(j);
 }
 
@@ -192,6 +197,7 @@ enum err journal_write(struct journal *j)
     j->block_written = next - 1;
     if (j->pending.cap > PENDING_BYTES_KEPT) buffer_release(&j->pending);
     buffer_clear(&j->pending);
+    CHECK_INVARIANTS(journal_check(j));
     return ERR_OK;
 }
 
@@ -219,6 +225,7 @@ void journal_sync_end(struct journal *j, const struct journal_sync *sync)
     if (j->syncing_is_retired) j->storage.ops->close(j->syncing);
     j->syncing = NULL;
     j->syncing_is_retired = false;
+    CHECK_INVARIANTS(journal_check(j));
 }
 
 enum err journal_rotate(struct journal *j, uint64_t *ret_segment)

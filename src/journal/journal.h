@@ -16,6 +16,7 @@
  *  (6) Damage is a hole, and what is sound on either side of it is kept. A damaged file is left as it is and read again
  *      at each start, with the same outcome, until a snapshot stands in the place of all that was before it; then it
  *      is kept under another name, for whoever wants to look at it.
+ *  (7) A marker file names the newest segment, so a missing last segment is a hole too (marker.h).
  *
  * For one thread at a time, mostly the journal thread, except where noted. No file, no clock: see storage.h. */
 #ifndef QUIPU_JOURNAL_JOURNAL_H

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 journal_sources = files(
+  'check.c',
   'journal.c',
+  'marker.c',
   'nowhere.c',
   'recovery.c',
   'recovery_begin.c',

@@ -53,6 +53,9 @@ static void found_visit(void *context, const char *name, uint64_t bytes)
     struct recovery *r = context;
     (void)bytes;
     struct found found = { .kind = FOUND_WORK };
+    uint64_t marker;
+    if (name_number(name, NAME_MARKER, &marker) && marker < SEGMENT_FOUND_MAX && marker > r->j->marker)
+        r->j->marker = marker;
     if (!name_is_numbered(name, &found) && !name_is_work(name)) return; /* not ours */
     memcpy(found.name, name, strlen(name) + 1);
     found.is_stale = found.kind == FOUND_WORK;
@@ -85,6 +88,7 @@ static enum err recovery_list(struct recovery *r)
         if (f->is_aside && before->kind == f->kind && before->number == f->number && !before->is_aside)
             f->is_stale = true; /* somebody put the file back */
     }
+    if (r->j->marker > r->number_max) r->number_max = r->j->marker;
     return ERR_OK;
 }
 
@@ -174,11 +178,12 @@ static enum err read_heads(struct recovery *r)
 
 /* Everything */
 
+/* NULL if the newest segment is missing. */
 static struct found *last_segment(struct recovery *r)
 {
     for (uint32_t i = r->count; i > 0; i--) {
         struct found *f = &r->found[i - 1];
-        if (f->kind == FOUND_SEGMENT && !f->is_stale) return f;
+        if (f->kind == FOUND_SEGMENT && !f->is_stale) return f->number >= r->j->marker ? f : NULL;
     }
     return NULL;
 }
@@ -192,10 +197,10 @@ static enum err read_segments(struct recovery *r)
         if (f->kind == FOUND_SEGMENT && !f->is_stale) err = recovery_read_segment(r, f, f == r->last);
     }
     if (err != ERR_OK || r->last) return err;
-    char name[STORAGE_NAME_MAX]; /* there is always one behind a snapshot */
+    char name[STORAGE_NAME_MAX]; /* a snapshot or the marker proves that it existed */
     name_of(NAME_SEGMENT, r->number_max, name);
     r->tail_is_damaged = true;
-    if (r->expected > 0) r->expected++;
+    if (r->expected > 0) r->expected = (r->promised > r->expected ? r->promised : r->expected) + 1;
     return recovery_hole(r, name, 0, 0);
 }
 

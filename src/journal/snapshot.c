@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "base/invariant.h"
 #include "journal/state.h"
 #include "keyspace/collector.h"
 
@@ -251,6 +252,7 @@ void snapshot_free(struct snapshot *s)
     const enum err err = s->is_finished ? remove_replaced(j) : ERR_OK;
     (void)err; /* it stands, whatever became of the files that it replaces; they go before the next one begins */
     j->snapshot_under_way = false;
+    CHECK_INVARIANTS(journal_check(j));
     collector_free(s->collector);
     buffer_release(&s->pending);
     buffer_release(&s->again);

@@ -12,6 +12,7 @@
 #define NAME_SNAPSHOT "snapshot-"
 #define NAME_ASIDE_SEGMENT "damaged-journal-" /* what damaged files become once a snapshot has replaced them */
 #define NAME_ASIDE_SNAPSHOT "damaged-snapshot-"
+#define NAME_MARKER "last-segment-" /* see marker.h */
 #define NAME_SEGMENT_NEW "journal.tmp"
 #define NAME_SNAPSHOT_NEW "snapshot.tmp"
 #define NAME_SPARE_A "spare-a"
@@ -48,6 +49,7 @@ struct journal {
     bool syncing_is_retired;      /* and no longer active: journal_sync_end closes it */
     struct buffer pending;        /* appended, not written */
     uint64_t block_written, block_synced;
+    uint64_t marker; /* the number in the name of the marker file; 0: there is none */
     uint64_t snapshot, snapshot_bytes;
     uint64_t snapshot_replaced; /* still to be removed; 0: none */
     bool snapshot_under_way, snapshot_is_damaged;
@@ -57,6 +59,8 @@ static inline struct segment_info *journal_active(const struct journal *j)
 {
     return &j->segments[j->segments_count - 1];
 }
+
+const char *journal_check(const struct journal *j); /* see base/invariant.h */
 
 /* Room in memory for so many more segment_info. */
 MUST_USE enum err journal_reserve_info(struct journal *j, uint32_t more);

@@ -732,7 +732,7 @@ static void test_torn_tail_is_cut_in_place_on_a_full_disk(void **state)
 {
     (void)state;
     uint64_t operations = operations_of_run(4), torn = 0;
-    for (uint64_t nth = 8; nth <= operations; nth++) {
+    for (uint64_t nth = 9; nth <= operations; nth++) {
         for (uint64_t seed = 1; seed <= 5; seed++) {
             struct world w = { .disk = disk_new(seed, 0) };
             disk_cut_at(w.disk, nth);

@@ -2,6 +2,8 @@
 /* Heads of segments that are lost or not their own. */
 #include "test/unit/journal/journal_world.h"
 
+#include "journal/state.h"
+
 #define SEGMENT_1 "journal-0000000000000001"
 #define SEGMENT_2 "journal-0000000000000002"
 #define SEGMENT_3 "journal-0000000000000003"
@@ -65,12 +67,71 @@ static void test_damaged_head_of_the_last_segment_costs_no_block(void **state)
     disk_free(w.disk);
 }
 
+/* From one missing segment up to all of them. The loss stays visible, and the journal takes new records. */
+static void test_missing_last_segments_are_a_hole(void **state)
+{
+    (void)state;
+    static const char *const newest_first[] = { SEGMENT_3, SEGMENT_2, SEGMENT_1 };
+    for (int missing = 1; missing <= 3; missing++) {
+        struct world w = { .disk = world_disk(1, 23) };
+        const struct storage storage = disk_storage(w.disk);
+        assert_true(disk_has(w.disk, "last-segment-0000000000000003"));
+        for (int i = 0; i < missing; i++) assert_ok(storage.ops->remove(storage.disk, newest_first[i]));
+        assert_ok(world_open(&w));
+        assert_false(w.report.fresh);
+        assert_int_equal(w.report.holes, 1);
+        assert_string_equal(w.report.hole[0].file, SEGMENT_3);
+        assert_int_equal(w.recovered == 0, missing == 3);
+        assert_ok(world_run(&w, 2, 1));
+        const uint64_t synced = w.synced;
+        world_close(&w);
+        disk_kill(w.disk);
+        assert_ok(world_open(&w));
+        assert_int_equal(w.report.holes, 1);
+        assert_int_equal(w.recovered, synced);
+        world_close(&w);
+        disk_free(w.disk);
+    }
+}
+
+/* Older releases write no marker, and leave an existing one behind when they rotate. */
+static void test_absent_or_lagging_marker_is_no_damage(void **state)
+{
+    (void)state;
+    for (int lags = 0; lags < 2; lags++) {
+        struct world w = { .disk = world_disk(1, 23) };
+        const struct storage storage = disk_storage(w.disk);
+        assert_ok(storage.ops->rename(storage.disk, "last-segment-0000000000000003",
+                                      lags ? "last-segment-0000000000000001" : "unrelated"));
+        world_expect(&w, 23, 23);
+        assert_true(disk_has(w.disk, "last-segment-0000000000000004"));
+        assert_false(disk_has(w.disk, "last-segment-0000000000000001"));
+        world_close(&w);
+        disk_free(w.disk);
+    }
+}
+
+static void test_checker_reports_a_marker_that_leads(void **state)
+{
+    (void)state;
+    struct world w = { .disk = world_disk(1, 5) };
+    assert_ok(world_open(&w));
+    assert_null(journal_check(w.journal));
+    w.journal->marker++;
+    assert_string_equal(journal_check(w.journal), "(7) the marker does not lead the segments");
+    world_close(&w);
+    disk_free(w.disk);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_segment_at_the_place_of_another_is_damage),
         cmocka_unit_test(test_lost_head_of_the_only_segment_costs_its_sector),
         cmocka_unit_test(test_damaged_head_of_the_last_segment_costs_no_block),
+        cmocka_unit_test(test_missing_last_segments_are_a_hole),
+        cmocka_unit_test(test_absent_or_lagging_marker_is_no_damage),
+        cmocka_unit_test(test_checker_reports_a_marker_that_leads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

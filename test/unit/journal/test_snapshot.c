@@ -528,6 +528,8 @@ static void test_snapshot_without_the_segments_behind_it_is_damage(void **state)
     char snapshot[STORAGE_NAME_MAX], segment[STORAGE_NAME_MAX];
     struct disk *disk = disk_with_snapshot(snapshot);
     while (find_segment(disk, segment)) disk_delete(disk, segment);
+    assert_int_equal(expect_hole(disk, "journal-0000000000000004", 0), COUNTERS);
+    disk_delete(disk, "last-segment-0000000000000004");
     memcpy(segment, "journal-", 8);
     memcpy(segment + 8, snapshot + 9, 17); /* the one that the snapshot stands before */
     assert_int_equal(expect_hole(disk, segment, 0), COUNTERS);
