@@ -26,24 +26,28 @@ jansson = dependency('jansson')
 libuv = dependency('libuv')
 gnutls = dependency('gnutls')
 
-# llhttp comes as C sources in a Debian package. They are strangers' code: its warnings are not ours to mend.
-fs = import('fs')
-llhttp_root = get_option('llhttp')
-if not fs.is_absolute(llhttp_root)
-  llhttp_root = meson.project_source_root() / llhttp_root
+# Without a system llhttp (Debian 12), compile the sources that ./dev setup unpacked, with their warnings off.
+llhttp = dependency('libllhttp', required: false)
+if not llhttp.found()
+  fs = import('fs')
+  llhttp_root = get_option('llhttp')
+  if not fs.is_absolute(llhttp_root)
+    llhttp_root = meson.project_source_root() / llhttp_root
+  endif
+  if not fs.exists(llhttp_root / 'usr/share/llhttp/llhttp.c')
+    error('libllhttp is not installed and its sources are not in',
+      llhttp_root + ': run ./dev setup, or name its place with -Dllhttp=')
+  endif
+  llhttp_headers = ['-isystem', llhttp_root / 'usr/share/include/llhttp']
+  llhttp = declare_dependency(
+    compile_args: llhttp_headers,
+    link_with: static_library('llhttp',
+      llhttp_root / 'usr/share/llhttp/api.c',
+      llhttp_root / 'usr/share/llhttp/http.c',
+      llhttp_root / 'usr/share/llhttp/llhttp.c',
+      c_args: llhttp_headers + ['-w', '-DLLHTTP_STRICT_MODE=1'],
+      override_options: ['warning_level=0', 'werror=false']))
 endif
-if not fs.exists(llhttp_root / 'usr/share/llhttp/llhttp.c')
-  error('no llhttp in', llhttp_root + ': run ./dev setup, or name its place with -Dllhttp=')
-endif
-llhttp_headers = ['-isystem', llhttp_root / 'usr/share/include/llhttp']
-llhttp = declare_dependency(
-  compile_args: llhttp_headers,
-  link_with: static_library('llhttp',
-    llhttp_root / 'usr/share/llhttp/api.c',
-    llhttp_root / 'usr/share/llhttp/http.c',
-    llhttp_root / 'usr/share/llhttp/llhttp.c',
-    c_args: llhttp_headers + ['-w', '-DLLHTTP_STRICT_MODE=1'],
-    override_options: ['warning_level=0', 'werror=false']))
 
 # The order is the layering: a folder sees those above it in this list. The core (base to node) has no I/O.
 base = static_library('base', base_sources, include_directories: root, dependencies: xxhash)

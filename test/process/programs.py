@@ -34,6 +34,7 @@ def compile_go_redis(folder: Path) -> str:
     shutil.copy(ROOT / "docs" / "clients" / "go_redis.go", packages / "quipu")
     cache = {"GO111MODULE": "off", "GOPATH": str(folder / "go"), "GOCACHE": str(ROOT / "build" / "go_cache")}
     program = folder / "count_go_redis"
-    subprocess.run([needs("go-12"), "build", "-o", str(program), "count"], check=True, cwd=folder,
+    version = subprocess.check_output([needs("gccgo"), "-dumpversion"], text=True).strip()
+    subprocess.run([needs(f"go-{version}"), "build", "-o", str(program), "count"], check=True, cwd=folder,
                    env=clean_environment(cache))
     return str(program)

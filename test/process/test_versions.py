@@ -62,6 +62,17 @@ def unlisted_builds() -> list[Path]:
     return [folder for folder in BUILT.glob("*") if folder.name not in listed]
 
 
+def llhttp_options(folder: Path) -> list[str]:
+    """Releases up to 0.2.0 insist on llhttp's sources. Without them, supply empty files and link the system library."""
+    if LLHTTP.exists():
+        return [f"-Dllhttp={LLHTTP}"]
+    sources = folder / "llhttp" / "usr" / "share" / "llhttp"
+    sources.mkdir(parents=True)
+    for name in ("api.c", "http.c", "llhttp.c"):
+        (sources / name).touch()
+    return ["-Dllhttp=llhttp", "-Db_asneeded=false", "-Dc_link_args=-lllhttp"]
+
+
 def build(commit: str) -> Path:
     """The program of that commit. Only what src/ needs, from git's archive: no worktree is left behind in .git."""
     folder = BUILT / commit
@@ -76,7 +87,7 @@ def build(commit: str) -> Path:
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         tar.extractall(folder)  # git made it from our own tree
     run_quietly("/usr/bin/meson", "setup", folder / "build", folder, "-Doptimization=2", "-Dtests=disabled",
-                f"-Dllhttp={LLHTTP}")
+                *llhttp_options(folder))
     run_quietly("ninja", "-C", folder / "build", "src/quipu")
     return program
 
