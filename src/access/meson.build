@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 access_sources = files(
+  'lines.c',
   'password.c',
   'proof.c',
   'rules.c',
+  'secrets.c',
   'users.c',
 )

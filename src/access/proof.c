@@ -1,118 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "access/proof.h"
 
-#include "access/password.h"
-#include "base/alloc.h"
-
-#include <gnutls/crypto.h>
-#include <gnutls/gnutls.h>
 #include <string.h>
 
 #define MARK "QUIPUSEC"
+#define ROLE_BYTES 8u
+#define TRANSCRIPT_BYTES (ROLE_BYTES + 3 * PROOF_RANDOM_BYTES)
 
-struct secrets {
-    struct bytes items[SECRETS_MAX]; /* in text */
-    uint32_t count;
-    struct buffer text;
-};
-
-/* Secrets */
-
-/* Takes a line off the front, without what ends it. */
-static struct bytes line_take(struct bytes *rest)
+/* The text that the dialing or the answering side signs. */
+static struct bytes transcript(const struct proof *p, bool dials, uint8_t text[TRANSCRIPT_BYTES])
 {
-    const uint8_t *end = memchr(rest->ptr, '\n', rest->len);
-    const size_t len = end ? (size_t)(end - rest->ptr) : rest->len, step = end ? len + 1 : len;
-    const struct bytes line = bytes_of(rest->ptr, len > 0 && rest->ptr[len - 1] == '\r' ? len - 1 : len);
-    *rest = bytes_of(rest->ptr + step, rest->len - step);
-    return line;
+    memcpy(text, dials ? "dials\0\0" : "answers", ROLE_BYTES);
+    memcpy(text + ROLE_BYTES, p->both, sizeof p->both);
+    memcpy(text + ROLE_BYTES + sizeof p->both, p->session, sizeof p->session);
+    return bytes_of(text, TRANSCRIPT_BYTES - (p->is_bound ? 0 : sizeof p->session));
 }
 
-static const char *complaint_of(struct secrets *s)
+static void say_signed(const struct proof *p, struct buffer *out)
 {
-    struct bytes rest = buffer_view(&s->text);
-    while (rest.len > 0) {
-        const struct bytes line = line_take(&rest);
-        if (line.len == 0) continue;
-        if (line.len < SECRET_BYTES_MIN) return "a secret has at least 16 bytes";
-        if (line.len > SECRET_BYTES_MAX) return "a secret has at most 1,024 bytes";
-        if (s->count == SECRETS_MAX) return "at most 8 secrets hold at a time";
-        s->items[s->count++] = line;
-    }
-    return s->count == 0 ? "there is no secret in it" : NULL;
-}
-
-enum err secrets_parse(struct bytes text, struct secrets **ret_secrets, const char **ret_reason)
-{
-    struct secrets *s = mem_alloc_zero(1, sizeof *s);
-    if (!s) return ERR_NOMEM;
-    buffer_bytes(&s->text, text);
-    *ret_reason = s->text.failed ? NULL : complaint_of(s);
-    if (!s->text.failed && !*ret_reason) {
-        *ret_secrets = s;
-        return ERR_OK;
-    }
-    secrets_free(s);
-    return *ret_reason ? ERR_INVALID : ERR_NOMEM;
-}
-
-void secrets_free(struct secrets *s)
-{
-    if (!s) return;
-    secret_release(&s->text);
-    mem_free(s);
-}
-
-static void sign_with(struct bytes secret, struct bytes text, uint8_t ret_mac[SIGNATURE_BYTES])
-{
-    const int err = gnutls_hmac_fast(GNUTLS_MAC_SHA256, secret.ptr, secret.len, text.ptr, text.len, ret_mac);
-    REQUIRE(err == 0); /* the library knows SHA-256, and nothing else can fail */
-}
-
-void secrets_sign(const struct secrets *s, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES])
-{
-    sign_with(s->items[0], text, ret_signature);
-}
-
-bool secrets_have_signed(const struct secrets *s, struct bytes text, const uint8_t signature[SIGNATURE_BYTES])
-{
-    bool is_ours = false;
-    uint8_t mac[SIGNATURE_BYTES];
-    for (uint32_t i = 0; i < s->count; i++) {
-        sign_with(s->items[i], text, mac);
-        is_ours |= secret_is_equal(bytes_of(mac, sizeof mac), bytes_of(signature, sizeof mac));
-    }
-    return is_ours;
-}
-
-/* The proof */
-
-static void sign(const struct proof *p, struct bytes secret, bool dials, uint8_t ret_mac[SIGNATURE_BYTES])
-{
-    uint8_t text[8 + sizeof p->both + sizeof p->session] = { 0 };
-    memcpy(text, dials ? "dials" : "answers", dials ? 5 : 7);
-    memcpy(text + 8, p->both, sizeof p->both);
-    memcpy(text + 8 + sizeof p->both, p->session, sizeof p->session);
-    sign_with(secret, bytes_of(text, sizeof text - (p->is_bound ? 0 : sizeof p->session)), ret_mac);
-}
-
-static void say_signed(const struct proof *p, struct bytes secret, struct buffer *out)
-{
-    uint8_t mac[SIGNATURE_BYTES];
-    sign(p, secret, p->dials, mac);
+    uint8_t text[TRANSCRIPT_BYTES], mac[SIGNATURE_BYTES];
+    (p->signs_verbatim ? secrets_sign_verbatim : secrets_sign)(p->secrets, transcript(p, true, text), mac);
     buffer_bytes(out, bytes_of(mac, sizeof mac));
 }
 
-/* The secret with which the other side has signed; NULL: none of ours. */
-static const struct bytes *secret_heard(const struct proof *p)
+/* Checks the peer's signature, and makes this side's with the same secret. */
+static bool verify(struct proof *p, uint8_t ret_mac[SIGNATURE_BYTES])
 {
-    const struct bytes *found = NULL;
+    uint8_t theirs[TRANSCRIPT_BYTES], ours[TRANSCRIPT_BYTES];
+    const uint32_t generation = secrets_generation(p->secrets);
+    if (!secrets_countersign(p->secrets, transcript(p, !p->dials, theirs), p->heard, transcript(p, p->dials, ours),
+                             ret_mac))
+        return false;
+    p->generation = generation;
+    return true;
+}
+
+bool proof_is_current(struct proof *p)
+{
     uint8_t mac[SIGNATURE_BYTES];
-    for (uint32_t i = 0; i < p->secrets->count; i++) {
-        sign(p, p->secrets->items[i], !p->dials, mac);
-        if (secret_is_equal(bytes_of(mac, sizeof mac), bytes_of(p->heard, sizeof mac))) found = &p->secrets->items[i];
-    }
-    return found;
+    return p->generation == secrets_generation(p->secrets) || verify(p, mac);
 }
 
 static uint8_t *own_random(struct proof *p)
@@ -154,14 +80,14 @@ static enum err answer(struct proof *p, struct buffer *out)
         const size_t mark = p->dials ? 0 : PROOF_MARK_BYTES;
         memcpy(p->both + (p->dials ? PROOF_RANDOM_BYTES : 0), p->heard + mark, PROOF_RANDOM_BYTES);
         if (p->dials)
-            say_signed(p, p->secrets->items[0], out);
+            say_signed(p, out);
         else
             buffer_bytes(out, bytes_of(own_random(p), PROOF_RANDOM_BYTES));
         return ERR_PARTIAL;
     }
-    const struct bytes *secret = secret_heard(p);
-    if (!secret) return ERR_INVALID;
-    if (!p->dials) say_signed(p, *secret, out);
+    uint8_t mac[SIGNATURE_BYTES];
+    if (!verify(p, mac)) return ERR_INVALID;
+    if (!p->dials) buffer_bytes(out, bytes_of(mac, sizeof mac));
     return ERR_OK;
 }
 

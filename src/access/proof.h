@@ -14,26 +14,12 @@
 #ifndef QUIPU_ACCESS_PROOF_H
 #define QUIPU_ACCESS_PROOF_H
 
+#include "access/secrets.h"
 #include "base/bytes.h"
 #include "base/err.h"
 
 #include <stdbool.h>
 #include <stdint.h>
-
-#define SECRET_BYTES_MIN 16u /* a shorter one can be guessed */
-#define SECRET_BYTES_MAX 1024u
-#define SECRETS_MAX 8u
-
-/* From a text with one a line; this node shows the first, and believes whoever has any. Never change. */
-struct secrets;
-/* ERR_INVALID with a reason, which quotes nothing; ERR_NOMEM. */
-MUST_USE enum err secrets_parse(struct bytes text, struct secrets **ret_secrets, const char **ret_reason);
-void secrets_free(struct secrets *s); /* NULL is fine */
-
-/* Under a text that everybody may read: that it is from one who knows a secret. It may be an old one, said again. */
-#define SIGNATURE_BYTES 32u
-void secrets_sign(const struct secrets *s, struct bytes text, uint8_t ret_signature[SIGNATURE_BYTES]);
-bool secrets_have_signed(const struct secrets *s, struct bytes text, const uint8_t signature[SIGNATURE_BYTES]);
 
 #define PROOF_RANDOM_BYTES 32u
 #define PROOF_MARK_BYTES 8u
@@ -42,6 +28,8 @@ bool secrets_have_signed(const struct secrets *s, struct bytes text, const uint8
 struct proof {
     const struct secrets *secrets; /* outlive it */
     bool dials;
+    bool signs_verbatim; /* see secrets.h; the dialing side may set it after proof_begin */
+    uint32_t generation; /* of the secrets, when the proof was last checked */
     uint8_t step, heard_len;
     uint8_t heard[PROOF_SAID_BYTES_MAX];
     uint8_t both[2 * PROOF_RANDOM_BYTES]; /* of who dials, of who answers */
@@ -59,5 +47,7 @@ void proof_bind(struct proof *p, const uint8_t session[PROOF_RANDOM_BYTES]);
 /* Takes what it needs off the front of *input. ERR_OK: the other side knows the secret, and what is left in *input is
  * what it says next. ERR_PARTIAL: more is needed. ERR_INVALID: it has no secret, or another one. */
 MUST_USE enum err proof_take(struct proof *p, struct bytes *input, struct buffer *out);
+/* After ERR_OK: false once a reload has removed the secret that the peer used. Cheap between reloads. */
+bool proof_is_current(struct proof *p);
 
 #endif

@@ -129,6 +129,7 @@ void tcp_link_begin_proof(struct tcp_link *k)
     memcpy(random, halves, sizeof random);
     k->state = LINK_PROVING;
     proof_begin(&k->proof, l->options.secrets, k->address[0] == '\0', random, &said);
+    k->proof.signs_verbatim = k->signs_verbatim;
     if (k->tls) proof_bind(&k->proof, binding);
     uv_update_time(l->options.loop);
     REQUIRE(uv_timer_start(&k->timer, on_proof_time, LINK_CONNECT_MS, 0) == 0);
@@ -144,6 +145,16 @@ struct bytes tcp_link_prove(struct tcp_link *k, struct bytes said)
     if (err == ERR_INVALID) tcp_link_end(k, "it does not know the cluster's secret");
     if (err == ERR_OK && k->state == LINK_PROVING) come_up(k);
     return said;
+}
+
+bool tcp_link_retry_proof(struct tcp_link *k)
+{
+    if (k->state != LINK_PROVING || !k->proof.dials || k->signs_verbatim) return false;
+    if (!secrets_have_verbatim(k->proof.secrets)) return false;
+    k->signs_verbatim = true;
+    k->addresses_tried--; /* the same address again */
+    drop_attempt(k, UV_ECONNRESET);
+    return true;
 }
 
 static void on_connected(uv_connect_t *connect, int status)

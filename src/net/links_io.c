@@ -171,6 +171,10 @@ void tcp_link_hear(struct tcp_link *k, struct bytes said)
     }
     if (k->state == LINK_PROVING && said.len > 0) said = tcp_link_prove(k, said);
     if (k->state != LINK_UP || said.len == 0) return;
+    if (k->links->options.secrets && !proof_is_current(&k->proof)) {
+        tcp_link_end(k, "the secret that authenticated this link was removed");
+        return;
+    }
     struct event event = { .kind = EVENT_LINK_BYTES };
     event.as.link.bytes = said;
     tcp_link_report(k, &event);
@@ -197,6 +201,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct tcp_link *k = stream->data;
     if (got == 0 || k->state == LINK_ENDED) return;
     if (got < 0) {
+        if (tcp_link_retry_proof(k)) return;
         bool was_asked = k->state == LINK_CLOSING;
         tcp_link_end(k, was_asked       ? NULL
                         : got == UV_EOF ? "closed by the other side, whose log may say why"

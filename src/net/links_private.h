@@ -57,7 +57,8 @@ struct tcp_link {
 
     struct tls *tls; /* NULL: without */
     struct proof proof;
-    char address[64]; /* of who connected; empty: this node did */
+    bool signs_verbatim; /* this is the second attempt, see tcp_link_retry_proof */
+    char address[64];    /* of who connected; empty: this node did */
     struct tcp_queue queue;
     struct buffer coded; /* of the queue, while is_writing */
     uv_write_t write;
@@ -92,6 +93,9 @@ MUST_USE enum err tcp_link_dial(struct tcp_link *k, const char *address);
 void tcp_link_go_on_securing(struct tcp_link *k);                   /* some more of the handshake has come */
 void tcp_link_begin_proof(struct tcp_link *k);                      /* is UP at once if none is asked for */
 struct bytes tcp_link_prove(struct tcp_link *k, struct bytes said); /* returns what comes behind the proof */
+/* The peer closed the socket. If it may have rejected the trimmed secret, dials again to offer the verbatim form
+ * (access/secrets.h) and returns true. */
+bool tcp_link_retry_proof(struct tcp_link *k);
 /* links_io.c */
 void tcp_link_read_start(struct tcp_link *k);
 void tcp_link_hear(struct tcp_link *k, struct bytes said); /* plain */

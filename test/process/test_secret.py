@@ -8,8 +8,9 @@ import threading
 import pytest
 
 from certificates import Authority
-from cluster import free_port, wait_counts, wait_mesh
+from cluster import QUIPU, Cluster, free_port, wait_counts, wait_mesh
 from test_cli import fails
+from test_versions import build, commit_of, listed_versions
 from waiting import always, eventually
 
 OLD, NEW, OTHER = "the old secret of this cluster", "the next secret of this cluster", "somebody else's secret"
@@ -19,7 +20,7 @@ OLD, NEW, OTHER = "the old secret of this cluster", "the next secret of this clu
 def files_with_secrets(tmp_path):
     def write(name: str, *secrets: str):
         path = tmp_path / name
-        path.write_text("".join(secret + "\n" for secret in secrets))
+        path.write_text("".join(secret + "\n" for secret in secrets), encoding="utf-8")
         return "--peer-secret-file", path
     return write
 
@@ -193,3 +194,36 @@ def test_file_that_is_no_secret_ends_the_start(tmp_path, text, reason):
     line = fails(2, "serve", "--peer-secret-file", path, "--data-dir", "none")
     assert str(path) in line and reason in line and (not text or text.strip()[:8] not in line.replace(str(path), ""))
     assert "No such file" in fails(2, "serve", "--peer-secret-file", tmp_path / "none", "--data-dir", "none")
+
+
+COMMENT, BOM = "# the secret of the cluster", "\ufeff"
+
+
+def test_a_shared_comment_is_not_a_shared_secret(cluster, secret):
+    first = cluster.new(*secret("a", COMMENT, OLD)).start()
+    second = cluster.new(*secret("b", COMMENT, OTHER), peers=[first]).start()
+    eventually(lambda: first.log_lines("does not know the cluster's secret"), 10)
+    assert first.peers() == second.peers() == []
+
+
+@pytest.mark.parametrize("lines, over_tls", [
+    ([BOM + OLD], False), ([OLD + " "], False), ([COMMENT, OLD], False), (["#0123456789abcdef"], False),
+    ([BOM + COMMENT + "\r", OLD + " \r"], True)], ids=["bom", "blank", "comment", "hash", "all"])
+def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines, over_tls):
+    flags = [*Cluster.QUICK, *secret("secret", *lines)]
+    if over_tls:
+        pair = Authority(tmp_path).vouch("node")
+        flags += ["--tls-cert", pair.cert, "--tls-key", pair.key]
+    nodes = []
+    for _ in range(3):
+        nodes.append(cluster.new(*flags, peers=nodes[:1]))
+        nodes[-1].program = build(commit_of(dict(listed_versions())["0.2.0"]))
+        nodes[-1].start()
+    wait_mesh(nodes)
+    for upgraded, node in enumerate(nodes, 1):
+        node.stop()
+        node.program = QUIPU
+        node.start()
+        wait_mesh(nodes)
+        node.increment(1)
+        wait_counts(nodes, upgraded)

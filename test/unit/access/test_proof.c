@@ -100,7 +100,52 @@ static void test_who_has_another_is_told_nothing(void **state)
     (void)state;
     meet(FIRST, SECOND, 100, ERR_INVALID);
     meet(SECOND "\n" FIRST, FIRST, 100, ERR_INVALID); /* the first is what it shows */
-    meet(FIRST " ", FIRST, 7, ERR_INVALID);
+    meet(FIRST ".", FIRST, 7, ERR_INVALID);
+}
+
+#define BOM "\xef\xbb\xbf"
+#define COMMENT "# the secret of the cluster\n"
+#define HASHED "#0123456789abcdef"
+
+static void test_comments_are_not_secrets(void **state)
+{
+    (void)state;
+    meet(COMMENT FIRST, COMMENT SECOND, 100, ERR_INVALID);
+    meet(BOM " " COMMENT FIRST, BOM " " COMMENT SECOND, 100, ERR_INVALID);
+    meet(HASHED, HASHED "\n" SECOND, 100, ERR_INVALID);
+    meet(COMMENT FIRST "\n# end", FIRST, 100, ERR_OK);
+    expect_refused(COMMENT, "there is no secret in it, only comments; if a secret starts with #, write \\#");
+}
+
+static void test_secret_may_start_with_a_hash_sign(void **state)
+{
+    (void)state;
+    meet(HASHED, "\n" HASHED " \r\n\n", 100, ERR_OK);
+    meet(HASHED, COMMENT SECOND "\n\\" HASHED, 100, ERR_OK);
+}
+
+static void test_bom_and_blanks_are_ignored(void **state)
+{
+    (void)state;
+    meet(BOM FIRST "\r\n", FIRST, 100, ERR_OK);
+    meet(FIRST " \t\n  \n", BOM " " FIRST, 100, ERR_OK);
+    meet("fifteen bytes.. ", "fifteen bytes.. ", 100, ERR_OK);
+}
+
+static void test_proof_lasts_until_its_secret_is_removed(void **state)
+{
+    (void)state;
+    struct side sides[2];
+    side_init(&sides[0], FIRST, true, 1);
+    side_init(&sides[1], FIRST, false, 2);
+    for (int i = 0; i < 4; i++) hear(&sides[1 - i % 2], &sides[i % 2], 100);
+    for (struct side *s = sides; s < sides + 2; s++) {
+        secrets_replace(s->secrets, secrets_of(SECOND "\n" FIRST));
+        assert_true(proof_is_current(&s->proof));
+        secrets_replace(s->secrets, secrets_of(SECOND));
+        assert_false(proof_is_current(&s->proof));
+        side_release(s);
+    }
 }
 
 /* Who sends back what was said, or says it again on another link, shows nothing. */
@@ -161,6 +206,10 @@ int main(void)
         cmocka_unit_test(test_secrets_are_lines),
         cmocka_unit_test(test_who_knows_it_is_let_in),
         cmocka_unit_test(test_who_has_another_is_told_nothing),
+        cmocka_unit_test(test_comments_are_not_secrets),
+        cmocka_unit_test(test_secret_may_start_with_a_hash_sign),
+        cmocka_unit_test(test_bom_and_blanks_are_ignored),
+        cmocka_unit_test(test_proof_lasts_until_its_secret_is_removed),
         cmocka_unit_test(test_echo_and_replay_show_nothing),
         cmocka_unit_test(test_proof_holds_in_its_own_session),
         cmocka_unit_test(test_who_begins_otherwise_has_no_secret),
