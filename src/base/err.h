@@ -13,6 +13,7 @@
     X(PARTIAL, "more input needed")                                                                                    \
     X(CORRUPT, "damaged bytes")                                                                                        \
     X(INVALID, "not allowed")                                                                                          \
+    X(DENIED, "permission denied")                                                                                     \
     X(TOO_LONG, "too long")                                                                                            \
     X(NOT_FOUND, "not found")                                                                                          \
     X(EXISTS, "exists already")                                                                                        \

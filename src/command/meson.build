@@ -1,5 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 command_sources = files(
+  'admin.c',
+  'atomic.c',
+  'blocked.c',
+  'context.c',
+  'counter.c',
   'glob.c',
   'herald.c',
+  'scan.c',
 )

@@ -26,6 +26,8 @@ enum fault fault_of_err(enum err err)
     switch (err) {
     case ERR_RANGE:
         return FAULT_RANGE;
+    case ERR_DENIED:
+        return FAULT_FORBIDDEN;
     case ERR_FULL:
         return FAULT_DISK_FULL;
     case ERR_FENCED:
@@ -57,11 +59,6 @@ void answer_begin(struct answer *a, enum style style)
 void answer_release(struct answer *a)
 {
     buffer_release(&a->body);
-}
-
-void answer_saw(struct answer *a, uint64_t commit)
-{
-    if (commit > a->gate) a->gate = commit;
 }
 
 void answer_fail(struct answer *a, enum fault fault, const char *detail)

@@ -27,7 +27,6 @@ struct answer {
     const struct page *page; /* what the body is, or would be to a browser that has it already; NULL: no page */
     struct buffer body;
     uint64_t body_follows; /* bytes of it that come later */
-    uint64_t gate;         /* highest commit that it shows */
 };
 
 /* Makes it a 200 with an empty body; style and the body's memory stay. */
@@ -35,8 +34,6 @@ void answer_begin(struct answer *a, enum style style);
 void answer_release(struct answer *a);
 /* Replaces whatever it was. detail, for a person: NULL if the title says it all. */
 void answer_fail(struct answer *a, enum fault fault, const char *detail);
-/* The commit that something shown belongs to. */
-void answer_saw(struct answer *a, uint64_t commit);
 
 /* What changes once a second. Zero-initialised is valid until date_set. */
 struct date {

@@ -14,35 +14,15 @@ uint32_t process_mark(const struct service *service)
     return atomic_compare_exchange_strong(&mark, &old, drawn) ? drawn : old;
 }
 
-void exchange_wait(struct exchange *x, void *handle, void (*cancel)(void *handle), handler *finish)
+bool exchange_succeeded(struct exchange *x, enum err err)
 {
-    struct wait *wait = x->wait;
-    if (!handle) {
-        answer_fail(x->answer, FAULT_MEMORY, NULL);
-        return;
-    }
-    wait->handle = wait->ready ? NULL : handle; /* it may be over already */
-    wait->cancel = cancel;
-    wait->finish = finish;
-    x->waits = true;
+    if (err != ERR_OK) answer_fail(x->answer, fault_of_err(err), NULL);
+    return err == ERR_OK;
 }
 
-void wait_news(struct wait *wait)
+void exchange_block(struct exchange *x, enum err started, handler *finish)
 {
-    wait->ready = true;
-    if (wait->wake) wait->wake(wait->context);
-}
-
-void wait_over(struct wait *wait)
-{
-    wait->handle = NULL;
-    wait_news(wait);
-}
-
-void wait_cancel(struct wait *wait)
-{
-    if (wait->handle) wait->cancel(wait->handle);
-    wait->handle = NULL;
+    if (exchange_succeeded(x, started)) x->finish = finish;
 }
 
 enum err name_set(struct name *name, struct bytes bytes)
@@ -94,7 +74,7 @@ bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_spac
 
 bool exchange_permits(struct exchange *x, struct bytes name)
 {
-    const bool is_his = user_has_name(x->user, name);
+    const bool is_his = command_authorize_key(x->context, name);
     if (!is_his) x->answer->style = STYLE_PROBLEM;
     if (!is_his) answer_fail(x->answer, FAULT_FORBIDDEN, "the user may not work with counters of this name");
     return is_his;
@@ -121,36 +101,6 @@ bool exchange_read_object(struct exchange *x, struct json_object *ret_object, js
     json_decref(root);
     answer_fail(x->answer, fault_of_err(err), err == ERR_NOMEM ? NULL : detail);
     return false;
-}
-
-enum err exchange_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen)
-{
-    const struct service *service = x->service;
-    *ret_seen = (struct seen){ 0 };
-    enum err err = keyspace_add(service->keyspace, keyspace_hash(service->keyspace, name), name, delta, ret_seen);
-    answer_saw(x->answer, ret_seen->commit);
-    if (err == ERR_OK) stats_add(service->stats, STAT_increments, 1);
-    return err;
-}
-
-void exchange_read(struct exchange *x, struct bytes name, struct seen *ret_seen)
-{
-    const struct service *service = x->service;
-    keyspace_get(service->keyspace, keyspace_hash(service->keyspace, name), name, ret_seen);
-    answer_saw(x->answer, ret_seen->commit);
-    stats_add(service->stats, STAT_reads, 1);
-}
-
-enum err exchange_change(struct exchange *x, struct bytes name, const struct change *change,
-                         struct changed *ret_changed)
-{
-    const struct service *service = x->service;
-    *ret_changed = (struct changed){ 0 };
-    enum err err =
-        keyspace_change(service->keyspace, keyspace_hash(service->keyspace, name), name, change, ret_changed);
-    answer_saw(x->answer, ret_changed->after.commit);
-    if (err == ERR_OK && ret_changed->done && change->kind == CHANGE_ADD) stats_add(service->stats, STAT_increments, 1);
-    return err;
 }
 
 void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *seen)

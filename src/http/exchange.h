@@ -3,7 +3,8 @@
 #ifndef QUIPU_HTTP_EXCHANGE_H
 #define QUIPU_HTTP_EXCHANGE_H
 
-#include "command/service.h"
+#include "command/counter.h"
+#include "command/status.h"
 #include "http/answer.h"
 #include "http/json.h"
 #include "http/request.h"
@@ -15,31 +16,22 @@
 struct exchange;
 typedef void handler(struct exchange *x);
 
-/* Something elsewhere in the process that a session waits for. */
-struct wait {
-    void *handle; /* for cancel; NULL when it is over */
-    void (*cancel)(void *handle);
-    handler *finish; /* once it is ready: writes the answer that was left open */
-    bool ready;
-    struct verify_result verify;
-    enum order_result order;
-    bool wants_ack; /* the request is a write that says ?ack=n: */
-    struct ack_wanted ack_wanted;
-    struct acked acked;
-    http_wake *wake; /* NULL while the session is being fed: it looks for itself afterwards */
-    void *context;
+/* What a write asks for with ?ack= and ?timeout_ms=. */
+struct ack_option {
+    bool is_given;
+    struct ack_wanted wanted;
 };
 
 struct exchange {
-    const struct service *service;
+    struct command_context *context;
+    const struct service *service; /* short for context->service */
     const struct request *request;
     const struct caller *caller;
-    const struct user *user; /* NULL: nobody has logged in, ... */
-    bool is_unchecked;       /* ... as his password could not be verified at this moment */
-    struct bytes segment;    /* the {name} in the path, still encoded */
+    bool is_unchecked;    /* there is no user because the password could not be verified in time */
+    struct bytes segment; /* the {name} in the path, still encoded */
     struct answer *answer;
-    struct wait *wait;
-    bool waits;          /* set by a handler whose answer comes later */
+    struct ack_option *ack;
+    handler *finish;     /* set by exchange_block: the answer comes later */
     bool streams;        /* set by a finish whose answer has a body that comes in parts, by backup_take */
     struct watch *watch; /* set by the handler whose answer has no end */
 };
@@ -56,13 +48,11 @@ bool ack_read(struct exchange *x);
 /* After the handler of a write: its answer may have to wait. */
 void ack_begin(struct exchange *x);
 
-/* For a handler: what was begun under this handle, NULL if there was no memory for it, is waited for. */
-void exchange_wait(struct exchange *x, void *handle, void (*cancel)(void *handle), handler *finish);
-/* For whoever has the result, after it was put into the wait. */
-void wait_over(struct wait *wait);
-/* The same of what has more to come: its handle stays. */
-void wait_news(struct wait *wait);
-void wait_cancel(struct wait *wait);
+/* `started` is the result of a blocking call (command/blocked.h). Answers with its error, or has the session call
+ * finish once the result is ready. */
+void exchange_block(struct exchange *x, enum err started, handler *finish);
+/* Answers with the error, if there is one. */
+bool exchange_succeeded(struct exchange *x, enum err err);
 
 /* A counter's or a member's name as bytes. */
 struct name {
@@ -80,12 +70,6 @@ bool exchange_permits(struct exchange *x, struct bytes name);
 /* The body as an object. False: the exchange was answered. *ret_root: NULL, or what the object's views lie in, for
  * json_decref. */
 bool exchange_read_object(struct exchange *x, struct json_object *ret_object, json_t **ret_root);
-/* keyspace_add, with the gate and the counts kept. A delta of 0 only reads. */
-MUST_USE enum err exchange_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen);
-void exchange_read(struct exchange *x, struct bytes name, struct seen *ret_seen);
-/* keyspace_change, likewise. */
-MUST_USE enum err exchange_change(struct exchange *x, struct bytes name, const struct change *change,
-                                  struct changed *ret_changed);
 /* A counter's members, as they stand between the braces. */
 void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *seen);
 void counter_write(struct buffer *out, struct bytes name, const struct seen *seen);

@@ -191,9 +191,10 @@ static bool check_caller(struct exchange *x, const struct route *route)
 static bool check_user(struct exchange *x, const struct route *route)
 {
     const bool looks = x->request->method == METHOD_GET || x->request->method == METHOD_HEAD;
-    const bool may = user_may(x->user, looks ? route->look : route->change);
+    const bool may = command_authorize(x->context, looks ? route->look : route->change);
     if (!may) x->answer->style = STYLE_PROBLEM; /* the original knew no users */
-    if (!may) (void)refuse(x, x->user ? FAULT_FORBIDDEN : x->is_unchecked ? FAULT_LOGINS : FAULT_STRANGER, NULL);
+    if (!may)
+        (void)refuse(x, x->context->user ? FAULT_FORBIDDEN : x->is_unchecked ? FAULT_LOGINS : FAULT_STRANGER, NULL);
     return may;
 }
 
@@ -227,7 +228,7 @@ handler *router_find(struct exchange *x)
     handler *handle = handler_for(route, r->method);
     if (!handle) return refuse_method(x, methods_of(route));
     if (!check_user(x, route)) return NULL;
-    x->wait->wants_ack = false;
+    x->ack->is_given = false;
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;
     return r->method == METHOD_POST || r->method == METHOD_PUT ? check_body(x, route, handle) : handle;
 }

@@ -38,9 +38,7 @@ struct feeding {
 };
 
 struct http_session {
-    const struct service *service;
-    http_wake *wake;
-    void *context;
+    struct command_context context;
     enum phase phase;
     struct head_scan scan; /* of the head or the trailer */
     struct request request;
@@ -48,7 +46,8 @@ struct http_session {
     struct caller caller; /* of the request's head, which may be gone when it is answered */
     struct credentials credentials;
     struct answer answer;
-    struct wait wait;
+    struct ack_option ack;
+    handler *finish; /* in PHASE_WAIT */
     struct watch *watch;
     struct date date;
 };
@@ -56,12 +55,12 @@ struct http_session {
 struct http_session *http_session_new(const struct service *service, const struct peer_info *peer, http_wake *wake,
                                       void *context)
 {
-    (void)peer; /* nothing here depends on who asks, yet */
     struct http_session *s = mem_alloc_zero(1, sizeof *s);
     if (!s) return NULL;
-    s->service = service;
-    s->wake = wake;
-    s->context = context;
+    s->context = (struct command_context){ .service = service,
+                                           .peer = peer,
+                                           .blocked = { .wake = wake, .wake_context = context } };
+    if (!service->site->access) command_set_user(&s->context, &user_anybody);
     request_init(&s->request);
     head_scan_init(&s->scan);
     return s;
@@ -70,7 +69,7 @@ struct http_session *http_session_new(const struct service *service, const struc
 void http_session_free(struct http_session *s)
 {
     if (!s) return;
-    wait_cancel(&s->wait);
+    blocked_cancel(&s->context.blocked);
     watch_free(s->watch);
     request_release(&s->request);
     habit_release(&s->habit);
@@ -91,19 +90,20 @@ bool http_session_in_body(const struct http_session *s)
 
 bool http_session_is_stranger(const struct http_session *s)
 {
-    return s->service->site->access && !s->credentials.known;
+    return s->context.service->site->access && !s->credentials.known;
 }
 
 static struct exchange session_exchange(struct http_session *s)
 {
+    if (s->context.service->site->access) command_set_user(&s->context, s->credentials.user);
     return (struct exchange){
-        .service = s->service,
+        .context = &s->context,
+        .service = s->context.service,
         .request = &s->request,
         .caller = &s->caller,
-        .user = s->service->site->access ? s->credentials.user : &user_anybody,
         .is_unchecked = s->credentials.is_unchecked,
         .answer = &s->answer,
-        .wait = &s->wait,
+        .ack = &s->ack,
     };
 }
 
@@ -113,13 +113,20 @@ static void feed_consume(struct feeding *f, size_t len)
     f->result.consumed += len;
 }
 
+/* The output of this call waits for the commits that it depends on. */
+static void feed_gate(struct http_session *s, struct feeding *f)
+{
+    if (s->context.wait_commit > f->result.gate) f->result.gate = s->context.wait_commit;
+    s->context.wait_commit = 0;
+}
+
 /* Puts the answer behind what is in out and makes ready for the next request. */
 static void session_answer(struct http_session *s, struct feeding *f)
 {
     const struct answer *a = &s->answer;
-    bool draining = keyspace_writes_refused(s->service->keyspace) == ERR_CLOSED;
+    bool draining = status_writes_refused(s->context.service) == ERR_CLOSED;
     bool keeps = s->request.keep_alive && !a->close && !draining;
-    date_set(&s->date, s->service->ops->wall_us(s->service->server));
+    date_set(&s->date, s->context.service->ops->wall_us(s->context.service->server));
     struct answer_frame frame = {
         .without_body = s->request.method == METHOD_HEAD,
         .close = !keeps,
@@ -127,9 +134,9 @@ static void session_answer(struct http_session *s, struct feeding *f)
         .date = &s->date,
     };
     answer_write(a, &frame, f->out);
-    stats_add(s->service->stats, STAT_http_requests, 1);
-    if (a->status >= 400) stats_add(s->service->stats, STAT_http_errors, 1);
-    if (a->gate > f->result.gate) f->result.gate = a->gate;
+    stats_add(s->context.service->stats, STAT_http_requests, 1);
+    if (a->status >= 400) stats_add(s->context.service->stats, STAT_http_errors, 1);
+    feed_gate(s, f);
     f->result.close = !keeps;
     s->phase = keeps ? PHASE_HEAD : PHASE_CLOSED;
     request_clear(&s->request);
@@ -142,14 +149,14 @@ static void session_refuse(struct http_session *s, enum fault fault, struct feed
     answer_begin(&s->answer, STYLE_PROBLEM);
     answer_fail(&s->answer, fault, s->request.detail);
     s->request.keep_alive = false;
-    stats_add(s->service->stats, STAT_protocol_errors, 1);
+    stats_add(s->context.service->stats, STAT_protocol_errors, 1);
     session_answer(s, f);
 }
 
 /* Writes the head, after which whatever is told follows. */
 static void session_watch(struct http_session *s, struct watch *watch, struct feeding *f)
 {
-    if (watch_begin(watch, s->wake, s->context) != ERR_OK) {
+    if (watch_begin(watch) != ERR_OK) {
         watch_free(watch);
         answer_fail(&s->answer, FAULT_MEMORY, NULL);
         session_answer(s, f);
@@ -157,7 +164,7 @@ static void session_watch(struct http_session *s, struct watch *watch, struct fe
     }
     s->watch = watch;
     session_answer(s, f);
-    if (keyspace_writes_refused(s->service->keyspace) == ERR_CLOSED) return; /* the node ends, and this with it */
+    if (status_writes_refused(s->context.service) == ERR_CLOSED) return; /* the node ends, and this with it */
     f->result.close = false;
     s->phase = PHASE_WATCH;
 }
@@ -171,7 +178,8 @@ static void session_execute(struct http_session *s, struct feeding *f)
     if (handle) ack_begin(&x);
     if (x.watch) {
         session_watch(s, x.watch, f);
-    } else if (x.waits) {
+    } else if (x.finish) {
+        s->finish = x.finish;
         s->phase = PHASE_WAIT;
     } else {
         session_answer(s, f);
@@ -197,7 +205,7 @@ static void session_begin_body(struct http_session *s, struct feeding *f)
 {
     struct request *r = &s->request;
     const bool has_body = r->is_chunked || r->length > 0, is_whole = !r->is_chunked && f->rest.len >= r->length;
-    const bool asks = r->expects_continue || (s->service->site->access && !is_whole);
+    const bool asks = r->expects_continue || (s->context.service->site->access && !is_whole);
     if (has_body && asks && !session_admit(s, f)) return;
     if (is_whole) {
         enum fault fault = FAULT_NONE; /* nothing is copied, so nothing can fail */
@@ -215,28 +223,26 @@ static void login_arrived(void *context, enum err err, const struct user *user)
 {
     struct http_session *s = context;
     credentials_note(&s->credentials, err, user);
-    wait_over(&s->wait);
+    blocked_complete(&s->context.blocked);
 }
 
 /* Finds out who asks, where that matters. */
 static void session_begin_login(struct http_session *s, struct feeding *f)
 {
     struct exchange x = session_exchange(s);
-    const struct access *access = s->service->site->access;
+    const struct access *access = s->context.service->site->access;
     const struct bytes field = router_needs_user(&x) ? s->request.authorization : bytes_of(NULL, 0);
-    s->wait.ready = false;
-    void *handle = credentials_take(&s->credentials, access, s->service->worker, field, login_arrived, s);
+    blocked_prepare(&s->context.blocked);
+    void *handle = credentials_take(&s->credentials, access, s->context.service->worker, field, login_arrived, s);
     s->request.authorization = bytes_of(NULL, 0);
-    if (!handle) {
+    if (blocked_on(&s->context.blocked, handle, access->log_in_cancel) != ERR_OK) { /* no password is being verified */
         session_begin_body(s, f);
         return;
     }
-    s->wait.handle = s->wait.ready ? NULL : handle;
-    s->wait.cancel = access->log_in_cancel;
     s->phase = PHASE_LOGIN;
     enum fault fault = request_keep(&s->request);
     if (fault == FAULT_NONE) return;
-    wait_cancel(&s->wait);
+    blocked_cancel(&s->context.blocked);
     session_refuse(s, fault, f);
 }
 
@@ -247,7 +253,7 @@ static enum fault session_read_head(struct http_session *s, struct feeding *f)
 {
     const struct bytes head = bytes_of(f->rest.ptr, s->scan.scanned);
     const enum fault fault = request_read_head(&s->request, head);
-    s->caller = site_caller(s->service->site, s->request.host, s->request.origin);
+    s->caller = site_caller(s->context.service->site, s->request.host, s->request.origin);
     if (fault == FAULT_NONE) habit_note(&s->habit, head, &s->request, &s->caller);
     feed_consume(f, head.len);
     return fault;
@@ -285,7 +291,7 @@ static bool step_head(struct http_session *s, struct feeding *f)
     if (fault == FAULT_NONE && line.len == 0) fault = session_read_head(s, f);
     if (fault != FAULT_NONE) {
         session_refuse(s, fault, f);
-    } else if (s->service->site->access) {
+    } else if (s->context.service->site->access) {
         session_begin_login(s, f);
     } else {
         session_begin_body(s, f);
@@ -295,7 +301,7 @@ static bool step_head(struct http_session *s, struct feeding *f)
 
 static bool step_login(struct http_session *s, struct feeding *f)
 {
-    f->result.wait = !s->wait.ready;
+    f->result.wait = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
     session_begin_body(s, f);
     return true;
@@ -346,10 +352,10 @@ static bool step_trailer(struct http_session *s, struct feeding *f)
 
 static bool step_wait(struct http_session *s, struct feeding *f)
 {
-    f->result.wait = !s->wait.ready;
+    f->result.wait = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
     struct exchange x = session_exchange(s);
-    s->wait.finish(&x);
+    s->finish(&x);
     session_answer(s, f);
     if (!x.streams) return true;
     f->result.close = false;
@@ -359,8 +365,8 @@ static bool step_wait(struct http_session *s, struct feeding *f)
 
 static bool step_stream(struct http_session *s, struct feeding *f)
 {
-    f->result.wait = !s->wait.ready;
-    f->result.streams = f->result.works = f->result.wait || backup_take(&s->wait, f->out);
+    f->result.wait = !s->context.blocked.is_ready;
+    f->result.streams = f->result.works = f->result.wait || backup_take(&s->context.blocked, f->out);
     if (!f->result.streams) s->phase = PHASE_CLOSED;
     return !f->result.streams;
 }
@@ -368,10 +374,9 @@ static bool step_stream(struct http_session *s, struct feeding *f)
 /* What a client says behind such a request means nothing. */
 static bool step_watch(struct http_session *s, struct feeding *f)
 {
-    uint64_t gate = 0;
     feed_consume(f, f->rest.len);
-    watch_take(s->watch, f->out, &gate);
-    if (gate > f->result.gate) f->result.gate = gate;
+    watch_take(s->watch, f->out);
+    feed_gate(s, f);
     f->result.listens = true;
     return false;
 }
@@ -418,12 +423,11 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     static const uint8_t nothing[1];
     struct feeding f = { .rest = input.len > 0 ? input : bytes_of(nothing, 0), .out = out };
     size_t out_start = out->len;
-    s->wait.wake = NULL; /* what arrives meanwhile is seen below */
+    s->context.blocked.is_awake = true;
     while (session_step(s, &f)) {
         if (out->failed || f.result.close) break; /* nothing is executed whose answer cannot leave */
         if (session_yields(s, &f, out->len - out_start)) break;
     }
-    s->wait.wake = s->wake;
-    s->wait.context = s->context;
+    s->context.blocked.is_awake = false;
     *ret_result = f.result;
 }

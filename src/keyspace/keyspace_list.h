@@ -14,6 +14,12 @@ struct listed {
     uint8_t name[NAME_BYTES_MAX];
 };
 
+/* The position from which keyspace_walk visits this cell first. */
+static inline struct walk walk_at(cell_ref cell)
+{
+    return (struct walk){ .shard = (uint32_t)(cell >> 32), .cell = (uint32_t)cell - 1 };
+}
+
 enum listing {
     LISTING_FOUND,
     LISTING_PAUSED, /* so many cells were looked at, none fits; there are more */

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "command/admin.h"
 #include "resp/commands/counter.h"
 #include "resp/shared.h"
 
 static void on_turn(void *context)
 {
     struct resp_session *s = context;
-    if (s->pause.wake) s->pause.wake(s->pause.context);
+    blocked_wake(&s->context.blocked);
 }
 
 bool chore_look_for(struct resp_session *s, struct bytes pattern)
@@ -52,7 +53,7 @@ void chore_release(struct resp_session *s)
 {
     struct chore *c = &s->chore;
     if (c->turns) s->service->ops->turns_end(c->turns);
-    keyspace_flush_end(s->keyspace, &c->flush);
+    command_flush_end(&s->context, &c->flush);
     buffer_release(&c->pattern);
     sieve_release(&c->sieve);
     slow_drop(c->slow);

@@ -22,9 +22,8 @@ struct chore {
     uint32_t home;    /* through channels */
     struct sieve sieve;
     struct buffer pattern; /* the sieve's */
-    uint64_t commit;
-    struct slow *slow; /* for the log, if the slices take long; NULL: nobody is interested */
-    uint64_t us;       /* that they took */
+    struct slow *slow;     /* for the log, if the slices take long; NULL: nobody is interested */
+    uint64_t us;           /* that they took */
 };
 
 /* Keeps a pattern for the sieve. False after an error reply. */

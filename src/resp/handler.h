@@ -4,11 +4,11 @@
 #define QUIPU_RESP_HANDLER_H
 
 #include "base/bytes.h"
-#include "command/service.h"
+#include "command/counter.h"
+#include "command/status.h"
 #include "resp/chore.h"
 #include "resp/clients.h"
 #include "resp/parser.h"
-#include "resp/pause.h"
 #include "resp/reply.h"
 #include "resp/session.h"
 #include "resp/table.h"
@@ -22,27 +22,32 @@
 /* CLIENT REPLY. */
 enum reply_mode { REPLY_ON, REPLY_SKIP_NEXT, REPLY_SKIP, REPLY_OFF };
 
+typedef void resp_finish(struct resp_session *s);
+
+/* A command whose reply comes later, because it is blocked or runs in slices. The commands after it wait. */
+struct pause {
+    bool waits;
+    bool is_silent;      /* CLIENT REPLY suppresses the reply */
+    resp_finish *finish; /* writes the reply of a blocked command */
+    uint8_t version;     /* of the protocol, requested by a HELLO that waits for its login */
+};
+
 struct resp_session {
-    const struct service *service;
-    const struct peer_info *peer;
-    struct keyspace *keyspace;
+    struct command_context context;
+    const struct service *service; /* short for context.service */
     struct parser parser;
     struct reply reply; /* its output is the one of the call under way */
     struct client client;
-    bool is_abandoned;                    /* nobody reads the replies any more */
-    uint64_t gate;                        /* of the call under way */
-    uint64_t gate_first, gate_last;       /* of all calls before the first that wrote, or 0, and the highest */
-    uint64_t commands, increments, reads; /* of the call under way, until they go to the stats */
-    uint64_t input_bytes;                 /* of the call under way */
+    bool is_abandoned;              /* nobody reads the replies any more */
+    uint64_t gate_first, gate_last; /* of all calls before the first that wrote, or 0, and the highest */
+    uint64_t commands;              /* of the call under way, until they go to the stats */
+    uint64_t input_bytes;           /* of the call under way */
     enum reply_mode mode;
     const struct command *last;        /* that was executed, */
     uint64_t last_calls, errors_known; /* so many times in a row; errors that were counted by then */
     bool times_all, times_long;        /* for SLOWLOG: all commands are timed, or those that may take long */
-    const struct user *user;           /* NULL: has to log in first */
-    bool is_limited;                   /* he may not do all that is about one counter */
-    bool looks_closer;                 /* at each command: because of one of these */
+    bool looks_closer;                 /* at each command: all are timed, or the user is restricted */
     bool close;                        /* nothing is read or executed any more */
-    bool is_fed;                       /* just now: what arrives meanwhile wakes nobody */
     struct pause pause;
     struct chore chore;
     struct ears *ears;               /* NULL: it never listened to a channel */
@@ -64,6 +69,12 @@ static inline struct bytes request_arg(const struct request *q, uint32_t index)
     return bytes_of(q->base + q->spans[index].at, q->spans[index].len);
 }
 
+/* The key of a command that has exactly one, as its first argument. */
+static inline struct key request_key(const struct request *q)
+{
+    return (struct key){ request_arg(q, 1), q->hash };
+}
+
 /* Finds the command, and the hash of the counter that it is about. */
 static inline void request_prepare(struct resp_session *s, struct request *q, const struct span *spans)
 {
@@ -72,7 +83,7 @@ static inline void request_prepare(struct resp_session *s, struct request *q, co
     q->command = command_find(request_arg(q, 0));
     bool one_counter = q->command && q->command->key_first == 1 && q->command->key_last == 1 && q->argc > 1;
     if (!one_counter || spans[1].len > NAME_BYTES_MAX) return;
-    q->hash = keyspace_hash(s->keyspace, request_arg(q, 1));
+    q->hash = command_hash(&s->context, request_arg(q, 1));
 }
 
 /* The same of one that differs from `like` only in the bytes of its last argument. */
@@ -87,7 +98,7 @@ static inline void request_prepare_alike(struct resp_session *s, struct request 
     q->command = like->command;
     q->hash = like->hash;
     if (q->argc > 2) return; /* the name stands before it */
-    q->hash = keyspace_hash(s->keyspace, request_arg(q, 1));
+    q->hash = command_hash(&s->context, request_arg(q, 1));
 }
 
 /* Case does not matter; word is in lower case. */
@@ -96,10 +107,28 @@ static inline bool arg_is(struct bytes arg, const char *word)
     return bytes_equal_folded(arg, word);
 }
 
-void reply_syntax_error(struct resp_session *s);
+/* Whether the argument is a user name or password, which must not be logged or queued. */
+static inline bool request_arg_is_secret(const struct request *q, uint32_t index)
+{
+    if (q->command->traits & TRAIT_CREDENTIALS) return index > 0;
+    return q->command->traits & TRAIT_AUTH_OPTION && ((index > 2 && arg_is(request_arg(q, index - 1), "auth")) ||
+                                                      (index > 3 && arg_is(request_arg(q, index - 2), "auth")));
+}
 
-/* Executes a command (c: itself, or its subcommand), and takes the time if it may be long. */
-void command_call(struct resp_session *s, const struct request *q, const struct command *c);
+static inline void reply_syntax_error(struct resp_session *s)
+{
+    reply_error(&s->reply, "ERR syntax error");
+}
+
+/* `started` is the result of a blocking call (command/blocked.h). Replies with its error, or pauses the session and
+ * calls finish once the result is ready. */
+static inline void session_block(struct resp_session *s, enum err started, resp_finish *finish)
+{
+    if (started != ERR_OK) reply_errorf(&s->reply, "ERR %s", err_text(started));
+    s->pause.waits = started == ERR_OK;
+    s->pause.is_silent = false;
+    s->pause.finish = finish;
+}
 
 /* The wall clock, and what has passed since: 0 if it stepped back. */
 static inline uint64_t session_now_us(const struct resp_session *s)
@@ -116,9 +145,6 @@ static inline uint64_t session_us_since(const struct resp_session *s, uint64_t s
 bool client_introduce(struct resp_session *s, struct buffer *text, struct bytes value, const char *what);
 /* Writes down how the session is, for others; c: the last command. */
 void client_note(struct resp_session *s, const struct command *c);
-
-/* Adds what this call counted so far to the stats. */
-void session_count(struct resp_session *s);
 
 /* As they are written in the table. */
 command_handler command_ping, command_echo, command_quit, command_hang_up, command_hello, command_auth, command_reset,

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 resp_sources = files(
   'audience.c',
+  'call.c',
   'chore.c',
   'clients.c',
   'parser.c',

@@ -7,7 +7,7 @@
 #include "resp/session.h"
 
 #include "base/alloc.h"
-#include "node/counters.h"
+#include "resp/call.h"
 #include "resp/commands/ears.h"
 #include "resp/commands/login.h"
 #include "resp/handler.h"
@@ -33,8 +33,7 @@ struct resp_session *resp_session_new(const struct service *service, const struc
     struct resp_session *s = mem_alloc_zero(1, sizeof *s);
     if (!s) return NULL;
     s->service = service;
-    s->peer = peer;
-    s->keyspace = service->keyspace;
+    s->context = (struct command_context){ .service = service, .peer = peer };
     s->reply.version = 2;
     s->client.peer = peer;
     login_begin(s);
@@ -50,7 +49,7 @@ bool resp_session_is_killed(const struct resp_session *s)
 
 bool resp_session_has_begun(const struct resp_session *s)
 {
-    return transaction_has_begun(s) || s->chore.flush.is_under_way;
+    return s->context.has_atomic_writes || s->chore.flush.is_under_way;
 }
 
 void resp_session_abandon(struct resp_session *s)
@@ -60,14 +59,14 @@ void resp_session_abandon(struct resp_session *s)
 
 void resp_session_set_wake(struct resp_session *s, resp_wake *wake, void *context)
 {
-    s->pause.wake = wake;
-    s->pause.context = context;
+    s->context.blocked.wake = wake;
+    s->context.blocked.wake_context = context;
 }
 
 void resp_session_free(struct resp_session *s)
 {
     if (!s) return;
-    if (s->pause.handle) s->pause.cancel(s->pause.handle);
+    blocked_cancel(&s->context.blocked);
     chore_release(s);
     ears_release(s);
     transaction_discard(s);
@@ -76,81 +75,11 @@ void resp_session_free(struct resp_session *s)
     mem_free(s);
 }
 
-void reply_syntax_error(struct resp_session *s)
-{
-    reply_error(&s->reply, "ERR syntax error");
-}
-
-/* A row of calls of one command has ended. */
-static void tally_take(struct resp_session *s)
-{
-    const uint64_t errors = s->reply.errors - s->errors_known;
-    s->errors_known = s->reply.errors;
-    if (s->last_calls == 0) return;
-    struct command_tally *t = &s->service->tally->commands[command_number(s->last)];
-    tally_add(&t->calls, s->last_calls);
-    if (errors > 0) tally_add(&t->failed, errors < s->last_calls ? errors : s->last_calls);
-    s->last_calls = 0;
-}
-
-static inline void tally_note(struct resp_session *s, const struct command *c)
-{
-    if (s->last != c) tally_take(s);
-    s->last = c;
-    s->last_calls++;
-}
-
-static void errors_count(struct resp_session *s)
-{
-    stats_add(s->service->stats, STAT_resp_errors, s->reply.errors);
-    for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
-        if (s->reply.errors_of[i] > 0) tally_add(&s->service->tally->errors[i], s->reply.errors_of[i]);
-        s->reply.errors_of[i] = 0;
-    }
-}
-
-void session_count(struct resp_session *s)
-{
-    tally_take(s);
-    struct stats *stats = s->service->stats;
-    if (s->commands > 0) stats_add(stats, STAT_resp_commands, s->commands);
-    if (s->increments > 0) stats_add(stats, STAT_increments, s->increments);
-    if (s->reads > 0) stats_add(stats, STAT_reads, s->reads);
-    if (s->reply.errors > 0) errors_count(s);
-    s->commands = s->increments = s->reads = s->reply.errors = s->errors_known = 0;
-}
-
 /* For WAIT, which asks for all that came before. */
 static void gate_keep(struct resp_session *s)
 {
-    if (s->gate > s->gate_last) s->gate_last = s->gate;
-    if (s->gate_first == 0) s->gate_first = s->gate;
-}
-
-/* --- Pauses --- */
-
-void pause_begin(struct resp_session *s, pause_finish *finish)
-{
-    s->pause.ready = s->pause.is_silent = false;
-    s->pause.finish = finish;
-}
-
-void pause_set(struct resp_session *s, void *handle, void (*cancel)(void *handle))
-{
-    if (!handle) {
-        reply_errorf(&s->reply, "ERR %s", err_text(ERR_NOMEM));
-        return;
-    }
-    if (!s->pause.ready) s->pause.handle = handle;
-    s->pause.cancel = cancel;
-    s->pause.waits = true;
-}
-
-void pause_over(struct resp_session *s)
-{
-    s->pause.ready = true;
-    s->pause.handle = NULL;
-    if (!s->is_fed && s->pause.wake) s->pause.wake(s->pause.context);
+    if (s->context.wait_commit > s->gate_last) s->gate_last = s->context.wait_commit;
+    if (s->gate_first == 0) s->gate_first = s->context.wait_commit;
 }
 
 /* --- Which handler --- */
@@ -175,7 +104,7 @@ static void reply_unknown(struct resp_session *s, const struct request *q)
 /* How the refusal of a command begins. An EXEC that is refused is the end of its transaction. */
 static const char *refuse(struct resp_session *s, const struct command *c)
 {
-    if (c->handler != command_exec) return "ERR";
+    if (!(c->traits & TRAIT_RUNS_QUEUE)) return "ERR";
     transaction_discard(s);
     return "EXECABORT Transaction discarded because of:";
 }
@@ -202,13 +131,7 @@ static void reply_unknown_child(struct resp_session *s, const struct request *q)
 /* In version 2 a client that listens could not tell a reply from what it hears. */
 static bool is_deaf_to(struct resp_session *s, const struct command *parent, const struct command *c)
 {
-    static command_handler *const heard[] = { listen_subscribe,    listen_psubscribe, listen_unsubscribe,
-                                              listen_punsubscribe, command_ping,      command_quit,
-                                              command_reset };
-    if (s->reply.version >= 3 || !ears_are_open(s)) return false;
-    for (size_t i = 0; i < sizeof heard / sizeof heard[0]; i++) {
-        if (c->handler == heard[i]) return false;
-    }
+    if (s->reply.version >= 3 || !ears_are_open(s) || c->traits & TRAIT_WHILE_SUBSCRIBED) return false;
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     command_full_name(parent, c, name);
     reply_errorf(&s->reply,
@@ -239,26 +162,6 @@ static const struct command *command_resolve(struct resp_session *s, const struc
     else if (!s->ears || !is_deaf_to(s, parent, c))
         return c;
     return NULL;
-}
-
-void command_call(struct resp_session *s, const struct request *q, const struct command *c)
-{
-    tally_note(s, c);
-    const bool is_timed =
-        !(c->flags & COMMAND_SKIP_SLOWLOG) && (s->times_all || (s->times_long && q->hash == 0 && q->argc > 1));
-    if (!is_timed) {
-        c->handler(s, q);
-        return;
-    }
-    const uint64_t start_us = session_now_us(s);
-    c->handler(s, q);
-    const uint64_t us = session_us_since(s, start_us);
-    if (s->chore.slice) { /* whose slices are timed, too */
-        s->chore.slow = slow_new(s, q);
-        s->chore.us = us;
-    } else if (slowlog_wants(&s->service->resp->slowlog, us)) {
-        slowlog_add(&s->service->resp->slowlog, slow_new(s, q), us);
-    }
 }
 
 static void command_run_slowly(struct resp_session *s, const struct request *q)
@@ -300,13 +203,13 @@ static bool has_pushed(const struct resp_session *s, const struct request *q, si
 static void command_run_silent(struct resp_session *s, const struct request *q)
 {
     size_t len = s->reply.out->len;
-    uint64_t gate = s->gate;
+    uint64_t gate = s->context.wait_commit;
     if (s->mode == REPLY_SKIP_NEXT) s->mode = REPLY_SKIP;
     command_run(s, q);
     if (s->mode == REPLY_ON) return;
     if (!has_pushed(s, q, len)) s->reply.out->len = len; /* what a client listens to it is told all the same */
     gate_keep(s);
-    s->gate = gate;
+    s->context.wait_commit = gate;
     s->pause.is_silent = true;
     if (s->mode == REPLY_SKIP) s->mode = REPLY_ON;
 }
@@ -370,7 +273,7 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
     for (uint32_t i = 0; i < p->count; i++) {
         if (is_another(p, i)) hashes[count++] = p->requests[i].hash;
     }
-    if (count > 1) keyspace_prefetch(s->keyspace, hashes, count, NULL);
+    command_prefetch(&s->context, hashes, count);
 }
 
 /* Returns how many commands were executed. */
@@ -404,7 +307,7 @@ static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t ou
 {
     struct pipeline pipeline;
     pipeline_read(s, input, &pipeline);
-    if (!s->user) pipeline_limit(s, &pipeline);
+    if (!s->context.user) pipeline_limit(s, &pipeline);
     pipeline_prefetch(s, &pipeline);
     uint32_t executed = pipeline.count > 0 ? pipeline_execute(s, &pipeline, out_len_max) : 0;
     if (executed < pipeline.count || s->pause.waits) {
@@ -421,12 +324,12 @@ static size_t pipeline_run(struct resp_session *s, struct bytes input, size_t ou
 static bool pause_step(struct resp_session *s)
 {
     const size_t len = s->reply.out->len;
-    const uint64_t gate = s->gate;
+    const uint64_t gate = s->context.wait_commit;
     const bool is_silent = s->pause.is_silent;
     if (s->chore.slice) {
         if (!chore_go_on(s)) return false;
     } else {
-        if (!s->pause.ready) return false;
+        if (!s->context.blocked.is_ready) return false;
         s->pause.finish(s);
     }
     s->pause.waits = false;
@@ -435,7 +338,7 @@ static bool pause_step(struct resp_session *s)
     s->pause.is_silent = true; /* of the next command of a transaction, if that waits */
     s->reply.out->len = len;
     gate_keep(s);
-    s->gate = gate;
+    s->context.wait_commit = gate;
     return true;
 }
 
@@ -452,12 +355,13 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
                        struct session_result *ret_result)
 {
     s->reply.out = out;
-    s->gate = 0;
+    const size_t out_start = out->len;
+    if (!s->chore.slice) s->context.wait_commit = 0; /* a reply depends on what all of its slices saw */
     s->input_bytes = input.len;
-    s->is_fed = true;
+    s->context.blocked.is_awake = true;
     s->times_all = slowlog_wants(&s->service->resp->slowlog, 0);
     s->times_long = slowlog_wants(&s->service->resp->slowlog, UINT64_MAX);
-    s->looks_closer = s->times_all | s->is_limited;
+    s->looks_closer = s->times_all || !s->context.is_unrestricted;
     if (s->ears) ears_take(s);
     const bool is_sampled = s->service->tally->batches++ % TALLY_SAMPLE == 0;
     const uint64_t start_us = is_sampled ? session_now_us(s) : 0;
@@ -474,7 +378,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         used += bytes;
         goes_on = pause_is_over(s);
     }
-    s->is_fed = false;
+    s->context.blocked.is_awake = false;
     gate_keep(s);
     if (is_sampled && s->last_calls > 0 && s->last_calls == s->commands) /* all of one command */
         tally_add(&s->service->tally->commands[command_number(s->last)].us,
@@ -484,7 +388,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     if (out->failed) s->close = true;
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
-        .gate = s->gate,
+        .gate = out->len > out_start ? s->context.wait_commit : 0,
         .close = s->close && !resp_session_has_begun(s),
         .wait = s->pause.waits,
         .listens = ears_are_open(s),

@@ -4,9 +4,7 @@
 #include "command/glob.h"
 #include "resp/commands/counter.h"
 
-#define PORTION_MAX 256u
-#define PORTION_PATTERN_BYTES 512u /* of all patterns that a portion's names are held against */
-#define STEPS_MAX (1u << 20)       /* of glob_match_measured */
+#define STEPS_MAX (1u << 20) /* of glob_match_measured */
 
 bool pattern_is_sound(struct resp_session *s, size_t len)
 {
@@ -15,10 +13,13 @@ bool pattern_is_sound(struct resp_session *s, size_t len)
     return false;
 }
 
-uint32_t sieve_portion(const struct sieve *v)
+void sieve_match(struct sieve *v, struct bytes name)
 {
-    const size_t names = 1 + PORTION_PATTERN_BYTES / (v->pattern.len + 1);
-    return names < PORTION_MAX ? (uint32_t)names : PORTION_MAX;
+    struct reply r = { .out = &v->found, .version = 2 };
+    v->steps++;
+    if (!glob_match_measured(v->pattern, name, &v->steps)) return;
+    reply_bulk(&r, name);
+    v->count++;
 }
 
 void sieve_put(struct sieve *v, struct bytes name)
@@ -28,16 +29,9 @@ void sieve_put(struct sieve *v, struct bytes name)
 
 void sieve_shake(struct sieve *v)
 {
-    struct reply r = { .out = &v->found, .version = 2 };
     struct reader reader;
     reader_init(&reader, buffer_view(&v->names));
-    while (!v->names.failed && reader_left(&reader) > 0) {
-        const struct bytes name = reader_string(&reader, SIZE_MAX);
-        v->steps++;
-        if (!glob_match_measured(v->pattern, name, &v->steps)) continue;
-        reply_bulk(&r, name);
-        v->count++;
-    }
+    while (!v->names.failed && reader_left(&reader) > 0) sieve_match(v, reader_string(&reader, SIZE_MAX));
     if (!v->names.failed) buffer_clear(&v->names);
 }
 

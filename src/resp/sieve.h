@@ -25,8 +25,8 @@ struct sieve {
 /* False after an error reply: it is too long. */
 bool pattern_is_sound(struct resp_session *s, size_t len);
 
-/* How many names to copy before they are matched: few when each may take long. */
-uint32_t sieve_portion(const struct sieve *v);
+/* Matches one name; no lock may be held. */
+void sieve_match(struct sieve *v, struct bytes name);
 /* Copies a name; brief, and may run under a lock. */
 void sieve_put(struct sieve *v, struct bytes name);
 /* Matches what was copied. */

@@ -58,6 +58,17 @@ enum category_bit { COMMAND_CATEGORIES(X) CATEGORY_COUNT };
 enum category { COMMAND_CATEGORIES(X) };
 #undef X
 
+/* What the dispatcher needs to know beyond the flags that COMMAND shows. */
+enum command_trait {
+    TRAIT_NOT_QUEUED = 1 << 0,       /* runs at once after MULTI */
+    TRAIT_RUNS_QUEUE = 1 << 1,       /* EXEC: refusing it aborts the transaction */
+    TRAIT_WHILE_SUBSCRIBED = 1 << 2, /* allowed on a subscribed RESP2 connection */
+    TRAIT_SETS_TTL = 1 << 3,         /* always sets a TTL */
+    TRAIT_TTL_OPTION = 1 << 4,       /* sets one if given EX, PX, EXAT or PXAT */
+    TRAIT_CREDENTIALS = 1 << 5,      /* all arguments are secret */
+    TRAIT_AUTH_OPTION = 1 << 6,      /* the two arguments after AUTH are secret */
+};
+
 struct command {
     char name[COMMAND_NAME_BYTES_MAX]; /* lower case, padded with NULs */
     uint8_t name_len;
@@ -66,6 +77,7 @@ struct command {
     uint8_t key_step;           /* 2: each second argument from the first on */
     uint8_t right;              /* enum right: what a user needs to call it */
     uint16_t flags, categories; /* categories that flags do not imply */
+    uint16_t traits;            /* enum command_trait */
     command_handler *handler;   /* of a container: for no subcommand; NULL where there must be one */
     const struct command *children;
     uint32_t children_count;

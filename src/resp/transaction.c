@@ -2,6 +2,8 @@
 #include "resp/transaction.h"
 
 #include "base/alloc.h"
+#include "command/atomic.h"
+#include "resp/call.h"
 #include "resp/commands/counter.h"
 
 struct kept {
@@ -20,7 +22,6 @@ struct transaction {
     bool is_spoilt;  /* a command was refused */
     bool is_running; /* EXEC is under way */
     bool writes;     /* some command in it may */
-    bool has_begun;  /* is counted as such work (keyspace_begin_work) */
     struct buffer text, names;
     struct span *spans; /* in text */
     struct kept *kept;
@@ -43,7 +44,7 @@ void transaction_discard(struct resp_session *s)
 {
     struct transaction *t = s->transaction;
     if (!t) return;
-    if (t->has_begun) keyspace_end_work(s->keyspace);
+    command_atomic_end(&s->context);
     buffer_release(&t->text);
     buffer_release(&t->names);
     mem_free(t->spans);
@@ -56,11 +57,6 @@ void transaction_discard(struct resp_session *s)
 bool transaction_is_running(const struct resp_session *s)
 {
     return s->transaction && s->transaction->is_running;
-}
-
-bool transaction_has_begun(const struct resp_session *s)
-{
-    return s->transaction && s->transaction->has_begun;
 }
 
 int64_t transaction_length(const struct resp_session *s)
@@ -81,16 +77,6 @@ static bool list_grow(void **items, uint32_t *cap, uint32_t needed, size_t size)
 }
 
 /* --- Keeping commands --- */
-
-static bool is_at_once(const struct command *c)
-{
-    static command_handler *const handlers[] = { command_multi, command_exec,  command_discard, command_watch,
-                                                 command_quit,  command_reset, command_hang_up };
-    for (size_t i = 0; i < sizeof handlers / sizeof handlers[0]; i++) {
-        if (c->handler == handlers[i]) return true;
-    }
-    return false;
-}
 
 static bool keep(struct transaction *t, const struct request *q, const struct command *c)
 {
@@ -126,7 +112,7 @@ static uint64_t bytes_with(const struct transaction *t, const struct request *q)
 bool transaction_keeps(struct resp_session *s, const struct request *q, const struct command *c)
 {
     struct transaction *t = s->transaction;
-    if (!t->is_open || is_at_once(c)) return false;
+    if (!t->is_open || c->traits & TRAIT_NOT_QUEUED) return false;
     if (bytes_with(t, q) > TRANSACTION_BYTES_MAX) {
         t->is_spoilt = true;
         reply_errorf(&s->reply, "ERR a transaction has at most %u MiB", TRANSACTION_BYTES_MAX >> 20);
@@ -188,13 +174,14 @@ static bool is_watched(const struct transaction *t, uint64_t hash, struct bytes 
 static bool watch(struct resp_session *s, struct bytes name)
 {
     struct transaction *t = s->transaction;
-    struct watched w = { .hash = keyspace_hash(s->keyspace, name),
+    struct watched w = { .hash = command_hash(&s->context, name),
                          .name = { (uint32_t)t->names.len, (uint32_t)name.len } };
     if (is_watched(t, w.hash, name)) return true;
     if (t->watched_count == WATCHED_MAX) {
         reply_errorf(&s->reply, "ERR a connection watches at most %u counters", WATCHED_MAX);
         return false;
     }
+    if (!succeeded(s, command_snapshot_key(&s->context, (struct key){ name, w.hash }, &w.seen))) return false;
     bool has_room = list_grow((void **)&t->watched, &t->watched_cap, t->watched_count + 1, sizeof *t->watched);
     if (has_room) buffer_bytes(&t->names, name);
     if (!has_room || t->names.failed) {
@@ -203,7 +190,6 @@ static bool watch(struct resp_session *s, struct bytes name)
         reply_errorf(&s->reply, "ERR %s", err_text(ERR_NOMEM));
         return false;
     }
-    keyspace_get(s->keyspace, w.hash, name, &w.seen);
     t->watched[t->watched_count++] = w;
     return true;
 }
@@ -235,13 +221,7 @@ static bool watched_has_changed(struct resp_session *s)
     const struct transaction *t = s->transaction;
     for (uint32_t i = 0; i < t->watched_count; i++) {
         const struct watched *w = &t->watched[i];
-        struct seen now;
-        keyspace_get(s->keyspace, w->hash, watched_name(t, w), &now);
-        const bool is_same =
-            now.exists == w->seen.exists && now.value == w->seen.value && now.expires_ms == w->seen.expires_ms;
-        if (is_same) continue;
-        gate_raise(s, now.commit);
-        return true;
+        if (command_key_has_changed(&s->context, (struct key){ watched_name(t, w), w->hash }, &w->seen)) return true;
     }
     return false;
 }
@@ -250,14 +230,9 @@ static bool watched_has_changed(struct resp_session *s)
 
 static bool sets_deadline(const struct request *q)
 {
-    static command_handler *const always[] = { expiry_expire,    expiry_pexpire, expiry_expireat,
-                                               expiry_pexpireat, assign_setex,   assign_psetex };
     static const char *const words[] = { "ex", "px", "exat", "pxat" };
-    command_handler *const handler = q->command->handler;
-    for (size_t i = 0; i < sizeof always / sizeof always[0]; i++) {
-        if (handler == always[i]) return true;
-    }
-    if (handler != assign_set && handler != assign_getex && handler != counter_increx) return false;
+    if (q->command->traits & TRAIT_SETS_TTL) return true;
+    if (!(q->command->traits & TRAIT_TTL_OPTION)) return false;
     for (uint32_t i = 2; i < q->argc; i++) {
         for (size_t k = 0; k < sizeof words / sizeof words[0]; k++) {
             if (arg_is(request_arg(q, i), words[k])) return true;
@@ -272,40 +247,25 @@ static bool makes_counter(struct resp_session *s, const struct request *q)
     if (!(c->flags & COMMAND_DENYOOM)) return false;
     const uint32_t last = c->key_last < 0 ? q->argc - 1 : (uint32_t)c->key_last;
     for (uint32_t i = (uint32_t)c->key_first; i <= last; i += (uint32_t)c->key_step) {
-        struct seen seen;
-        const struct bytes name = request_arg(q, i);
-        if (!name_is_sound(name)) continue;
-        keyspace_get(s->keyspace, keyspace_hash(s->keyspace, name), name, &seen);
-        if (!seen.exists) return true;
+        if (command_would_create(&s->context, request_arg(q, i))) return true;
     }
     return false;
 }
 
 /* What would refuse some of its commands, and leave the others done alone. */
-static enum err foresee(struct resp_session *s)
+static enum err preflight(void *context, struct write_limits limits)
 {
+    struct resp_session *s = context;
     const struct transaction *t = s->transaction;
-    const bool is_full = keyspace_is_full(s->keyspace), is_skewed = keyspace_deadlines_refused(s->keyspace);
-    for (uint32_t i = 0; (is_full || is_skewed) && i < t->kept_count; i++) {
+    for (uint32_t i = 0; i < t->kept_count; i++) {
         const struct kept *kept = &t->kept[i];
         const struct request q = {
             .base = t->text.ptr, .spans = t->spans + kept->first, .argc = kept->argc, .command = kept->command
         };
-        if (is_skewed && sets_deadline(&q)) return ERR_SKEWED;
-        if (is_full && makes_counter(s, &q)) return ERR_NOMEM;
+        if (limits.refuses_ttls && sets_deadline(&q)) return ERR_SKEWED;
+        if (limits.refuses_new_keys && makes_counter(s, &q)) return ERR_NOMEM;
     }
     return ERR_OK;
-}
-
-/* Alone. What comes up from here on does not stop it. */
-static enum err begin(struct resp_session *s)
-{
-    struct transaction *t = s->transaction;
-    if (!t->writes) return ERR_OK;
-    t->has_begun = true;
-    keyspace_begin_work(s->keyspace);
-    const enum err refused = keyspace_writes_refused(s->keyspace);
-    return refused != ERR_OK ? refused : foresee(s);
 }
 
 /* --- Executing --- */
@@ -319,20 +279,7 @@ static bool is_too_long(struct resp_session *s, const struct command *c)
     return true;
 }
 
-/* Keeps the other clients of this node out. */
-static void serve_alone(const struct resp_session *s, bool is_alone)
-{
-    s->service->ops->alone(s->service->worker, is_alone);
-}
-
-/* Alone. Keeps out time as well: a counter is not to end between two commands. */
-static void hold(const struct resp_session *s, bool is_held)
-{
-    keyspace_hold_clock(s->keyspace, is_held);
-    if (!is_held) keyspace_tick_clock(s->keyspace, session_now_us(s), 0); /* for those who waited */
-}
-
-/* Held. */
+/* Inside the atomic section. */
 static void run(struct resp_session *s)
 {
     struct transaction *t = s->transaction;
@@ -352,7 +299,10 @@ static void run(struct resp_session *s)
 /* Unless a command waits. Who was killed meanwhile goes now, behind the whole reply. */
 static void end(struct resp_session *s)
 {
-    if (transaction_is_running(s)) return;
+    if (transaction_is_running(s)) {
+        command_atomic_suspend(&s->context);
+        return;
+    }
     transaction_discard(s);
     if (atomic_load(&s->client.is_killed)) s->close = true;
 }
@@ -360,11 +310,8 @@ static void end(struct resp_session *s)
 void transaction_go_on(struct resp_session *s)
 {
     if (!transaction_is_running(s)) return;
-    serve_alone(s, true);
-    hold(s, true);
+    command_atomic_resume(&s->context);
     run(s);
-    hold(s, false);
-    serve_alone(s, false);
     end(s);
 }
 
@@ -381,9 +328,7 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "EXECABORT Transaction discarded because of previous errors.");
         return;
     }
-    serve_alone(s, true);
-    const enum err refused = begin(s);
-    hold(s, true);
+    const enum err refused = command_atomic_begin(&s->context, t->writes ? preflight : NULL, s);
     if (refused != ERR_OK) {
         reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(refused));
     } else if (watched_has_changed(s)) {
@@ -392,7 +337,5 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_array(&s->reply, t->kept_count);
         run(s);
     }
-    hold(s, false);
-    serve_alone(s, false);
     end(s);
 }

@@ -38,7 +38,6 @@ void transaction_go_on(struct resp_session *s);
 /* These for all. */
 void transaction_discard(struct resp_session *s);          /* what is watched is forgotten as well */
 bool transaction_is_running(const struct resp_session *s); /* an EXEC is under way */
-bool transaction_has_begun(const struct resp_session *s);  /* ... with writes, which are made all or none */
 int64_t transaction_length(const struct resp_session *s);  /* commands kept; -1 outside of MULTI */
 
 #endif

@@ -17,31 +17,23 @@ static bool read_number(struct bytes query, const char *name, int64_t max, int64
 
 bool ack_read(struct exchange *x)
 {
-    struct wait *wait = x->wait;
     const struct bytes query = x->request->query;
     int64_t peers = 0, timeout_ms = TIMEOUT_MS_DEFAULT;
     bool has_timeout;
     const char *wrong = NULL;
-    if (!read_number(query, "ack", UINT32_MAX, &peers, &wait->wants_ack)) wrong = "ack must be a number of peers";
+    if (!read_number(query, "ack", UINT32_MAX, &peers, &x->ack->is_given)) wrong = "ack must be a number of peers";
     if (!read_number(query, "timeout_ms", UINT32_MAX, &timeout_ms, &has_timeout))
         wrong = "timeout_ms must be a number of milliseconds below 2^32; 0 waits for ever";
     if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
-    wait->ack_wanted = (struct ack_wanted){ .peers = (uint32_t)peers, .timeout_ms = (uint64_t)timeout_ms };
+    x->ack->wanted = (struct ack_wanted){ .peers = (uint32_t)peers, .timeout_ms = (uint64_t)timeout_ms };
     return !wrong;
-}
-
-static void ack_arrived(void *context, const struct acked *acked)
-{
-    struct wait *wait = context;
-    wait->acked = *acked;
-    wait_over(wait);
 }
 
 /* Into the object that the write was answered with; to a DELETE that was nothing. */
 static void ack_finish(struct exchange *x)
 {
     struct answer *a = x->answer;
-    const uint32_t peers = x->wait->acked.peers;
+    const uint32_t peers = x->context->blocked.result.acked.peers;
     if (a->body.len > 0) {
         a->body.len--; /* its brace */
         buffer_text(&a->body, ",\"acked\":");
@@ -50,22 +42,17 @@ static void ack_finish(struct exchange *x)
     }
     buffer_decimal(&a->body, peers);
     buffer_u8(&a->body, '}');
-    a->status = peers < x->wait->ack_wanted.peers ? 202 : 200;
+    a->status = peers < x->ack->wanted.peers ? 202 : 200;
 }
 
 void ack_begin(struct exchange *x)
 {
-    const struct service *service = x->service;
-    struct wait *wait = x->wait;
-    if (!wait->wants_ack || x->waits || x->answer->status >= 300) return;
-    wait->ack_wanted.commit = x->answer->gate;
-    wait->ready = false;
-    void *handle = service->ops->ack(service->worker, &wait->ack_wanted, ack_arrived, wait);
-    if (handle) {
-        exchange_wait(x, handle, service->ops->ack_cancel, ack_finish);
+    if (!x->ack->is_given || x->finish || x->answer->status >= 300) return;
+    if (command_await_replicas(x->context, x->ack->wanted) == ERR_OK) {
+        x->finish = ack_finish;
         return;
     }
-    /* No memory to wait with. The write is done: who was told of a failure would write it again. */
-    wait->acked = (struct acked){ 0 };
+    /* No memory to wait with. The write is applied, and a client that saw a failure would repeat it. */
+    x->context->blocked.result.acked = (struct acked){ 0 };
     ack_finish(x);
 }

@@ -5,7 +5,7 @@
 
 struct download {
     const struct service *service;
-    struct wait *wait;
+    struct blocked *blocked;
     void *backup;
     struct backup_news news;
     uint64_t left; /* bytes that the client has been promised */
@@ -15,7 +15,7 @@ static void on_told(void *context, const struct backup_news *news)
 {
     struct download *d = context;
     d->news = *news;
-    wait_news(d->wait);
+    blocked_progress(d->blocked);
 }
 
 static void download_free(void *handle)
@@ -27,7 +27,7 @@ static void download_free(void *handle)
 
 static void ask_for_part(struct download *d)
 {
-    d->wait->ready = false;
+    blocked_prepare(d->blocked);
     d->service->ops->backup_next(d->backup);
 }
 
@@ -48,8 +48,8 @@ static void refuse(struct exchange *x, enum err err)
 /* Its length is known. */
 static void finish_backup(struct exchange *x)
 {
-    struct download *d = x->wait->handle;
-    const enum err closing = keyspace_writes_refused(x->service->keyspace);
+    struct download *d = x->context->blocked.handle;
+    const enum err closing = status_writes_refused(x->service);
     const enum err err = closing == ERR_CLOSED ? closing : d->news.err;
     if (err != ERR_OK) {
         refuse(x, err);
@@ -62,7 +62,7 @@ static void finish_backup(struct exchange *x)
     if (x->streams)
         ask_for_part(d);
     else
-        wait_cancel(x->wait);
+        blocked_cancel(&x->context->blocked);
 }
 
 void backup_get(struct exchange *x)
@@ -70,20 +70,20 @@ void backup_get(struct exchange *x)
     const struct service *service = x->service;
     struct download *d = mem_alloc_zero(1, sizeof *d);
     if (d) {
-        x->wait->ready = false;
-        *d = (struct download){ .service = service, .wait = x->wait };
+        blocked_prepare(&x->context->blocked);
+        *d = (struct download){ .service = service, .blocked = &x->context->blocked };
         d->backup = service->ops->backup(service->worker, on_told, d);
     }
     if (d && !d->backup) {
         mem_free(d);
         d = NULL;
     }
-    exchange_wait(x, d, download_free, finish_backup);
+    exchange_block(x, blocked_on(&x->context->blocked, d, download_free), finish_backup);
 }
 
-bool backup_take(struct wait *wait, struct buffer *out)
+bool backup_take(struct blocked *blocked, struct buffer *out)
 {
-    struct download *d = wait->handle;
+    struct download *d = blocked->handle;
     const struct bytes part = d->news.part;
     if (d->news.err != ERR_OK) return false;
     REQUIRE(part.len > 0 && part.len <= d->left);

@@ -7,6 +7,6 @@
 
 /* Of the wait that the exchange with x->streams left behind, when it is ready: appends the next part to out. True:
  * there is more, and it is waited for. False: this was the last one, or the rest is not to be had. */
-bool backup_take(struct wait *wait, struct buffer *out);
+bool backup_take(struct blocked *blocked, struct buffer *out);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The cluster as this node sees it and what a person changes of it, the check that all nodes agree, and health. */
+#include "command/admin.h"
 #include "http/exchange.h"
 
 #include <inttypes.h>
@@ -48,13 +49,6 @@ void cluster_get(struct exchange *x)
 
 /* Forget and leave */
 
-static void order_arrived(void *context, enum order_result result)
-{
-    struct wait *wait = context;
-    wait->order = result;
-    wait_over(wait);
-}
-
 static enum fault fault_of_order(enum order_result result)
 {
     switch (result) {
@@ -71,7 +65,7 @@ static enum fault fault_of_order(enum order_result result)
 
 static void order_finish(struct exchange *x)
 {
-    enum order_result result = x->wait->order;
+    enum order_result result = x->context->blocked.result.order;
     if (result == ORDER_RESULT_DONE)
         x->answer->status = 204;
     else
@@ -80,10 +74,7 @@ static void order_finish(struct exchange *x)
 
 static void order_give(struct exchange *x, enum order_kind kind, struct bytes name)
 {
-    const struct service_ops *ops = x->service->ops;
-    x->wait->ready = false;
-    exchange_wait(x, ops->order(x->service->worker, kind, name, order_arrived, x->wait), ops->order_cancel,
-                  order_finish);
+    exchange_block(x, command_change_membership(x->context, kind, name), order_finish);
 }
 
 void cluster_forget(struct exchange *x)
@@ -102,16 +93,9 @@ void cluster_leave(struct exchange *x)
 
 /* Verify */
 
-static void verify_arrived(void *context, const struct verify_result *result)
-{
-    struct wait *wait = context;
-    wait->verify = *result;
-    wait_over(wait);
-}
-
 static void verify_finish(struct exchange *x)
 {
-    const struct verify_result *result = &x->wait->verify;
+    const struct verify_result *result = &x->context->blocked.result.verify;
     struct buffer *body = &x->answer->body;
     const struct view *view = x->service->ops->view(x->service->server);
     buffer_printf(body, "{\"digest\":\"%016" PRIx64 "%016" PRIx64 "\",\"counters\":%" PRIu64 ",\"vector\":{",
@@ -127,9 +111,7 @@ static void verify_finish(struct exchange *x)
 
 void verify_get(struct exchange *x)
 {
-    const struct service_ops *ops = x->service->ops;
-    x->wait->ready = false;
-    exchange_wait(x, ops->verify(x->service->worker, verify_arrived, x->wait), ops->verify_cancel, verify_finish);
+    exchange_block(x, command_verify(x->context), verify_finish);
 }
 
 /* Health */
@@ -143,7 +125,7 @@ void live_get(struct exchange *x)
 void ready_get(struct exchange *x)
 {
     const struct view *view = x->service->ops->view(x->service->server);
-    enum err refused = keyspace_writes_refused(x->service->keyspace);
+    enum err refused = status_writes_refused(x->service);
     const char *reason = "ok";
     if (!view->ready) reason = "not ready: recovering, or no peer met yet";
     if (refused != ERR_OK) reason = "not ready: writes are refused";

@@ -36,7 +36,8 @@ void route_get(struct exchange *x)
     struct name name;
     if (!exchange_counter(x, x->segment, false, &name)) return;
     struct seen seen;
-    exchange_read(x, bytes_of(name.ptr, name.len), &seen);
+    if (!exchange_succeeded(x, command_get(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &seen)))
+        return;
     if (seen.exists)
         write_counter(x, bytes_of(name.ptr, name.len), &seen);
     else
@@ -50,7 +51,7 @@ void route_set(struct exchange *x)
     struct changed changed;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_SET, &wish)) return;
     const struct change change = wish_change(&wish);
-    enum err err = exchange_change(x, bytes_of(name.ptr, name.len), &change, &changed);
+    enum err err = command_apply(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &change, &changed);
     if (err == ERR_OK)
         write_counter(x, bytes_of(name.ptr, name.len), &changed.after);
     else
@@ -63,7 +64,7 @@ void route_delete(struct exchange *x)
     struct name name;
     struct changed changed;
     if (!exchange_counter(x, x->segment, false, &name)) return;
-    enum err err = exchange_change(x, bytes_of(name.ptr, name.len), &change, &changed);
+    enum err err = command_apply(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &change, &changed);
     if (err != ERR_OK)
         refuse(x, err);
     else if (changed.done)
@@ -80,7 +81,7 @@ void route_drain(struct exchange *x)
     struct wish wish;
     struct changed changed;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_NONE, &wish)) return;
-    enum err err = exchange_change(x, bytes_of(name.ptr, name.len), &change, &changed);
+    enum err err = command_apply(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &change, &changed);
     if (err != ERR_OK) {
         refuse(x, err);
         return;
@@ -110,9 +111,9 @@ static enum err increment(struct exchange *x, const struct wish *wish, struct by
     enum err err;
     if (wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
         const struct change change = wish_change(wish);
-        err = exchange_change(x, name, &change, &changed);
+        err = command_apply(x->context, command_key(x->context, name), &change, &changed);
     } else {
-        err = exchange_add(x, name, wish->delta, &changed.after);
+        err = command_add(x->context, command_key(x->context, name), wish->delta, &changed.after);
     }
     if (err == ERR_OK && !changed.done && is_out_of_range(wish, changed.after.value)) err = ERR_RANGE;
     if (err != ERR_OK) return err;
@@ -162,7 +163,7 @@ static bool batch_check(struct exchange *x, json_t *items)
         answer_fail(x->answer, FAULT_INVALID, detail);
         return false;
     }
-    enum err refused = keyspace_writes_refused(x->service->keyspace);
+    enum err refused = status_writes_refused(x->service);
     if (refused != ERR_OK) answer_fail(x->answer, fault_of_err(refused), NULL);
     return refused == ERR_OK;
 }

@@ -4,6 +4,7 @@
  * A cursor says where the list goes on, and nothing is kept for it. A page ends when it is full, but also when much was
  * looked at and little fitted: it may be short, or empty, with more behind it. Counters lie in another order in each
  * process, so a cursor bears the mark of the one that it is from. */
+#include "command/scan.h"
 #include "http/exchange.h"
 #include "http/query.h"
 
@@ -19,7 +20,9 @@
 struct page {
     struct name prefix;
     int64_t limit;
-    struct walk walk;
+    struct key_scan scan;
+    struct exchange *exchange;
+    int64_t count; /* of counters written */
 };
 
 static void cursor_write(const struct service *service, struct walk walk, char ret_text[CURSOR_DIGITS + 1])
@@ -55,41 +58,22 @@ static bool page_read(struct exchange *x, struct page *page)
         return false;
     }
     const struct bytes cursor = query_find(query, bytes_of_text("cursor"), &times);
-    if (cursor.len == 0 || cursor_read(x->service, cursor, &page->walk)) return true;
+    if (cursor.len == 0 || cursor_read(x->service, cursor, &page->scan.cursor)) return true;
     answer_fail(x->answer, FAULT_INVALID,
                 "cursor must be one that this node gave since it was started; begin anew without one");
     return false;
 }
 
-/* Writes the counters of the page and moves page->walk behind them. False: there are no more. *cells: that it may look
- * at, and what is left of them. */
-static bool page_write(struct exchange *x, struct page *page, uint32_t *cells)
+static bool page_add(void *context, struct bytes name, const struct seen *seen)
 {
-    const struct bytes prefix = bytes_of(page->prefix.ptr, page->prefix.len);
-    struct buffer *body = &x->answer->body;
-    struct listed one;
-    enum listing listing;
-    int64_t count = 0;
-    while ((listing = keyspace_list(x->service->keyspace, &page->walk, prefix, cells, &one)) == LISTING_FOUND) {
-        if (!user_has_name(x->user, bytes_of(one.name, one.name_len))) continue;
-        if (count == page->limit || body->len >= PAGE_BYTES_MAX) {
-            page->walk = one.at;
-            break;
-        }
-        buffer_text(body, count++ > 0 ? ",{" : "{");
-        exchange_write_counter(x, bytes_of(one.name, one.name_len), &one.seen);
-        buffer_u8(body, '}');
-        answer_saw(x->answer, one.seen.commit);
-    }
-    stats_add(x->service->stats, STAT_reads, (uint64_t)count);
-    return listing != LISTING_ENDED;
-}
-
-static void on_turn(void *context)
-{
-    struct wait *wait = context;
-    wait_cancel(wait);
-    wait_over(wait);
+    struct page *page = context;
+    struct buffer *body = &page->exchange->answer->body;
+    if (page->count == page->limit || body->len >= PAGE_BYTES_MAX) return false;
+    buffer_text(body, page->count++ > 0 ? ",{" : "{");
+    counter_write(body, name, seen);
+    buffer_u8(body, '}');
+    command_record_read(page->exchange->context, seen);
+    return true;
 }
 
 static void finish_list(struct exchange *x)
@@ -97,30 +81,24 @@ static void finish_list(struct exchange *x)
     (void)x; /* all of it is written */
 }
 
-/* One page is short work, but a pipeline may be full of them. */
-static void let_others_in(struct exchange *x)
-{
-    const struct service *service = x->service;
-    x->wait->ready = false;
-    exchange_wait(x, service->ops->turns(service->worker, on_turn, x->wait), service->ops->turns_end, finish_list);
-}
-
 void route_list(struct exchange *x)
 {
-    struct page page = { .limit = 100 };
+    struct page page = { .limit = 100, .scan.cells_left = PAGE_CELLS_MAX, .exchange = x };
     if (!page_read(x, &page)) return;
     struct buffer *body = &x->answer->body;
     buffer_text(body, "{\"counters\":[");
-    uint32_t cells = PAGE_CELLS_MAX;
-    const bool has_more = page_write(x, &page, &cells);
+    page.scan.prefix = bytes_of(page.prefix.ptr, page.prefix.len);
+    const bool has_more = command_scan(x->context, &page.scan, page_add, &page);
     buffer_u8(body, ']');
     if (has_more) {
         char cursor[CURSOR_DIGITS + 1];
-        cursor_write(x->service, page.walk, cursor);
+        cursor_write(x->service, page.scan.cursor, cursor);
         buffer_printf(body, ",\"cursor\":\"%s\"", cursor);
     }
     buffer_u8(body, '}');
-    if (PAGE_CELLS_MAX - cells >= PAGE_CELLS_LONG) let_others_in(x);
+    /* One page is short work, but a pipeline may be full of them. */
+    if (PAGE_CELLS_MAX - page.scan.cells_left >= PAGE_CELLS_LONG)
+        exchange_block(x, blocked_yield(&x->context->blocked, x->service), finish_list);
 }
 
 /* Explain */
@@ -189,13 +167,7 @@ void route_explain(struct exchange *x)
     struct explanation e;
     if (!exchange_counter(x, x->segment, false, &decoded)) return;
     const struct bytes name = bytes_of(decoded.ptr, decoded.len);
-    struct keyspace *keyspace = x->service->keyspace;
-    enum err err = keyspace_explain(keyspace, keyspace_hash(keyspace, name), name, &e);
-    if (err != ERR_OK) {
-        answer_fail(x->answer, fault_of_err(err), NULL);
-        return;
-    }
-    answer_saw(x->answer, e.seen.commit);
+    if (!exchange_succeeded(x, command_explain(x->context, command_key(x->context, name), &e))) return;
     if (e.seen.exists)
         write_explanation(x, name, &e);
     else

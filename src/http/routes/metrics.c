@@ -66,8 +66,8 @@ static void write_service(struct buffer *out, const struct service *service)
     buffer_text(out, "} 1\n");
     write_gauge(out, "quipu_connected_clients", info.clients, "Clients that are connected now.");
     write_gauge(out, "quipu_workers", info.workers, "Worker threads.");
-    write_gauge(out, "quipu_counters", keyspace_count(service->keyspace), "Counters that exist.");
-    write_gauge(out, "quipu_counters_memory_bytes", keyspace_bytes(service->keyspace), "Memory held for counters.");
+    write_gauge(out, "quipu_counters", status_key_count(service), "Counters that exist.");
+    write_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory held for counters.");
     write_gauge(out, "quipu_counters_memory_limit_bytes", info.max_memory,
                 "Memory at which new counters are refused, 0 for no limit.");
     write_gauge(out, "quipu_journal_disk_bytes", info.journal_bytes, "Size of the journal on disk.");
@@ -143,7 +143,7 @@ static void write_cluster(struct buffer *out, const struct service *service)
     const struct view *view = service->ops->view(service->server);
     uint64_t up = 0;
     for (uint32_t i = 0; i < view->members_count; i++) up += view_member_is_peer(&view->members[i]);
-    bool accepts = keyspace_writes_refused(service->keyspace) == ERR_OK;
+    bool accepts = status_writes_refused(service) == ERR_OK;
     write_gauge(out, "quipu_ready", view->ready && !view->stopping && accepts, "Whether /readyz would say 200.");
     write_gauge(out, "quipu_writes_refused", !accepts, "Whether writes are refused: disk full or shutting down.");
     write_gauge(out, "quipu_clock_off", view->clock_is_off, "Whether deadlines are refused, as this clock is wrong.");

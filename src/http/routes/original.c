@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The routes of the original system, on the counter named `default`, answered byte for byte as its users know them. */
+#include "command/admin.h"
 #include "http/exchange.h"
 #include "http/query.h"
 
@@ -42,7 +43,7 @@ static const char *join(struct exchange *x, const struct json_object *object)
 {
     if (object->count != 1 || !key_is(&object->fields[0], "id")) return "id must be there, and nothing else";
     if (object->fields[0].kind != JSON_KIND_TEXT) return "id is not a string";
-    enum err err = x->service->ops->join(x->service->server, object->fields[0].text);
+    enum err err = command_join(x->context, object->fields[0].text);
     if (err == ERR_INVALID) return "id is not host:port";
     if (err == ERR_OK) {
         write_peers(x);
@@ -77,7 +78,7 @@ static const char *increment_set(struct original_increment *i, const struct json
     if (key_is(field, "node_id")) return field->kind == JSON_KIND_TEXT ? NULL : "node_id is not a string";
     if (key_is(field, "counter")) {
         i->counter = field->text;
-        bool is_name = field->kind == JSON_KIND_TEXT && field->text.len > 0 && field->text.len <= NAME_BYTES_MAX;
+        bool is_name = field->kind == JSON_KIND_TEXT && key_name_is_valid(field->text);
         return is_name ? NULL : "counter must be a string of 1 to 1,024 bytes";
     }
     return "unknown member";
@@ -92,7 +93,7 @@ static const char *increment(struct exchange *x, const struct json_object *objec
     }
     struct seen seen;
     if (!exchange_permits(x, i.counter)) return NULL;
-    enum err err = exchange_add(x, i.counter, i.count, &seen);
+    enum err err = command_add(x->context, command_key(x->context, i.counter), i.count, &seen);
     if (err == ERR_OK) {
         buffer_text(&x->answer->body, "{\"success\":true,\"count\":");
         buffer_decimal(&x->answer->body, seen.value);
@@ -129,7 +130,7 @@ void original_count(struct exchange *x)
     }
     struct seen seen;
     if (!exchange_permits(x, counter)) return;
-    exchange_read(x, counter, &seen);
+    if (!exchange_succeeded(x, command_get(x->context, command_key(x->context, counter), &seen))) return;
     buffer_text(&x->answer->body, "{\"count\":");
     buffer_decimal(&x->answer->body, seen.exists ? seen.value : 0);
     buffer_u8(&x->answer->body, '}');

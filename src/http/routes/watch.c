@@ -15,25 +15,21 @@ struct watched {
 };
 
 struct watch {
-    const struct service *service;
-    const struct user *user;
+    struct command_context *context; /* the session's */
     struct listener listener;
     uint64_t after; /* the change to go on from, or LISTEN_FROM_NOW */
     struct watched *items;
     uint32_t count, cap, added; /* added: the first ones, whose interests the herald has */
     struct buffer texts;
     struct buffer out; /* not taken yet */
-    uint64_t gate;
-    http_wake *wake;
-    void *context;
 };
 
 void watch_free(struct watch *w)
 {
     if (!w) return;
     for (uint32_t i = 0; i < w->added; i++)
-        if (w->items[i].interest.listener) herald_remove(w->service->values, &w->items[i].interest);
-    herald_leave(w->service->values, &w->listener);
+        if (w->items[i].interest.listener) herald_remove(w->context->service->values, &w->items[i].interest);
+    herald_leave(w->context->service->values, &w->listener);
     buffer_release(&w->texts);
     buffer_release(&w->out);
     mem_free(w->items);
@@ -112,8 +108,7 @@ void watch_get(struct exchange *x)
         answer_fail(x->answer, FAULT_MEMORY, NULL);
         return;
     }
-    w->service = x->service;
-    w->user = x->user;
+    w->context = x->context;
     w->after = after_event(x->service, bytes_of(x->request->event_id, x->request->event_id_len));
     const bool is_sound = watch_read(x, w);
     if (is_sound) x->answer->media = "text/event-stream";
@@ -128,7 +123,7 @@ void watch_get(struct exchange *x)
 
 static void put_id(struct watch *w, uint64_t number)
 {
-    buffer_printf(&w->out, "id: %08" PRIx32 "-%" PRIu64 "\n", process_mark(w->service), number);
+    buffer_printf(&w->out, "id: %08" PRIx32 "-%" PRIu64 "\n", process_mark(w->context->service), number);
 }
 
 static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *seen)
@@ -138,8 +133,6 @@ static void put_value(struct watch *w, uint64_t number, struct bytes name, const
     buffer_text(&w->out, "data: {");
     counter_write(&w->out, name, seen);
     buffer_text(&w->out, seen->exists ? "}\n\n" : ",\"exists\":false}\n\n");
-    if (seen->commit > w->gate) w->gate = seen->commit;
-    stats_add(w->service->stats, STAT_reads, 1);
 }
 
 static uint32_t names_count(const struct watch *w)
@@ -152,20 +145,22 @@ static uint32_t names_count(const struct watch *w)
 /* Who breaks off before the last of them is to begin anew: only that one says where to go on. */
 static void put_names(struct watch *w, uint64_t number)
 {
-    struct keyspace *keyspace = w->service->keyspace;
     uint32_t left = names_count(w);
     for (uint32_t i = 0; i < w->count; i++) {
         const struct bytes name = watched_text(w, &w->items[i]);
         struct seen seen;
         if (w->items[i].is_prefix) continue;
-        keyspace_get(keyspace, keyspace_hash(keyspace, name), name, &seen);
+        if (command_get(w->context, command_key(w->context, name), &seen) != ERR_OK) {
+            w->out.failed = true; /* the user has lost access: close the stream */
+            return;
+        }
         put_value(w, --left > 0 ? LISTEN_LOST : number, name, &seen);
     }
 }
 
 static bool watches(const struct watch *w, struct bytes name)
 {
-    if (!user_has_name(w->user, name)) return false;
+    if (!command_authorize_key(w->context, name)) return false;
     for (uint32_t i = 0; i < w->count; i++) {
         const struct watched *item = &w->items[i];
         if (item->is_prefix ? name.len < item->len : name.len != item->len) continue;
@@ -192,8 +187,9 @@ static void on_told(void *context, const struct told *told)
         buffer_text(&w->out, "\n");
         break;
     case TELLING_CHANGE:
-        if (!w->listener.hears_all || watches(w, bytes_of(counter->name, counter->name_len)))
-            put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen);
+        if (w->listener.hears_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
+        command_record_read(w->context, &counter->seen);
+        put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen);
         break;
     case TELLING_ALIVE:
         buffer_text(&w->out, ":\n\n");
@@ -204,14 +200,12 @@ static void on_told(void *context, const struct told *told)
 static void on_wake(void *context)
 {
     struct watch *w = context;
-    if (w->out.len > 0 || w->out.failed) w->wake(w->context);
+    if (w->out.len > 0 || w->out.failed) blocked_wake(&w->context->blocked);
 }
 
-enum err watch_begin(struct watch *w, http_wake *wake, void *context)
+enum err watch_begin(struct watch *w)
 {
-    struct herald *herald = w->service->values;
-    w->wake = wake;
-    w->context = context;
+    struct herald *herald = w->context->service->values;
     w->listener.tell = on_told;
     w->listener.wake = on_wake;
     w->listener.context = w;
@@ -226,11 +220,9 @@ enum err watch_begin(struct watch *w, http_wake *wake, void *context)
     return err;
 }
 
-void watch_take(struct watch *w, struct buffer *out, uint64_t *ret_gate)
+void watch_take(struct watch *w, struct buffer *out)
 {
     if (w->out.failed) out->failed = true;
     if (w->out.len > 0) buffer_bytes(out, buffer_view(&w->out));
-    *ret_gate = w->gate;
-    w->gate = 0;
     buffer_release(&w->out);
 }

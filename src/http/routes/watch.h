@@ -9,9 +9,9 @@
 
 /* The one that the exchange has begun; NULL is fine. */
 void watch_free(struct watch *w);
-/* From now on wake is called when there is something to take. ERR_NOMEM. */
-MUST_USE enum err watch_begin(struct watch *w, http_wake *wake, void *context);
-/* Appends what there is to tell; *ret_gate as in session_result. */
-void watch_take(struct watch *w, struct buffer *out, uint64_t *ret_gate);
+/* From now on the session is woken when there is something to take. ERR_NOMEM. */
+MUST_USE enum err watch_begin(struct watch *w);
+/* Appends what there is to tell. */
+void watch_take(struct watch *w, struct buffer *out);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The commands about the node: its cluster, its clock. INFO is in info.c, CONFIG in config.c. */
+#include "command/admin.h"
 #include "node/view.h"
 #include "resp/handler.h"
 
@@ -18,7 +19,7 @@ void server_time(struct resp_session *s, const struct request *q)
 void server_dbsize(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    reply_integer(&s->reply, (int64_t)keyspace_count(s->keyspace));
+    reply_integer(&s->reply, (int64_t)status_key_count(s->service));
 }
 
 /* --- The cluster --- */
@@ -44,7 +45,7 @@ void quipu_peers(struct resp_session *s, const struct request *q)
 void quipu_join(struct resp_session *s, const struct request *q)
 {
     struct bytes address = request_arg(q, 1);
-    enum err err = s->service->ops->join(s->service->server, address);
+    enum err err = command_join(&s->context, address);
     if (err == ERR_OK) {
         quipu_peers(s, q);
     } else if (err == ERR_INVALID) {
@@ -55,37 +56,23 @@ void quipu_join(struct resp_session *s, const struct request *q)
     }
 }
 
-static void order_arrived(void *context, enum order_result result)
-{
-    struct resp_session *s = context;
-    s->pause.result = result;
-    pause_over(s);
-}
-
 static void put_result(struct resp_session *s)
 {
-    if (s->pause.result == ORDER_RESULT_DONE)
+    if (s->context.blocked.result.order == ORDER_RESULT_DONE)
         reply_ok(&s->reply);
     else
-        reply_errorf(&s->reply, "ERR %s", order_result_text(s->pause.result));
-}
-
-static void order_give(struct resp_session *s, enum order_kind kind, struct bytes name)
-{
-    const struct service *service = s->service;
-    pause_begin(s, put_result);
-    pause_set(s, service->ops->order(service->worker, kind, name, order_arrived, s), service->ops->order_cancel);
+        reply_errorf(&s->reply, "ERR %s", order_result_text(s->context.blocked.result.order));
 }
 
 void quipu_forget(struct resp_session *s, const struct request *q)
 {
-    order_give(s, ORDER_FORGET, request_arg(q, 1));
+    session_block(s, command_change_membership(&s->context, ORDER_FORGET, request_arg(q, 1)), put_result);
 }
 
 void quipu_leave(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    order_give(s, ORDER_LEAVE, bytes_of(NULL, 0));
+    session_block(s, command_change_membership(&s->context, ORDER_LEAVE, bytes_of(NULL, 0)), put_result);
 }
 
 static void put_text(struct reply *r, const char *name, const char *value)
@@ -154,16 +141,9 @@ void quipu_cluster(struct resp_session *s, const struct request *q)
 
 /* --- Verify --- */
 
-static void verify_arrived(void *context, const struct verify_result *result)
-{
-    struct resp_session *s = context;
-    s->pause.verified = *result;
-    pause_over(s);
-}
-
 static void put_verified(struct resp_session *s)
 {
-    const struct verify_result *result = &s->pause.verified;
+    const struct verify_result *result = &s->context.blocked.result.verify;
     const struct view *view = s->service->ops->view(s->service->server);
     struct reply *r = &s->reply;
     char digest[33];
@@ -184,7 +164,5 @@ static void put_verified(struct resp_session *s)
 void quipu_verify(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    const struct service *service = s->service;
-    pause_begin(s, put_verified);
-    pause_set(s, service->ops->verify(service->worker, verify_arrived, s), service->ops->verify_cancel);
+    session_block(s, command_verify(&s->context), put_verified);
 }

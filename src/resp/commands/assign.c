@@ -138,12 +138,9 @@ static bool set_all(struct resp_session *s, const struct request *q, bool if_abs
 {
     struct named_amount *items;
     if (!items_read(s, q, &items)) return false;
-    uint64_t commit = 0;
-    enum err err = keyspace_set_all(s->keyspace, items, q->argc / 2, if_absent, ret_is_done, &commit);
+    const enum err err = command_set_all(&s->context, items, q->argc / 2, if_absent, ret_is_done);
     mem_free(items);
-    gate_raise(s, commit);
-    if (err != ERR_OK) reply_refused(s, err);
-    return err == ERR_OK;
+    return succeeded(s, err);
 }
 
 void assign_mset(struct resp_session *s, const struct request *q)

@@ -34,7 +34,7 @@ bool client_introduce(struct resp_session *s, struct buffer *text, struct bytes 
 void client_id(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    reply_integer(&s->reply, (int64_t)s->peer->id);
+    reply_integer(&s->reply, (int64_t)s->context.peer->id);
 }
 
 void client_getname(struct resp_session *s, const struct request *q)
@@ -75,7 +75,7 @@ void client_note(struct resp_session *s, const struct command *c)
     struct client *card = &s->client;
     const size_t memory = sizeof *s + s->parser.cap * sizeof *s->parser.spans + s->parser.inline_text.cap;
     atomic_store_explicit(&card->command, c, memory_order_relaxed);
-    atomic_store_explicit(&card->active_ms, keyspace_clock_ms(s->keyspace), memory_order_relaxed);
+    atomic_store_explicit(&card->active_ms, status_clock_ms(s->service), memory_order_relaxed);
     atomic_store_explicit(&card->input_bytes, s->input_bytes, memory_order_relaxed);
     atomic_store_explicit(&card->output_bytes, s->reply.out->len, memory_order_relaxed);
     atomic_store_explicit(&card->memory_bytes, memory, memory_order_relaxed);
@@ -83,7 +83,7 @@ void client_note(struct resp_session *s, const struct command *c)
     atomic_store_explicit(&card->channels, ears_channels(s), memory_order_relaxed);
     atomic_store_explicit(&card->patterns, ears_patterns(s), memory_order_relaxed);
     atomic_store_explicit(&card->version, s->reply.version, memory_order_relaxed);
-    client_block(&s->service->resp->clients, card, s->pause.handle != NULL);
+    client_block(&s->service->resp->clients, card, s->context.blocked.handle != NULL);
 }
 
 static void put_pair(struct buffer *line, const char *name, const struct buffer *text)
@@ -136,7 +136,7 @@ void client_info(struct resp_session *s, const struct request *q)
 {
     struct buffer line = { 0 };
     client_note(s, command_find_child(q->command, request_arg(q, 1)));
-    put_client(&line, &s->client, keyspace_clock_ms(s->keyspace));
+    put_client(&line, &s->client, status_clock_ms(s->service));
     reply_owned(&s->reply, &line);
 }
 
@@ -207,7 +207,7 @@ static bool read_type(struct resp_session *s, struct bytes text, struct who *who
 void client_list(struct resp_session *s, const struct request *q)
 {
     struct buffer lines = { 0 };
-    struct who who = { .lines = &lines, .now_ms = keyspace_clock_ms(s->keyspace) };
+    struct who who = { .lines = &lines, .now_ms = status_clock_ms(s->service) };
     if (q->argc > 3 && arg_is(request_arg(q, 2), "id")) {
         int64_t id;
         for (uint32_t i = 3; i < q->argc; i++) {

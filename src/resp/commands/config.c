@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* CONFIG: the settings that tools of Redis look for, and the few that change while the process runs. */
 #include "command/glob.h"
+#include "resp/call.h"
 #include "resp/commands/notify.h"
 #include "resp/handler.h"
 #include "resp/shared.h"
@@ -75,7 +76,7 @@ static void put_setting(struct resp_session *s, const struct setting *setting, c
     char classes[sizeof NOTIFY_LETTERS];
     reply_bulk_text(r, setting->name);
     if (strcmp(setting->name, NOTIFY_SETTING) == 0) {
-        notify_write(atomic_load(&keyspace_feed(s->keyspace)->classes), classes);
+        notify_write(atomic_load(status_notify_classes(s->service)), classes);
         reply_bulk_text(r, classes);
     } else if (strcmp(setting->name, SLOWER_SETTING) == 0) {
         reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.slower_us));
@@ -179,7 +180,7 @@ static bool is_repeated(const struct request *q, uint32_t index)
 void config_set(struct resp_session *s, const struct request *q)
 {
     struct slowlog *slowlog = &s->service->resp->slowlog;
-    atomic_uint *notify = &keyspace_feed(s->keyspace)->classes;
+    atomic_uint *notify = status_notify_classes(s->service);
     if (q->argc % 2 != 0) {
         reply_syntax_error(s);
         return;

@@ -5,27 +5,21 @@
 
 #include "resp/handler.h"
 
-static inline bool name_is_sound(struct bytes name)
-{
-    return name.len > 0 && name.len <= NAME_BYTES_MAX;
-}
-
-/* A reply that shows a counter waits for the commit that the keyspace names. */
-static inline void gate_raise(struct resp_session *s, uint64_t commit)
-{
-    if (commit > s->gate) s->gate = commit;
-}
-
-void reply_bad_name(struct resp_session *s);
 /* A write that was not done. */
 void reply_refused(struct resp_session *s, enum err err);
+/* Replies with the error, if there is one. */
+static inline bool succeeded(struct resp_session *s, enum err err)
+{
+    if (err != ERR_OK) reply_refused(s, err);
+    return err == ERR_OK;
+}
 /* In Redis's words, without the ERR that it begins with, unless it has a code of its own. */
 const char *refusal_text(enum err err);
 /* The value, or null where there is no counter. */
 void reply_value(struct resp_session *s, const struct seen *seen);
 
 /* wait.c: pauses until what this connection has written and seen is where `wanted` says. */
-void ack_wait(struct resp_session *s, struct ack_wanted *wanted, pause_finish *finish);
+void ack_wait(struct resp_session *s, struct ack_wanted *wanted, resp_finish *finish);
 bool session_has_disk(const struct resp_session *s); /* its node, that is */
 
 /* These answer with the error themselves, and then return false. names_are_sound: of the arguments first, first + step
@@ -36,8 +30,5 @@ bool read_integer(struct resp_session *s, struct bytes text, int64_t *ret_value)
 bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen);
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,
                     struct changed *ret_changed);
-/* Any argument's. */
-bool counter_change_at(struct resp_session *s, const struct request *q, uint32_t index, const struct change *change,
-                       struct changed *ret_changed);
 
 #endif

@@ -7,7 +7,7 @@
 #define TEXT(number) TEXT_OF(number)
 #define TEXT_OF(number) #number
 
-void reply_bad_name(struct resp_session *s)
+static void reply_bad_name(struct resp_session *s)
 {
     reply_error(&s->reply, "ERR name of a counter must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
 }
@@ -19,6 +19,8 @@ const char *refusal_text(enum err err)
         return "increment or decrement would overflow";
     case ERR_NOMEM:
         return "OOM command not allowed when used memory > 'maxmemory'.";
+    case ERR_DENIED:
+        return "NOPERM this user has no permissions to access one of the keys used as arguments";
     case ERR_CLOSED:
         return "Server is shutting down, writes are refused.";
     case ERR_FULL:
@@ -30,7 +32,7 @@ const char *refusal_text(enum err err)
 
 void reply_refused(struct resp_session *s, enum err err)
 {
-    const bool has_code = err == ERR_NOMEM || err == ERR_FULL;
+    const bool has_code = err == ERR_NOMEM || err == ERR_FULL || err == ERR_DENIED;
     if (err == ERR_INVALID)
         reply_bad_name(s);
     else
@@ -39,7 +41,6 @@ void reply_refused(struct resp_session *s, enum err err)
 
 void reply_value(struct resp_session *s, const struct seen *seen)
 {
-    gate_raise(s, seen->commit);
     if (seen->exists) {
         reply_bulk_integer(&s->reply, seen->value);
     } else {
@@ -50,9 +51,7 @@ void reply_value(struct resp_session *s, const struct seen *seen)
 bool names_are_sound(struct resp_session *s, const struct request *q, uint32_t first, uint32_t step)
 {
     for (uint32_t i = first; i < q->argc; i += step) {
-        if (name_is_sound(request_arg(q, i))) continue;
-        reply_bad_name(s);
-        return false;
+        if (!succeeded(s, command_check_key(&s->context, RIGHT_READ, request_arg(q, i)))) return false;
     }
     return true;
 }
@@ -66,54 +65,19 @@ bool read_integer(struct resp_session *s, struct bytes text, int64_t *ret_value)
 
 bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen)
 {
-    const struct bytes name = request_arg(q, 1);
-    if (!name_is_sound(name)) {
-        reply_bad_name(s);
-        return false;
-    }
-    keyspace_get(s->keyspace, q->hash, name, ret_seen);
-    s->reads++;
-    gate_raise(s, ret_seen->commit);
-    return true;
-}
-
-static bool change_by_hash(struct resp_session *s, uint64_t hash, struct bytes name, const struct change *change,
-                           struct changed *ret_changed)
-{
-    enum err err = keyspace_change(s->keyspace, hash, name, change, ret_changed);
-    if (err != ERR_OK) {
-        reply_refused(s, err);
-        return false;
-    }
-    gate_raise(s, ret_changed->after.commit);
-    return true;
+    return succeeded(s, command_get(&s->context, request_key(q), ret_seen));
 }
 
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,
                     struct changed *ret_changed)
 {
-    return change_by_hash(s, q->hash, request_arg(q, 1), change, ret_changed);
-}
-
-bool counter_change_at(struct resp_session *s, const struct request *q, uint32_t index, const struct change *change,
-                       struct changed *ret_changed)
-{
-    const struct bytes name = request_arg(q, index);
-    return change_by_hash(s, keyspace_hash(s->keyspace, name), name, change, ret_changed);
+    return succeeded(s, command_apply(&s->context, request_key(q), change, ret_changed));
 }
 
 static inline void counter_add(struct resp_session *s, const struct request *q, int64_t delta)
 {
     struct seen seen;
-    enum err err = keyspace_add(s->keyspace, q->hash, request_arg(q, 1), delta, &seen);
-    if (__builtin_expect(err == ERR_OK, 1)) {
-        s->increments++;
-        gate_raise(s, seen.commit);
-        reply_integer(&s->reply, seen.value);
-        return;
-    }
-    if (err == ERR_RANGE) gate_raise(s, seen.commit); /* that it would overflow says what the value is */
-    reply_refused(s, err);
+    if (succeeded(s, command_add(&s->context, request_key(q), delta, &seen))) reply_integer(&s->reply, seen.value);
 }
 
 void counter_incr(struct resp_session *s, const struct request *q)
@@ -157,15 +121,15 @@ static void visit_all(struct resp_session *s, const struct request *q, seen_visi
     uint64_t hashes[AHEAD];
     for (uint32_t i = 1; i < q->argc; i += AHEAD) {
         uint32_t here = q->argc - i < AHEAD ? q->argc - i : AHEAD;
-        for (uint32_t j = 0; j < here; j++) hashes[j] = keyspace_hash(s->keyspace, request_arg(q, i + j));
-        if (here > 1) keyspace_prefetch(s->keyspace, hashes, here, NULL);
+        for (uint32_t j = 0; j < here; j++) hashes[j] = command_hash(&s->context, request_arg(q, i + j));
+        command_prefetch(&s->context, hashes, here);
         for (uint32_t j = 0; j < here; j++) {
             struct seen seen;
-            keyspace_get(s->keyspace, hashes[j], request_arg(q, i + j), &seen);
+            const enum err err = command_get(&s->context, (struct key){ request_arg(q, i + j), hashes[j] }, &seen);
+            REQUIRE(err == ERR_OK); /* names_are_sound has checked the keys */
             visitor(s, &seen, count);
         }
     }
-    s->reads += q->argc - 1;
 }
 
 static void visit_value(struct resp_session *s, const struct seen *seen, uint64_t *count)
@@ -176,7 +140,7 @@ static void visit_value(struct resp_session *s, const struct seen *seen, uint64_
 
 static void visit_existence(struct resp_session *s, const struct seen *seen, uint64_t *count)
 {
-    gate_raise(s, seen->commit);
+    (void)s;
     *count += seen->exists;
 }
 

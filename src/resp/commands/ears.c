@@ -104,7 +104,7 @@ static void hear(struct resp_session *s, const char *prefix, struct bytes name, 
     memcpy(channel, prefix, PREFIX_BYTES);
     memcpy(channel + PREFIX_BYTES, name.ptr, name.len);
     const struct bytes whole = bytes_of(channel, PREFIX_BYTES + name.len);
-    if (channels->count > 0 && *ear_find(channels, keyspace_hash(s->keyspace, whole), whole))
+    if (channels->count > 0 && *ear_find(channels, command_hash(&s->context, whole), whole))
         put_message(s, NULL, whole, text);
     for (uint32_t i = 0; patterns->count > 0 && i < patterns->cap; i++) {
         for (const struct ear *one = patterns->homes[i]; one; one = one->next) {
@@ -122,8 +122,8 @@ static void on_told(void *context, const struct told *told)
     if (told->kind != TELLING_CHANGE || is_too_much) return;
     const struct listed *counter = told->counter;
     const struct bytes name = bytes_of(counter->name, counter->name_len);
-    if (!user_has_name(s->user, name)) return;
-    const uint32_t classes = atomic_load_explicit(&keyspace_feed(s->keyspace)->classes, memory_order_relaxed);
+    if (!command_authorize_key(&s->context, name)) return;
+    const uint32_t classes = atomic_load_explicit(status_notify_classes(s->service), memory_order_relaxed);
     const uint32_t count = notify_events(classes, told->events, counter->seen.exists, events);
     for (uint32_t i = 0; i < count; i++) {
         const struct bytes event = bytes_of_text(events[i]);
@@ -136,7 +136,7 @@ static void on_wake(void *context)
 {
     struct resp_session *s = context;
     const struct ears *ears = s->ears;
-    if ((ears->out.len > 0 || ears->out.failed || ears->has_missed) && s->pause.wake) s->pause.wake(s->pause.context);
+    if (ears->out.len > 0 || ears->out.failed || ears->has_missed) blocked_wake(&s->context.blocked);
 }
 
 void ears_take(struct resp_session *s)
@@ -160,7 +160,7 @@ static enum err ears_open(struct resp_session *s)
     l->tell = on_told;
     l->wake = on_wake;
     l->context = s;
-    return herald_listen(s->service->events, l, feed_last(keyspace_feed(s->keyspace)));
+    return herald_listen(s->service->events, l, status_last_change(s->service));
 }
 
 static bool begins_with(struct bytes text, const char *prefix)
@@ -191,7 +191,7 @@ static void ear_free(struct resp_session *s, enum audience_kind kind, struct ear
 static enum err ear_add(struct resp_session *s, enum audience_kind kind, struct bytes name)
 {
     struct ear_set *set = &s->ears->sets[kind];
-    const uint64_t hash = keyspace_hash(s->keyspace, name);
+    const uint64_t hash = command_hash(&s->context, name);
     if (set->count == set->cap && set_grow(set) != ERR_OK) return ERR_NOMEM;
     if (*ear_find(set, hash, name)) return ERR_OK;
     const size_t size = sizeof(struct ear) + name.len;
@@ -288,7 +288,7 @@ static void unlisten(struct resp_session *s, const struct request *q, enum audie
         const struct bytes name = request_arg(q, i);
         struct ear **at = NULL;
         if (s->ears && s->ears->sets[kind].cap > 0)
-            at = ear_find(&s->ears->sets[kind], keyspace_hash(s->keyspace, name), name);
+            at = ear_find(&s->ears->sets[kind], command_hash(&s->context, name), name);
         if (at && *at) ear_remove(s, kind, at);
         put_count(s, what, &name);
     }
@@ -382,7 +382,7 @@ void pubsub_numsub(struct resp_session *s, const struct request *q)
     reply_array(&s->reply, 2 * ((uint64_t)q->argc - 2));
     for (uint32_t i = 2; i < q->argc; i++) {
         const struct bytes name = request_arg(q, i);
-        const uint64_t hash = keyspace_hash(s->keyspace, name);
+        const uint64_t hash = command_hash(&s->context, name);
         reply_bulk(&s->reply, name);
         reply_integer(&s->reply, (int64_t)audience_of(s->service->resp->audience, AUDIENCE_CHANNEL, hash, name));
     }

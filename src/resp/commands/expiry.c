@@ -23,7 +23,7 @@ static void reply_bad_time(struct resp_session *s, const struct request *q)
 /* The change is to end the counter then; what is past is 1970. False if it does not fit. */
 static bool moment_set(const struct resp_session *s, struct moment m, int64_t number, struct change *change)
 {
-    int64_t now_ms = m.is_absolute ? 0 : (int64_t)keyspace_clock_ms(s->keyspace), ms, end_ms;
+    int64_t now_ms = m.is_absolute ? 0 : (int64_t)status_clock_ms(s->service), ms, end_ms;
     if (__builtin_mul_overflow(number, m.unit_ms, &ms) || __builtin_add_overflow(ms, now_ms, &end_ms)) return false;
     change->life = m.is_absolute || ms <= 0 ? LIFE_ENDS : LIFE_LASTS;
     change->at_ms = ms > 0 ? (uint64_t)ms : 0;
@@ -153,7 +153,7 @@ static void reply_deadline(struct resp_session *s, const struct request *q, stru
         reply_integer(&s->reply, seen.exists ? -1 : -2);
         return;
     }
-    const uint64_t now_ms = moment.is_absolute ? 0 : keyspace_clock_ms(s->keyspace);
+    const uint64_t now_ms = moment.is_absolute ? 0 : status_clock_ms(s->service);
     const uint64_t left_ms = seen.expires_ms > now_ms ? seen.expires_ms - now_ms : 0;
     const uint64_t unit_ms = (uint64_t)moment.unit_ms;
     reply_integer(&s->reply, (int64_t)((left_ms + unit_ms / 2) / unit_ms));

@@ -77,18 +77,12 @@ void counter_increx(struct resp_session *s, const struct request *q)
     struct increx x = { .change = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX } };
     if (!increx_read(s, q, &x)) return;
     struct changed changed;
-    enum err err = keyspace_change(s->keyspace, q->hash, request_arg(q, 1), &x.change, &changed);
+    enum err err = command_apply(&s->context, request_key(q), &x.change, &changed);
     if (err == ERR_RANGE) {
-        gate_raise(s, changed.before.commit);
         reply_error(&s->reply, "ERR applied increment would overflow");
         return;
     }
-    if (err != ERR_OK) {
-        reply_refused(s, err);
-        return;
-    }
-    s->increments += changed.done;
-    gate_raise(s, changed.after.commit);
+    if (!succeeded(s, err)) return;
     reply_array(&s->reply, 2);
     /* A deadline that has passed already ends the counter with this very increment, whose result is shown still. */
     reply_integer(&s->reply, changed.after.exists ? changed.after.value : changed.before.value + changed.applied);

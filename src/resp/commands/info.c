@@ -4,6 +4,7 @@
 #include "node/counters.h"
 #include "node/view.h"
 #include "resp/audience.h"
+#include "resp/call.h"
 #include "resp/handler.h"
 #include "resp/shared.h"
 
@@ -78,7 +79,7 @@ static void put_clients(struct buffer *out, const struct sources *from)
 
 static void put_memory(struct buffer *out, const struct sources *from)
 {
-    uint64_t resident = from->info.memory_bytes, counters = keyspace_bytes(from->session->keyspace);
+    uint64_t resident = from->info.memory_bytes, counters = status_key_bytes(from->session->service);
     put_number(out, "used_memory", resident);
     put_human(out, "used_memory_human", resident);
     put_number(out, "used_memory_rss", resident);
@@ -93,7 +94,7 @@ static void put_memory(struct buffer *out, const struct sources *from)
 static void put_persistence(struct buffer *out, const struct sources *from)
 {
     const struct service_info *info = &from->info;
-    bool full = keyspace_writes_refused(from->session->keyspace) == ERR_FULL;
+    bool full = status_writes_refused(from->session->service) == ERR_FULL;
     put_number(out, "loading", 0);
     put_number(out, "async_loading", 0);
     put_number(out, "rdb_changes_since_last_save", 0);
@@ -119,7 +120,7 @@ static void put_stats(struct buffer *out, const struct sources *from)
     put_stat(out, "rejected_connections", from, STAT_connections_refused);
     put_stat(out, "total_error_replies", from, STAT_resp_errors);
     uint64_t ended;
-    (void)keyspace_count_mortal(from->session->keyspace, &ended);
+    (void)status_volatile_count(from->session->service, &ended);
     put_number(out, "expired_keys", ended);
     put_number(out, "evicted_keys", 0);
     put_number(out, "pubsub_channels", audience_size(from->session->service->resp->audience, AUDIENCE_CHANNEL));
@@ -166,8 +167,8 @@ static void put_cluster(struct buffer *out, const struct sources *from)
 
 static void put_keyspace(struct buffer *out, const struct sources *from)
 {
-    uint64_t ended, count = keyspace_count(from->session->keyspace);
-    const uint64_t mortal = keyspace_count_mortal(from->session->keyspace, &ended);
+    uint64_t ended, count = status_key_count(from->session->service);
+    const uint64_t mortal = status_volatile_count(from->session->service, &ended);
     if (count > 0) buffer_printf(out, "db0:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\r\n", count, mortal);
 }
 

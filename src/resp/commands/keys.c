@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Counters as keys: whether they are there, and doing away with them. */
+#include "command/admin.h"
 #include "resp/commands/counter.h"
-
-#define FLUSH_CELLS 1024u /* in a slice: about a millisecond */
 
 void keys_del(struct resp_session *s, const struct request *q)
 {
@@ -11,7 +10,8 @@ void keys_del(struct resp_session *s, const struct request *q)
     int64_t count = 0;
     for (uint32_t i = 1; i < q->argc; i++) {
         struct changed changed;
-        if (!counter_change_at(s, q, i, &change, &changed)) return;
+        const struct key key = command_key(&s->context, request_arg(q, i));
+        if (!succeeded(s, command_apply(&s->context, key, &change, &changed))) return;
         count += changed.done;
     }
     reply_integer(&s->reply, count);
@@ -36,12 +36,7 @@ void keys_encoding(struct resp_session *s, const struct request *q)
 {
     const struct bytes name = request_arg(q, 2);
     struct seen seen;
-    if (!name_is_sound(name)) {
-        reply_bad_name(s);
-        return;
-    }
-    keyspace_get(s->keyspace, keyspace_hash(s->keyspace, name), name, &seen);
-    gate_raise(s, seen.commit);
+    if (!succeeded(s, command_get(&s->context, command_key(&s->context, name), &seen))) return;
     if (seen.exists) {
         reply_bulk_text(&s->reply, "int");
     } else {
@@ -54,14 +49,9 @@ void keys_encoding(struct resp_session *s, const struct request *q)
 static bool flush_slice(struct resp_session *s)
 {
     struct flush *flush = &s->chore.flush;
-    enum err err = keyspace_flush(s->keyspace, flush, FLUSH_CELLS);
+    enum err err = command_flush_step(&s->context, flush);
     if (err == ERR_OK && !flush->has_ended) return false;
-    gate_raise(s, flush->commit);
-    if (err == ERR_OK) {
-        reply_ok(&s->reply);
-    } else {
-        reply_refused(s, err);
-    }
+    if (succeeded(s, err)) reply_ok(&s->reply);
     return true;
 }
 
@@ -72,9 +62,5 @@ void keys_flush(struct resp_session *s, const struct request *q)
         reply_syntax_error(s);
         return;
     }
-    enum err err = keyspace_flush(s->keyspace, &s->chore.flush, 0);
-    if (err == ERR_OK)
-        chore_begin(s, flush_slice);
-    else
-        reply_refused(s, err);
+    if (succeeded(s, command_flush_begin(&s->context, &s->chore.flush))) chore_begin(s, flush_slice);
 }

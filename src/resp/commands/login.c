@@ -3,6 +3,7 @@
 #include "resp/commands/login.h"
 
 #include "access/password.h"
+#include "resp/commands/counter.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
@@ -12,9 +13,8 @@ static const char wrong_pass[] = "WRONGPASS invalid username-password pair or us
 /* NULL: nobody. */
 static void set_user(struct resp_session *s, const struct user *user)
 {
-    s->user = user;
-    s->is_limited = !user || user->role < ROLE_WRITER || !user->has_all_names;
-    s->looks_closer = s->times_all || s->is_limited;
+    command_set_user(&s->context, user);
+    s->looks_closer = s->times_all || !s->context.is_unrestricted;
     atomic_store(&s->client.user, user);
 }
 
@@ -25,7 +25,7 @@ void login_begin(struct resp_session *s)
 
 bool resp_session_is_stranger(const struct resp_session *s)
 {
-    return !s->user;
+    return !s->context.user;
 }
 
 /* What he may do */
@@ -33,16 +33,16 @@ bool resp_session_is_stranger(const struct resp_session *s)
 static bool is_login(const struct request *q)
 {
     uint32_t index = 1;
-    while (index < q->argc && !login_is_secret(q, index)) index++;
+    while (index < q->argc && !request_arg_is_secret(q, index)) index++;
     return index < q->argc;
 }
 
-static bool names_are_his(const struct user *user, const struct request *q, const struct command *c)
+static bool keys_are_authorized(const struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (c->key_first == 0 || user->has_all_names) return true;
+    if (c->key_first == 0 || s->context.is_unrestricted) return true;
     const uint32_t last = c->key_last < 0 ? q->argc - 1 : (uint32_t)c->key_last;
     for (uint32_t i = (uint32_t)c->key_first; i <= last; i += c->key_step) {
-        if (!user_has_name(user, request_arg(q, i))) return false;
+        if (!command_authorize_key(&s->context, request_arg(q, i))) return false;
     }
     return true;
 }
@@ -51,17 +51,17 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
                    const struct command *c)
 {
     char name[COMMAND_FULL_NAME_BYTES_MAX];
-    if (!s->user && c->right != RIGHT_OPEN) {
+    if (!s->context.user && c->right != RIGHT_OPEN) {
         reply_errorf(&s->reply, "%sNOAUTH Authentication required.",
-                     c->handler == command_exec ? "EXECABORT Transaction discarded because of: " : "");
+                     c->traits & TRAIT_RUNS_QUEUE ? "EXECABORT Transaction discarded because of: " : "");
     } else if (transaction_length(s) >= 0 && is_login(q)) {
         /* What was kept would have to be permitted anew; and what is kept is not wiped. */
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
-    } else if (!user_may(s->user, (enum right)c->right)) {
+    } else if (!command_authorize(&s->context, (enum right)c->right)) {
         command_full_name(parent, c, name);
         reply_errorf(&s->reply, "NOPERM this user has no permissions to run the '%s' command", name);
-    } else if (!names_are_his(s->user, q, c)) {
-        reply_error(&s->reply, "NOPERM this user has no permissions to access one of the keys used as arguments");
+    } else if (!keys_are_authorized(s, q, c)) {
+        reply_refused(s, ERR_DENIED);
     } else {
         return true;
     }
@@ -70,37 +70,31 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
 
 /* Who he is */
 
-bool login_is_secret(const struct request *q, uint32_t index)
-{
-    if (q->command->handler == command_auth) return index > 0;
-    return q->command->handler == command_hello && ((index > 2 && arg_is(request_arg(q, index - 1), "auth")) ||
-                                                    (index > 3 && arg_is(request_arg(q, index - 2), "auth")));
-}
-
 static void login_arrived(void *context, enum err err, const struct user *user)
 {
     struct resp_session *s = context;
-    s->pause.err = err;
-    s->pause.user = user;
-    pause_over(s);
+    s->context.blocked.result.login.err = err;
+    s->context.blocked.result.login.user = user;
+    blocked_complete(&s->context.blocked);
 }
 
 /* A wrong password leaves the user who was there. False after an error reply. */
 static bool login_end(struct resp_session *s)
 {
     secret_wipe(s->parser.inline_text.ptr, s->parser.inline_text.cap);
-    if (s->pause.err == ERR_OK)
-        set_user(s, s->pause.user);
+    if (s->context.blocked.result.login.err == ERR_OK)
+        set_user(s, s->context.blocked.result.login.user);
     else
-        reply_error(&s->reply, s->pause.err == ERR_FULL ? too_many : wrong_pass);
-    return s->pause.err == ERR_OK;
+        reply_error(&s->reply, s->context.blocked.result.login.err == ERR_FULL ? too_many : wrong_pass);
+    return s->context.blocked.result.login.err == ERR_OK;
 }
 
-static void log_in(struct resp_session *s, struct bytes name, struct bytes password, pause_finish *finish)
+static void log_in(struct resp_session *s, struct bytes name, struct bytes password, resp_finish *finish)
 {
     const struct access *access = s->service->resp->access;
-    pause_begin(s, finish);
-    pause_set(s, access->log_in(s->service->worker, name, password, login_arrived, s), access->log_in_cancel);
+    blocked_prepare(&s->context.blocked);
+    void *handle = access->log_in(s->service->worker, name, password, login_arrived, s);
+    session_block(s, blocked_on(&s->context.blocked, handle, access->log_in_cancel), finish);
 }
 
 static void auth_finish(struct resp_session *s)
@@ -180,7 +174,7 @@ static void hello_reply(struct resp_session *s, uint8_t version)
     reply_bulk_text(r, "proto");
     reply_integer(r, version);
     reply_bulk_text(r, "id");
-    reply_integer(r, (int64_t)s->peer->id);
+    reply_integer(r, (int64_t)s->context.peer->id);
     reply_bulk_text(r, "mode");
     reply_bulk_text(r, "standalone");
     reply_bulk_text(r, "role");
@@ -199,7 +193,7 @@ void command_hello(struct resp_session *s, const struct request *q)
     struct hello h;
     const struct access *access = s->service->resp->access;
     if (!hello_read(s, q, &h)) return;
-    if (!s->user && !h.has_user) {
+    if (!s->context.user && !h.has_user) {
         reply_error(&s->reply, "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
                                "AUTH <user> <pass> option can be used to authenticate the client and select the RESP "
                                "protocol version at the same time");
@@ -217,5 +211,5 @@ void command_hello(struct resp_session *s, const struct request *q)
 void acl_whoami(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    reply_bulk_text(&s->reply, s->user->name);
+    reply_bulk_text(&s->reply, s->context.user->name);
 }

@@ -11,7 +11,5 @@ void login_begin(struct resp_session *s);
  * users. */
 bool login_permits(struct resp_session *s, const struct request *q, const struct command *parent,
                    const struct command *c);
-/* Whether the argument is a name or a password of somebody who logs in, which nobody else may see. */
-bool login_is_secret(const struct request *q, uint32_t index);
 
 #endif

@@ -85,17 +85,8 @@ static void put_explanation(struct resp_session *s, struct bytes name, const str
 void quipu_explain(struct resp_session *s, const struct request *q)
 {
     const struct bytes name = request_arg(q, 1);
-    if (!name_is_sound(name)) {
-        reply_bad_name(s);
-        return;
-    }
     struct explanation e;
-    enum err err = keyspace_explain(s->keyspace, q->hash, name, &e);
-    if (err != ERR_OK) {
-        reply_refused(s, err);
-        return;
-    }
-    gate_raise(s, e.seen.commit);
+    if (!succeeded(s, command_explain(&s->context, request_key(q), &e))) return;
     if (e.seen.exists) {
         put_explanation(s, name, &e);
     } else {
@@ -118,17 +109,8 @@ void keys_memory(struct resp_session *s, const struct request *q)
             return;
         }
     }
-    if (!name_is_sound(name)) {
-        reply_bad_name(s);
-        return;
-    }
     struct explanation e;
-    enum err err = keyspace_explain(s->keyspace, keyspace_hash(s->keyspace, name), name, &e);
-    if (err != ERR_OK) {
-        reply_refused(s, err);
-        return;
-    }
-    gate_raise(s, e.seen.commit);
+    if (!succeeded(s, command_explain(&s->context, command_key(&s->context, name), &e))) return;
     if (e.seen.exists)
         reply_integer(&s->reply, (int64_t)e.bytes);
     else

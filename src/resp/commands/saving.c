@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SAVE and its kin. There is no point in time at which a node saves: its journal always does. So these wait until
  * everything that was written so far is on the disk, or say that it soon will be. */
+#include "command/admin.h"
 #include "resp/commands/counter.h"
 
 static bool can_save(struct resp_session *s)
@@ -58,7 +59,7 @@ void server_shutdown(struct resp_session *s, const struct request *q)
     } else if (aborts) {
         reply_error(&s->reply, "ERR No shutdown in progress.");
     } else {
-        s->service->ops->stop(s->service->server);
+        command_shutdown(&s->context);
         s->close = true;
     }
 }

@@ -1,54 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which counters there are: SCAN, KEYS and RANDOMKEY.
- *
- * A cursor says where the walk through the keyspace goes on, and nothing is kept for it. Counters keep their cells
- * while the process lives, so each that is there throughout is shown exactly once. */
+/* Which counters there are: SCAN, KEYS and RANDOMKEY. */
+#include "command/scan.h"
 #include "base/random.h"
 #include "resp/commands/counter.h"
 #include "resp/sieve.h"
-#include "resp/transaction.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #define SLICE_CELLS 1024u     /* of KEYS, and what makes a SCAN a long one */
-#define RANDOMKEY_CELLS 256u  /* in a slice; most need but one */
 #define SCAN_CELLS_MAX 16384u /* that one SCAN looks at, however few exist and however many are asked for */
 
-struct names {
-    const struct user *user;
+struct matcher {
     struct sieve *sieve;
-    int64_t count;
-    uint64_t commit;
+    int64_t names_left;
 };
 
-/* That a counter is gone is shown as well. */
-static void note_name(void *context, const struct visit *visit)
+static bool match_name(void *context, struct bytes name, const struct seen *seen)
 {
-    struct names *names = context;
-    if (visit->commit > names->commit) names->commit = visit->commit;
-    if (!visit->exists || !user_has_name(names->user, visit->name)) return;
-    sieve_put(names->sieve, visit->name);
-    names->count++;
+    (void)seen;
+    struct matcher *m = context;
+    if (m->names_left == 0 || sieve_is_tired(m->sieve)) return false;
+    m->names_left--;
+    sieve_match(m->sieve, name);
+    return true;
 }
 
-/* Goes on until count names are there, the end was reached or it was enough for one turn. False at the end. *left: of
- * the cells that it may look at. */
-static bool look_on(struct resp_session *s, struct walk *walk, struct names *names, uint32_t *left, int64_t count)
+/* Passes up to count names through the sieve, within one slice of work. False at the end of the scan. */
+static bool match_names(struct resp_session *s, struct key_scan *keys, int64_t count)
 {
-    struct sieve *sieve = names->sieve;
-    const uint32_t portion = sieve_portion(sieve);
-    bool goes_on = true;
-    sieve->steps = 0;
-    while (goes_on && *left > 0 && names->count < count && !sieve_is_tired(sieve)) {
-        const int64_t wanted = count - names->count;
-        uint32_t cells = portion < *left ? portion : *left;
-        if (wanted < cells) cells = (uint32_t)wanted;
-        goes_on = keyspace_walk(s->keyspace, walk, cells, note_name, names);
-        sieve_shake(sieve);
-        *left -= cells;
-    }
-    return goes_on;
+    struct matcher m = { &s->chore.sieve, count };
+    m.sieve->steps = 0;
+    return command_scan(&s->context, keys, match_name, &m);
 }
 
 /* SCAN */
@@ -110,7 +93,6 @@ static void scan_reply(struct resp_session *s)
     }
     char cursor[24];
     snprintf(cursor, sizeof cursor, "%" PRIu64, (uint64_t)c->walk.shard << 32 | c->walk.cell);
-    gate_raise(s, c->commit);
     reply_array(&s->reply, 2);
     reply_bulk_text(&s->reply, cursor);
     sieve_reply(&c->sieve, s);
@@ -131,12 +113,10 @@ void scan_scan(struct resp_session *s, const struct request *q)
     if (!scan_read(s, q, &scan)) return;
     struct chore *c = &s->chore;
     c->sieve.pattern = scan.pattern;
-    struct names names = { .user = s->user, .sieve = &c->sieve };
-    uint32_t left = SCAN_CELLS_MAX;
-    if (look_on(s, &scan.walk, &names, &left, scan.count)) c->walk = scan.walk;
-    c->commit = names.commit;
+    struct key_scan keys = { .cursor = scan.walk, .cells_left = SCAN_CELLS_MAX };
+    if (match_names(s, &keys, scan.count)) c->walk = keys.cursor;
     if (scan.is_of_others) sieve_forget(&c->sieve);
-    if (sieve_is_tired(&c->sieve) || SCAN_CELLS_MAX - left >= SLICE_CELLS || transaction_is_running(s)) {
+    if (sieve_is_tired(&c->sieve) || SCAN_CELLS_MAX - keys.cells_left >= SLICE_CELLS || s->context.is_atomic) {
         chore_begin(s, scan_slice);
     } else {
         scan_reply(s);
@@ -149,12 +129,10 @@ void scan_scan(struct resp_session *s, const struct request *q)
 static bool keys_slice(struct resp_session *s)
 {
     struct chore *c = &s->chore;
-    struct names names = { .user = s->user, .sieve = &c->sieve, .commit = c->commit };
-    uint32_t left = SLICE_CELLS;
-    const bool goes_on = look_on(s, &c->walk, &names, &left, INT64_MAX);
-    c->commit = names.commit;
+    struct key_scan keys = { .cursor = c->walk, .cells_left = SLICE_CELLS };
+    const bool goes_on = match_names(s, &keys, INT64_MAX);
+    c->walk = keys.cursor;
     if (goes_on && !sieve_has_failed(&c->sieve)) return false;
-    gate_raise(s, c->commit);
     sieve_reply(&c->sieve, s);
     return true;
 }
@@ -166,34 +144,16 @@ void scan_keys(struct resp_session *s, const struct request *q)
 
 /* RANDOMKEY */
 
-struct one {
-    struct buffer *name;
-    uint64_t commit;
-};
-
-static void note_one(void *context, const struct visit *visit)
-{
-    struct one *one = context;
-    buffer_bytes(one->name, visit->name);
-    one->commit = visit->commit;
-}
-
 /* Deleted counters may be all that there is for long; others are served meanwhile. */
 static bool randomkey_slice(struct resp_session *s)
 {
-    struct buffer name = { 0 };
-    struct one one = { .name = &name };
-    const bool is_found = keyspace_visit_any(s->keyspace, &s->chore.walk, RANDOMKEY_CELLS, note_one, &one);
-    if (!is_found && keyspace_count(s->keyspace) > 0) return false;
-    if (!is_found) {
+    struct listed counter;
+    const enum err err = command_random_key(&s->context, &s->chore.walk, &counter);
+    if (err == ERR_PARTIAL) return false;
+    if (err == ERR_NOT_FOUND)
         reply_null(&s->reply);
-    } else if (name.failed) {
-        reply_refused(s, ERR_NOMEM);
-    } else {
-        gate_raise(s, one.commit);
-        reply_bulk(&s->reply, buffer_view(&name));
-    }
-    buffer_release(&name);
+    else if (succeeded(s, err))
+        reply_bulk(&s->reply, bytes_of(counter.name, counter.name_len));
     return true;
 }
 

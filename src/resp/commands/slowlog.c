@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "resp/commands/counter.h"
-#include "resp/commands/login.h"
 #include "resp/shared.h"
 
 #include <inttypes.h>
@@ -39,14 +38,14 @@ struct slow *slow_new(const struct resp_session *s, const struct request *q)
     atomic_init(&slow->holders, 1);
     const uint32_t shown = q->argc > ARGUMENTS_SHOWN ? ARGUMENTS_SHOWN - 1 : q->argc;
     for (uint32_t i = 0; i < shown; i++) {
-        const struct bytes arg = login_is_secret(q, i) ? bytes_of_text("(redacted)") : request_arg(q, i);
+        const struct bytes arg = request_arg_is_secret(q, i) ? bytes_of_text("(redacted)") : request_arg(q, i);
         const bool is_long = arg.len > ARGUMENT_SHOWN_BYTES;
         (void)snprintf(more, sizeof more, "... (%zu more bytes)", arg.len - ARGUMENT_SHOWN_BYTES);
         slow_put(slow, arg.ptr, is_long ? ARGUMENT_SHOWN_BYTES : arg.len, is_long ? more : "");
     }
     (void)snprintf(more, sizeof more, "... (%u more arguments)", q->argc - shown);
     if (shown < q->argc) slow_put(slow, NULL, 0, more);
-    memcpy(slow->address, s->peer->address, sizeof slow->address);
+    memcpy(slow->address, s->context.peer->address, sizeof slow->address);
     buffer_bytes(&slow->name, buffer_view(&s->client.introduction.name));
     if (!slow->texts.failed && !slow->name.failed) return slow;
     slow_drop(slow);

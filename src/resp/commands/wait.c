@@ -1,18 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* WAIT and WAITAOF. A peer acknowledges a write once it is on its disk, so both count the same peers. */
 #include "resp/commands/counter.h"
-#include "resp/transaction.h"
-
-static void ack_arrived(void *context, const struct acked *acked)
-{
-    struct resp_session *s = context;
-    s->pause.acked = *acked;
-    pause_over(s);
-}
 
 static void put_peers(struct resp_session *s)
 {
-    reply_integer(&s->reply, s->pause.acked.peers);
+    reply_integer(&s->reply, s->context.blocked.result.acked.peers);
 }
 
 bool session_has_disk(const struct resp_session *s)
@@ -25,19 +17,16 @@ bool session_has_disk(const struct resp_session *s)
 static void put_local_and_peers(struct resp_session *s)
 {
     reply_array(&s->reply, 2);
-    reply_integer(&s->reply, s->pause.acked.local && session_has_disk(s));
-    reply_integer(&s->reply, s->pause.acked.peers);
+    reply_integer(&s->reply, s->context.blocked.result.acked.local && session_has_disk(s));
+    reply_integer(&s->reply, s->context.blocked.result.acked.peers);
 }
 
 /* What was shown to this client counts as well: it stands on others' writes. */
-void ack_wait(struct resp_session *s, struct ack_wanted *wanted, pause_finish *finish)
+void ack_wait(struct resp_session *s, struct ack_wanted *wanted, resp_finish *finish)
 {
-    const struct service *service = s->service;
-    if (transaction_is_running(s)) wanted->timeout_ms = 1; /* as in Redis: what is so now */
-    if (wanted->commit != ACK_ALL) wanted->commit = s->gate > s->gate_last ? s->gate : s->gate_last;
+    if (wanted->commit != ACK_ALL) wanted->commit = s->gate_last;
     wanted->first = s->gate_first;
-    pause_begin(s, finish);
-    pause_set(s, service->ops->ack(service->worker, wanted, ack_arrived, s), service->ops->ack_cancel);
+    session_block(s, command_await_replicas(&s->context, *wanted), finish);
 }
 
 static bool read_timeout(struct resp_session *s, struct bytes text, uint64_t *ret_ms)

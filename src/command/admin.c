@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/admin.h"
+
+#define FLUSH_CELLS 1024u /* per step: about a millisecond */
+
+enum err command_join(struct command_context *c, struct bytes address)
+{
+    return c->service->ops->join(c->service->server, address);
+}
+
+static void on_membership_changed(void *context, enum order_result result)
+{
+    struct blocked *b = context;
+    b->result.order = result;
+    blocked_complete(b);
+}
+
+enum err command_change_membership(struct command_context *c, enum order_kind kind, struct bytes member)
+{
+    const struct service_ops *ops = c->service->ops;
+    struct blocked *b = &c->blocked;
+    blocked_prepare(b);
+    return blocked_on(b, ops->order(c->service->worker, kind, member, on_membership_changed, b), ops->order_cancel);
+}
+
+static void on_verified(void *context, const struct verify_result *result)
+{
+    struct blocked *b = context;
+    b->result.verify = *result;
+    blocked_complete(b);
+}
+
+enum err command_verify(struct command_context *c)
+{
+    const struct service_ops *ops = c->service->ops;
+    blocked_prepare(&c->blocked);
+    return blocked_on(&c->blocked, ops->verify(c->service->worker, on_verified, &c->blocked), ops->verify_cancel);
+}
+
+void command_shutdown(struct command_context *c)
+{
+    c->service->ops->stop(c->service->server);
+}
+
+enum err command_flush_begin(struct command_context *c, struct flush *flush)
+{
+    return keyspace_flush(c->service->keyspace, flush, 0);
+}
+
+enum err command_flush_step(struct command_context *c, struct flush *flush)
+{
+    const enum err err = keyspace_flush(c->service->keyspace, flush, FLUSH_CELLS);
+    if (err != ERR_OK || flush->has_ended) command_depend_on(c, flush->commit);
+    return err;
+}
+
+void command_flush_end(struct command_context *c, struct flush *flush)
+{
+    keyspace_flush_end(c->service->keyspace, flush);
+}

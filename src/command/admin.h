@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admin: operations on the whole node or its cluster. The dispatcher has checked the right that its table names for
+ * the command (command_authorize). */
+#ifndef QUIPU_COMMAND_ADMIN_H
+#define QUIPU_COMMAND_ADMIN_H
+
+#include "command/context.h"
+
+/* Asks the node to contact a peer, and returns at once. ERR_INVALID: the address is not host:port. */
+MUST_USE enum err command_join(struct command_context *c, struct bytes address);
+/* Blocks until the node has forgotten `member` or left the cluster, and sets blocked.result.order. ERR_NOMEM. */
+MUST_USE enum err command_change_membership(struct command_context *c, enum order_kind kind, struct bytes member);
+/* Blocks until the digest of all counters is in blocked.result.verify. ERR_NOMEM. */
+MUST_USE enum err command_verify(struct command_context *c);
+void command_shutdown(struct command_context *c);
+
+/* Deletes all counters: begin with a zeroed struct, step until flush->has_ended, and always end. */
+MUST_USE enum err command_flush_begin(struct command_context *c, struct flush *flush);
+MUST_USE enum err command_flush_step(struct command_context *c, struct flush *flush);
+void command_flush_end(struct command_context *c, struct flush *flush);
+
+#endif

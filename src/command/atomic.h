@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* atomic: a section of several operations that no other client of this node can interleave with. Updates from peers
+ * still arrive. Inside a section:
+ *
+ *  (1) The clock is frozen, so no counter expires between two operations.
+ *  (2) No write is refused for shutdown, a full disk, the memory limit or clock skew. Those are checked once, at the
+ *      start, so that the section is not applied in part.
+ *
+ * Sections do not nest. A session must suspend or end its section before it returns to the event loop. */
+#ifndef QUIPU_COMMAND_ATOMIC_H
+#define QUIPU_COMMAND_ATOMIC_H
+
+#include "command/context.h"
+
+/* What the node would refuse at the start of a section. */
+struct write_limits {
+    bool refuses_ttls, refuses_new_keys;
+};
+
+/* Returns ERR_SKEWED or ERR_NOMEM if one of the section's writes would hit a limit. Called only while one applies. */
+typedef enum err write_preflight(void *context, struct write_limits limits);
+/* For a preflight: whether a write to this name would create a counter. */
+bool command_would_create(const struct command_context *c, struct bytes name);
+
+/* preflight is NULL for a read-only section. Fails with the reason why writes are refused; no section is open then. */
+MUST_USE enum err command_atomic_begin(struct command_context *c, write_preflight *preflight, void *context);
+/* Lets other clients and the clock run while the section is blocked. Shutdown still waits for its end. */
+void command_atomic_suspend(struct command_context *c);
+void command_atomic_resume(struct command_context *c);
+/* Also ends a suspended section; does nothing if none is open. */
+void command_atomic_end(struct command_context *c);
+
+#endif

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* context: the caller of a command, without its protocol or connection state. RESP and HTTP parse a request, call the
+ * functions of src/command with a context, and format the result. Those functions guarantee:
+ *
+ *  (1) A key is validated, and checked against the user's role and prefixes, before it is read or written.
+ *  (2) wait_commit covers every value that they returned, and every absence. The session passes it to the connection
+ *      (session_result.gate), which holds the reply until that commit is durable.
+ *  (3) Reads and increments are counted in the worker's statistics. */
+#ifndef QUIPU_COMMAND_CONTEXT_H
+#define QUIPU_COMMAND_CONTEXT_H
+
+#include "access/rules.h"
+#include "command/blocked.h"
+#include "command/service.h"
+
+struct command_context {
+    const struct service *service;
+    const struct peer_info *peer;
+    const struct user *user; /* NULL: not authenticated. Set with command_set_user */
+    bool is_unrestricted;    /* the user may read and write every key */
+    bool is_atomic;          /* inside an atomic section (atomic.h) that is not suspended */
+    bool has_atomic_writes;  /* an atomic section with writes has begun and must run to its end */
+    uint64_t wait_commit;    /* 0: the reply need not wait. The session resets it */
+    struct blocked blocked;
+};
+
+void command_set_user(struct command_context *c, const struct user *user);
+
+static inline bool key_name_is_valid(struct bytes name)
+{
+    return name.len > 0 && name.len <= NAME_BYTES_MAX;
+}
+
+/* Dispatchers call these two first, so that a request is refused whole, before any part of it is queued or applied. */
+bool command_authorize(const struct command_context *c, enum right right);
+bool command_authorize_key(const struct command_context *c, struct bytes name);
+
+/* Rule (1). ERR_DENIED, or ERR_INVALID for a name that is empty or too long. */
+MUST_USE static inline enum err command_check_key(const struct command_context *c, enum right right, struct bytes name)
+{
+    if (!c->is_unrestricted && !(command_authorize(c, right) && command_authorize_key(c, name))) return ERR_DENIED;
+    return key_name_is_valid(name) ? ERR_OK : ERR_INVALID;
+}
+
+/* Rule (2). */
+static inline void command_depend_on(struct command_context *c, uint64_t commit)
+{
+    if (commit > c->wait_commit) c->wait_commit = commit;
+}
+
+/* Blocks until wanted.commit and wait_commit are on the disks asked for, or until the timeout, and sets
+ * blocked.result.acked. Inside an atomic section it reports the current state, as Redis does. ERR_NOMEM. */
+MUST_USE enum err command_await_replicas(struct command_context *c, struct ack_wanted wanted);
+
+#endif

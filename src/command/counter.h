@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* counter: reading and changing counters for a client, under the rules of context.h. Each operation fails with the
+ * errors of command_check_key and of the keyspace function that it wraps; after an error nothing has changed. */
+#ifndef QUIPU_COMMAND_COUNTER_H
+#define QUIPU_COMMAND_COUNTER_H
+
+#include "command/context.h"
+
+/* The hash is computed apart from the operation, so that a pipeline can prefetch its keys. */
+struct key {
+    struct bytes name;
+    uint64_t hash;
+};
+
+/* Seeded per process: clients cannot choose names that collide. */
+static inline uint64_t command_hash(const struct command_context *c, struct bytes name)
+{
+    return keyspace_hash(c->service->keyspace, name);
+}
+
+static inline struct key command_key(const struct command_context *c, struct bytes name)
+{
+    return (struct key){ name, command_hash(c, name) };
+}
+
+/* count is at most PREFETCH_COUNT_MAX. */
+static inline void command_prefetch(const struct command_context *c, const uint64_t *hashes, uint32_t count)
+{
+    if (count > 1) keyspace_prefetch(c->service->keyspace, hashes, count, NULL);
+}
+
+/* Rules (2) and (3) for a value that is shown to the client. Also for values from a notification or a scan. */
+static inline void command_record_read(struct command_context *c, const struct seen *seen)
+{
+    command_depend_on(c, seen->commit);
+    stats_add(c->service->stats, STAT_reads, 1);
+}
+
+MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct seen *ret_seen)
+{
+    const enum err err = command_check_key(c, RIGHT_READ, key.name);
+    if (err != ERR_OK) return err;
+    keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
+    command_record_read(c, ret_seen);
+    return ERR_OK;
+}
+
+/* The fast path of command_apply, for an increment without bounds, conditions or a TTL. */
+MUST_USE static inline enum err command_add(struct command_context *c, struct key key, int64_t delta,
+                                            struct seen *ret_seen)
+{
+    enum err err = command_check_key(c, RIGHT_WRITE, key.name);
+    if (err != ERR_OK) return err;
+    err = keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
+    if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, 1);
+    if (err == ERR_OK || err == ERR_RANGE) command_depend_on(c, ret_seen->commit); /* overflow reveals the value */
+    return err;
+}
+
+MUST_USE enum err command_apply(struct command_context *c, struct key key, const struct change *change,
+                                struct changed *ret_changed);
+/* Sets all the counters at one instant; with if_absent, only if none of them exists. */
+MUST_USE enum err command_set_all(struct command_context *c, const struct named_amount *items, uint32_t count,
+                                  bool if_absent, bool *ret_done);
+/* Release the result with explanation_release. */
+MUST_USE enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation);
+
+/* Optimistic locking. The first records a counter's state, which is not for showing to the client. The second says
+ * whether its value, TTL or existence differs now. */
+MUST_USE enum err command_snapshot_key(const struct command_context *c, struct key key, struct seen *ret_snapshot);
+bool command_key_has_changed(struct command_context *c, struct key key, const struct seen *snapshot);
+
+#endif

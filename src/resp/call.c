@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/call.h"
+
+#include "resp/shared.h"
+
+void tally_take(struct resp_session *s)
+{
+    const uint64_t errors = s->reply.errors - s->errors_known;
+    s->errors_known = s->reply.errors;
+    if (s->last_calls == 0) return;
+    struct command_tally *t = &s->service->tally->commands[command_number(s->last)];
+    tally_add(&t->calls, s->last_calls);
+    if (errors > 0) tally_add(&t->failed, errors < s->last_calls ? errors : s->last_calls);
+    s->last_calls = 0;
+}
+
+static void errors_count(struct resp_session *s)
+{
+    stats_add(s->service->stats, STAT_resp_errors, s->reply.errors);
+    for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
+        if (s->reply.errors_of[i] > 0) tally_add(&s->service->tally->errors[i], s->reply.errors_of[i]);
+        s->reply.errors_of[i] = 0;
+    }
+}
+
+void session_count(struct resp_session *s)
+{
+    tally_take(s);
+    struct stats *stats = s->service->stats;
+    if (s->commands > 0) stats_add(stats, STAT_resp_commands, s->commands);
+    if (s->reply.errors > 0) errors_count(s);
+    s->commands = s->reply.errors = s->errors_known = 0;
+}
+
+void command_call(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    tally_note(s, c);
+    const bool is_timed =
+        !(c->flags & COMMAND_SKIP_SLOWLOG) && (s->times_all || (s->times_long && q->hash == 0 && q->argc > 1));
+    if (!is_timed) {
+        c->handler(s, q);
+        return;
+    }
+    const uint64_t start_us = session_now_us(s);
+    c->handler(s, q);
+    const uint64_t us = session_us_since(s, start_us);
+    if (s->chore.slice) { /* whose slices are timed, too */
+        s->chore.slow = slow_new(s, q);
+        s->chore.us = us;
+    } else if (slowlog_wants(&s->service->resp->slowlog, us)) {
+        slowlog_add(&s->service->resp->slowlog, slow_new(s, q), us);
+    }
+}

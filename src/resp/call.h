@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* call: running one resolved command, with its statistics and slow log entry. A call reads its arguments from a
+ * request, acts through s->context and writes to s->reply; it does not depend on the parser or the pipeline, so EXEC
+ * uses it for queued commands too. Private to resp. */
+#ifndef QUIPU_RESP_CALL_H
+#define QUIPU_RESP_CALL_H
+
+#include "resp/handler.h"
+
+/* c is the request's command, or its subcommand. */
+void command_call(struct resp_session *s, const struct request *q, const struct command *c);
+
+/* Consecutive calls of one command are counted together: tally_note adds a call, tally_take publishes the run. */
+void tally_take(struct resp_session *s);
+static inline void tally_note(struct resp_session *s, const struct command *c)
+{
+    if (s->last != c) tally_take(s);
+    s->last = c;
+    s->last_calls++;
+}
+
+/* Adds what the session has counted so far to the worker's statistics. */
+void session_count(struct resp_session *s);
+
+#endif
