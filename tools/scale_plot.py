@@ -12,11 +12,10 @@ from pathlib import Path
 
 WIDTH, HEIGHT, LEFT, TOP = 330, 230, 62, 34
 PANELS = (  # title, first words of the table's head, column
-    ("at rest: CPU a node, ms/s", "| nodes | at rest", "CPU a node, ms/s"),
-    ("at rest: memory a node, KB", "| nodes | at rest", "memory a node, KB"),
-    ("at rest: sent a node, B/s", "| nodes | at rest", "sent a node, B/s"),
-    ("under load: CPU an increment and node, µs", "| nodes | increments/s a node | sent",
-     "CPU an increment and node, µs"),
+    ("Idle: CPU per node, ms/s", "| Nodes | Sent, B/s", "CPU, ms/s"),
+    ("Idle: memory per node, KB", "| Nodes | Sent, B/s", "Memory, KB"),
+    ("Idle: traffic per node, B/s", "| Nodes | Sent, B/s", "Sent, B/s"),
+    ("Under load: CPU per increment and node, µs", "| Nodes | Increments/s | Sent", "CPU per increment, µs"),
 )
 
 
