@@ -327,7 +327,7 @@ def check_guarantees(root: Path, every: list[Source]) -> Iterator[Finding]:
     scenarios = "".join(source.text for source in every if source.path == "sim/scenarios/scenarios.c")
     stories = set(re.findall(r'\{ "(SIM-\w+)",[^{}]*\bstory_', scenarios))
     for number, line in enumerate(page.lines, 1):
-        if not line.startswith("| ") or line.startswith("| when |"):
+        if not line.startswith("| ") or line.lower().startswith("| when |"):
             continue
         named = re.findall(r"`(test_\w+|SIM-\w+)`", line.rsplit(" | ", 1)[-1])
         if not named:

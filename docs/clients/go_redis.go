@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package quipu has a client of go-redis (v9) that goes on at the next node when its own is gone:
+// Package quipu provides a go-redis (v9) client that fails over to the next node:
 //
 //	client := quipu.Connect("10.0.0.1:8000", "10.0.0.2:8000", "10.0.0.3:8000")
 package quipu
@@ -15,10 +15,10 @@ import (
 )
 
 func Connect(nodes ...string) *redis.Client {
-	var last uint32 // the node that answered last
+	var last uint32 // index of the last node that accepted a connection
 	dialer := net.Dialer{Timeout: 2 * time.Second}
 	return redis.NewClient(&redis.Options{
-		Addr: nodes[0], // for its own messages; Dialer decides
+		Addr: nodes[0], // used only in messages; Dialer picks the node
 		Dialer: func(ctx context.Context, network, _ string) (connection net.Conn, err error) {
 			first := atomic.LoadUint32(&last)
 			for i := range nodes {
@@ -30,6 +30,6 @@ func Connect(nodes ...string) *redis.Client {
 			}
 			return nil, err
 		},
-		MaxRetries: -1, // an increment whose answer did not come may have counted: it is reported, and not sent again
+		MaxRetries: -1, // no retries: an unacknowledged increment may have been applied
 	})
 }

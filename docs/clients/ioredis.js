@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// ioredis: a client that goes on at the next node when its own is gone.
+// ioredis: a client that fails over to the next node.
 //
 //     const client = connect(['10.0.0.1:8000', '10.0.0.2:8000', '10.0.0.3:8000']);
 const { Redis } = require('ioredis');
@@ -12,7 +12,7 @@ function connect(nodes) {
   };
   const client = new Redis({
     ...place(),
-    // An increment whose answer did not come may have counted. It is reported, and not sent again.
+    // No retries: an unacknowledged increment may have been applied, so the caller gets an error instead.
     maxRetriesPerRequest: 0,
     autoResendUnfulfilledCommands: false,
     retryStrategy: (attempt) => {
@@ -20,7 +20,7 @@ function connect(nodes) {
       return attempt <= nodes.length ? 50 : 1000;
     },
   });
-  client.on('error', () => {}); // whoever waits for an answer is told
+  client.on('error', () => {}); // pending commands are rejected with the error
   return client;
 }
 

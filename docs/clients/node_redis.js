@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// node-redis: a client that goes on at the next node when its own is gone. Ask for it each time:
+// node-redis: a client that fails over to the next node. Call client() before each command:
 //
 //     const client = connect(['10.0.0.1:8000', '10.0.0.2:8000', '10.0.0.3:8000']);
 //     await (await client()).incr('hits');
 const { createClient } = require('redis');
 
 function connect(nodes) {
-  let current = null; // a promise of the client in use
+  let current = null; // promise for the active client
   let next = 0;
 
   async function open() {
     for (let left = nodes.length; ; left--) {
-      // Not to be sent again by itself: an increment whose answer did not come may have counted. It is reported.
+      // No retries: an unacknowledged increment may have been applied, so the caller gets an error instead.
       const socket = { connectTimeout: 2000, reconnectStrategy: false };
       const client = createClient({ url: `redis://${nodes[next % nodes.length]}`, disableOfflineQueue: true, socket });
-      client.on('error', () => {}); // whoever waits for an answer is told
+      client.on('error', () => {}); // pending commands are rejected with the error
       try {
         await client.connect();
         client.once('error', () => { current = null; });

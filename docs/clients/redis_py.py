@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""redis-py: a client that goes on at the next node when its own is gone.
+"""redis-py: a client that fails over to the next node.
 
     client = connect([("10.0.0.1", 8000), ("10.0.0.2", 8000), ("10.0.0.3", 8000)])
 """
@@ -9,7 +9,7 @@ from redis.retry import Retry
 
 
 class AnyNode(redis.Connection):
-    """Connects to the first node that answers, beginning with the last one that did."""
+    """Connects to the first reachable node, starting with the one used last."""
 
     def __init__(self, nodes, **options):
         super().__init__(**options)
@@ -27,7 +27,7 @@ class AnyNode(redis.Connection):
 
 
 def connect(nodes, **options):
-    # An increment whose answer did not come may have counted. It is reported, and not sent again.
+    # No retries: an unacknowledged increment may have been applied, so the caller gets an error instead.
     once = {"retry": Retry(NoBackoff(), 0), "retry_on_timeout": False}
     once |= {"socket_connect_timeout": 2, "socket_timeout": 10}
     return redis.Redis(connection_pool=redis.ConnectionPool(AnyNode, nodes=nodes, **{**once, **options}))

@@ -13,22 +13,22 @@ LATER, LATEST, PAST = 4102444800, 4102444900, 1000000000  # 2100, a little later
 
 # What Quipu answers instead, and why.
 ALLOWED = {
-    ("SET", "a", "word"): (NOT_A_NUMBER, "a counter is a number"),
-    ("SET", "a", "1.5"): (NOT_A_NUMBER, "a counter is a number"),
-    ("SET", "a", "007"): (NOT_A_NUMBER, "a counter is a number, and has no zeroes in front"),
-    ("SET", "a", ""): (NOT_A_NUMBER, "a counter is a number"),
-    ("SETNX", "a", "word"): (NOT_A_NUMBER, "a counter is a number"),
-    ("SETEX", "a", "100", "word"): (NOT_A_NUMBER, "a counter is a number"),
-    ("GETSET", "a", "word"): (NOT_A_NUMBER, "a counter is a number"),
-    ("MSET", "a", "1", "b", "word"): (NOT_A_NUMBER, "a counter is a number; nothing is set"),
-    ("MSETNX", "a", "1", "b", "word"): (NOT_A_NUMBER, "a counter is a number; nothing is set"),
-    ("GET", ""): (BAD_NAME, "a counter has a name"),
-    ("READONLY",): (b"+OK\r\n", "any node answers reads, so clients for clusters may say it"),
-    ("READWRITE",): (b"+OK\r\n", "any node takes writes"),
+    ("SET", "a", "word"): (NOT_A_NUMBER, "integers only"),
+    ("SET", "a", "1.5"): (NOT_A_NUMBER, "integers only"),
+    ("SET", "a", "007"): (NOT_A_NUMBER, "no leading zeros"),
+    ("SET", "a", ""): (NOT_A_NUMBER, "integers only"),
+    ("SETNX", "a", "word"): (NOT_A_NUMBER, "integers only"),
+    ("SETEX", "a", "100", "word"): (NOT_A_NUMBER, "integers only"),
+    ("GETSET", "a", "word"): (NOT_A_NUMBER, "integers only"),
+    ("MSET", "a", "1", "b", "word"): (NOT_A_NUMBER, "integers only; nothing is set"),
+    ("MSETNX", "a", "1", "b", "word"): (NOT_A_NUMBER, "integers only; nothing is set"),
+    ("GET", ""): (BAD_NAME, "empty keys are refused"),
+    ("READONLY",): (b"+OK\r\n", "accepted, since every node serves reads"),
+    ("READWRITE",): (b"+OK\r\n", "accepted, since every node takes writes"),
     ("CONFIG", "SET", "slowlog-max-len", "-1"): (
         b"-ERR CONFIG SET failed (possibly related to argument 'slowlog-max-len') - argument must be between 0 and "
-        b"1024 inclusive\r\n", "the log of slow commands has at most 1,024"),
-    ("DEL", "a", ""): (BAD_NAME, "a counter has a name"),
+        b"1024 inclusive\r\n", "the slow log holds at most 1,024 entries"),
+    ("DEL", "a", ""): (BAD_NAME, "empty keys are refused"),
 }
 
 COMMANDS = ("SET SETNX SETEX PSETEX GETSET GETDEL GETEX MSET MSETNX GET MGET INCR DECR INCRBY DECRBY STRLEN DEL UNLINK "
@@ -567,30 +567,30 @@ STORIES["arity"] = [(name, *["1"] * count) for name in COMMANDS for count in ran
 
 # Commands that are not sent to both, or only to be refused, and what shows instead that they are right.
 NOT_COMPARED = {
-    "client id": "numbers of connections differ; `test_resp.c`",
-    "client info": "describes a connection; its fields are Redis's; `test_resp.c`",
+    "client id": "connection IDs differ; `test_resp.c`",
+    "client info": "same fields, different values; `test_resp.c`",
     "client no-touch": "not in 7.0; `test_resp.c`",
     "client setinfo": "not in 7.0; `test_resp.c`, `test_connecting.py`",
-    "command": "describes what there is",
-    "command count": "counts what there is",
-    "command docs": "the texts are Quipu's own",
-    "command info": "arity, flags and places of keys are compared for all commands",
-    "command list": "what there is, in another order",
-    "hello": "the version of the server differs; `test_resp.c`",
-    "host:": "hangs up, as Redis does; `test_resp.c`",
-    "increx": "not in 7.0; written from its documentation; `test_resp_counters.c`",
-    "info": "describes this server; its fields are Redis's; `test_resp.c`",
-    "post": "hangs up, as Redis does; `test_resp.c`",
-    "publish": "refused: channels only tell which counters have changed",
+    "command": "describes the supported commands",
+    "command count": "counts the supported commands",
+    "command docs": "descriptions differ",
+    "command info": "arity, flags and key positions are compared for all commands",
+    "command list": "supported commands only, in a different order",
+    "hello": "the server version differs; `test_resp.c`",
+    "host:": "closes the connection, as in Redis; `test_resp.c`",
+    "increx": "not in 7.0; follows the Redis documentation; `test_resp_counters.c`",
+    "info": "Redis's field names, different values; `test_resp.c`",
+    "post": "closes the connection, as in Redis; `test_resp.c`",
+    "publish": "refused: channels carry only keyspace notifications",
     "waitaof": "not in 7.0; `test_acks.py`",
 }
 
 # What no single reply shows.
 ELSEWHERE = {
-    "bgsave": "has nothing to begin: all is saved at any time",
-    "flushall": "answered when all is deleted, with `ASYNC` too",
-    "flushdb": "as `FLUSHALL`",
-    "watch": "goes by what a counter shows: one that was changed and changed back, or set to the same, has not changed",
+    "bgsave": "does nothing, since every write is journaled",
+    "flushall": "replies when deletion is complete, also with `ASYNC`",
+    "flushdb": "same as `FLUSHALL`",
+    "watch": "compares state, so it misses a counter that was changed back or set to the same value",
 }
 
 
@@ -617,7 +617,7 @@ def page(commands: list[str], more: list[tuple]) -> str:
     rows = []
     for name in sorted(commands):
         if name.startswith("quipu."):
-            reasons[name].append("Quipu's own")
+            reasons[name].append("Quipu extension")
         elif name in NOT_COMPARED or times[name] == 0:
             reasons[name].append(NOT_COMPARED[name])
         if name in ELSEWHERE:
@@ -625,17 +625,19 @@ def page(commands: list[str], more: list[tuple]) -> str:
         compared = f"{times[name]:,}" if times[name] else ""
         rows.append(f"| `{name.upper()}` | {' '.join(f'`{o}`' for o in sorted(options[name]))} | {compared} | "
                     f"{'; '.join(reasons[name])} |")
-    return f"""# Compatibility with Redis, command by command
+    return f"""# Command compatibility
+
 {PAGE_HEAD.format(total=sum(times.values()), allowed=len(ALLOWED))}
 
-| command | options | calls compared | where it differs, or is not compared |
+| Command | Options tested | Calls compared | Differences and other tests |
 |---|---|---|---|
 """ + "\n".join(rows) + "\n"
 
 
 PAGE_HEAD = """
-`test/process/test_same_as_redis.py` sends the same {total:,} commands to Debian's redis-server (7.0) and to Quipu, with
-RESP2 and RESP3, and compares the replies byte for byte: every command, option, wrong number of arguments and clash of
-options. It makes this page, and fails when it is old. {allowed} replies may differ, each with its reason below. What
-these commands mean with several nodes is in [REDIS.md](REDIS.md). Any other command is answered `ERR unknown command`,
-in Redis's words.""".strip()
+This table lists every supported command; others return `ERR unknown command`. [Redis protocol](REDIS.md) describes
+their behavior in a cluster.
+
+`test/process/test_same_as_redis.py` sends the same {total:,} commands to Redis 7.0 and Quipu over RESP2 and RESP3 and
+compares the replies byte for byte, including wrong argument counts and conflicting options. The {allowed} expected
+differences are listed below. Regenerate this page with `QUIPU_WRITE_PAGE=1 ./dev test same_as_redis`.""".strip()
