@@ -74,7 +74,8 @@ def test_set_del_drain_and_list(node):
     assert "expires_at_ms" in json.loads(out("set", "b", "-5", 60000, "--json", node=node))
     out("incr", "a", 2, node=node)
     assert sorted(out("list", node=node).splitlines()) == ["a\t7", "b\t-5"]
-    assert out("list", "b", node=node) == "b\t-5\n"
+    assert out("list", "b", node=node) == out("list", "b*", node=node) == "b\t-5\n"
+    assert out("list", "*", node=node) == out("list", node=node) and out("list", "b**", node=node) == ""
     assert json.loads(out("list", "a", "--json", node=node)) == {"name": "a", "value": 7, "value_string": "7"}
     assert out("drain", "a", node=node) == "2\n"
     assert out("del", "a", node=node) == ""

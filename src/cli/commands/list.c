@@ -12,6 +12,7 @@
 struct list {
     const struct options *options;
     struct output *out;
+    struct bytes prefix;
     char cursor[CURSOR_BYTES_MAX]; /* empty: from the beginning */
     uint64_t count;
     time_t began_s;
@@ -24,7 +25,7 @@ static json_t *ask_page(const struct list *l)
     struct buffer path = { 0 };
     json_t *page = NULL;
     buffer_text(&path, "/v1/counters?limit=1000&prefix=");
-    if (o->words_count > 0) client_escape(&path, bytes_of_text(o->words[0]));
+    client_escape(&path, l->prefix);
     if (l->cursor[0] != '\0') buffer_text(&path, "&cursor=");
     client_escape(&path, bytes_of_text(l->cursor));
     buffer_u8(&path, '\0');
@@ -87,8 +88,10 @@ int verb_list(const struct options *o, struct output *out)
 {
     struct list l = { .options = o, .out = out, .began_s = time(NULL) };
     int status = EXIT_OK;
-    if (o->words_count > 0 && strlen(o->words[0]) > NAME_BYTES_MAX) {
-        output_complain(out, "a prefix of %zu bytes; allowed: up to %u", strlen(o->words[0]), (unsigned)NAME_BYTES_MAX);
+    l.prefix = bytes_of_text(o->words_count > 0 ? o->words[0] : "");
+    if (l.prefix.len > 0 && l.prefix.ptr[l.prefix.len - 1] == '*') l.prefix.len--; /* as in watch and top */
+    if (l.prefix.len > NAME_BYTES_MAX) {
+        output_complain(out, "a prefix of %zu bytes; allowed: up to %u", l.prefix.len, (unsigned)NAME_BYTES_MAX);
         return EXIT_USAGE;
     }
     do {
