@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From host:port to a connected socket: the name is looked up in libuv's pool, then its addresses are tried in turn,
+/* From host:port to a connected socket: a name is looked up in libuv's pool, then its addresses are tried in turn,
  * beginning at a random one, each with a socket of its own; then comes the greeting, over TLS after a handshake. */
 #include "net/links_private.h"
 
@@ -233,6 +233,13 @@ enum err tcp_link_dial(struct tcp_link *k, const char *address)
     (void)snprintf(port, sizeof port, "%u", endpoint.port);
     struct addrinfo hints = { .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM };
     k->lookup.data = k;
+    /* A numeric address needs no resolver, and must not queue behind stalled lookups in the pool. */
+    struct addrinfo numeric = hints, *addresses = NULL;
+    numeric.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
+    if (getaddrinfo(endpoint.host, port, &numeric, &addresses) == 0) {
+        on_looked_up(&k->lookup, 0, addresses);
+        return ERR_OK;
+    }
     if (uv_getaddrinfo(k->links->options.loop, &k->lookup, on_looked_up, endpoint.host, port, &hints) != 0)
         return ERR_NOMEM;
     k->is_looking_up = true;

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #define BACKLOG 4096
-#define SOCKETS_MAX 32
 #define ACCEPTS_PER_TURN 64
 #define PAUSE_MS 100
 #define FULL_PAUSE_MS 10 /* others are on their way out */
@@ -29,7 +28,7 @@ struct listening {
 };
 
 struct listener {
-    struct listening sockets[SOCKETS_MAX];
+    struct listening sockets[LISTENER_SOCKETS_MAX];
     uint32_t count;
     int reserve_fd;
     listener_has_room *has_room;
@@ -80,7 +79,7 @@ static bool is_absent(int error)
 static int bind_all(struct listener *l, const struct addrinfo *addresses)
 {
     int passed_over = EADDRNOTAVAIL;
-    for (const struct addrinfo *a = addresses; a && l->count < SOCKETS_MAX; a = a->ai_next) {
+    for (const struct addrinfo *a = addresses; a && l->count < LISTENER_SOCKETS_MAX; a = a->ai_next) {
         if (is_bound_already(l, a)) continue;
         struct listening *s = &l->sockets[l->count];
         int error = bind_one(a, &s->fd);
@@ -97,6 +96,15 @@ static int bind_all(struct listener *l, const struct addrinfo *addresses)
     return l->count > 0 ? 0 : passed_over;
 }
 
+/* A separate socket, so that IPv4 clients do not appear under IPv4-mapped IPv6 addresses. */
+static void add_ipv4_wildcard(struct listener *l, uint16_t port)
+{
+    struct sockaddr_in any = { .sin_family = AF_INET, .sin_port = htons(port) };
+    const struct addrinfo address = { .ai_family = AF_INET, .ai_addr = (void *)&any, .ai_addrlen = sizeof any };
+    const int error = bind_all(l, &address);
+    if (error != 0) log_line(LOG_WARN, "accepting IPv6 only: cannot listen on 0.0.0.0:%u: %s", port, strerror(error));
+}
+
 static enum err listen_on(struct listener *l, const struct endpoint *endpoint, char ret_error[LISTENER_ERROR_BYTES])
 {
     char port[8];
@@ -111,6 +119,7 @@ static enum err listen_on(struct listener *l, const struct endpoint *endpoint, c
     }
     int error = bind_all(l, addresses);
     freeaddrinfo(addresses);
+    if (error == 0 && endpoint_is_anywhere(endpoint)) add_ipv4_wildcard(l, endpoint->port);
     if (error == 0) return ERR_OK;
     (void)snprintf(ret_error, LISTENER_ERROR_BYTES, "cannot listen on %s: %s", endpoint->text,
                    error == EADDRINUSE ? "the port is taken by another process" : uv_strerror(-error));
@@ -138,6 +147,33 @@ enum err listener_open(const struct endpoint *endpoint, struct listener **ret_li
     }
     *ret_listener = l;
     return ERR_OK;
+}
+
+uint32_t listener_descriptors(const struct listener *l, int ret_fds[LISTENER_SOCKETS_MAX])
+{
+    for (uint32_t i = 0; i < l->count; i++) ret_fds[i] = l->sockets[i].fd;
+    return l->count;
+}
+
+void listener_log_addresses(const struct listener *l, const struct endpoint *listen, const struct endpoint *node)
+{
+    char list[LISTENER_SOCKETS_MAX * (INET6_ADDRSTRLEN + 2)] = "";
+    bool is_loopback = true, has_ipv6 = false;
+    for (size_t i = 0, len = 0; i < l->count; i++) {
+        struct endpoint bound = { 0 };
+        REQUIRE(uv_ip_name((const struct sockaddr *)&l->sockets[i].address, bound.host, INET6_ADDRSTRLEN) == 0);
+        len += (size_t)snprintf(list + len, sizeof list - len, "%s%s", i > 0 ? ", " : "", bound.host);
+        is_loopback &= endpoint_is_loopback(&bound);
+        has_ipv6 |= l->sockets[i].address.ss_family == AF_INET6;
+    }
+    log_line(LOG_INFO, "port %u is bound to %s", listen->port, list);
+    if (is_loopback && !endpoint_is_loopback(listen))
+        log_line(LOG_WARN,
+                 "%s resolves only to loopback (%s), so other machines cannot connect; set --listen or fix /etc/hosts",
+                 listen->host, list);
+    if (node->text[0] == '[' && !has_ipv6)
+        log_line(LOG_WARN, "node ID %s is an IPv6 address, but %s accepts only IPv4; use --listen [::]:%u", node->text,
+                 listen->text, listen->port);
 }
 
 /* Accepting */

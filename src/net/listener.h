@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* listener: the sockets of the one port, on the main thread's loop. A host name binds every address it stands for. */
+/* listener: the sockets of the one port, on the main thread's loop. A host name binds every address it stands for;
+ * [::] binds 0.0.0.0 as well. */
 #ifndef QUIPU_SERVER_LISTENER_H
 #define QUIPU_SERVER_LISTENER_H
 
@@ -11,6 +12,7 @@
 #include <uv.h>
 
 #define LISTENER_ERROR_BYTES 512
+#define LISTENER_SOCKETS_MAX 32
 
 struct listener;
 
@@ -23,6 +25,10 @@ typedef void listener_accepted(void *context, int fd, const struct sockaddr_stor
  * port is taken, or no address of the host can be bound. ERR_NOMEM. */
 MUST_USE enum err listener_open(const struct endpoint *endpoint, struct listener **ret_listener,
                                 char ret_error[LISTENER_ERROR_BYTES]);
+/* The non-blocking sockets, for accepting before listener_start. Returns their number. */
+uint32_t listener_descriptors(const struct listener *l, int ret_fds[LISTENER_SOCKETS_MAX]);
+/* Logs the bound addresses, and warns if other machines are unlikely to reach them under the node's ID. */
+void listener_log_addresses(const struct listener *l, const struct endpoint *listen, const struct endpoint *node);
 MUST_USE enum err listener_start(struct listener *l, uv_loop_t *loop, listener_has_room *has_room,
                                  listener_accepted *accepted, void *context);
 /* Closes the sockets; on the loop. */
