@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "test/unit/testing.h"
+
+#include "os/cpus.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* entries: pairs of a name and its contents, or "/" for a directory; then NULL. The machine has 64 processors. */
+static unsigned cpus_with(const char *const *entries)
+{
+    char root[] = "/tmp/quipu-cpus-XXXXXX";
+    assert_non_null(mkdtemp(root));
+    assert_int_equal(chdir(root), 0);
+    size_t at = 0;
+    for (; entries[at]; at += 2) {
+        if (entries[at + 1][0] == '/') {
+            assert_int_equal(mkdir(entries[at], 0700), 0);
+            continue;
+        }
+        FILE *file = fopen(entries[at], "w");
+        REQUIRE(file && fputs(entries[at + 1], file) >= 0 && fclose(file) == 0);
+    }
+    const unsigned cpus = cpus_within_quota(64, "self", root);
+    for (; at > 0; at -= 2) assert_int_equal(remove(entries[at - 2]), 0);
+    assert_int_equal(chdir("/"), 0);
+    assert_int_equal(rmdir(root), 0);
+    return cpus;
+}
+
+#define EXPECT(cpus, ...) assert_int_equal(cpus_with((const char *const[]){ __VA_ARGS__, NULL }), cpus)
+
+static void test_quota_is_rounded_up(void **state)
+{
+    (void)state;
+    EXPECT(1, "self", "0::/\n", "cpu.max", "10000 100000\n");
+    EXPECT(2, "self", "0::/\n", "cpu.max", "200000 100000\n");
+    EXPECT(3, "self", "0::/\n", "cpu.max", "250000 100000\n");
+    EXPECT(64, "self", "0::/\n", "cpu.max", "9900000 100000\n");
+}
+
+static void test_smallest_ancestor_applies(void **state)
+{
+    (void)state;
+    EXPECT(2, "self", "0::/a/b\n", "a", "/", "a/b", "/", "a/cpu.max", "2000 1000\n", "a/b/cpu.max", "8000 1000\n");
+    EXPECT(4, "self", "5:cpuset:/\n3:cpuacct,cpu:/docker/1f\n", "cpu", "/", "cpu/cpu.cfs_quota_us", "4000\n",
+           "cpu/cpu.cfs_period_us", "1000\n");
+}
+
+static void test_absent_or_malformed_quota_sets_no_limit(void **state)
+{
+    (void)state;
+    EXPECT(64, "cpu.max", "1 1\n");
+    EXPECT(64, "self", "\n0\n0:\n", "cpu.max", "1 1\n");
+    EXPECT(64, "self", "0::/\n", "cpu.max", "max 100000\n");
+    EXPECT(64, "self", "0::/\n", "cpu.max", "1000 0\n");
+    EXPECT(64, "self", "1:cpu:/\n", "cpu", "/", "cpu/cpu.cfs_quota_us", "-1\n", "cpu/cpu.cfs_period_us", "1000\n");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_quota_is_rounded_up),
+        cmocka_unit_test(test_smallest_ancestor_applies),
+        cmocka_unit_test(test_absent_or_malformed_quota_sets_no_limit),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
