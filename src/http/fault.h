@@ -28,6 +28,7 @@
     X(UNKNOWN_METHOD, 501, "unknown-method", "The method is not known")                                                \
     X(CODING, 501, "unknown-transfer-coding", "The transfer coding is not known")                                      \
     X(CLOSING, 503, "shutting-down", "The node is shutting down")                                                      \
+    X(LOADING, 503, "loading", "The node is loading its data")                                                         \
     X(BACKUP, 503, "no-backup-now", "The node cannot make a backup at this moment")                                    \
     X(FENCED, 503, "fenced", "The node's data directory is an old state or a copy")                                    \
     X(SKEWED, 503, "clock-skewed",                                                                                     \

@@ -7,6 +7,8 @@ server_sources = files(
   'replica.c',
   'serve.c',
   'service.c',
+  'startup.c',
+  'startup_session.c',
   'views.c',
 )
 subdir('disk')

@@ -21,6 +21,7 @@
 #include "resp/shared.h"
 #include "server/boot.h"
 #include "server/service.h"
+#include "server/startup.h"
 #include "server/worker/stand_in.h"
 
 #include <fcntl.h>
@@ -510,6 +511,7 @@ static enum err start(struct serve *s)
     if (err == ERR_OK) err = listener_start(s->listener, &s->loop, has_room, on_accepted, s);
     if (err != ERR_OK) return err;
     start_discovery(s);
+    listener_log_addresses(s->listener, &s->server.settings->listen, &s->server.settings->node);
     log_line(LOG_INFO, "listening on %s", s->server.settings->listen.text);
     return ERR_OK;
 }
@@ -569,7 +571,11 @@ int serve_run(const struct settings *settings, const struct guards *guards)
     char error[BOOT_ERROR_BYTES];
     /* The port first: who does not get it must not touch the data of the process that has it. */
     enum err err = listener_open(&settings->listen, &s.listener, error);
-    if (err == ERR_OK) err = boot_open(settings, &s.server.node_stats, &s.boot, error);
+    if (err == ERR_OK) {
+        struct startup *startup = startup_begin(s.listener, s.server.tls, s.server.traffic.clients_max);
+        err = boot_open(settings, &s.server.node_stats, &s.boot, error);
+        startup_end(startup);
+    }
     if (err != ERR_OK) {
         log_line(LOG_ERROR, "%s", error);
     } else {

@@ -126,7 +126,7 @@ class Node:
         def lives() -> bool:
             if not self.process.alive:
                 raise RuntimeError(f"{self.id} ended with status {self.process.popen.returncode}:\n{self.log_tail()}")
-            return self.http.get("/livez").status == 200
+            return self.http.get("/ping").status == 200  # /livez is 200 already during recovery
         eventually(lives, within, f"{self.id} answers")
 
     def wait_ready(self, within: float = 15.0) -> None:

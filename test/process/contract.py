@@ -90,9 +90,21 @@ class Contract:
         if media.endswith("json"):
             self.check_value((*key, media), content[media]["schema"], json.loads(answer.body))
 
+    def check_loading(self, method: str, path: Optional[str], answer) -> None:
+        self.seen.add((method, path, 503))
+        if method != "HEAD":
+            refused = resolve(self.document, self.document["components"]["responses"]["Refused"])
+            self.check_body(("", "", "503"), refused["content"], answer)
+
     def check(self, method: str, target: str, answer) -> None:
         """Fails when this answer to this request was not promised."""
         path = self.path_of(target)
+        if answer.status == 503 and media_of(answer.headers) == "application/problem+json":
+            if method == "HEAD" or answer.json["type"].endswith("loading"):  # any route can say this
+                self.check_loading(method, path, answer)
+                return
+        if (method, path, answer.status) == ("OPTIONS", "/readyz", 503):
+            return
         if path is None:
             assert answer.status in ANY_REQUEST | {404, 405}, f"{target} is not in {DOCUMENT.name}"
             return

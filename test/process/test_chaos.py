@@ -99,7 +99,7 @@ class RespClient(Client):
                 counter, amount = operations.popleft()
                 how = "answered" if line[:1] == b":" else "refused"
                 self.ledger.note(counter, amount, how)
-                if how == "refused" and b"shutting down" not in line:
+                if how == "refused" and b"shutting down" not in line and not line.startswith(b"-LOADING"):
                     self.ledger.wrong.append(f"{counter}: {line!r}")
                 if counter not in SHARED and how == "answered" and line != b":1\r\n":
                     self.ledger.wrong.append(f"{counter} was answered {line!r}")
