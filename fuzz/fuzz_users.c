@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Users files: each is refused with a line that it has, or gives users who are found by their names, have hashes, and
  * work with what begins with their prefixes. */
+#include "access/lines.h"
 #include "access/password.h"
 #include "access/rules.h"
 
 #include "fuzz/harness.h"
+#include "test/unit/access/access_fixture.h"
 
 static uint32_t lines_in(struct bytes text)
 {
@@ -29,21 +31,37 @@ static void check_user(const struct user *user)
 static uint32_t check_lines(const struct users *users, struct bytes text)
 {
     uint32_t found = 0;
-    while (text.len > 0) {
-        size_t from = 0, to, end = 0;
-        while (end < text.len && text.ptr[end] != '\n') end++;
-        while (from < end && (text.ptr[from] == ' ' || text.ptr[from] == '\t')) from++;
-        for (to = from; to < end && text.ptr[to] != ' ' && text.ptr[to] != '\t';) to++;
-        if (to > from && text.ptr[from] != '#') {
-            const struct user *user = users_find(users, bytes_of(text.ptr + from, to - from));
-            REQUIRE(user);
-            check_user(user);
-            found++;
-        }
-        const size_t taken = end < text.len ? end + 1 : end;
-        text = bytes_of(text.ptr + taken, text.len - taken);
+    for (struct line line; lines_next(&text, &line);) {
+        if (line.kind != LINE_VALUE) continue;
+        size_t len = 0;
+        while (len < line.text.len && line.text.ptr[len] != ' ' && line.text.ptr[len] != '\t') len++;
+        const struct user *user = users_find(users, bytes_of(line.text.ptr, len));
+        REQUIRE(user);
+        check_user(user);
+        found++;
     }
     return found;
+}
+
+static bool contains(struct bytes outer, struct bytes inner)
+{
+    return inner.ptr >= outer.ptr && inner.ptr + inner.len <= outer.ptr + outer.len;
+}
+
+/* The line reader finds every line, and its views are nested. */
+static void check_reader(struct bytes text)
+{
+    struct line line;
+    uint32_t count = 0;
+    for (struct bytes rest = text; lines_next(&rest, &line); count++) {
+        REQUIRE(contains(text, line.verbatim) && contains(line.verbatim, line.padded) &&
+                contains(line.padded, line.text));
+        REQUIRE(!memchr(line.verbatim.ptr, '\n', line.verbatim.len));
+        if (line.kind == LINE_BLANK) continue;
+        REQUIRE(!memchr(" \t\r", line.text.ptr[0], 3) && !memchr(" \t\r", line.text.ptr[line.text.len - 1], 3));
+        REQUIRE(line_is_one_word(&line) || line.text.len > 2);
+    }
+    REQUIRE(count + (text.len == 0 || text.ptr[text.len - 1] == '\n') == lines_in(text));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -51,9 +69,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct bytes text = fence_copy(0, bytes_of(data, size));
     struct users *users = NULL;
     struct users_complaint wrong = { 0 };
+    check_reader(text);
     enum err err = users_parse(text, &users, &wrong);
     if (err == ERR_OK) {
         REQUIRE(check_lines(users, text) > 0);
+        struct users *fresh = NULL;
+        REQUIRE(users_parse(text, &fresh, &wrong) == ERR_OK && users_replace(users, fresh) == 0);
+        REQUIRE(users_parse(bytes_of_text(USERS_TEXT), &fresh, &wrong) == ERR_OK);
+        const uint32_t count = check_lines(users, text);
+        REQUIRE(users_replace(users, fresh) <= count && check_lines(users, bytes_of_text(USERS_TEXT)) == 4);
         users_free(users);
     } else {
         REQUIRE(err == ERR_INVALID && wrong.reason && wrong.line <= lines_in(text));

@@ -36,6 +36,7 @@ SIMULATOR = BUILD / "sim" / "quipu-sim"
 SEEDS = "1..200"  # from so many on every scenario runs as well
 
 PARSERS = {
+    "src/access/lines.c": ["users"],
     "src/access/proof.c": ["proof"],
     "src/access/users.c": ["users"],
     "src/cluster/frame.c": ["frame", "lz4"],

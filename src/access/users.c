@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The text is copied, and the users point into that copy. */
 #include "access/users.h"
 
+#include "access/lines.h"
 #include "access/password.h"
 #include "base/alloc.h"
 #include "base/lock.h"
@@ -13,18 +13,20 @@ struct memory {
     char hash[PASSWORD_HASH_BYTES]; /* empty: there was none */
 };
 
-struct users {
-    char *text;
-    struct memory *memories; /* by user */
-    struct user *list;
-    uint32_t count;
-    struct bytes *prefixes; /* of all, in the order of the users */
+/* One allocation per user. */
+struct account {
+    struct user user;
+    struct memory memory;
+    struct account *next_revoked;
+    struct bytes prefixes[USER_PREFIXES_MAX];
+    char line[]; /* the user's strings point into this copy */
 };
 
-/* What is being read. */
-struct reading {
-    struct users *users;
-    uint32_t prefixes_count;
+struct users {
+    struct spinlock lock; /* for list and count */
+    struct account **list;
+    uint32_t count;
+    struct account *revoked;
 };
 
 /* Lines */
@@ -45,6 +47,21 @@ static struct bytes field_take(struct bytes *line)
     const size_t taken = to < line->len ? to + 1 : to;
     *line = bytes_of(line->ptr + taken, line->len - taken);
     return field;
+}
+
+/* Removes blanks after commas from the next field, unless the hash follows them. */
+static void field_join_list(struct bytes *line)
+{
+    uint8_t *text = (uint8_t *)(uintptr_t)line->ptr;
+    size_t from = 0, to = 0;
+    while (from < line->len && is_blank(text[from])) from++;
+    while (from < line->len && !is_blank(text[from])) {
+        text[to++] = text[from++];
+        if (text[to - 1] != ',') continue;
+        const size_t next = from + strspn((const char *)text + from, " \t");
+        if (strncmp((const char *)text + next, "$y$", 3) != 0) from = next;
+    }
+    memset(text + to, ' ', from - to);
 }
 
 /* These return what is wrong, or NULL. */
@@ -83,128 +100,166 @@ static const char *check_prefix(struct bytes prefix)
     return NULL;
 }
 
-static const char *read_prefixes(struct reading *r, struct bytes field, struct user *user)
+static const char *read_prefixes(struct bytes field, struct account *account)
 {
+    struct user *user = &account->user;
     user->has_all_names = bytes_equal(field, bytes_of_text("*"));
     if (user->has_all_names) return NULL;
     if (user->role == ROLE_ADMIN) return "an admin works with all names, which is written *";
-    struct bytes *first = r->users->prefixes + r->prefixes_count;
-    user->prefixes = first;
+    user->prefixes = account->prefixes;
     for (size_t from = 0, at = 0; at <= field.len; at++) {
         if (at < field.len && field.ptr[at] != ',') continue;
         const struct bytes prefix = bytes_of(field.ptr + from, at - from);
         const char *wrong = check_prefix(prefix);
         if (wrong) return wrong;
         if (user->prefixes_count == USER_PREFIXES_MAX) return "there are more than 64 prefixes";
-        first[user->prefixes_count++] = prefix;
+        account->prefixes[user->prefixes_count++] = prefix;
         from = at + 1;
     }
-    r->prefixes_count += user->prefixes_count;
     return NULL;
 }
 
-static const char *read_line(struct reading *r, struct bytes line)
+static const char *read_line(const struct users *u, struct account *account)
 {
-    struct bytes fields[4];
-    struct user user = { 0 };
-    if (line.len > 0 && line.ptr[line.len - 1] == '\r')
-        return "it ends with a carriage return, as files of Windows have them";
-    for (size_t i = 0; i < 4; i++) fields[i] = field_take(&line);
-    if (fields[0].len == 0 || fields[0].ptr[0] == '#') return NULL;
+    struct bytes fields[5], line = bytes_of_text(account->line);
+    for (size_t i = 0; i < 5; i++) {
+        if (i == 2) field_join_list(&line);
+        fields[i] = field_take(&line);
+    }
     if (fields[3].len == 0) return "there are fewer than four fields: name, role, prefixes or *, hash";
-    if (field_take(&line).len > 0) return "there are more than four fields: name, role, prefixes or *, hash";
-    const char *wrong = read_name(r->users, fields[0], &user);
-    if (!wrong) wrong = read_role(fields[1], &user);
-    if (!wrong) wrong = read_prefixes(r, fields[2], &user);
+    if (fields[4].len > 0 && fields[4].ptr[0] != '#')
+        return "there are more than four fields: name, role, prefixes or *, hash";
+    const char *wrong = read_name(u, fields[0], &account->user);
+    if (!wrong) wrong = read_role(fields[1], &account->user);
+    if (!wrong) wrong = read_prefixes(fields[2], account);
     if (!wrong && !password_is_hash(fields[3]))
         wrong = "the last field is no hash of yescrypt, which begins with $y$; quipu hash-password makes one";
-    if (wrong) return wrong;
-    user.hash = (const char *)fields[3].ptr;
-    r->users->list[r->users->count++] = user;
-    return NULL;
+    account->user.hash = (const char *)fields[3].ptr;
+    return wrong;
 }
 
 /* Users */
 
-static size_t count_of(struct bytes text, uint8_t byte)
+static enum err add_account(struct users *u, struct bytes line, const char **ret_reason)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < text.len; i++) count += text.ptr[i] == byte;
-    return count;
+    struct account *account = mem_alloc_zero(1, sizeof *account + line.len + 1);
+    if (!account) return ERR_NOMEM;
+    memcpy(account->line, line.ptr, line.len);
+    *ret_reason = memchr(line.ptr, 0, line.len) ? "it has a NUL byte" : read_line(u, account);
+    if (*ret_reason) {
+        mem_free(account);
+        return ERR_INVALID;
+    }
+    u->list[u->count++] = account;
+    return ERR_OK;
 }
 
-static enum err users_new(struct bytes text, struct users **ret_users)
+static enum err add_accounts(struct users *u, struct bytes text, struct users_complaint *complaint)
 {
-    const size_t lines = count_of(text, '\n') + 1;
-    struct users *u = mem_alloc_zero(1, sizeof *u);
-    if (!u) return ERR_NOMEM;
-    u->text = mem_alloc_zero(text.len + 1, 1);
-    u->list = mem_alloc_zero(lines, sizeof *u->list);
-    u->prefixes = mem_alloc_zero(lines + count_of(text, ','), sizeof *u->prefixes);
-    u->memories = mem_alloc_zero(lines, sizeof *u->memories);
-    if (!u->text || !u->list || !u->prefixes || !u->memories) {
-        users_free(u);
-        return ERR_NOMEM;
+    struct line line;
+    size_t count = 0;
+    for (struct bytes rest = text; lines_next(&rest, &line);) count += line.kind == LINE_VALUE;
+    if (count == 0) complaint->reason = "there is no user in it, so nobody could log in";
+    if (lines_are_utf16(text)) complaint->reason = LINES_UTF16_ERROR;
+    if (complaint->reason) return ERR_INVALID;
+    u->list = mem_alloc_zero(count, sizeof(struct account *));
+    enum err err = u->list ? ERR_OK : ERR_NOMEM;
+    while (err == ERR_OK && lines_next(&text, &line)) {
+        complaint->line++;
+        if (line.kind == LINE_VALUE) err = add_account(u, line.text, &complaint->reason);
     }
-    if (text.len > 0) memcpy(u->text, text.ptr, text.len);
-    *ret_users = u;
-    return ERR_OK;
+    return err;
 }
 
 enum err users_parse(struct bytes text, struct users **ret_users, struct users_complaint *ret_complaint)
 {
-    struct reading r = { 0 };
-    enum err err = users_new(text, &r.users);
-    if (err != ERR_OK) return err;
-    struct users_complaint complaint = { 0 };
-    struct bytes rest = bytes_of(r.users->text, text.len);
-    while (rest.len > 0 && !complaint.reason) {
-        const uint8_t *end = memchr(rest.ptr, '\n', rest.len);
-        const size_t len = end ? (size_t)(end - rest.ptr) : rest.len, taken = end ? len + 1 : len;
-        complaint.line++;
-        complaint.reason = memchr(rest.ptr, 0, len) ? "it has a NUL byte" : read_line(&r, bytes_of(rest.ptr, len));
-        rest = bytes_of(rest.ptr + taken, rest.len - taken);
-    }
-    if (!complaint.reason && r.users->count == 0)
-        complaint = (struct users_complaint){ 0, "there is no user in it, so nobody could log in" };
-    if (!complaint.reason) {
-        *ret_users = r.users;
-        return ERR_OK;
-    }
-    users_free(r.users);
-    *ret_complaint = complaint;
-    return ERR_INVALID;
+    struct users *u = mem_alloc_zero(1, sizeof *u);
+    if (!u) return ERR_NOMEM;
+    *ret_complaint = (struct users_complaint){ 0 };
+    const enum err err = add_accounts(u, text, ret_complaint);
+    if (err == ERR_OK)
+        *ret_users = u;
+    else
+        users_free(u);
+    return err;
 }
 
 void users_free(struct users *u)
 {
     if (!u) return;
-    mem_free(u->text);
+    for (uint32_t i = 0; i < u->count; i++) mem_free(u->list[i]);
+    while (u->revoked) {
+        struct account *account = u->revoked;
+        u->revoked = account->next_revoked;
+        mem_free(account);
+    }
     mem_free(u->list);
-    mem_free(u->prefixes);
-    mem_free(u->memories);
     mem_free(u);
 }
 
-const struct user *users_find(const struct users *u, struct bytes name)
+static struct account **slot_of(const struct users *u, struct bytes name)
 {
     for (uint32_t i = 0; i < u->count; i++) {
-        if (bytes_equal(bytes_of_text(u->list[i].name), name)) return &u->list[i];
+        if (bytes_equal(bytes_of_text(u->list[i]->user.name), name)) return &u->list[i];
     }
     return NULL;
 }
 
-/* Who does not exist is held against the first. */
-static const struct user *find_or_first(const struct users *u, struct bytes name, bool *ret_exists)
+static bool is_unchanged(const struct user *a, const struct user *b)
 {
-    const struct user *user = users_find(u, name);
-    *ret_exists = user != NULL;
-    return user ? user : u->list;
+    if (a->role != b->role || strcmp(a->hash, b->hash) != 0 || a->prefixes_count != b->prefixes_count) return false;
+    for (uint32_t i = 0; i < a->prefixes_count; i++) {
+        if (!bytes_equal(a->prefixes[i], b->prefixes[i])) return false;
+    }
+    return true;
 }
 
-static void remember(const struct users *u, const struct user *user, struct bytes password)
+uint32_t users_replace(struct users *u, struct users *fresh)
 {
-    struct memory *m = &u->memories[user - u->list];
+    struct account **old = u->list;
+    uint32_t revoked = 0;
+    for (uint32_t i = 0; i < u->count; i++) {
+        struct account **slot = slot_of(fresh, bytes_of_text(old[i]->user.name));
+        if (slot && is_unchanged(&old[i]->user, &(*slot)->user)) {
+            mem_free(*slot);
+            *slot = old[i];
+            continue;
+        }
+        atomic_store(&old[i]->user.is_revoked, true);
+        old[i]->next_revoked = u->revoked;
+        u->revoked = old[i];
+        revoked++;
+    }
+    spinlock_take(&u->lock);
+    u->list = fresh->list;
+    u->count = fresh->count;
+    spinlock_give(&u->lock);
+    mem_free(old);
+    mem_free(fresh);
+    return revoked;
+}
+
+/* An unknown name gets the first account, so that checking its password takes as long as any other. */
+static struct account *find_or_first(const struct users *u, struct bytes name, bool *ret_exists)
+{
+    struct spinlock *lock = (struct spinlock *)(uintptr_t)&u->lock;
+    spinlock_take(lock);
+    struct account **slot = slot_of(u, name);
+    struct account *account = slot ? *slot : u->list[0];
+    *ret_exists = slot != NULL;
+    spinlock_give(lock);
+    return account;
+}
+
+const struct user *users_find(const struct users *u, struct bytes name)
+{
+    bool exists;
+    const struct account *account = find_or_first(u, name, &exists);
+    return exists ? &account->user : NULL;
+}
+
+static void remember(struct memory *m, const struct user *user, struct bytes password)
+{
     char hash[PASSWORD_HASH_BYTES];
     if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return; /* the next login takes long, too */
     spinlock_take(&m->lock);
@@ -215,17 +270,19 @@ static void remember(const struct users *u, const struct user *user, struct byte
 const struct user *users_log_in(const struct users *u, struct bytes name, struct bytes password)
 {
     bool exists;
-    const struct user *user = find_or_first(u, name, &exists);
+    struct account *account = find_or_first(u, name, &exists);
+    const struct user *user = &account->user;
     if (!password_is_right(password, user->hash) || !exists) return NULL;
-    remember(u, user, password);
+    remember(&account->memory, user, password);
     return user;
 }
 
 const struct user *users_recall(const struct users *u, struct bytes name, struct bytes password)
 {
     bool exists;
-    const struct user *user = find_or_first(u, name, &exists);
-    struct memory *m = &u->memories[user - u->list];
+    struct account *account = find_or_first(u, name, &exists);
+    const struct user *user = &account->user;
+    struct memory *m = &account->memory;
     char known[PASSWORD_HASH_BYTES], hash[PASSWORD_HASH_BYTES];
     if (password_hash_quickly(password, user->hash, hash) != ERR_OK) return NULL;
     spinlock_take(&m->lock);

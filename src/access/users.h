@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* users: who may use this node. They are read once, from a text with a user a line, and never change:
+/* users: who may use this node. They are read from a text with one user per line:
  *
  *     # name  role    names         hash
  *     ann     writer  user:,page:   $y$j9T$...
@@ -13,13 +13,17 @@
  *         character.
  * hash    of the password, by yescrypt: `quipu hash-password` or `mkpasswd -m yescrypt`.
  *
- * Blanks and tabs stand between the fields. Lines that are empty or begin with # mean nothing. */
+ * Blanks and tabs stand between the fields. A # at the start of a line or after the hash begins a comment.
+ *
+ * Thread-safe. A struct user stays valid until users_free, so sessions need no reference counts: a reload that removes
+ * or changes a user only marks the old record as revoked. */
 #ifndef QUIPU_ACCESS_USERS_H
 #define QUIPU_ACCESS_USERS_H
 
 #include "base/bytes.h"
 #include "base/err.h"
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -36,7 +40,14 @@ struct user {
     const struct bytes *prefixes;
     uint32_t prefixes_count;
     const char *hash;
+    atomic_bool is_revoked;
 };
+
+/* user may be NULL. */
+static inline bool user_is_revoked(const struct user *user)
+{
+    return user && atomic_load(&user->is_revoked);
+}
 
 struct users;
 
@@ -49,6 +60,10 @@ struct users_complaint {
 /* ERR_INVALID with the complaint; ERR_NOMEM. Nothing of text is needed any more. */
 MUST_USE enum err users_parse(struct bytes text, struct users **ret_users, struct users_complaint *ret_complaint);
 void users_free(struct users *u); /* NULL is fine */
+
+/* Moves the contents of fresh into u, and frees fresh. Unchanged users keep their records; returns how many others were
+ * revoked. One thread at a time. */
+uint32_t users_replace(struct users *u, struct users *fresh);
 
 /* NULL: there is none. */
 const struct user *users_find(const struct users *u, struct bytes name);

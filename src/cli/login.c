@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/login.h"
 
+#include "access/lines.h"
 #include "access/password.h"
 #include "cli/verbs.h"
 #include "config/users_file.h"
@@ -14,34 +15,77 @@
 
 #define TEXT_BYTES_MAX (64u << 10)
 
-/* Without what ends the line; more lines are none of it. */
-static struct bytes first_line(const struct buffer *text)
+/* Finds the first line that is neither blank nor a comment. Passwords may start with #, so here a comment needs a blank
+ * or nothing after its # signs. False: there is no such line, and *ret_line is the first line. */
+static bool find_password(struct bytes text, struct line *ret_line)
 {
-    const uint8_t *end = text->len > 0 ? memchr(text->ptr, '\n', text->len) : NULL;
-    size_t len = end ? (size_t)(end - text->ptr) : text->len;
-    if (end && len > 0 && text->ptr[len - 1] == '\r') len--;
-    return bytes_of(text->ptr, len);
+    for (struct bytes rest = text; lines_next(&rest, ret_line);) {
+        const struct bytes t = ret_line->text;
+        size_t at = 0;
+        while (at < t.len && t.ptr[at] == '#') at++;
+        if (at < t.len && t.ptr[at] != ' ' && t.ptr[at] != '\t') return true;
+    }
+    if (!lines_next(&text, ret_line)) *ret_line = (struct line){ 0 };
+    return false;
+}
+
+static enum err set_password(struct options *o, struct bytes password, struct buffer *field)
+{
+    struct buffer plain = { 0 };
+    buffer_printf(&plain, "%s:", o->user);
+    buffer_bytes(&plain, password);
+    secret_release(field);
+    buffer_text(field, "Basic ");
+    base64_write(field, buffer_view(&plain));
+    buffer_u8(field, '\0');
+    const enum err err = plain.failed ? ERR_NOMEM : buffer_end(field);
+    secret_release(&plain);
+    o->caller.authorization = err == ERR_OK ? (const char *)field->ptr : NULL;
+    return err;
+}
+
+/* Other failures are left for the subcommand's own request to report. */
+static bool is_rejected(const struct options *o)
+{
+    const struct call call = {
+        .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/peers", .timeout_ms = CLIENT_TIMEOUT_MS
+    };
+    struct answer answer;
+    struct failure failure;
+    if (client_call(&call, &answer, &failure) != ERR_OK) return false;
+    buffer_release(&answer.body);
+    return answer.status == 401;
+}
+
+/* Blanks may be part of a password, and release 0.2.0 hashes the first line verbatim. If the file can be read in
+ * several ways, the node decides which one is right. */
+static enum err choose_password(struct options *o, struct bytes text, struct buffer *field)
+{
+    struct line line, first = { 0 };
+    (void)find_password(text, &line);
+    (void)lines_next(&text, &first);
+    const struct bytes readings[] = { line.text, line.padded, first.verbatim };
+    enum err err = set_password(o, readings[0], field);
+    for (size_t i = 1; err == ERR_OK && i < sizeof readings / sizeof *readings; i++) {
+        if (bytes_equal(readings[i], readings[i - 1])) continue;
+        if (!is_rejected(o)) break;
+        err = set_password(o, readings[i], field);
+    }
+    return err;
 }
 
 static bool read_password(const struct output *out, struct options *o, struct buffer *ret_memory)
 {
-    struct buffer text = { 0 }, plain = { 0 };
+    struct buffer text = { 0 };
     if (!o->password_file) return true;
     enum err err = file_read_whole(o->password_file, TEXT_BYTES_MAX, &text);
+    const bool is_utf16 = lines_are_utf16(buffer_view(&text));
+    if (err == ERR_OK) err = is_utf16 ? ERR_INVALID : choose_password(o, buffer_view(&text), ret_memory);
     if (err != ERR_OK) {
-        output_complain(out, "password file %s: %s", o->password_file, err == ERR_IO ? strerror(errno) : err_text(err));
-        return false;
+        const char *reason = err == ERR_IO ? strerror(errno) : err_text(err);
+        output_complain(out, "password file %s: %s", o->password_file, is_utf16 ? LINES_UTF16_ERROR : reason);
     }
-    buffer_printf(&plain, "%s:", o->user);
-    buffer_bytes(&plain, first_line(&text));
-    buffer_text(ret_memory, "Basic ");
-    base64_write(ret_memory, buffer_view(&plain));
-    buffer_u8(ret_memory, '\0');
-    err = plain.failed ? ERR_NOMEM : buffer_end(ret_memory);
     secret_release(&text);
-    secret_release(&plain);
-    if (err != ERR_OK) output_complain(out, "%s", err_text(err));
-    if (err == ERR_OK) o->caller.authorization = (const char *)ret_memory->ptr;
     return err == ERR_OK;
 }
 
@@ -63,6 +107,14 @@ void login_forget(struct options *o, struct buffer *secret)
 
 /* Making a hash */
 
+/* Whether the password's line is complete; a terminal has no comments. */
+static bool has_password(struct bytes text, bool is_terminal)
+{
+    struct line line;
+    while (text.len > 0 && text.ptr[text.len - 1] != '\n') text.len--;
+    return text.len > 0 && (is_terminal || find_password(text, &line));
+}
+
 /* On a terminal nobody sees what is typed. */
 static enum err read_secretly(struct buffer *text)
 {
@@ -74,10 +126,10 @@ static enum err read_secretly(struct buffer *text)
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent); /* at worst it is seen */
         (void)fputs("password: ", stderr);
     }
-    char line[PASSWORD_BYTES_MAX + 3];
+    char line[TEXT_BYTES_MAX];
     enum err err = ERR_OK;
     size_t len = 0;
-    while (len < sizeof line && !memchr(line, '\n', len)) {
+    while (len < sizeof line && !has_password(bytes_of(line, len), is_terminal)) {
         const ssize_t got = read(STDIN_FILENO, line + len, sizeof line - len);
         if (got < 0 && errno != EINTR) err = ERR_IO;
         if (got == 0 || err != ERR_OK) break;
@@ -99,7 +151,13 @@ int verb_hash_password(const struct options *o, struct output *out)
     char hash[PASSWORD_HASH_BYTES];
     const struct id128 salt = entropy_id();
     enum err err = read_secretly(&text);
-    if (err == ERR_OK) err = password_hash(first_line(&text), salt.bytes, hash);
+    struct line line;
+    const bool is_found = find_password(buffer_view(&text), &line);
+    if (err == ERR_OK) err = password_hash(line.padded, salt.bytes, hash);
+    if (err == ERR_OK && line.padded.len != line.text.len)
+        output_complain(out, "warning: the leading or trailing blanks are part of the password");
+    else if (err == ERR_OK && !is_found)
+        output_complain(out, "warning: the password looks like a comment");
     secret_release(&text);
     if (err == ERR_OK)
         buffer_printf(&out->text, "%s\n", hash);

@@ -64,6 +64,7 @@ enum err secrets_file_read(const struct settings *settings, struct secrets **ret
     if (err != ERR_OK) return err;
     err = secrets_parse(buffer_view(&text), ret_secrets, &reason);
     secret_release(&text);
+    if (err == ERR_OK && reason) log_line(LOG_WARN, "secret file %s: %s", path, reason);
     if (err != ERR_OK)
         (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "secret file %s: %s", path, reason ? reason : err_text(err));
     return err;

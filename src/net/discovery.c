@@ -56,7 +56,7 @@ struct discovery {
     uint64_t nonce, announced_at_ms, announced_count, bad_count;
     uint64_t tells_second; /* the second that tells_count is about */
     uint32_t tells_count;
-    struct buffer announcement; /* ours; it never changes */
+    struct buffer announcement; /* ours; with secrets it ends in a signature */
     discovery_found *found;
     discovery_closed *closed;
     void *context, *closed_context;
@@ -85,6 +85,10 @@ static uint64_t gap_after_ms(struct discovery *d)
 /* One that gets lost is made good by the next. */
 static void send_once(struct discovery *d)
 {
+    if (d->secrets) { /* signed each time, because the secrets can be reloaded */
+        const size_t len = d->announcement.len - SIGNATURE_BYTES;
+        secrets_sign(d->secrets, bytes_of(d->announcement.ptr, len), d->announcement.ptr + len);
+    }
     uv_buf_t datagram = uv_buf_init((char *)d->announcement.ptr, (unsigned)d->announcement.len);
     int sent = uv_udp_try_send(&d->socket, &datagram, 1, (const struct sockaddr *)&d->everybody);
     if (sent < 0) log_line(LOG_DEBUG, "discovery: sending failed: %s", uv_strerror(sent));
@@ -288,10 +292,9 @@ void discovery_stop(struct discovery *d, discovery_closed *closed, void *context
 
 static enum err make_announcement(struct discovery *d, const struct beacon *self)
 {
-    uint8_t signature[SIGNATURE_BYTES];
+    const uint8_t signature[SIGNATURE_BYTES] = { 0 }; /* send_once fills it in */
     const enum err err = beacon_encode(self, &d->announcement);
     if (err != ERR_OK || !d->secrets) return err;
-    secrets_sign(d->secrets, buffer_view(&d->announcement), signature);
     buffer_bytes(&d->announcement, bytes_of(signature, sizeof signature));
     return buffer_end(&d->announcement);
 }

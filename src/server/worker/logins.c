@@ -168,7 +168,11 @@ static void on_back(uv_async_t *async)
     struct login *login = async->data;
     uv_close((uv_handle_t *)async, on_closed);
     const enum err err = (enum err)atomic_load_explicit(&login->err, memory_order_acquire);
-    if (!login->is_cancelled) login->done(login->context, err, login->user);
+    if (login->is_cancelled) return;
+    if (user_is_revoked(login->user)) /* by a reload during the check: the client is told to try again */
+        login->done(login->context, ERR_FULL, NULL);
+    else
+        login->done(login->context, err, login->user);
 }
 
 static struct login *login_new(struct logins *all, uv_loop_t *loop, struct bytes name, struct bytes password)

@@ -49,12 +49,8 @@ static const struct {
     { "\n# ann writer * " ANNS_HASH "\n", 0, "no user" },
     { "ann", 1, "fewer than four" },
     { "\n\nann writer " ANNS_HASH, 3, "fewer than four" },
-    { "ann writer * " ANNS_HASH " # count", 1, "more than four" },
+    { "ann writer * " ANNS_HASH " count", 1, "more than four" },
     { "a:b writer * " ANNS_HASH, 1, "without a colon" },
-    { "\xef\xbb\xbf"
-      "ann writer * " ANNS_HASH,
-      1, "printable ASCII" },
-    { "ann writer * " ANNS_HASH "\r\n", 1, "carriage return" },
     { "ann Writer * " ANNS_HASH, 1, "reader, writer, admin" },
     { "ann root * " ANNS_HASH, 1, "reader, writer, admin" },
     { "ann writer user:* " ANNS_HASH, 1, "star" },
@@ -88,6 +84,37 @@ static void test_what_is_wrong_is_said_with_its_line(void **state)
     for (size_t i = 0; i < sizeof wrong_files / sizeof wrong_files[0]; i++)
         expect_wrong(bytes_of_text(wrong_files[i].text), wrong_files[i].line, wrong_files[i].reason);
     expect_wrong(bytes_of("ann\0 writer", 11), 1, "NUL");
+    expect_wrong(bytes_of("\xff\xfe#\0", 4), 0, "UTF-16");
+}
+
+#define ANN "ann writer user:,page: " ANNS_HASH
+
+static void test_reload_revokes_only_changed_users(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *text;
+        bool revokes;
+    } cases[] = {
+        { "\xef\xbb\xbf" ANN "\r\n", false },
+        { "\xef\xbb\xbf# users\r\n \r\n" ANN " # a comment, too", false },
+        { "rob reader * " ANNS_HASH "\nann  writer  user:, \tpage: " ANNS_HASH, false },
+        { "rob writer user:,page: " ANNS_HASH, true },
+        { "ann reader user:,page: " ANNS_HASH, true },
+        { "ann writer user:,site: " ANNS_HASH, true },
+        { "ann writer * " ANNS_HASH, true },
+        { "ann writer user:,page: $y$j75$9aUg99b0IunWQmO5zPkPI1$3y5zDKHR6t9ne28oUn1UdcSs10P4hAJmssVE72Rzfb2", true },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct users *users = parse(bytes_of_text(ANN));
+        const struct bytes name = bytes_of_text("ann"), password = bytes_of_text("ann's");
+        const struct user *ann = users_log_in(users, name, password);
+        assert_int_equal(users_replace(users, parse(bytes_of_text(cases[i].text))), cases[i].revokes);
+        assert_int_equal(user_is_revoked(ann), cases[i].revokes);
+        assert_string_equal(ann->name, "ann");
+        assert_ptr_equal(users_recall(users, name, password), cases[i].revokes ? NULL : ann);
+        users_free(users);
+    }
 }
 
 /* A line with a long name, and one with many and long prefixes. */
@@ -133,7 +160,7 @@ static enum err parse_story(void *context)
 static void test_without_memory_there_are_no_users(void **state)
 {
     (void)state;
-    assert_int_equal(each_allocation_fails(parse_story, NULL), 5);
+    assert_int_equal(each_allocation_fails(parse_story, NULL), 6);
 }
 
 /* Passwords */
@@ -286,6 +313,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_user_a_line),
         cmocka_unit_test(test_what_is_wrong_is_said_with_its_line),
+        cmocka_unit_test(test_reload_revokes_only_changed_users),
         cmocka_unit_test(test_limits_of_a_line),
         cmocka_unit_test(test_without_memory_there_are_no_users),
         cmocka_unit_test(test_only_the_right_password_lets_in),

@@ -1,0 +1,45 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Password files as editors save them."""
+import subprocess
+
+import pytest
+
+from cluster import QUIPU
+from test_cli import fails, out
+from test_versions import build, commit_of, listed_versions
+
+PASSWORD, BOM = b"correct horse", b"\xef\xbb\xbf"
+FILES = [BOM + PASSWORD + b"\r\n", PASSWORD + b" \n", BOM + PASSWORD + b"\t", b"# for the app\n\n" + PASSWORD,
+         PASSWORD + b"\nnotes\n"]
+
+
+def start_with_passwords(cluster, program, texts):
+    """User number n has the hash that the program makes of the nth text."""
+    hashes = [subprocess.run([program, "hash-password"], input=text, capture_output=True, check=True).stdout.decode()
+              for text in texts]
+    users = cluster.folder / "users"
+    users.write_text("".join(f"{number} writer * {hashed}" for number, hashed in enumerate(hashes)))
+    return cluster.new("--users-file", users).start()
+
+
+def increment_as(cluster, user, text):
+    path = cluster.folder / "password"
+    path.write_bytes(text)
+    return "incr", "a", "--user", user, "--password-file", path
+
+
+def test_bom_blanks_and_comments_are_ignored(cluster):
+    node = start_with_passwords(cluster, QUIPU, [BOM + b"# for the app\r\n" + PASSWORD + b"\r\n"])
+    for count, text in enumerate([PASSWORD, *FILES], 1):
+        assert out(*increment_as(cluster, 0, text), node=node) == f"{count}\n"
+    assert "401" in fails(1, *increment_as(cluster, 0, BOM + b"# for the app\nwrong"), node=node)
+    assert "UTF-16" in fails(1, *increment_as(cluster, 0, "correct horse".encode("utf-16")), node=node)
+
+
+@pytest.mark.parametrize("version", ["0.2.0", None])
+def test_a_file_matches_the_hash_that_was_made_of_it(cluster, version):
+    texts = [*FILES, b"#word\nnotes\n", b"# two words\n", b"   \n"]
+    program = build(commit_of(dict(listed_versions())[version])) if version else QUIPU
+    node = start_with_passwords(cluster, program, texts)
+    for user, text in enumerate(texts):
+        assert out(*increment_as(cluster, user, text), node=node) == f"{user + 1}\n"
