@@ -26,7 +26,8 @@ struct word {
 struct words {
     struct word items[ROW_COUNT];
     enum settings_wish wish;
-    char *ret_error; /* SETTINGS_ERROR_BYTES */
+    uint64_t overridden; /* as in struct settings */
+    char *ret_error;     /* SETTINGS_ERROR_BYTES */
 };
 
 /* Always ERR_INVALID. */
@@ -93,6 +94,9 @@ static enum err words_take(struct words *w, int argc, char **argv, int at, int *
         return fail(w, "%s: a value is missing; allowed: %s", row->flag, row->allowed);
     }
     const char *value = equals ? equals + 1 : takes_next ? argv[at + 1] : "1";
+    const struct word *before = &w->items[id];
+    if (before->given && before->name == row->flag && strcmp(before->value, value) != 0)
+        w->overridden |= UINT64_C(1) << id;
     w->items[id] = (struct word){ row->flag, value, true };
     *ret_next = at + (takes_next ? 2 : 1);
     return ERR_OK;
@@ -206,6 +210,8 @@ static enum err check_tls(const struct settings *s, const struct words *w)
         return fail_value(w, ROW_TLS_KEY, "is half of it", "only together with --tls-cert");
     if (s->tls_ca[0] && !s->tls_cert[0])
         return fail_value(w, ROW_TLS_CA, "is of no use without a certificate", "only together with --tls-cert");
+    if (s->tls_only && !s->tls_cert[0])
+        return fail_value(w, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
     if (s->tls_clients != TLS_DEMANDS_NOTHING && !s->tls_ca[0])
         return fail_value(w, ROW_TLS_CLIENT_AUTH, "needs authorities", "no, or together with --tls-ca");
     return ERR_OK;
@@ -263,6 +269,7 @@ enum err settings_parse(int argc, char **argv, char **environment, struct settin
     }
     if (err == ERR_OK) {
         s.wish = words.wish;
+        s.overridden = words.overridden;
         *ret_settings = s;
         return ERR_OK;
     }
@@ -277,6 +284,18 @@ void settings_release(struct settings *s)
     mem_free(s->peers);
     s->peers = NULL;
     s->peers_count = 0;
+}
+
+void settings_warn_overridden(const struct settings *s)
+{
+    _Static_assert(ROW_COUNT <= 64, "one bit per row");
+    for (unsigned i = 0; i < ROW_COUNT; i++) {
+        const struct row *row = &settings_rows[i];
+        if (!(s->overridden >> i & 1)) continue;
+        const bool is_list = row->value_name && strchr(row->value_name, ',');
+        log_line(LOG_WARN, "%s was given more than once and only the last value is used%s", row->flag,
+                 is_list ? "; separate several values with commas" : "");
+    }
 }
 
 void settings_help(struct buffer *out)

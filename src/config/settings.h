@@ -45,10 +45,12 @@ struct settings {
     char peer_secret_file[DATA_DIR_BYTES_MAX];                           /* empty: peers need no secret */
     char tls_cert[DATA_DIR_BYTES_MAX], tls_key[DATA_DIR_BYTES_MAX];      /* both empty: no TLS */
     char tls_ca[DATA_DIR_BYTES_MAX];                                     /* empty: nobody is looked at */
+    bool tls_only;                                                       /* plaintext connections are refused */
     enum tls_demand tls_clients;                                         /* what certificate they have to have */
     char allow_origin[ALLOWED_BYTES_MAX], allow_host[ALLOWED_BYTES_MAX]; /* as in struct site */
     enum log_format log_format;
     enum log_level log_level;
+    uint64_t overridden; /* a bit for each flag that was repeated with another value */
 };
 
 /* argv holds what follows the word `serve`; environment ends with NULL, as environ does. ERR_INVALID with one line in
@@ -60,6 +62,9 @@ void settings_release(struct settings *s);
 
 /* Of a variable, NAME=value, that is no setting and looks like one: the one that was probably meant. Else NULL. */
 const char *settings_meant(const char *variable);
+
+/* Logs a warning for each flag whose earlier value was dropped. */
+void settings_warn_overridden(const struct settings *s);
 
 /* The table as text, for --help. */
 void settings_help(struct buffer *out);

@@ -234,6 +234,14 @@ static enum err parse_insecure(const struct row *row, struct bytes value, struct
     return err;
 }
 
+static enum err parse_tls_only(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    enum err err = choice(row, value, &index);
+    s->tls_only = index == 1;
+    return err;
+}
+
 static enum err number(const struct row *row, struct bytes value, int64_t *ret_number)
 {
     if (bytes_to_int64(value, ret_number) != ERR_OK) return ERR_INVALID;
@@ -304,12 +312,12 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_USERS_FILE] = { "--users-file", "QUIPU_USERS_FILE", "PATH", NULL,
                          "a path of at most 3071 bytes without control characters",
                          "clients have to log in; a user a line: name, role (reader, writer, admin), prefixes of "
-                         "counters' names or *, hash by `quipu hash-password`",
+                         "counters' names or *, hash by `quipu hash-password`. Reloaded on SIGHUP",
                          parse_users_file, 0, 0 },
     [ROW_PEER_SECRET_FILE] = { "--peer-secret-file", "QUIPU_PEER_SECRET_FILE", "PATH", NULL,
                                "a path of at most 3071 bytes without control characters",
-                               "nodes show each other that they know the cluster's secret, from this file: one a line, "
-                               "the first is shown, all are believed",
+                               "shared secrets for peer authentication, one per line; outgoing connections use the "
+                               "first, incoming ones may use any. Reloaded on SIGHUP",
                                parse_peer_secret_file, 0, 0 },
     [ROW_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "PATH", NULL,
                        "a path of at most 3071 bytes without control characters",
@@ -326,6 +334,9 @@ const struct row settings_rows[ROW_COUNT] = {
                               "certificates of clients: not looked at; good ones or none; no client without a good "
                               "one, so none without TLS",
                               parse_tls_client_auth, 0, 0 },
+    [ROW_TLS_ONLY] = { "--tls-only", "QUIPU_TLS_ONLY", NULL, "0", "0, 1",
+                       "refuse clients, health probes and peers that do not use TLS; the flag alone is 1",
+                       parse_tls_only, 0, 0 },
     [ROW_ALLOW_ORIGIN] = { "--allow-origin", "QUIPU_ALLOW_ORIGIN", "ORIGIN,...", "",
                            "a comma-separated list of scheme://host:port without the scheme's own port, or none",
                            "other sites whose pages may use this node from browsers", parse_allow_origin, 0, 0 },

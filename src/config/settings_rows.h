@@ -35,6 +35,7 @@ enum row_id {
     ROW_TLS_KEY,
     ROW_TLS_CA,
     ROW_TLS_CLIENT_AUTH,
+    ROW_TLS_ONLY,
     ROW_ALLOW_ORIGIN,
     ROW_ALLOW_HOST,
     ROW_LOG_FORMAT,

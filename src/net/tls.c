@@ -182,6 +182,20 @@ bool tls_is_server(struct tls *t)
     return t->is_ready && look_at_certificate(t, GNUTLS_KP_TLS_WWW_SERVER, &status) == 0 && status == 0;
 }
 
+bool tls_lacks_key_usage(const struct tls *t)
+{
+    unsigned count = 0;
+    size_t oid_bytes = 0;
+    gnutls_x509_crt_t cert;
+    const gnutls_datum_t *chain = gnutls_certificate_get_peers(t->session, &count);
+    if (!chain || count == 0 || gnutls_x509_crt_init(&cert) < 0) return false;
+    const bool lacks =
+        gnutls_x509_crt_import(cert, chain, GNUTLS_X509_FMT_DER) == 0 &&
+        gnutls_x509_crt_get_key_purpose_oid(cert, 0, NULL, &oid_bytes, NULL) == GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE;
+    gnutls_x509_crt_deinit(cert);
+    return lacks;
+}
+
 /* Bytes */
 
 /* ERR_PARTIAL: more input is needed. */

@@ -44,6 +44,8 @@ bool tls_is_ready(const struct tls *t);  /* the handshake is over */
 bool tls_has_ended(const struct tls *t); /* the other side has said that nothing more will come */
 /* Whether the other side's certificate is from an authority of our keys, and not for clients alone. */
 bool tls_is_server(struct tls *t);
+/* Whether the other side sent a certificate without an extended key usage, which is valid for every purpose. */
+bool tls_lacks_key_usage(const struct tls *t);
 /* What both ends of this session have, and nobody else (RFC 9266). Only when ready. ERR_INVALID: it has none. */
 #define TLS_BINDING_BYTES 32u
 MUST_USE enum err tls_binding(const struct tls *t, uint8_t ret_binding[TLS_BINDING_BYTES]);

@@ -13,6 +13,7 @@
 struct tls_door {
     struct tls_files files; /* paths of the settings */
     enum tls_demand demand; /* of clients */
+    bool is_tls_only;
     struct spinlock lock;
     struct tls_keys *keys; /* under the lock */
     time_t remind_at;      /* under the lock */
@@ -29,6 +30,7 @@ enum err tls_door_open(const struct settings *settings, struct tls_door **ret_do
         return ERR_NOMEM;
     }
     d->files = (struct tls_files){ .cert = settings->tls_cert, .key = settings->tls_key, .ca = settings->tls_ca };
+    d->is_tls_only = settings->tls_only;
     d->demand = settings->tls_clients;
     enum err err = tls_keys_read(&d->files, &d->keys, ret_error);
     if (err == ERR_OK)
@@ -59,6 +61,19 @@ enum err tls_door_renew(struct tls_door *d, char ret_error[TLS_KEYS_ERROR_BYTES]
     return ERR_OK;
 }
 
+static void warn_ca_expiry(const char *path, time_t expiry, time_t now)
+{
+    if (expiry < 0 || expiry - now >= REMIND_DAYS * DAY_S) return;
+    if (expiry <= now)
+        log_line(
+            LOG_ERROR,
+            "a CA certificate in %s has expired, so the certificates it issued are refused: replace it and send SIGHUP",
+            path);
+    else
+        log_line(LOG_WARN, "a CA certificate in %s expires in %d days: replace it and send SIGHUP", path,
+                 (int)((expiry - now) / DAY_S));
+}
+
 void tls_door_remind(struct tls_door *d, time_t now)
 {
     spinlock_take(&d->lock);
@@ -67,6 +82,7 @@ void tls_door_remind(struct tls_door *d, time_t now)
     spinlock_give(&d->lock);
     if (!keys) return;
     const time_t end = tls_keys_end(keys);
+    warn_ca_expiry(d->files.ca, tls_keys_ca_expiry(keys), now);
     tls_keys_drop(keys);
     if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
     if (end <= now)
@@ -103,10 +119,24 @@ enum err tls_door_dial(struct tls_door *d, struct tls **ret_tls)
 
 bool tls_door_lets_client(const struct tls_door *d, const struct tls *tls)
 {
-    return !d || tls || d->demand != TLS_DEMANDS_ONE;
+    return !d || tls || (d->demand != TLS_DEMANDS_ONE && !d->is_tls_only);
 }
 
 bool tls_door_lets_peer(const struct tls_door *d, struct tls *tls)
 {
     return !d || d->files.ca[0] == '\0' || (tls && tls_is_server(tls));
+}
+
+bool tls_door_is_tls_only(const struct tls_door *d)
+{
+    return d && d->is_tls_only;
+}
+
+void tls_door_warn_key_usage(const struct tls_door *d, const struct tls *tls, const char *address)
+{
+    if (!tls || d->files.ca[0] == '\0' || !tls_lacks_key_usage(tls)) return;
+    log_line(LOG_WARN,
+             "the certificate of the peer at %s has no extendedKeyUsage, so a client with such a certificate can pass "
+             "as a peer: issue node certificates with serverAuth and client certificates with clientAuth only",
+             address);
 }

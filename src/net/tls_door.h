@@ -18,7 +18,7 @@ void tls_door_close(struct tls_door *d); /* NULL is fine */
 /* Reads the files again. After an error the old keys hold. */
 MUST_USE enum err tls_door_renew(struct tls_door *d, char ret_error[TLS_KEYS_ERROR_BYTES]);
 
-/* Says in the log, once a day, that the certificate ends soon. */
+/* Says in the log, once a day, that the certificate or a CA certificate expires soon. */
 void tls_door_remind(struct tls_door *d, time_t now);
 
 /* The server's end, for whoever connects. ERR_NOMEM. */
@@ -30,5 +30,9 @@ MUST_USE enum err tls_door_dial(struct tls_door *d, struct tls **ret_tls);
 bool tls_door_lets_client(const struct tls_door *d, const struct tls *tls);
 /* Whether it may be a peer: with --tls-ca, only who has a certificate from there that is good for a server. */
 bool tls_door_lets_peer(const struct tls_door *d, struct tls *tls);
+/* Whether --tls-only is set; d may be NULL. */
+bool tls_door_is_tls_only(const struct tls_door *d);
+/* Warns if an admitted peer's certificate could just as well be a client's. */
+void tls_door_warn_key_usage(const struct tls_door *d, const struct tls *tls, const char *address);
 
 #endif

@@ -19,6 +19,7 @@ struct tls_keys {
     atomic_uint holders;
     gnutls_certificate_credentials_t credentials;
     gnutls_priority_t priorities;
+    time_t ca_expiry;
 };
 
 static enum err fail(char ret_error[TLS_KEYS_ERROR_BYTES], enum err err, const char *what, const char *path,
@@ -61,6 +62,21 @@ static enum err add_pair(struct tls_keys *keys, const struct tls_files *files, c
     return err;
 }
 
+static time_t earliest_expiry(const gnutls_datum_t *pem)
+{
+    gnutls_x509_crt_t *certs = NULL;
+    unsigned count = 0;
+    time_t earliest = -1;
+    if (gnutls_x509_crt_list_import2(&certs, &count, pem, GNUTLS_X509_FMT_PEM, 0) < 0) return -1;
+    for (unsigned i = 0; i < count; i++) {
+        const time_t expiry = gnutls_x509_crt_get_expiration_time(certs[i]);
+        if (expiry >= 0 && (earliest < 0 || expiry < earliest)) earliest = expiry;
+        gnutls_x509_crt_deinit(certs[i]);
+    }
+    gnutls_free(certs);
+    return earliest;
+}
+
 static enum err add_authorities(struct tls_keys *keys, const struct tls_files *files,
                                 char ret_error[TLS_KEYS_ERROR_BYTES])
 {
@@ -69,6 +85,7 @@ static enum err add_authorities(struct tls_keys *keys, const struct tls_files *f
     if (err != ERR_OK) return err;
     const gnutls_datum_t pem = datum(&text);
     const int count = gnutls_certificate_set_x509_trust_mem(keys->credentials, &pem, GNUTLS_X509_FMT_PEM);
+    if (count > 0) keys->ca_expiry = earliest_expiry(&pem);
     buffer_release(&text);
     if (count > 0) return ERR_OK;
     return fail(ret_error, ERR_INVALID, "TLS authorities", files->ca,
@@ -81,6 +98,7 @@ enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys
     (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES, "TLS: %s", err_text(ERR_NOMEM));
     if (!keys) return ERR_NOMEM;
     atomic_store(&keys->holders, 1);
+    keys->ca_expiry = -1;
     enum err err = ERR_OK;
     if (gnutls_certificate_allocate_credentials(&keys->credentials) < 0 ||
         gnutls_priority_init(&keys->priorities, PRIORITIES, NULL) < 0)
@@ -130,6 +148,11 @@ time_t tls_keys_end(const struct tls_keys *keys)
         if (end >= 0 && (first < 0 || end < first)) first = end;
     }
     return first;
+}
+
+time_t tls_keys_ca_expiry(const struct tls_keys *keys)
+{
+    return keys->ca_expiry;
 }
 
 void *tls_keys_credentials(const struct tls_keys *keys)

@@ -28,6 +28,8 @@ struct tls_keys *tls_keys_hold(struct tls_keys *keys); /* returns it */
 void tls_keys_drop(struct tls_keys *keys);             /* NULL is fine */
 /* When the own certificate ends, or what leads to its authority if that is sooner. -1: not known. */
 time_t tls_keys_end(const struct tls_keys *keys);
+/* The earliest expiry time in the CA file. -1: there is no such file. */
+time_t tls_keys_ca_expiry(const struct tls_keys *keys);
 
 /* --- For tls.c: a gnutls_certificate_credentials_t and a gnutls_priority_t --- */
 void *tls_keys_credentials(const struct tls_keys *keys);

@@ -11,6 +11,7 @@ import subprocess
 import time
 
 import pytest
+import redis
 
 from books import count_each
 from canary import Canary
@@ -413,3 +414,39 @@ def test_backup_comes_whole_over_tls(node, tmp_path):
     node.redis().mset({f"a counter with a name of some length {number}": number for number in range(30_000)})
     out("backup", tmp_path / "backup.tar", *node.visitor.words, node=node)
     assert "30000 counters" in out("restore", tmp_path / "backup.tar", tmp_path / "data").replace(",", "")
+
+
+def start_as_visitor(node, authority):
+    node.visitor = Visitor(authority)
+    node.http = node.new_http()
+    return node.start()
+
+
+def test_tls_only_refuses_plaintext_clients_and_peers(cluster, authority):
+    flags = [*flags_of(authority.vouch("node")), "--tls-only"]
+    node = start_as_visitor(cluster.new(*flags), authority)
+    peer = start_as_visitor(cluster.new(*flags, peers=[node]), authority)
+    wait_mesh([node, peer])
+    cluster.new(peers=[node]).start()
+    eventually(lambda: node.log_lines("does not use TLS"), 10)
+    with pytest.raises(redis.ResponseError, match="only TLS"):
+        redis.Redis(node.host, node.port).incr("a")
+    assert "400: This node accepts only TLS" in fails(1, "incr", "a", node=node)
+    assert node.redis().incr("a") == 1 and node.peers() == [peer.id]
+    assert "--tls-cert" in fails(2, "serve", "--tls-only")
+
+
+@pytest.mark.parametrize("purpose", ["", "serverAuth"])
+def test_warning_about_a_peer_certificate_without_key_usage(cluster, authority, purpose):
+    nodes = cluster.start(2, *flags_of(authority.vouch("node", purpose), authority))
+    wait_mesh(nodes)
+    assert any(node.log_lines("no extendedKeyUsage") for node in nodes) == (not purpose)
+
+
+@pytest.mark.parametrize("days, expected", [(-1, "has expired"), (5, "expires in [45] days"), (30, None)])
+def test_warning_about_an_expiring_ca(cluster, authority, tmp_path, days, expected):
+    ca = tmp_path / "ca.pem"
+    authority.openssl("x509", "-in", authority.ca, "-signkey", authority.key, "-days", days, "-out", ca)
+    node = cluster.new(*flags_of(authority.vouch("node")), "--tls-ca", ca).start()
+    node.stop()
+    assert len(node.log_lines(f"CA certificate in .*ca.pem {expected or ''}")) == (1 if expected else 0)

@@ -14,12 +14,27 @@
 #define READ_ROOM_MIN (16u << 10)
 #define STRANGER_BYTES_MAX (1u << 20) /* of commands without a login, or of replies that wait for their reader */
 
-static const char too_many_resp[] = "-ERR max number of clients reached\r\n";
-static const char too_many_http[] = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\n"
-                                    "Content-Length: %zu\r\nRetry-After: 1\r\nConnection: close\r\n\r\n%s";
-static const char too_many_problem[] = "{\"type\":\"urn:quipu:problem:too-many-clients\","
-                                       "\"title\":\"The node has as many clients as it takes\",\"status\":503,"
-                                       "\"indeterminate\":false}";
+/* The only reply to a client that gets no session. */
+struct refusal {
+    const char *resp, *http_status, *http_fields, *problem;
+};
+
+static const struct refusal too_many_clients = {
+    .resp = "ERR max number of clients reached",
+    .http_status = "503 Service Unavailable",
+    .http_fields = "Retry-After: 1\r\n",
+    .problem = "{\"type\":\"urn:quipu:problem:too-many-clients\","
+               "\"title\":\"The node has as many clients as it takes\",\"status\":503,\"indeterminate\":false}",
+};
+
+static const struct refusal tls_required = {
+    .resp = "ERR this node accepts only TLS connections (--tls-only)",
+    .http_status = "400 Bad Request",
+    .http_fields = "",
+    .problem = "{\"type\":\"urn:quipu:problem:tls-required\","
+               "\"title\":\"This node accepts only TLS connections (--tls-only)\","
+               "\"status\":400,\"indeterminate\":false}",
+};
 
 /* The end */
 
@@ -83,12 +98,15 @@ static void connection_linger(struct connection *c)
 
 static void on_wake(void *context);
 
-static void refuse_client(struct connection *c, enum sniff kind)
+static void refuse_client(struct connection *c, enum sniff kind, const struct refusal *refusal)
 {
     if (kind == SNIFF_HTTP) {
-        buffer_printf(&c->out.bytes, too_many_http, sizeof too_many_problem - 1, too_many_problem);
+        buffer_printf(&c->out.bytes,
+                      "HTTP/1.1 %s\r\nContent-Type: application/problem+json\r\nContent-Length: %zu\r\n"
+                      "%sConnection: close\r\n\r\n%s",
+                      refusal->http_status, strlen(refusal->problem), refusal->http_fields, refusal->problem);
     } else {
-        buffer_text(&c->out.bytes, too_many_resp);
+        buffer_printf(&c->out.bytes, "-%s\r\n", refusal->resp);
     }
     outbox_close(&c->out, 0, gate_released(c->set->options.gate));
     stats_add(c->set->options.service.stats, STAT_connections_refused, 1);
@@ -100,7 +118,7 @@ static void begin_session(struct connection *c, enum sniff kind)
     struct connections *set = c->set;
     if (atomic_fetch_add(&set->options.traffic->clients, 1) >= set->options.traffic->clients_max) {
         atomic_fetch_sub(&set->options.traffic->clients, 1);
-        refuse_client(c, kind);
+        refuse_client(c, kind, &too_many_clients);
         return;
     }
     bool is_made;
@@ -132,6 +150,7 @@ static void hand_over_peer(struct connection *c, struct bytes first)
         log_line(LOG_WARN, "connection of the peer at %s closed: %s", c->peer.address, uv_strerror(-errno));
     } else {
         struct bytes rest = bytes_of(first.ptr + LINK_GREETING_BYTES, first.len - LINK_GREETING_BYTES);
+        tls_door_warn_key_usage(c->set->options.tls, c->tls, c->peer.address);
         c->set->options.peer(c->set->options.peer_context, moved, c->tls, rest, c->peer.address);
         c->tls = NULL;
     }
@@ -143,6 +162,7 @@ static const char *objection(const struct connection *c, enum sniff kind)
 {
     const struct tls_door *door = c->set->options.tls;
     if (kind == SNIFF_TLS) return c->tls ? "TLS within TLS" : "TLS needs a certificate of this node (--tls-cert)";
+    if (!c->tls && tls_door_is_tls_only(door)) return "it does not use TLS (--tls-only)";
     if (kind == SNIFF_PEER && c->is_writing) return "it did not wait for the end of the handshake";
     if (kind == SNIFF_PEER && !tls_door_lets_peer(door, c->tls)) return "a peer needs a certificate for servers";
     if (kind != SNIFF_PEER && !tls_door_lets_client(door, c->tls)) return "a client needs TLS and a certificate";
@@ -156,7 +176,10 @@ static bool choose_protocol(struct connection *c, struct bytes first)
     const char *reason = kind == SNIFF_MORE ? NULL : objection(c, kind);
     if (reason) {
         log_line(LOG_INFO, "connection from %s closed: %s", c->peer.address, reason);
-        connection_close(c);
+        if (!c->tls && kind != SNIFF_PEER && tls_door_is_tls_only(c->set->options.tls))
+            refuse_client(c, kind, &tls_required);
+        else
+            connection_close(c);
         return false;
     }
     switch (kind) {
