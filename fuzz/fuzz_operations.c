@@ -491,7 +491,8 @@ static void boot(struct world *w, uint32_t replica)
     struct history *past = &w->histories[replica];
     struct trail *trail = replicas_trail(w->replicas, replica);
     if (is_over(w, replica) || !history_boot(past, ++w->nonce)) return;
-    trail_limit_loose(trail, TRAIL_LOOSE_MAX - 1);
+    if (trail->count >= TRAIL_LOOSE_MAX) /* as a peer of release 0.2.0 does */
+        trail_set_firm(trail, trail->boots[trail->count - TRAIL_LOOSE_MAX].start + 1);
     REQUIRE(trail_extend(trail, past->seq, w->nonce) == ERR_OK);
 }
 

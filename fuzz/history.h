@@ -30,7 +30,7 @@ struct entry entry_copy(const struct entry *entry);
 
 /* Takes the extras over. */
 void history_append(struct history *h, uint32_t which, struct entry entry);
-/* As trail_limit_loose and trail_extend have it. False if there is no room. */
+/* As trail_extend, keeping at most TRAIL_LOOSE_MAX boots loose. False if there is no room. */
 bool history_boot(struct history *h, uint64_t nonce);
 /* What the last boot wrote, counted from where it began, as a replica of its own; `replica` is what it is taken from.
  */

@@ -140,9 +140,33 @@ MUTANTS = (
     Mutant(
         "drain_takes_all_that_shows",
         "a drain takes this node's own increments and nobody else's",
-        "src/keyspace/keyspace_change.c",
-        "    const int128 part = shares_part(f->shares, f->count, full_others(f));\n",
-        "    const int128 part = f->shown;\n"),
+        "src/crdt/reset.c",
+        "        if (!share_is_former(replicas, &shares[i])) continue;\n",
+        ""),
+    Mutant(
+        "drain_skips_former_ids",
+        "a drain also takes what the node counted under its former replica ids",
+        "src/node/rotation.c",
+        "        replicas_set_former_to(n->replicas, i, last_seq(n, i));\n",
+        ""),
+    Mutant(
+        "new_id_at_every_start",
+        "a node takes a new replica id only when a limit is reached",
+        "src/node/rotation.c",
+        "provisional >= ROTATION_PROVISIONAL_MAX",
+        "provisional > 0"),
+    Mutant(
+        "id_kept_beyond_the_limit",
+        "a node takes a new replica id before too many incarnations are provisional",
+        "src/node/rotation.c",
+        "provisional >= ROTATION_PROVISIONAL_MAX",
+        "provisional > ROTATION_PROVISIONAL_MAX"),
+    Mutant(
+        "ownerless_finalized_without_votes",
+        "a replica without an owner is finalized only after every member has voted",
+        "src/node/replication/finalize.c",
+        "        have_all_voted &= claim.pledged >= vote;\n",
+        ""),
     Mutant(
         "old_deadline_ends_what_begins",
         "a counter that begins has no time to live, whatever the one before it had",
@@ -598,13 +622,13 @@ MUTANTS = (
     Mutant(
         "firm_at_once",
         "a boot is firm after every member has compared notes and pledged",
-        "src/node/replication/fork.c",
+        "src/node/replication/finalize.c",
         "    else if (pledged || n->unpledged_to <= n->boot_start)\n",
         "    else\n"),
     Mutant(
         "verified_by_some",
         "a boot compares notes with every member before it pledges",
-        "src/node/replication/fork.c",
+        "src/node/replication/finalize.c",
         "        if (!m->checked) return;\n",
         "        if (!m->checked) continue;\n"),
     Mutant(

@@ -508,7 +508,7 @@ void deeds_copy(struct sim *s, uint32_t node, uint32_t of)
 
 /* --- looking at all of a node --- */
 
-#define COUNTED_MAX 512u
+#define COUNTED_MAX 1024u
 
 /* The boots that were counted in one counter. */
 struct counted {

@@ -33,7 +33,7 @@ struct part {
     uint32_t boot, adds, replica;
     uint64_t seq, to; /* to: where the next boot on the way begins */
     int128 total;
-    bool is_own;
+    bool is_own, is_former;
     bool is_latest; /* of its replica: what boots before had assigned may have been let go of since */
     const struct cleared *cleared;
 };
@@ -75,6 +75,8 @@ static void parts_of_replica(const struct look *l, uint32_t counter, uint32_t re
                                    .to = step->to,
                                    .total = deed->total,
                                    .is_own = replica == l->own,
+                                   .is_former =
+                                       seq <= replicas_former_to(node_replicas(sim_node(l->s, l->node)), replica),
                                    .cleared = deed->cleared };
         latest = part_add(p, &part);
     }
@@ -183,7 +185,7 @@ void deeds_clear(struct sim *s, uint32_t node, uint32_t counter, bool all)
     for (uint32_t i = 0; i < c.parts.count; i++) {
         const struct part *part = &parts[i];
         const struct cleared_boot seen = { part->boot, part->adds, part->is_own ? 0 : part->seq, part->total };
-        if (all || part->is_own) cleared_raise(cleared, &seen);
+        if (all || part->is_own || part->is_former) cleared_raise(cleared, &seen);
     }
     cleared->assigns |= all;
     sim_machine(s, node)->deeds.pending[counter].cleared = cleared;

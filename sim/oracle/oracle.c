@@ -4,6 +4,9 @@
 #include "sim/world/world.h"
 
 #include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "node/rotation.h"
+#include "sim/cell.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -114,7 +117,6 @@ void oracle_nonce_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t 
     const struct line *l = &s->registry.lines[line];
     uint32_t boot = line_boot_find(l, nonce);
     s->tally->checks[CHECK_NONCE_KNOWN]++;
-    if (nonce == 0 && line_boot_is_lost(l, seq)) return;
     if (seq > 0 && (boot == UINT32_MAX || boot < line_boot_of(l, seq)))
         oracle_fail(s, node, "NONCE_KNOWN", "line %u up to seq %llu under nonce %llx, which is no boot that wrote it",
                     line, (unsigned long long)seq, (unsigned long long)nonce);
@@ -410,6 +412,17 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
     if (how != END_KILL || m->is_forked) oracle_lost(s, node); /* is_forked: its disk may have been damaged */
 }
 
+static void check_history_limits(struct sim *s, uint32_t node)
+{
+    struct node *n = sim_node(s, node);
+    const struct trail *trail = replicas_trail(node_replicas(n), cell_own(node_keyspace(n)));
+    uint32_t provisional = 0;
+    for (uint32_t i = 0; i < trail->count; i++) provisional += trail->boots[i].start >= trail->firm;
+    if (trail->count > ROTATION_BOOTS_MAX || provisional > ROTATION_PROVISIONAL_MAX)
+        oracle_fail(s, node, "SETTLED", "its replica has %u incarnations, %u of them provisional", trail->count,
+                    provisional);
+}
+
 void oracle_started(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
@@ -417,6 +430,7 @@ void oracle_started(struct sim *s, uint32_t node)
     m->ledger.is_damaged = false;
     if (ended == END_OLD || ended == END_COPIED) oracle_forked(s, node);
     if (m->is_forked || m->image) m->lives_apart++;
+    check_history_limits(s, node);
     deeds_started(s, node);
     if (s->options.unchecked) return;
     oracle_take_recovered(s, node);

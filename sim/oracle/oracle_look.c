@@ -205,9 +205,8 @@ static void check_ids(struct sim *s, uint32_t node)
 {
     uint32_t ids = replicas_count(node_replicas(sim_machine(s, node)->node)) - 1;
     s->tally->checks[CHECK_IDS_BOUNDED]++;
-    if (ids > s->options.nodes + s->disks_lost)
-        oracle_fail(s, node, "IDS_BOUNDED", "%u replica ids of %u nodes, %u of which lost a disk", ids,
-                    s->options.nodes, s->disks_lost);
+    if (ids > oracle_ids_max(s))
+        oracle_fail(s, node, "IDS_BOUNDED", "%u replica ids, at most %u", ids, oracle_ids_max(s));
 }
 
 void oracle_audit(struct sim *s, uint32_t node)
@@ -289,12 +288,12 @@ static void check_kept(struct sim *s, uint32_t node, const struct ledger *before
 }
 
 /* What its owner lost of a line was never sent: the line ends where the owner's disk does. */
-static void settle_own_line(struct sim *s, uint32_t node, bool killed)
+static void settle_own_line(struct sim *s, uint32_t node, uint32_t own, bool killed)
 {
     struct machine *m = sim_machine(s, node);
     struct ledger *l = &m->ledger;
-    struct line *line = &s->registry.lines[l->own];
-    uint32_t index = replicas_find(node_replicas(m->node), replicas_id(s->registry.replicas, l->own));
+    struct line *line = &s->registry.lines[own];
+    uint32_t index = replicas_find(node_replicas(m->node), replicas_id(s->registry.replicas, own));
     uint64_t recovered = replicas_known(node_replicas(m->node), index)->known;
     uint64_t safe = killed ? line->written : line->synced;
     s->tally->checks[CHECK_RECOVERED]++;
@@ -381,10 +380,14 @@ void oracle_take_recovered(struct sim *s, uint32_t node)
     struct looking x = { .s = s, .node = node };
     struct walk walk = { 0 };
     while (keyspace_walk(node_keyspace(m->node), &walk, 1024, visit_recovered, &x)) continue;
-    settle_own_line(s, node, killed);
+    const bool is_same_disk = !lost && before.own != 0, has_new_id = is_same_disk && before.own != l->own;
+    s->registry.lines[l->own].first = is_same_disk ? s->registry.lines[before.own].first : l->own;
+    if (has_new_id) settle_own_line(s, node, before.own, killed);
+    settle_own_line(s, node, l->own, killed);
     settle_claims(s, node, killed ? before.claimed : before.durable, lost ? 0 : before.lines_cap);
     if (s->options.tidies && !lost) remember_dropped(s, node, &before);
-    if (s->options.commands) past_recover(s, node);
+    if (s->options.commands) past_recover(s, node, l->own);
+    if (s->options.commands && has_new_id) past_recover(s, node, before.own);
     if (killed) check_kept(s, node, &before);
     l->ended = END_NONE;
     oracle_audit(s, node);

@@ -87,6 +87,21 @@ static void judge_own(struct sim *s, uint32_t node, uint64_t start, uint64_t ple
     view_drop(view);
 }
 
+/* The first node to finalize another replica's incarnation needs the vote of every member. */
+static void judge_other(struct sim *s, uint32_t node, uint32_t line, uint64_t firm)
+{
+    const struct view *view = sim_view(s, node);
+    s->tally->checks[CHECK_SETTLED]++;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        const struct pledges *its = &sim_machine(s, i)->pledges;
+        if (!relation_of(&sim_machine(s, node)->pledges, i)->was_member || !is_member(s, view, i)) continue;
+        if (line >= its->told_cap || its->told[line] < firm)
+            oracle_fail(s, node, "SETTLED", "line %u is finalized below %llu without the vote of n%u", line,
+                        (unsigned long long)firm, i);
+    }
+    view_drop(view);
+}
+
 static void record_pledges(struct sim *s, uint32_t node, uint64_t append, struct bytes record)
 {
     struct machine *m = sim_machine(s, node);
@@ -98,6 +113,10 @@ static void record_pledges(struct sim *s, uint32_t node, uint64_t append, struct
         const uint64_t pledged = reader_u64(&r), firm = reader_u64(&r);
         const uint32_t line = registry_line(&s->registry, &id);
         note_due(&m->pledges, append, line, pledged > firm ? pledged : firm);
+        struct line *of = &s->registry.lines[line];
+        if (firm > 0 && pledged <= of->firm && firm <= of->firm) continue; /* it repeats another node's decision */
+        if (line != m->ledger.own && firm > of->firm) judge_other(s, node, line, firm);
+        if (firm > of->firm) of->firm = firm;
         if (line == m->ledger.own && own->boots_count > 0)
             judge_own(s, node, own->boots[own->boots_count - 1].after, pledged, firm);
     }

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define LINES_MAX 32u
+#define LINES_MAX 64u
 
 /* Sums over all increments of the replica up to and with this one. */
 struct add {
@@ -437,6 +437,12 @@ void oracle_judge(struct sim *s, uint32_t node, uint32_t counter, int64_t value,
                     at_rest ? ", at rest" : "");
 }
 
+/* The node's current replica, or a former one of the same disk. */
+static bool is_local(const struct sim *s, uint32_t node, uint32_t line)
+{
+    return s->registry.lines[line].first == s->registry.lines[sim_machine(s, node)->ledger.own].first;
+}
+
 void oracle_judge_drained(struct sim *s, uint32_t node, uint32_t counter, int64_t taken)
 {
     struct sight v;
@@ -445,7 +451,9 @@ void oracle_judge_drained(struct sim *s, uint32_t node, uint32_t counter, int64_
     f->is_beyond |= taken == INT64_MAX || taken == INT64_MIN;
     if (s->options.unchecked || f->is_beyond || oracle_catches_up(s, node)) return;
     sight_begin(&v, s, node, counter, false);
-    range_add_line(&v, sim_machine(s, node)->ledger.own, &r);
+    for (uint32_t i = 1; i < v.lines; i++) {
+        if (is_local(s, node, i)) range_add_line(&v, i, &r);
+    }
     if (taken < value_shown(r.low) || taken > value_shown(r.high))
         oracle_fail(s, node, "READ_RESET", "%lld were drained of %s, expected %lld to %lld", (long long)taken,
                     v.fate->name, (long long)r.low, (long long)r.high);
@@ -587,7 +595,6 @@ static void deadline_add(const struct sight *v, uint32_t counter, const struct d
 void past_command(struct sim *s, uint32_t node, uint32_t counter, const struct past_command *command)
 {
     if (s->options.unchecked) return;
-    const uint32_t own = sim_machine(s, node)->ledger.own;
     struct past *p = own_past(s, node, counter);
     struct sight v;
     p->resets = sim_grow(p->resets, &p->resets_cap, p->resets_count, sizeof *p->resets);
@@ -595,7 +602,7 @@ void past_command(struct sim *s, uint32_t node, uint32_t counter, const struct p
     *r = p->resets_count > 0 ? r[-1] : (struct reset){ 0 };
     sight_begin(&v, s, node, counter, false);
     for (uint32_t i = 1; i < v.lines; i++) {
-        if (command->clears_all || (command->clears_own && i == own)) r->cleared[i] = v.of[i].adds;
+        if (command->clears_all || (command->clears_own && is_local(s, node, i))) r->cleared[i] = v.of[i].adds;
     }
     p->resets_count++;
     sim_moment(s, node,
@@ -680,12 +687,12 @@ void past_end(struct sim *s, uint32_t node)
     }
 }
 
-void past_recover(struct sim *s, uint32_t node)
+void past_recover(struct sim *s, uint32_t node, uint32_t own)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    const struct line *line = &s->registry.lines[l->own];
+    const struct line *line = &s->registry.lines[own];
     for (uint32_t c = 0; c < line->pasts_cap; c++) {
-        const struct version held = ledger_version(l, l->own, c);
+        const struct version held = ledger_version(l, own, c);
         const struct line_entry *entry = line_entry_at(line, held.gone > held.seq ? held.gone : held.seq);
         struct past *p = &line->pasts[c];
         p->adds_count = entry ? entry->adds : 0;
@@ -694,7 +701,7 @@ void past_recover(struct sim *s, uint32_t node)
         struct fate *f = &s->registry.fates[c];
         for (uint32_t i = 0; c < s->registry.fates_count && i < f->deadlines_count; i++) {
             struct deadline *due = &f->deadlines[i].due;
-            if (due->set.replica == l->own && f->deadlines[i].reset > p->resets_count) due->set.time = 0;
+            if (due->set.replica == own && f->deadlines[i].reset > p->resets_count) due->set.time = 0;
         }
     }
 }

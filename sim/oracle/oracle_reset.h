@@ -41,7 +41,7 @@ bool past_has_all(struct sim *s, uint32_t node);
 void past_commit(struct sim *s, uint32_t node, struct line_entry *entry); /* it holds all that there is by now */
 void past_hear(struct sim *s, uint32_t node, uint32_t counter); /* an entry of the counter has been taken in */
 void past_end(struct sim *s, uint32_t node);                    /* of the process */
-void past_recover(struct sim *s, uint32_t node);                /* its own entries are back, as the ledger has them */
+void past_recover(struct sim *s, uint32_t node, uint32_t own);  /* its own entries are back, as the ledger has them */
 void past_release(struct registry *r);
 
 /* Ends the run if a read may not show this. at_rest: all has arrived, and no deadline is near. */

@@ -4,6 +4,7 @@
 #include "sim/world/world.h"
 
 #include "crdt/tidy.h"
+#include "node/rotation.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -204,11 +205,12 @@ static void check_lines(struct sim *s, uint32_t node)
 }
 
 /* One for each member ever and each lost disk. At a fork, what each boot since then wrote may be split off. */
-static uint32_t ids_max(const struct sim *s)
+uint32_t oracle_ids_max(const struct sim *s)
 {
-    uint32_t count = s->options.nodes + s->disks_lost;
+    uint32_t count = s->options.nodes + s->disks_lost + s->ids_forced;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct machine *m = sim_machine(s, i);
+        count += m->life / 2 / ROTATION_PROVISIONAL_MAX; /* node/rotation.h */
         if (m->is_forked) count += m->lives_apart;
     }
     return count;
@@ -221,7 +223,7 @@ void oracle_check_rest(struct sim *s)
     if (!oracle_is_at_rest(s, problem)) oracle_fail(s, 0, "CONVERGED", "%s", problem);
     uint64_t picture = 0;
     bool first = true;
-    const uint32_t ids_most = ids_max(s);
+    const uint32_t ids_most = oracle_ids_max(s);
     const bool is_whole = are_all_here(s); /* else who let go of something may be away */
     s->rests = is_whole || !s->options.catches_up;
     for (uint32_t i = 0; i < s->options.nodes; i++) {

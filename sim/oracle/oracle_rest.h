@@ -36,4 +36,7 @@ int64_t oracle_floor(struct sim *s, uint32_t node, uint32_t counter);
 /* It may show what others have let go of. */
 bool oracle_catches_up(const struct sim *s, uint32_t node);
 
+/* How many replica ids the run can have used so far. */
+uint32_t oracle_ids_max(const struct sim *s);
+
 #endif

@@ -145,14 +145,6 @@ uint32_t line_boot_of(const struct line *l, uint64_t seq)
     return UINT32_MAX;
 }
 
-bool line_boot_is_lost(const struct line *l, uint64_t seq)
-{
-    uint32_t later = 0; /* those that began at the same seq have one place */
-    for (uint32_t i = l->boots_count; i-- > 0 && l->boots[i].after >= seq;)
-        later += i + 1 == l->boots_count || l->boots[i + 1].after != l->boots[i].after;
-    return later >= TRAIL_BOOTS_MAX - 1; /* one place is of all that are lost */
-}
-
 uint32_t line_boot_find(const struct line *l, uint64_t nonce)
 {
     for (uint32_t i = l->boots_count; i-- > 0;) {

@@ -42,9 +42,11 @@ struct line {
     struct line_entry *entries;
     uint64_t count, cap;
     uint64_t written, synced; /* up to here in its owner's file, on its owner's disk */
+    uint64_t firm;            /* some node has finalized the boots that start below */
     struct boot_mark *boots;
     uint32_t boots_count, boots_cap;
     uint32_t owner;     /* machine */
+    uint32_t first;     /* the first line that was written on the same disk */
     bool is_unheard;    /* its owner was struck off by one that had not heard all of it */
     struct past *pasts; /* by counter; oracle_reset.c */
     uint32_t pasts_cap;
@@ -80,8 +82,6 @@ void line_boot(struct line *l, uint64_t nonce, uint64_t after);
 /* The number of the boot that wrote `seq`, and of the one with that nonce; UINT32_MAX if there is none. */
 uint32_t line_boot_of(const struct line *l, uint64_t seq);
 uint32_t line_boot_find(const struct line *l, uint64_t nonce);
-/* So many have begun since that nobody tells the boot that wrote `seq` apart any more: trail.h, (2). */
-bool line_boot_is_lost(const struct line *l, uint64_t seq);
 
 void *sim_grow_more(void *items, uint32_t *cap, uint32_t need, size_t item_bytes);
 /* Room for index `need`, new places zeroed. */

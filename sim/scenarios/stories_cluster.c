@@ -2,6 +2,7 @@
 /* Stories about members, links and time. */
 #include "sim/scenarios/stories.h"
 
+#include "node/rotation.h"
 #include "sim/run.h"
 #include "sim/world/bulk.h"
 #include "sim/world/world.h"
@@ -330,13 +331,14 @@ static void restart_often(uint64_t seed, struct tally *tally, bool beside_a_dead
         sim_run_ms(s, sim_random(s, 300));
     }
     for (uint32_t i = 0; i < 2; i++)
-        story_expect(s, replicas_count(node_replicas(sim_node(s, i))) <= 4, "there are at most three replica ids");
+        story_expect(s, replicas_count(node_replicas(sim_node(s, i))) <= 4 + 1000 / ROTATION_PROVISIONAL_MAX,
+                     "a replica id lasts for several restarts");
     story_settle(s, 60000);
     story_expect(s, sim_value(s, 0, "k") == 1001, "the total is exact");
     story_end(s);
 }
 
-/* SIM-19: a thousand restarts in order, on the same disk: replica ids do not grow. */
+/* SIM-19: a thousand restarts in order, on the same disk: replica ids grow slowly. */
 void story_many_restarts(uint64_t seed, struct tally *tally)
 {
     restart_often(seed, tally, false);

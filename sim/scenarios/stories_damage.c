@@ -29,7 +29,8 @@ static void damage_disk(struct sim *s, uint32_t node)
     struct disk *disk = sim_disk(s, node);
     char name[STORAGE_NAME_MAX];
     uint64_t bytes;
-    story_expect(s, disk_pick(disk, random_u64(&s->random), name, &bytes) && bytes > 0, "there is something to damage");
+    do story_expect(s, disk_pick(disk, random_u64(&s->random), name, &bytes), "there is something to damage");
+    while (bytes == 0); /* a marker file */
     uint64_t at = random_below(&s->random, bytes);
     oracle_damaged(s, node);
     if (sim_random(s, 1) == 0)

@@ -67,7 +67,7 @@ static void judge_restored(struct machine *m)
     struct restored *r = &m->restored;
     if (r->is_new)
         *r = (struct restored){ .replica = *replicas_id(replicas, own), .seq = replicas_known(replicas, own)->known };
-    if (id128_equal(&r->replica, replicas_id(replicas, own))) node_was_restored(m->node, r->seq);
+    node_was_restored(m->node, &r->replica, r->seq);
 }
 
 /* Records may be replayed in any order and any number of times. So in every second life a block of entries is followed

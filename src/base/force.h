@@ -26,7 +26,8 @@
     X(WANT_AGAIN, "what is missing is asked for again at once")                                                        \
     X(LINK_CLOSES, "this side closes a link")                                                                          \
     X(HANDSHAKE_REFUSED, "a connection that comes in is closed")                                                       \
-    X(JUDGE_EARLY, "a member is asked about before its time")
+    X(JUDGE_EARLY, "a member is asked about before its time")                                                          \
+    X(NEW_REPLICA_ID, "a node takes a new replica id at startup")
 
 #define X(name, text) FORCE_##name,
 enum force { FORCE_LIST(X) FORCE_COUNT };

@@ -62,6 +62,7 @@ enum err digest_take(struct digest *d, struct replicas *replicas, struct bytes b
         d->claims[replica].nonce = item.nonce;
         d->claims[replica].print = item.print;
         d->claims[replica].firm = item.firm;
+        d->claims[replica].pledged = item.pledged;
         d->claims[replica].gone = false;
     }
     d->heard_whole = true;

@@ -19,6 +19,7 @@ struct chunk {
     struct id128 ids[CHUNK_SLOTS];
     struct known known[CHUNK_SLOTS];
     struct trail trails[CHUNK_SLOTS];
+    _Atomic(uint64_t) former_to[CHUNK_SLOTS];
 };
 
 struct replicas {
@@ -257,4 +258,14 @@ enum err replicas_split_last(struct replicas *r, uint32_t index, uint32_t to)
     if (from->durable > start) from->durable = start;
     from->nonce = trail_nonce_at(trail, from->known);
     return ERR_OK;
+}
+
+uint64_t replicas_former_to(const struct replicas *r, uint32_t index)
+{
+    return atomic_load_explicit(&chunk_of(r, index)->former_to[index % CHUNK_SLOTS], memory_order_relaxed);
+}
+
+void replicas_set_former_to(struct replicas *r, uint32_t index, uint64_t seq)
+{
+    atomic_store_explicit(&chunk_of(r, index)->former_to[index % CHUNK_SLOTS], seq, memory_order_relaxed);
 }

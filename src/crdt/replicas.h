@@ -83,4 +83,9 @@ uint32_t replicas_take_fork(struct replicas *r, uint64_t *ret_fork);
 /* What the last boot of the trail wrote becomes `to`'s. ERR_NOMEM changes nothing. */
 MUST_USE enum err replicas_split_last(struct replicas *r, uint32_t index, uint32_t to);
 
+/* The last sequence number that this node wrote under a former replica id (node/rotation.h); 0 for any other replica.
+ * Any thread may read it. */
+uint64_t replicas_former_to(const struct replicas *r, uint32_t index);
+void replicas_set_former_to(struct replicas *r, uint32_t index, uint64_t seq);
+
 #endif

@@ -2,6 +2,7 @@
 #include "crdt/reset.h"
 
 #include "base/alloc.h"
+#include "crdt/replicas.h"
 
 enum err entry_add(struct entry *own, uint64_t seq_open, int128 delta)
 {
@@ -134,12 +135,30 @@ enum err entry_set_due(struct entry *own, uint64_t seq_open, const struct deadli
     return ERR_OK;
 }
 
-enum err entry_drain(struct entry *own, uint64_t seq_open, int128 rest)
+bool share_is_former(const struct replicas *replicas, const struct share *share)
 {
+    return share->entry.seq > 0 && share->entry.seq <= replicas_former_to(replicas, share->replica);
+}
+
+enum err shares_drain(const struct replicas *replicas, struct share *shares, uint32_t count, uint64_t seq_open,
+                      int64_t *ret_amount)
+{
+    struct entry *own = &shares[count - 1].entry;
     REQUIRE(seq_open >= own->seq);
+    int128 total = shares_part(shares, count, count - 1);
     struct extras *extras = NULL;
     enum err err = extras_begin(own, &extras);
-    if (err != ERR_OK) return err;
+    for (uint32_t i = 0; i + 1 < count && err == ERR_OK; i++) {
+        if (!share_is_former(replicas, &shares[i])) continue;
+        total += shares_part(shares, count, i);
+        err = bases_observe(&extras->bases, &shares[i], 1);
+    }
+    if (err != ERR_OK) {
+        extras_free(extras);
+        return err;
+    }
+    *ret_amount = value_shown(total);
+    const int128 rest = total - *ret_amount;
     extras->self_base = (struct base){ seq_open, own->net - rest };
     extras->after = rest != 0;
     extras_finish(own, seq_open, extras);

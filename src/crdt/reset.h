@@ -31,8 +31,13 @@ MUST_USE enum err entry_conclude(struct entry *own, uint64_t seq_open, const str
 MUST_USE enum err entry_set_due(struct entry *own, uint64_t seq_open, const struct deadline *due,
                                 struct base_list *later);
 
-/* Clears all of own's net but `rest`, and nothing of others. ERR_NOMEM changes nothing. */
-MUST_USE enum err entry_drain(struct entry *own, uint64_t seq_open, int128 rest);
+/* Whether this node wrote the share under a former replica id. */
+bool share_is_former(const struct replicas *replicas, const struct share *share);
+
+/* Clears what this node has counted: its own share, which is the last, and those of its former ids. What does not fit
+ * in *ret_amount stays in the own share. ERR_NOMEM changes nothing. */
+MUST_USE enum err shares_drain(const struct replicas *replicas, struct share *shares, uint32_t count, uint64_t seq_open,
+                               int64_t *ret_amount);
 
 /* Makes the highest base that others hold for own_replica its self base, if it is not below the present one. That
  * changes neither value nor existence. *ret_changed: the entry is different and wants a commit. ERR_NOMEM changes

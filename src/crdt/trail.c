@@ -119,11 +119,6 @@ void trail_keep(struct trail *t, uint64_t firm, uint64_t pledged)
     if (pledged > t->pledged_kept) t->pledged_kept = pledged;
 }
 
-void trail_limit_loose(struct trail *t, uint32_t loose_max)
-{
-    if (t->count > loose_max) trail_set_firm(t, t->boots[t->count - loose_max - 1].start + 1);
-}
-
 bool trail_is_loose(const struct trail *t, uint64_t from, uint64_t to)
 {
     if (from < t->firm) from = t->firm;

@@ -8,7 +8,8 @@
  *      entries travel with the versions that they superseded (keyspace_older.h), so that whoever holds them can take
  *      them off the replica again. At most TRAIL_LOOSE_MAX boots are loose.
  *  (4) pledged >= firm: a boot that starts below it is not taken off by whoever holds this trail, unless somebody who
- *      had not pledged yet did so. Once all have pledged, nobody can, and the boot becomes firm. */
+ *      had not pledged yet did so. Once all have pledged, nobody can, and the boot becomes firm.
+ * Only releases up to 0.2.0 reach the limits of (2) and (3). Later ones take a new id first (node/rotation.h). */
 #ifndef QUIPU_COUNT_TRAIL_H
 #define QUIPU_COUNT_TRAIL_H
 
@@ -61,8 +62,6 @@ void trail_set_firm(struct trail *t, uint64_t firm);
 void trail_set_pledged(struct trail *t, uint64_t pledged);
 /* So much of both is on disk. Raises only. */
 void trail_keep(struct trail *t, uint64_t firm, uint64_t pledged);
-/* Raises firm until at most loose_max boots are loose. */
-void trail_limit_loose(struct trail *t, uint32_t loose_max);
 /* Whether a loose boot starts in [from, to): an entry of seq `from` that one of seq `to` supersedes is to be kept. */
 bool trail_is_loose(const struct trail *t, uint64_t from, uint64_t to);
 

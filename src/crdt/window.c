@@ -7,12 +7,17 @@
 
 #define CLOCKS_OFF_MS 60000u
 
+/* The owner has seen a deadline with this stamp pass. */
+static bool has_passed(const struct extras *x, struct stamp set)
+{
+    return x && !x->assigned.has_value && stamp_equal(x->assigned.stamp, set);
+}
+
 /* The deadline that the share is under, or NULL. */
 static const struct deadline *due_of(const struct extras *x)
 {
     if (!x || x->due.set.time == 0 || x->fresh) return NULL;
-    const bool is_behind = !x->assigned.has_value && stamp_equal(x->assigned.stamp, x->due.set);
-    return is_behind ? NULL : &x->due;
+    return has_passed(x, x->due.set) ? NULL : &x->due;
 }
 
 static bool deadline_equal(const struct deadline *a, const struct deadline *b)
@@ -195,6 +200,15 @@ static enum err put_under(struct entry *own, uint64_t seq_open, struct deadline 
     return err;
 }
 
+/* Clones can set two deadlines with one stamp. After the shorter has passed, the longer would read as passed too and
+ * the share would never expire, so the owner sets it again. The next even stamp overrides as few writes as possible. */
+static enum err adopt_deadline(struct share *own, uint64_t seq_open, struct deadline due)
+{
+    if (has_passed(own->entry.extras, due.set) && due.set.time < UINT64_MAX - 1)
+        due.set = (struct stamp){ due.set.time + 2, own->replica };
+    return put_under(&own->entry, seq_open, due);
+}
+
 /* The share is not to end with it; a new one begins there. */
 static enum err put_beside(struct entry *own, uint64_t seq_open, struct deadline due, bool is_new)
 {
@@ -211,7 +225,7 @@ enum err window_follow(const struct window *w, struct share *shares, uint32_t co
 {
     struct share *own = &shares[count - 1];
     if (!is_behind(w, shares, count, count - 1) || may_be_late(w, own)) return ERR_OK;
-    enum err err = w->last.at_ms < DEADLINE_NEVER ? put_under(&own->entry, seq_open, w->last)
+    enum err err = w->last.at_ms < DEADLINE_NEVER ? adopt_deadline(own, seq_open, w->last)
                                                   : entry_set_due(&own->entry, seq_open, NULL, NULL);
     if (err == ERR_OK) *ret_changed = true;
     return err;
@@ -223,7 +237,7 @@ enum err window_renew(const struct replicas *replicas, struct share *own, uint64
     if (!x || !x->is_over) return ERR_OK;
     /* A SET or DEL of its own may be later than the deadline that it was beside, or went under after that. */
     const bool is_later = stamp_is_later(replicas, x->assigned.stamp, x->due.set), was_beside = x->fresh;
-    const bool is_said = is_later || (!x->assigned.has_value && stamp_equal(x->assigned.stamp, x->due.set));
+    const bool is_said = is_later || has_passed(x, x->due.set);
     if (was_beside && is_said && x->later.count == 0) return ERR_OK;
     const struct assignment assigned = is_later ? x->assigned : (struct assignment){ .stamp = x->due.set };
     enum err err = x->fresh ? entry_conclude(&own->entry, seq_open, &assigned)
@@ -246,7 +260,7 @@ enum err window_join(const struct window *w, struct share *shares, uint32_t coun
     const struct deadline ends = window_ends(w, shares, count, exists), *due = due_of(x);
     if (ends.set.time > 0) {
         if (due && deadline_equal(due, &ends)) return ERR_OK;
-        err = put_under(&own->entry, seq_open, ends);
+        err = adopt_deadline(own, seq_open, ends);
     } else if (w->known.set.time > 0 && w->known.at_ms < DEADLINE_NEVER) {
         if (x && x->fresh && deadline_equal(&x->due, &w->known)) return ERR_OK;
         err = put_beside(&own->entry, seq_open, w->known, is_new);

@@ -5,6 +5,7 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 #include "crdt/window.h"
+#include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_own.h"
 #include "keyspace/store/keyspace_shard.h"
@@ -116,9 +117,7 @@ static enum err change_own(const struct changing *ch, struct own_change *own)
     if (err == ERR_OK && change->kind == CHANGE_ADD) err = full_may_add(f, ch->amount);
     if (err != ERR_OK) return err;
     if (change->kind == CHANGE_DRAIN) {
-        const int128 part = shares_part(f->shares, f->count, full_others(f));
-        ch->changed->applied = value_shown(part);
-        err = entry_drain(full_own(f), seq_open, part - ch->changed->applied);
+        err = shares_drain(ch->by.replicas, f->shares, f->count, seq_open, &ch->changed->applied);
     } else if (ch->sets_life) {
         err = window_set(f->shares, f->count, seq_open,
                          (struct deadline){ shard_stamp(ch->k, f, ch->by, true), ch->at_ms });
@@ -194,21 +193,6 @@ static uint64_t change_ends_ms(const struct change *change, struct reader_view b
     return change->life == LIFE_ENDS ? change->at_ms : DEADLINE_NEVER;
 }
 
-/* Whether the counter, which exists, has increments of this node that count. */
-static bool change_finds_own(const struct changing *ch)
-{
-    const struct cell *c = shard_cell(ch->s, ch->number);
-    const uint32_t own = atomic_load_explicit(&ch->k->own, memory_order_relaxed);
-    if (cell_is_compact(c)) return c->replica == own;
-    if (cell_is_packed(c)) {
-        struct extras room;
-        struct entry entry;
-        return packed_find(cell_packed(c), own, &room, &entry) && (c->open || entry_has_counted(&entry));
-    }
-    const struct share *share = full_find(c->full, own);
-    return share && share_exists(c->full->shares, c->full->count, (uint32_t)(share - c->full->shares));
-}
-
 /* Whether there is anything to do, by the counter as it is. */
 static enum err change_decide(struct changing *ch)
 {
@@ -220,7 +204,8 @@ static enum err change_decide(struct changing *ch)
     ch->changed->done = change->kind == CHANGE_SET || before->exists;
     if (change->kind == CHANGE_LIFE) ch->changed->done &= ch->sets_life;
     /* Who collects comes again and again, and most counters are others': nothing is written for those. */
-    if (change->kind == CHANGE_DRAIN) ch->changed->done = before->exists && change_finds_own(ch);
+    if (change->kind == CHANGE_DRAIN)
+        ch->changed->done = before->exists && cell_has_local_counts(ch->k, ch->s, shard_cell(ch->s, ch->number));
     return ERR_OK;
 }
 

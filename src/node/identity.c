@@ -7,6 +7,7 @@
 #include "node/journal.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
+#include "node/rotation.h"
 
 #define IDENTITY_VERSION 1u
 
@@ -366,6 +367,16 @@ static enum err take_identity(struct node *n)
     return err;
 }
 
+/* Own entries come without a gap, or a seq would be given twice; and there is always a next one. */
+static enum err check_own(const struct node *n)
+{
+    const struct known *own = replicas_known(n->replicas, n->own);
+    const struct trail *trail = replicas_trail(n->replicas, n->own);
+    if (n->own_recovered > own->known && !n->salvage.is_damaged) return ERR_CORRUPT;
+    if (own->unclaimed > own->known || own->known > OWN_SEQ_MAX) return ERR_CORRUPT;
+    return trail->count > 0 && trail->boots[trail->count - 1].start > own->known ? ERR_CORRUPT : ERR_OK;
+}
+
 /* All that was recovered has been synced by the journal before it opened. */
 static enum err settle_recovered(struct node *n)
 {
@@ -383,19 +394,14 @@ static enum err settle_recovered(struct node *n)
     n->own_seq = n->append_seq = replicas_known(n->replicas, n->own)->known;
     keyspace_set_own(n->keyspace, n->own); /* with what is known of it by now */
     keyspace_foresee(n->keyspace, 0, 0);   /* from now on nobody knows */
-    /* Own entries come without a gap, or a seq would be given twice; and there is always a next one. */
-    if (n->own_recovered > n->own_seq && !n->salvage.is_damaged) return ERR_CORRUPT;
-    if (replicas_known(n->replicas, n->own)->unclaimed > n->own_seq || n->own_seq > OWN_SEQ_MAX) return ERR_CORRUPT;
-    const struct trail *trail = replicas_trail(n->replicas, n->own);
-    if (trail->count > 0 && trail->boots[trail->count - 1].start > n->own_seq) return ERR_CORRUPT;
     fork_own_trail(n);
     fork_restored(n);
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-void node_was_restored(struct node *n, uint64_t seq)
+void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq)
 {
-    n->restored = n->own;
+    n->restored = replicas_find(n->replicas, replica);
     n->restored_to = seq;
 }
 
@@ -405,6 +411,8 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     keyspace_set_clock(n->keyspace, wall_ms * 1000);
     enum err err = salvage_finish(n);
     if (err == ERR_OK) err = take_identity(n);
+    if (err == ERR_OK) err = check_own(n);
+    if (err == ERR_OK) err = rotation_start(n);
     if (err == ERR_OK) err = settle_recovered(n);
     if (err != ERR_OK) return err;
     n->started = true;

@@ -60,7 +60,7 @@ struct node {
     char name[ADDRESS_BYTES_MAX], cluster[CLUSTER_BYTES_MAX + 1];
     uint32_t heartbeat_ms;
     bool durability_sync, is_diskless, tidies, started, failed, fenced, ready, stopping, stopped;
-    bool identity_recovered, journal_full, caught_up;
+    bool keeps_id, identity_recovered, journal_full, caught_up;
     uint64_t fence_ms;                      /* until then clients are put off, or not (fork.c, fence) */
     uint32_t restored;                      /* the replica that a backup was of, while it is the own one, */
     uint64_t restored_to;                   /* ... and up to where: see node_was_restored */

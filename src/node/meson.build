@@ -5,6 +5,7 @@ node_sources = files(
   'deadlines.c',
   'identity.c',
   'node.c',
+  'rotation.c',
   'view.c',
 )
 subdir('peers')

@@ -34,6 +34,7 @@ static void take_options(struct node *n, const struct node_options *o)
     n->durability_sync = o->durability_sync;
     n->is_diskless = o->is_diskless;
     n->tidies = o->tidies;
+    n->keeps_id = o->keeps_id;
     n->snapshot_bytes = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
     n->nonce = o->nonce;
     n->replica_offered = o->replica;
@@ -116,7 +117,7 @@ static void notice_pause(struct node *n, uint64_t now_ms)
 {
     uint64_t gap_ms = now_ms - n->now_ms;
     if (gap_ms <= n->pause_ms_max) return;
-    n->started_ms += gap_ms;    /* nor has anybody turned up meanwhile (fork_verify) */
+    n->started_ms += gap_ms;    /* nor has anybody turned up meanwhile (finalize.h) */
     n->skew.jumped_ms = now_ms; /* and what lies in the sockets tells an old time */
     membership_forgive(&n->members, now_ms);
     for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = now_ms;

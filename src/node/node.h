@@ -32,6 +32,7 @@ struct node_options {
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */
+    bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */
     bool tidies;             /* what resets leave behind goes (tidy.h), where all members do so */
     uint32_t shards;         /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */
@@ -51,9 +52,9 @@ const struct replicas *node_replicas(const struct node *n);
  * to another cluster, ERR_NOMEM. */
 MUST_USE enum err node_recover(void *node, uint8_t kind, struct bytes record);
 
-/* After recovery, of a backup that had this node's own entries up to `seq`. Others may have written on from there, so
+/* After recovery, of a backup that had the entries of `replica` up to `seq`. Others may have written on from there, so
  * what this node has written since becomes another replica, as soon as there is a member. */
-void node_was_restored(struct node *n, uint64_t seq);
+void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq);
 /* After recovery: makes identity and boot durable (append 1) and begins to look for peers. */
 MUST_USE enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct actions *actions);
 /* ERR_NOMEM: the event was not taken in full and the process must end (nothing unanswered is lost by that). */

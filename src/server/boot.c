@@ -123,36 +123,24 @@ static enum err recover(const struct settings *s, struct boot *b, char ret_error
     return ERR_OK;
 }
 
-struct restored {
-    char name[STORAGE_NAME_MAX]; /* without the seq */
-    bool is_there;
-    uint64_t seq;
-};
-
-static void look_for_restored(void *context, const char *name, uint64_t bytes)
+/* `quipu restore` leaves a marker file, named after the backup's replica id and last sequence number. */
+static void look_for_restored(void *node, const char *name, uint64_t bytes)
 {
-    struct restored *restored = context;
+    struct id128 replica;
     (void)bytes;
-    const size_t len = strlen(restored->name);
-    if (strncmp(name, restored->name, len) != 0) return;
-    restored->is_there = true;
-    restored->seq = strtoull(name + len, NULL, 10);
+    if (strncmp(name, FILES_RESTORED, strlen(FILES_RESTORED)) != 0) return;
+    const char *at = name + strlen(FILES_RESTORED);
+    if (strspn(at, "0123456789abcdef") != 2 * sizeof replica || at[2 * sizeof replica] != '-') return;
+    for (size_t i = 0; i < sizeof replica; i++, at += 2) {
+        const char digits[] = { at[0], at[1], '\0' };
+        replica.bytes[i] = (uint8_t)strtoul(digits, NULL, 16);
+    }
+    node_was_restored(node, &replica, strtoull(at + 1, NULL, 10));
 }
 
-/* Once it is another replica the file says nothing any more. */
 static enum err judge_restored(const struct boot *b)
 {
-    struct restored restored = { 0 };
-    const struct view *view = NULL;
-    enum err err = node_view(b->node, 0, &view);
-    if (err != ERR_OK) return err;
-    char replica[33];
-    id128_hex(&view->replica, replica);
-    (void)snprintf(restored.name, sizeof restored.name, FILES_RESTORED "%s-", replica);
-    view_drop(view);
-    err = b->storage.ops->list(b->storage.disk, look_for_restored, &restored);
-    if (err == ERR_OK && restored.is_there) node_was_restored(b->node, restored.seq);
-    return err;
+    return b->storage.ops->list(b->storage.disk, look_for_restored, b->node);
 }
 
 enum err boot_open(const struct settings *settings, struct stats *stats, struct boot *ret_boot,

@@ -160,15 +160,18 @@ static bool cell_has_older(const struct keyspace *k, const struct shard *s, uint
     return older_find(keyspace_older(k, s), number, own, UINT64_MAX, versions) > 0;
 }
 
-/* The own entry had a value or a deadline when a boot began that may be split off. Then that is there again, and what
- * has ended it must still be known. */
-static bool cell_had_more(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t own)
+/* The own entry had a SET, a DEL or a deadline when a boot began that may be split off. A split brings that back, so
+ * whatever ended it must stay known, and later writes must get a later stamp. */
+static bool cell_had_more(const struct keyspace *k, const struct shard *s, uint32_t number, const struct share *own)
 {
-    struct entry versions[BLOCK_OLDER_MAX];
-    const uint32_t count = older_find(keyspace_older(k, s), number, own, UINT64_MAX, versions);
+    struct entry versions[BLOCK_OLDER_MAX + 1];
+    uint32_t count = older_find(keyspace_older(k, s), number, own->replica, UINT64_MAX, versions);
+    /* If the current version predates such a boot, the next commit makes it a before-image. */
+    if (trail_is_loose(replicas_trail(k->replicas, own->replica), own->entry.seq, UINT64_MAX))
+        versions[count++] = own->entry;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = versions[i].extras;
-        if (x && (x->assigned.has_value || x->due.set.time > 0)) return true;
+        if (x && (x->assigned.stamp.time > 0 || x->due.set.time > 0)) return true;
     }
     return false;
 }
@@ -198,7 +201,7 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     if (!share || share->entry.seq == 0) return ERR_OK;
     const uint32_t which = (uint32_t)(share - f->shares);
     struct spread spread = t->spread;
-    if (cell_had_more(k, s, number, own)) spread.settled = 0;
+    if (cell_had_more(k, s, number, share)) spread.settled = 0;
     const struct untidy u = tidy_judge(k->replicas, f->shares, f->count, which, &spread);
     const bool is_due = u.is_due || u.is_under_deadline;
     if (u.until_ms > t->until_ms) t->until_ms = u.until_ms;

@@ -242,3 +242,22 @@ enum err shard_join_count(const struct keyspace *k, struct shard *s, uint32_t nu
     if (is_news || (!cell_is_packed(c) && c->replica == replica)) return ERR_TOO_LONG;
     return shard_put(k, s, number, replica, entry, (int64_t)value);
 }
+
+static bool shares_have_local_counts(const struct keyspace *k, const struct share *shares, uint32_t count)
+{
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    for (uint32_t i = 0; i < count; i++) {
+        const bool is_local = shares[i].replica == own || share_is_former(k->replicas, &shares[i]);
+        if (is_local && share_exists(shares, count, i)) return true;
+    }
+    return false;
+}
+
+bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c)
+{
+    if (cell_is_full(c)) return shares_have_local_counts(k, c->full->shares, c->full->count);
+    if (c->open) return true; /* only increments can be pending in the other encodings */
+    struct unpacked all;
+    cell_read(s, c, &all);
+    return shares_have_local_counts(k, all.shares, all.count);
+}

@@ -54,4 +54,7 @@ MUST_USE enum err shard_begin_count(const struct keyspace *k, struct shard *s, u
 MUST_USE enum err shard_join_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
                                    const struct entry *old, const struct entry *entry);
 
+/* Whether increments of this node, under its current or a former replica id, are part of the value. */
+bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c);
+
 #endif

@@ -2,6 +2,7 @@
 /* chase: what is missing here, and whom to ask for it. */
 #include "base/force.h"
 #include "node/internal.h"
+#include "node/replication/finalize.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
 
@@ -180,7 +181,7 @@ void gossip_round(struct node *n)
     uint32_t talking = 0, chosen = 0;
     for (uint32_t i = 0; i < n->links_count; i++) talking += n->links[i]->stage == LINK_TALKING;
     if (talking == 0) return;
-    fork_verify(n);
+    finalize_round(n);
     chosen = n->gossip_turn++ % talking; /* by chance some would hear nothing for a minute */
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage != LINK_TALKING || chosen-- != 0) continue;

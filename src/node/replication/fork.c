@@ -13,7 +13,7 @@
  *  (3) The owner of a boot that gives way goes on under the id that was split off. What only others hold of its own
  *      replica it fetches like any replica's.
  *  (4) A boot is loose until its owner has compared notes with every member, and all have pledged not to split it off
- *      by their own judgement (fork_verify). A pledge is on disk before it is given. If neither of two boots is loose
+ *      by their own judgement (finalize.h). A pledge is on disk before it is given. If neither of two boots is loose
  *      any more, nothing can be told apart: the alarm is NOTICE_HISTORIES, and both sides keep what they have. The
  *      owners go on under ids of their own, so that no more than that stays apart.
  *  (5) What a reset has seen proves a fork, too, when nobody has the rest of that boot any more.
@@ -108,11 +108,12 @@ static void tell_trail(struct node *n, struct peer_link *l, uint32_t replica, ui
 }
 
 /* A copy of this node's disk may have gone on as its replica, and others know from that one which of the earlier boots
- * are firm. What they say by that of the own share would else be in doubt here (base_list_doubt). */
+ * are firm. What they say by that of the own share would else be in doubt here (base_list_doubt). Peers that
+ * had forgotten this node may have finalized the running boot as well (finalize.h). */
 static void take_firm(struct node *n, const struct digest_item *item)
 {
     uint64_t firm = item->firm < item->known ? item->firm : item->known;
-    if (firm > n->boot_start) firm = n->boot_start;
+    if (firm > n->boot_start) firm = n->boot_start + 1;
     fork_pledge(n, n->own, 0, firm);
 }
 
@@ -285,22 +286,23 @@ void fork_copy_met(struct node *n, struct peer_link *l)
     if (n->own_seq == n->boot_start) give_way(n, n->own, n->boot_start);
 }
 
+/* The incarnations since the restore give way, also if the node has moved on to a new id before it met a member. */
 void fork_restored(struct node *n)
 {
-    const struct trail *trail = replicas_trail(n->replicas, n->own);
-    uint32_t i = 0;
-    if (n->own != n->restored || n->members.members_count == 0) return;
-    while (i + 1 < trail->count && (trail->boots[i].start < n->restored_to || trail->boots[i].start < trail->firm)) i++;
-    give_way(n, n->own, trail->boots[i].start);
+    if (n->restored == REPLICA_NONE || n->members.members_count == 0) return;
+    const struct trail *trail = replicas_trail(n->replicas, n->restored);
+    const bool is_own = n->restored == n->own;
+    uint64_t fork = is_own ? n->boot_start : UINT64_MAX;
+    for (uint32_t i = trail->count; i-- > 0 && trail->boots[i].start >= n->restored_to;) {
+        if (trail->boots[i].start >= trail->firm) fork = trail->boots[i].start;
+    }
+    if (is_own || fork < replicas_former_to(n->replicas, n->restored)) give_way(n, n->restored, fork);
 }
 
 void fork_own_trail(struct node *n)
 {
     struct trail *trail = replicas_trail(n->replicas, n->own);
     n->boot_start = n->own_seq;
-    trail_limit_loose(trail, TRAIL_LOOSE_MAX - 1);
-    keyspace_prune(n->keyspace, n->own); /* one more may be firm */
-    trail_keep(trail, trail->firm, trail->pledged);
     n->trails_changed = true;
     if (trail_extend(trail, n->own_seq, n->nonce) != ERR_OK) n->failed = true;
 }
@@ -355,35 +357,6 @@ void fork_pledged(struct node *n, uint64_t append)
         if (i == n->own) fresh_clear(&n->fresh); /* their heads were written before */
         tell_pledge(n, i);
     }
-}
-
-/* Within this time all that can reach each other have met after a start: members that nobody here knew among them. */
-static uint64_t meeting_ms(const struct node *n)
-{
-    return n->members.backoff_ms_max + n->members.backoff_ms_max / 4 + n->members.peer_timeout_ms;
-}
-
-/* First every member has shown what it has of this node, and it fits: then this node pledges, and whoever hears of
- * it. Who may hold entries from before that must say so; then the boot is firm. A node that never had a member has
- * nobody to vouch for its disk. */
-void fork_verify(struct node *n)
-{
-    const struct trail *trail = replicas_trail(n->replicas, n->own);
-    uint32_t checked = 0;
-    bool pledged = true;
-    if (trail->firm > n->boot_start) return;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
-        if (!member_counts(m)) continue;
-        if (!m->checked) return;
-        pledged = pledged && m->pledged > n->boot_start;
-        checked++;
-    }
-    if (checked == 0 || n->now_ms - n->started_ms < meeting_ms(n)) return;
-    if (trail->pledged <= n->boot_start)
-        fork_pledge(n, n->own, n->boot_start + 1, 0);
-    else if (pledged || n->unpledged_to <= n->boot_start)
-        fork_pledge(n, n->own, n->boot_start + 1, n->boot_start + 1);
 }
 
 /* --- Carrying it out --- */
@@ -465,7 +438,7 @@ static void own_moved(struct node *n)
     }
 }
 
-static void tell_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce, bool was_own)
+static void tell_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce, enum notice_kind kind)
 {
     char before[33], after[33], detail[80];
     struct id128 id = trail_split_id(replicas_id(n->replicas, replica), nonce);
@@ -474,7 +447,7 @@ static void tell_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t
     memcpy(detail, before, 32);
     memcpy(detail + 32, " to ", 4);
     memcpy(detail + 36, after, 33);
-    node_notice(n, was_own ? NOTICE_ROLLBACK : NOTICE_SPLIT, n->name, fork, detail);
+    node_notice(n, kind, n->name, fork, detail);
 }
 
 /* Somebody wrote on from where this very boot is: a copy of its disk, while this process had nothing to write, or
@@ -510,7 +483,11 @@ static void carry_out(struct node *n, uint32_t replica)
     }
     if (is_own) acks_moved(n, replica, fork);
     if (is_own) own_moved(n);
-    tell_split(n, replica, fork, nonce, is_own);
+    const bool was_own = is_own || fork < replicas_former_to(n->replicas, replica);
+    const enum notice_kind cause = replica == n->restored ? NOTICE_RESTORED : NOTICE_ROLLBACK;
+    tell_split(n, replica, fork, nonce, was_own ? cause : NOTICE_SPLIT);
+    /* A clone may have the same former ids, and two nodes must not drain the same entries. */
+    for (uint32_t i = 1; was_own && i < replicas_count(n->replicas); i++) replicas_set_former_to(n->replicas, i, 0);
     n->view_version++;
 }
 

@@ -20,7 +20,6 @@ void fork_ask(struct node *n, struct peer_link *l, uint32_t replica);
 void fork_copy_met(struct node *n, struct peer_link *l); /* another process runs under the own replica's id */
 void fork_own_trail(struct node *n);
 void fork_restored(struct node *n); /* see node_was_restored */
-void fork_verify(struct node *n);
 void fork_pledge(struct node *n, uint32_t replica, uint64_t pledged, uint64_t firm);
 void fork_pledged(struct node *n, uint64_t append); /* up to this one appends are on disk */
 /* Boots that begin below are not to be split off: what was kept for that goes. */

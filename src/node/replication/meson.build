@@ -3,6 +3,7 @@ node_sources += files(
   'acks.c',
   'behind.c',
   'chase.c',
+  'finalize.c',
   'fork.c',
   'fresh.c',
   'gossip.c',

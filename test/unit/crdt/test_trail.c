@@ -125,30 +125,6 @@ static void test_firm_and_pledged_only_rise(void **state)
     trail_release(&t);
 }
 
-static uint32_t loose_count(const struct trail *t)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < t->count; i++) count += t->boots[i].start >= t->firm;
-    return count;
-}
-
-static void test_only_so_many_boots_stay_loose(void **state)
-{
-    (void)state;
-    struct trail t = { 0 };
-    for (uint64_t i = 0; i < 2ull * TRAIL_BOOTS_MAX; i++) {
-        trail_limit_loose(&t, TRAIL_LOOSE_MAX - 1);
-        begin(&t, 3 * i, i + 1);
-        assert_int_equal(loose_count(&t), i < TRAIL_LOOSE_MAX ? i + 1 : TRAIL_LOOSE_MAX);
-        assert_true(t.pledged >= t.firm);
-    }
-    trail_limit_loose(&t, 1);
-    assert_int_equal(loose_count(&t), 1);
-    trail_limit_loose(&t, 0);
-    assert_int_equal(loose_count(&t), 0);
-    trail_release(&t);
-}
-
 static void test_an_entry_is_kept_if_a_loose_boot_began_between(void **state)
 {
     (void)state;
@@ -319,7 +295,6 @@ int main(void)
         cmocka_unit_test(test_boots_only_rise),
         cmocka_unit_test(test_the_oldest_become_one_that_fits_any),
         cmocka_unit_test(test_firm_and_pledged_only_rise),
-        cmocka_unit_test(test_only_so_many_boots_stay_loose),
         cmocka_unit_test(test_an_entry_is_kept_if_a_loose_boot_began_between),
         cmocka_unit_test(test_the_last_boot_becomes_a_trail_of_its_own),
         cmocka_unit_test(test_ids_of_parts_hang_on_replica_and_boot_alone),

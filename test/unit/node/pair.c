@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/node/pair.h"
+#include "node/internal.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -285,7 +286,8 @@ enum err pair_start(struct pair *p, uint32_t which)
     n->keyspace = node_keyspace(n->node);
     n->synced = 0;
     err = journal_open(&journal, node_recover, n->node, &n->journal, &n->report);
-    if (err == ERR_OK && n->is_restored) node_was_restored(n->node, n->restored_to);
+    if (err == ERR_OK && n->is_restored)
+        node_was_restored(n->node, replicas_id(n->node->replicas, n->node->own), n->restored_to);
     n->is_restored = false;
     if (err == ERR_OK) err = node_start(n->node, p->now_ms, pair_wall_ms(p), &n->actions);
     err = pair_carry_out_all(p, which, err);

@@ -15,5 +15,6 @@ unit_tests = {
   'lanes': { 'link': node, 'threaded': false },
   'replication': { 'link': node, 'threaded': false },
   'returning': { 'link': sim, 'threaded': false },
+  'rotation': { 'link': sim, 'threaded': false },
   'tidy': { 'link': [pair, sim], 'threaded': false },
 }

@@ -193,7 +193,7 @@ static void test_backup_of_a_boot_that_had_not_written_is_restored(void **state)
         p.nodes[0].restored_to = written;
         assert_ok(pair_start(&p, 0));
         assert_ok(pair_advance(&p, 2000));
-        assert_int_equal(p.nodes[0].notices[NOTICE_ROLLBACK], 1);
+        assert_int_equal(p.nodes[0].notices[NOTICE_RESTORED], 1);
         pair_end(&p, 0);
         assert_ok(pair_start(&p, 0));
         p.is_cut = false;

@@ -689,7 +689,7 @@ static void test_who_was_restored_goes_on_under_another_id_once(void **state)
     assert_ok(lone_start(&lost.w, LONE_NAME, NULL, 1));
     assert_ok(count_one(&lost.w, "ours"));
     const uint64_t nonce = heir_new(&lost, &s->w, true)->nonce;
-    node_was_restored(s->w.node, 1);
+    node_was_restored(s->w.node, replicas_id(s->w.node->replicas, s->w.node->own), 1);
     assert_ok(lone_begin(&s->w));
     assert_ok(count_one(&s->w, "ours"));
     expect_own(s, peer_id(1));
@@ -702,7 +702,7 @@ static void test_who_was_restored_goes_on_under_another_id_once(void **state)
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good)); /* the first member */
     expect_own(s, part_of(1, nonce));
     assert_false(is_over(s->good));
-    assert_int_equal(s->w.notices[NOTICE_ROLLBACK], 1);
+    assert_int_equal(s->w.notices[NOTICE_RESTORED], 1);
     lone_end(&lost.w);
     stage_free(s);
 }

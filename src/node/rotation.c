@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/rotation.h"
+
+#include "base/force.h"
+#include "keyspace/merge/keyspace_replica.h"
+#include "node/internal.h"
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+static uint64_t last_seq(const struct node *n, uint32_t replica)
+{
+    return known_reach(replicas_known(n->replicas, replica));
+}
+
+/* Replaces the second half of `id` with the hash that names `former` as its predecessor. */
+static struct id128 successor_id(const struct node *n, uint32_t former, struct id128 id)
+{
+    XXH64_canonical_t hash;
+    XXH64_canonicalFromHash(&hash,
+                            XXH3_64bits_withSeed(replicas_id(n->replicas, former), sizeof id, last_seq(n, former)));
+    memcpy(id.bytes + sizeof id - sizeof hash, &hash, sizeof hash);
+    return id;
+}
+
+/* Marks and returns the replica's predecessor, or REPLICA_NONE. */
+static uint32_t mark_predecessor(struct node *n, uint32_t replica)
+{
+    const struct id128 *id = replicas_id(n->replicas, replica);
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        const struct id128 expected = successor_id(n, i, *id);
+        if (!id128_equal(&expected, id)) continue;
+        replicas_set_former_to(n->replicas, i, last_seq(n, i));
+        return i;
+    }
+    return REPLICA_NONE;
+}
+
+/* An incarnation that wrote nothing is not counted: the next one takes its slot. */
+static bool is_due(const struct node *n)
+{
+    const struct trail *trail = replicas_trail(n->replicas, n->own);
+    uint32_t boots = 0, provisional = 0;
+    for (; boots < trail->count && trail->boots[boots].start < last_seq(n, n->own); boots++)
+        provisional += trail->boots[boots].start >= trail->firm;
+    return boots >= ROTATION_BOOTS_MAX || provisional >= ROTATION_PROVISIONAL_MAX ||
+           (boots > 0 && FORCE(NEW_REPLICA_ID));
+}
+
+static enum err rotate(struct node *n)
+{
+    const uint32_t former = n->own;
+    /* A cluster member's backup must not drain its old counts: the original may have drained them since. */
+    const bool is_backup =
+        former == n->restored && last_seq(n, former) == n->restored_to && n->members.members_count > 0;
+    const struct id128 id = is_backup ? n->replica_offered : successor_id(n, former, n->replica_offered);
+    const enum err err = replicas_intern(n->replicas, &id, &n->own);
+    if (err != ERR_OK) return err;
+    trail_cut(replicas_trail(n->replicas, former), last_seq(n, former));
+    keyspace_set_own(n->keyspace, n->own);
+    return ERR_OK;
+}
+
+enum err rotation_start(struct node *n)
+{
+    const enum err err = !n->keeps_id && is_due(n) ? rotate(n) : ERR_OK;
+    for (uint32_t replica = n->own; replica != REPLICA_NONE;) replica = mark_predecessor(n, replica);
+    return err;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* rotation: a node takes a new replica id at startup when the current one has no room for another incarnation.
+ *
+ * The alternatives lose counts after a rollback: an incarnation that the history has dropped matches any other, and one
+ * that is finalized without votes cannot be told from a clone's. The former replica keeps its entries and has no owner
+ * from then on; finalize.h deals with its provisional incarnations.
+ *
+ * The node still drains what it counted under its former ids, so it has to recognize them at later starts. A new id is
+ * 8 random bytes followed by a hash of the former id and its last sequence number, which needs no journal record. If a
+ * clone has written on under the former id, the hash stops matching and the replica is left to the clone. */
+#ifndef QUIPU_NODE_ROTATION_H
+#define QUIPU_NODE_ROTATION_H
+
+#include "base/err.h"
+#include "crdt/trail.h"
+
+/* Incarnations per replica id. One slot stays free for a split of the running incarnation (fork.c, begin_anew). */
+#define ROTATION_BOOTS_MAX (TRAIL_BOOTS_MAX - 1)
+/* Provisional incarnations per replica id. With n of them, a peer catches up on (n+1)(n+2)/2 versions of a counter. */
+#define ROTATION_PROVISIONAL_MAX 8u
+
+struct node;
+
+/* Call after recovery, before the new incarnation begins. Changes n->own if a limit is reached, and marks the former
+ * ids (replicas_former_to). Fails as replicas_intern does. */
+MUST_USE enum err rotation_start(struct node *n);
+
+#endif
