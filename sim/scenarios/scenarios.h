@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* scenarios: stories by name, each with the reason it exists; SIM-n is of the list of pitfalls that broke the systems
- * before this one. Those that wait for a feature have no `run`, and the text says which. */
+/* scenarios: stories by name, each with the reason it exists.
+ * Those that wait for a feature have no `run`, and the text says which. */
 #ifndef QUIPU_SIM_SCENARIOS_H
 #define QUIPU_SIM_SCENARIOS_H
 

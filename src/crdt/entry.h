@@ -84,7 +84,7 @@ bool entry_is_bare(const struct entry *entry);
 /* Equal in what they say. NULL equals only NULL, since what it says hangs on the entry's seq. */
 bool extras_equal(const struct extras *a, const struct extras *b);
 
-/* --- The algebra over all shares of one counter (docs/ALGORITHM.md; test/model/reset.py is it as a program) ---
+/* --- The algebra over all shares of one counter (docs/design/COUNTERS.md; modelled in test/model/reset.py) ---
  * shares: any order, each replica at most once. What has outlived its deadline is marked: no clock is involved here. */
 
 struct replicas;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidy: how resets leave nothing behind. test/model/cleanup.py is it as a program, docs/ALGORITHM.md says why.
+/* tidy: how resets leave nothing behind. test/model/cleanup.py is it as a program, docs/design/COUNTERS.md says why.
  *
  * Each owner writes its own entry anew without what is of no use any more. One whose share adds nothing becomes bare:
  * net 0, cleared at its own seq. Whoever resets the counter after that has seen a net of 0, so the owner can begin

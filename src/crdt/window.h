@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* window: the deadlines of one counter, judged by a clock. docs/ALGORITHM.md has the rule and why it is so,
+/* window: the deadlines of one counter, judged by a clock. docs/design/COUNTERS.md has the rule and why it is so,
  * test/model/expiry.py is it as a program.
  *
  * Each entry says which deadline its share is under. The last one set holds for the counter: while it runs, all shares

@@ -197,7 +197,6 @@ def test_explain(nodes):
 
 
 def test_bad_input_changes_nothing_and_says_what_is_allowed(node):
-    """BAD_INPUT.md: H16, H23, H28, J1 to J8, on the routes that write."""
     http = node.http
     deep = "[" * 100000
     for path, method, allowed in (("/v1/counters/a", "PUT", "value, ttl_ms"), ("/v1/counters/a/drain", "POST", "none"),

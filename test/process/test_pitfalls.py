@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What real systems of this kind got wrong, done to real processes. Each story is named after its number in the list
-of pitfalls that the project was planned with; BB-3 is in test_partition.py too, BB-5 in test_acks.py, and BB-6
-needs a feature to come (docs/TESTING.md)."""
+"""Common failure modes of replicated stores, tested on real processes."""
 import itertools
 import shutil
 import subprocess
@@ -17,7 +15,7 @@ from waiting import SLOW, always, eventually, pass_time
 
 MIB = 1 << 20
 
-# --- BB-1: a data directory that was copied, or put back
+# --- a data directory that was copied, or put back
 #
 # A replica's numbers may be given out by one process only. Copies of machines, restored backups and volumes that were
 # attached twice broke this for Riak (causal histories used again), ScyllaDB and Cassandra (a returning node's counter
@@ -241,7 +239,7 @@ def test_bb1_disk_that_lies_about_fsync(cluster):
     assert_lives_on(books, [node, witness])
 
 
-# --- BB-2: reads during a rejoin
+# --- reads during a rejoin
 #
 # A node that was away for so long that it must be told everything afresh was reset before it was refilled in some
 # systems (chitchat among them): for seconds its readers saw counters fall. Grow-only counters never may.
@@ -319,7 +317,7 @@ def test_bb2_reads_do_not_go_down_while_a_node_catches_up(cluster):
     wait_digests(nodes)
 
 
-# --- BB-3: both sides of a partition set the same counter
+# --- both sides of a partition set the same counter
 #
 # Where each side's last write wins by its own order, the sides never agree; where the values are added up, both are
 # wrong.
@@ -343,7 +341,7 @@ def test_bb3_later_of_two_sets_holds_everywhere(cluster):
     wait_digests([first, second])
 
 
-# --- BB-4: a peer that does not read
+# --- a peer that does not read
 #
 # Redis and Valkey keep a buffer for each replica whose default limit for cluster links is none: one frozen peer makes
 # everybody else grow until the kernel ends them. Here nothing may be kept for a peer but a place in what there is.
@@ -398,7 +396,7 @@ def test_bb4_memory_stays_flat_while_a_peer_is_frozen(cluster):
     wait_digests(nodes)
 
 
-# --- BB-7: addresses that are used again
+# --- addresses that are used again
 #
 # Containers and clouds give an address that is free to whoever comes next. Gossip systems that know a member by its
 # address have merged two clusters that way (Cassandra, Consul, Serf). Here an address says where, never who.

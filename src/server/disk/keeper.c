@@ -18,7 +18,7 @@
 
 #define SYNC_PERIOD_NS 8000000 /* keeps the promise of 10 ms */
 /* Peers hear of a write after its sync, and with this show it 2 ms sooner (p99); below 6 ms a thousand hot counters
- * cost more than 5 bytes an increment (docs/PERFORMANCE.md). */
+ * cost more than 5 bytes an increment (docs/design/PERFORMANCE.md). */
 #define SYNC_PERIOD_AWAITED_NS 6500000
 #define SYNC_SMALL_BYTES (16u << 10) /* a guess at what a worker publishes in the time of a wake-up */
 #define SYNC_SLOW_NS 50000000        /* a disk on which even a write may have to wait */

@@ -119,7 +119,7 @@ static void test_one_who_hears_it_makes_it_indirect_until_nobody_does(void **sta
     rig_release(&r);
 }
 
-/* s27. The way to the others and back takes longer than a verdict may wait. */
+/* The way to the others and back takes longer than a verdict may wait. */
 static void test_witnesses_that_are_far_away_are_heard_the_next_time(void **state)
 {
     (void)state;

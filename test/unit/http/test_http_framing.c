@@ -6,7 +6,7 @@
 
 #include <time.h>
 
-#define BODY_BYTES_MAX (1u << 20) /* as INTERFACE.md has it */
+#define BODY_BYTES_MAX (1u << 20)
 #define PING "GET /ping HTTP/1.1\r\n" HOST "\r\n"
 #define SMUGGLED "POST /increment HTTP/1.1\r\n" HOST "Content-Length: 2\r\n\r\n{}"
 

@@ -375,7 +375,7 @@ static void test_a_persist_is_not_lost_by_a_window_that_had_not_heard_of_it(void
     assert_shown(s, 10000, 101, 0);
 }
 
-/* Known, and in docs/GUARANTEES.md (r164): B, whose entry says a minute, hears of C's five seconds after A's three,
+/* Known, and in docs/LIMITATIONS.md: B, whose entry says a minute, hears of C's five seconds after A's three,
  * which were set later. The counter ends in time, and shows otherwise. */
 static void test_the_longer_of_two_times_to_live_may_be_shown_after_a_cut(void **state)
 {

@@ -294,7 +294,7 @@ static void test_a_delete_takes_no_deadline_from_what_it_had_not_seen(void **sta
     assert_ends(f, "a", 9000);
 }
 
-/* Known, and in docs/GUARANTEES.md: an entry has no room for a window that may not have ended. */
+/* Known, and in docs/LIMITATIONS.md: an entry has no room for a window that may not have ended. */
 static void test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard(void **state)
 {
     struct fixture *f = *state;
@@ -313,7 +313,7 @@ static void test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unhe
     assert_int_equal(get(f, "b").value, 100); /* nothing was counted here since */
 }
 
-/* s26. The node has just started, and nobody has told it the time. Its own deadline has passed, but was moved before.
+/* The node has just started, and nobody has told it the time. Its own deadline has passed, but was moved before.
  * A third node never heard of that, and has opened the next window. */
 static void test_who_doubts_the_time_counts_under_no_deadline_that_has_passed(void **state)
 {
@@ -333,7 +333,7 @@ static void test_who_doubts_the_time_counts_under_no_deadline_that_has_passed(vo
     assert_int_equal(get(f, "a").value, 105);
 }
 
-/* s32. While the hybrid clock is ahead of the wall's it only counts on, so two histories of one replica come to the
+/* While the hybrid clock is ahead of the wall's it only counts on, so two histories of one replica come to the
  * same stamp. One of them is replica 3 by now. It must not matter which is heard of first. */
 static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(void **state)
 {

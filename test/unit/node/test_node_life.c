@@ -562,8 +562,7 @@ static void test_many_counters_that_end_at_once_do_so_in_several_steps(void **st
 
 /* --- Two links with one peer --- */
 
-/* s31. The peer has gone on under a new id. What it said before that, on a link that it has closed since, comes late.
- */
+/* The peer has gone on under a new id. What it said before that, on a link that it has closed since, comes late. */
 static void test_a_hello_on_a_link_that_is_closed_names_no_replica(void **state)
 {
     (void)state;

@@ -574,7 +574,7 @@ static void live_beside_a_witness(struct stage *s, uint32_t seconds)
     }
 }
 
-/* s28. What far:1 has, good:1 gets from it: that may take a while, but it is no reason to wait for ever. */
+/* What far:1 has, good:1 gets from it: that may take a while, but it is no reason to wait for ever. */
 static void test_a_member_that_others_hear_is_waited_for_while_they_get_more(void **state)
 {
     (void)state;
@@ -617,7 +617,7 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     assert_ok(say_known(s, s->good, 60));
     assert_ok(live(s, NULL, 60));
     assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
-    assert_int_equal(value(s, "new3"), 0); /* the price of waiting: r173 */
+    assert_int_equal(value(s, "new3"), 0); /* the price of waiting: docs/LIMITATIONS.md */
     assert_int_equal(s->w.notices[NOTICE_HELD_BACK], 1);
     assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
     assert_ok(say_ends(s, owner));
@@ -670,7 +670,7 @@ static struct stage *damaged_past_the_floor(uint64_t peer_knows)
     return s;
 }
 
-/* s29. It knows of the replica, and has no entry of it that could have been cleared. */
+/* It knows of the replica, and has no entry of it that could have been cleared. */
 static void test_who_holds_nothing_of_it_waits_for_nobody(void **state)
 {
     (void)state;

@@ -37,7 +37,7 @@ static void test_who_wrote_last_has_not_written_what_an_unknown_boot_adds(void *
     stage_free(s);
 }
 
-/* s30. A snapshot names the boots of blocks that were accepted, and then lost with the power. Those were another
+/* A snapshot names the boots of blocks that were accepted, and then lost with the power. Those were another
  * history's than what comes now. */
 static void test_a_boot_of_which_nothing_is_here_gives_way_to_who_wrote_what_comes(void **state)
 {
