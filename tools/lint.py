@@ -97,6 +97,8 @@ ROUTES, DESCRIPTION = "src/http/router.c", "src/http/routes/openapi.json"
 ROUTE = re.compile(r'^ *\{ "(/[^"]*)", STYLE_\w+,([^}]*)\}', re.MULTILINE)
 TEST_NAME = re.compile(r"^(?:static void|def|async def) (test_\w+)\(", re.MULTILINE)
 LINK = re.compile(r"!?\[[^\]]*\]\(\s*<?([^)\s>]+)>?[^)]*\)")
+# A line with only a link or URL, and perhaps a list marker and punctuation, cannot be wrapped.
+LONE_LINK = re.compile(rf"(?:(?:[-*>]|\d+\.|\[[^\]]+\]:) )?\(?(?:{LINK.pattern}|<?https?://\S+)[).,:;]*")
 
 
 class Finding(NamedTuple):
@@ -176,6 +178,25 @@ def check_text(source: Source) -> Iterator[tuple[int, str, str]]:
         yield len(source.lines), "final-newline", "no newline at the end of the file"
 
 
+def prose_lines(source: Source) -> Iterator[tuple[int, str]]:
+    """The numbered lines of a Markdown page, without its fenced code blocks."""
+    fenced = False
+    for number, line in enumerate(source.lines, 1):
+        if line.lstrip().startswith("```"):
+            fenced = not fenced
+        elif not fenced:
+            yield number, line
+
+
+def check_prose_width(source: Source) -> Iterator[tuple[int, str, str]]:
+    if source.suffix != ".md":
+        return
+    for number, line in prose_lines(source):
+        if len(line) > COLUMNS_MAX and not line.lstrip().startswith("|") and not LONE_LINK.fullmatch(line.strip()):
+            yield (number, "line-length",
+                   f"{len(line)} columns; wrap prose at {COLUMNS_MAX}, and put a long link on its own line")
+
+
 def check_file_length(source: Source) -> Iterator[tuple[int, str, str]]:
     most = HEADER_LINES_MAX if source.suffix == ".h" else FILE_LINES_MAX
     count = source.text.count("\n")
@@ -239,7 +260,8 @@ def check_sleeps(source: Source) -> Iterator[tuple[int, str, str]]:
         yield source.line_of(match.start()), "sleep", "a sleep in a test; wait for the event, with a deadline"
 
 
-RULES = (check_text, check_file_length, check_layers, check_core_headers, check_calls, check_must_use, check_sleeps)
+RULES = (check_text, check_prose_width, check_file_length, check_layers, check_core_headers, check_calls,
+         check_must_use, check_sleeps)
 
 
 # --- Rules that need the whole tree.
@@ -305,11 +327,8 @@ def check_links(root: Path, every: list[Source]) -> Iterator[Finding]:
     for source in every:
         if source.suffix != ".md":
             continue
-        fenced = False
-        for number, line in enumerate(source.lines, 1):
-            if line.lstrip().startswith("```"):
-                fenced = not fenced
-            for match in LINK.finditer("" if fenced else re.sub(r"`[^`]*`", "", line)):
+        for number, line in prose_lines(source):
+            for match in LINK.finditer(re.sub(r"`[^`]*`", "", line)):
                 target = match.group(1).split("#")[0]
                 if not target or re.match(r"[a-z][a-z0-9+.-]*:", target):
                     continue

@@ -70,6 +70,22 @@ def test_line_against_the_rules_is_found(tmp_path, path, line, rule):
     assert found[0].startswith(path + ":")
 
 
+LONG_PROSE = "word " * 24 + "x"
+LONG_URL = "https://example.org/" + "x" * 120
+
+
+@pytest.mark.parametrize("page, lines", [
+    ("µ" * 120, []),
+    (LONG_PROSE, [1]),
+    (f"| {LONG_PROSE} |", []),
+    (f"  ```sh\n{LONG_PROSE}\n  ```\n{LONG_PROSE}", [4]),
+    (f"* [two words]({LONG_URL}).\n([a]({LONG_URL}))\n<{LONG_URL}>\n[a]: {LONG_URL}", []),
+    (f"[a]({LONG_URL}) and more\n{LONG_PROSE} [a](#b)", [1, 2]),
+], ids=["at the limit", "over the limit", "table", "code", "lone links", "links in prose"])
+def test_markdown_prose_is_wrapped(tmp_path, page, lines):
+    assert findings(tmp_path, {"A.md": page + "\n"}) == [f"A.md:{line}: line-length" for line in lines]
+
+
 def test_finding_names_the_line(tmp_path):
     text = SPDX + "/* two\nlines */\nstatic void f(char *p)\n{\n    strcat(p, p);\n}\n"
     assert findings(tmp_path, {"src/cli/a.c": text}) == ["src/cli/a.c:6: banned-call"]
