@@ -1,227 +1,155 @@
-#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""The measurements behind ./dev bench: Quipu beside what its targets name, in one run, on one file system.
-
-Nothing is asserted: machines differ and are shared. What is measured stands in rows.py; docs/BENCHMARKS.md says how to
-read the table."""
-
+"""Measures Quipu beside Redis in alternating runs, and prints the median and range as Markdown."""
 import argparse
 import contextlib
-import dataclasses
-import json
+import fnmatch
+import math
 import os
 import platform
-import resource
+import re
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
 import tempfile
+import textwrap
 import time
+from pathlib import Path
+from statistics import median
 
-from plot import chart
-from report import quantile, table
-from rows import ROWS, Scope, figures_of
-from servers import BenchError, Workplace
+import redis
 
-SYNC_SAMPLES = 300
-FILE_SYSTEMS_IN_MEMORY = ("tmpfs", "ramfs")
-TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+from load import run_together
+from rows import ROWS
+from servers import BenchError, Product, running
+from workloads import Size, Workload
 
-
-def say(text):
-    print(f"bench: {text}", file=sys.stderr, flush=True)
+BUILD = Path(__file__).resolve().parents[1] / "build"
 
 
-# --- Circumstances
-
-def sync_times_ms(folder):
-    """Times of a write of 4 KiB into room that is there already, and its fdatasync."""
-    path = os.path.join(folder, "fdatasync")
-    file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
-    try:
-        block = os.urandom(4096)
-        for at in range(SYNC_SAMPLES):
-            os.pwrite(file, block, at * len(block))
-        os.fsync(file)
-        times = []
-        for at in range(SYNC_SAMPLES):
-            began = time.perf_counter()
-            os.pwrite(file, block, at * len(block))
-            os.fdatasync(file)
-            times.append((time.perf_counter() - began) * 1000)
-        return times
-    finally:
-        os.close(file)
-        os.unlink(path)
+def measure(row: Workload, products: list[Product], size: Size) -> dict[str, list[list[float]]]:
+    """Returns, by unit, each product's values. The list is empty if the workload does not apply to the product."""
+    values: dict[str, list[list[float]]] = {}
+    with contextlib.ExitStack() as stack:
+        results = [row.measure(stack.enter_context(running(product, row.config)), size) for product in products]
+        for _ in range(size.runs):
+            for column, runs in enumerate(results):
+                result: dict[str, float] = next(runs, {})
+                for unit, value in result.items():
+                    values.setdefault(unit, [[] for _ in products])[column].append(value)
+    return values
 
 
-def file_system_of(folder):
-    return said_by(["findmnt", "-n", "-o", "FSTYPE", "-T", folder])[-1]  # of mounts in one place the last is seen
+def number(value: float) -> str:
+    """At least three significant digits, without an exponent."""
+    decimals = max(0, 2 - math.floor(math.log10(abs(value)))) if value else 0
+    return f"{value:,.{decimals}f}"
 
 
-def processor():
-    with contextlib.suppress(OSError), open("/proc/cpuinfo", encoding="utf-8", errors="replace") as file:
-        for line in file:
-            if line.startswith("model name"):
-                return line.partition(":")[2].strip()
-    return platform.machine()
+def summary(values: list[float]) -> str:
+    return f"{number(median(values))} ({number(min(values))}–{number(max(values))})" if values else ""
 
 
-def said_by(words):
-    """The lines of a small program's output."""
-    done = subprocess.run(words, capture_output=True, text=True, check=False)
-    if done.returncode != 0 or not done.stdout.strip():
-        raise BenchError(f"failed: {' '.join(words)}\n{done.stdout}{done.stderr}")
-    return done.stdout.splitlines()
+def print_cells(cells: list[str]) -> None:
+    print("|", " | ".join(cell.replace("|", "\\|") for cell in cells), "|", flush=True)
 
 
-def circumstances(place, scope):
-    syncs = sync_times_ms(place.folder)
-    return {
-        "date": time.strftime("%Y-%m-%d %H:%M:%S %z"),
-        "machine": f"{os.cpu_count()} x {processor()}, Linux {platform.release()}",
-        "file_system": file_system_of(place.folder),
-        "fdatasync_ms": {"p50": round(quantile(syncs, 0.5), 3), "p99": round(quantile(syncs, 0.99), 3)},
-        "quipu": said_by([place.program, "--version"])[0],
-        "rivals": {title: said_by([shlex.split(command)[0], "--version"])[0] for title, command in place.rivals_known},
-        "pairs": scope.pairs, "seconds_a_run": scope.seconds,
-        "load_average_before": [round(value, 2) for value in os.getloadavg()],
-    }
+def print_row(row: Workload, values: dict[str, list[list[float]]]) -> None:
+    label = f"`{row.name}`: {row.title}"
+    for unit, (ours, *others) in values.items():
+        cells = [label, unit, summary(ours)]
+        for theirs in others:
+            cells += [summary(theirs), f"{median(ours) / median(theirs):.2f}" if theirs and median(theirs) else ""]
+        print_cells(cells)
+        label = ""
 
 
-def circumstances_text(about):
-    syncs = about["fdatasync_ms"]
-    return "\n".join([
-        f"{about['date']}: {about['machine']}",
-        f"{about['file_system']}, fdatasync of 4 KiB {syncs['p50']:.2f} ms, p99 {syncs['p99']:.2f} ms",
-        "; ".join([about["quipu"], *(f"{title}: {version}" for title, version in about["rivals"].items())]),
-        f"{about['pairs']} pairs of runs of about {about['seconds_a_run']} s; load average of the last minute "
-        f"{about['load_average_before'][0]} before, {about['load_average_after'][0]} after; took "
-        f"{about['took_seconds']} s",
-    ])
+def fdatasync_ms() -> float:
+    times = []
+    with tempfile.TemporaryFile() as file:
+        for _ in range(50):
+            began = time.monotonic()
+            os.pwrite(file.fileno(), bytes(4096), 0)
+            os.fdatasync(file.fileno())
+            times.append((time.monotonic() - began) * 1000)
+    return median(times)
 
 
-def cpu_seconds_of_all():
-    """What all processes of the machine have used so far, and what its hypervisor has given to other machines."""
-    with open("/proc/stat", encoding="ascii") as file:
-        user, nice, system, _idle, _iowait, irq, softirq, steal = map(int, file.readline().split()[1:9])
-    return (user + nice + system + irq + softirq + steal) / TICKS_PER_SECOND
+def print_header(products: list[Product], size: Size) -> None:
+    folder = tempfile.gettempdir()
+    file_system = run_together([["findmnt", "-n", "-o", "FSTYPE", "-T", folder]])[0].split()[-1]
+    if file_system in ("tmpfs", "ramfs"):
+        raise BenchError(f"{folder} is on {file_system}, where fsync costs nothing; choose a disk with --dir")
+    model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+    outputs = run_together([[product.command[0], "--version"] for product in products])
+    versions = [" ".join([product.name, *re.findall(r"\d+\.\d+\S*", output)[:1]])
+                for product, output in zip(products, outputs)]
+    print(textwrap.fill(
+        f"{', '.join(versions)}; {time.strftime('%Y-%m-%d')}. {len(os.sched_getaffinity(0))} cores of "
+        f"{model[1] if model else platform.machine()}, load average {os.getloadavg()[0]:.1f}, {file_system} with an "
+        f"fdatasync of {fdatasync_ms():.2f} ms. Median (range) of {size.runs} alternating runs of about "
+        f"{size.seconds:g} s, with {size.counters:,} counters.", 120), end="\n\n")
+    columns = ["Quipu", *(title for other in products[1:] for title in (other.name, f"Quipu / {other.name}"))]
+    print_cells(["Workload", "Unit", *columns])
+    print_cells(["---", "---"] + ["---:"] * len(columns))
 
 
-def cpu_seconds_of_us():
-    """This program's, and that of the servers and generators that have ended."""
-    used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
-    return sum(one.ru_utime + one.ru_stime for one in used)
+def rival(text: str) -> Product:
+    name, _, command = text.partition("=")
+    if not name or not command.strip():
+        raise argparse.ArgumentTypeError(f"expected NAME=COMMAND, such as Valkey=valkey-server, but got '{text}'")
+    return Product(name, shlex.split(command), is_quipu=False)
 
 
-def measure_row(row, place, scope):
-    """Its figures, each with how many cores other work had meanwhile."""
-    say(f"{row.name} ...")
-    all_before, ours_before, began = cpu_seconds_of_all(), cpu_seconds_of_us(), time.monotonic()
-    figures = figures_of(row, place, scope)
-    others = cpu_seconds_of_all() - all_before - (cpu_seconds_of_us() - ours_before)
-    for figure in figures:
-        figure.other_cores = max(0.0, others / (time.monotonic() - began))
-    return figures
-
-
-def measure_all(place, scope, rows):
-    """A row that cannot be measured is named in `failed`; the others' time is not lost for that."""
-    about, figures, began = {**circumstances(place, scope), "failed": []}, [], time.monotonic()
-    for row in rows:
-        try:
-            figures += measure_row(row, place, scope)
-        except BenchError as error:
-            say(f"{row.name}: {error}")
-            about["failed"].append(row.name)
-    about["load_average_after"] = [round(value, 2) for value in os.getloadavg()]
-    about["took_seconds"] = round(time.monotonic() - began)
-    return about, figures
-
-
-# --- The command
-
-def rival(text):
-    title, equals, command = text.partition("=")
-    if not title or not equals or not command:
-        raise argparse.ArgumentTypeError("takes NAME=COMMAND, as in valkey=/opt/valkey/valkey-server")
-    return title, command
-
-
-def parse_arguments():
-    build = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "build")
-    known = {row.name: row for row in ROWS}
-    parser = argparse.ArgumentParser(prog="./dev bench", description="Measures Quipu beside redis-server and others.")
-    parser.add_argument("--quick", action="store_true", help="all rows in a few minutes, with smaller numbers")
-    parser.add_argument("--pairs", type=int, metavar="N", help="pairs of runs a row (7; 3 with --quick)")
-    parser.add_argument("--many", type=int, metavar="N",
-                        help="counters in the rows whose targets speak of 10 M (that many; 500,000 with --quick)")
-    parser.add_argument("--only", metavar="ROW,...", help=f"these rows alone, out of: {', '.join(known)}")
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="./dev bench", description=__doc__)
+    parser.add_argument("rows", nargs="*", default=["*"], metavar="ROW", help="a name, or a pattern such as 'memory*'")
+    parser.add_argument("--list", action="store_true", help="list the rows")
+    parser.add_argument("--counters", type=int, default=1_000_000, metavar="N", help="number of keys (%(default)s)")
+    parser.add_argument("--runs", type=int, default=5, metavar="N", help="runs per row and server (%(default)s)")
+    parser.add_argument("--seconds", type=float, default=1.5, metavar="S", help="length of a run (%(default)s)")
+    parser.add_argument("--program", default=str(BUILD / "quipu"), metavar="QUIPU", help="the binary to measure")
+    parser.add_argument("--baseline", metavar="QUIPU", help="another Quipu binary to compare with")
     parser.add_argument("--rival", type=rival, action="append", default=[], metavar="NAME=COMMAND",
-                        help="another server that takes redis-server's options, to be measured beside it")
-    parser.add_argument("--dir", default=build, help="where to put data directories; they are removed (build)")
-    parser.add_argument("--json", metavar="FILE", help="all that was measured, for programs")
-    parser.add_argument("--plot", metavar="FILE", help="figures against their targets, and the curves, as SVG")
-    parser.add_argument("--program", default=os.path.join(build, "quipu"), help="the quipu to measure (build/quipu)")
-    parser.add_argument("--tools", default=os.path.join(build, "release", "bench"), help=argparse.SUPPRESS)
-    arguments = parser.parse_args()
-    names = arguments.only.split(",") if arguments.only else list(known)
-    for name in names:
-        if name not in known:
-            parser.error(f"there is no row '{name}'; there are: {', '.join(known)}")
-    arguments.rows = [known[name] for name in names]
-    if min(arguments.pairs or 1, arguments.many or 1) < 1:
-        parser.error("--pairs and --many take numbers from 1 on")
+                        help="another server that takes redis-server's options; repeatable")
+    parser.add_argument("--dir", type=Path, default=BUILD, help="parent of the temporary data directories (build)")
+    arguments = parser.parse_intermixed_args()
+    for pattern in arguments.rows:
+        if not fnmatch.filter([row.name for row in ROWS], pattern):
+            parser.error(f"no row matches '{pattern}'; see --list")
+    for option in ("counters", "runs", "seconds"):
+        if not 0 < getattr(arguments, option) < math.inf:
+            parser.error(f"--{option} must be a positive number")
+    if not arguments.dir.is_dir():
+        parser.error(f"--dir: {arguments.dir} is not a directory")
     return arguments
 
 
-def scope_of(arguments):
-    scope = (Scope(pairs=3, seconds=0.4, rounds=1, arrivals=50, many=500000) if arguments.quick else
-             Scope(pairs=7, seconds=3.0, rounds=8, arrivals=400, many=10000000))
-    return dataclasses.replace(scope, pairs=arguments.pairs or scope.pairs, many=arguments.many or scope.many)
-
-
-def run(arguments):
-    for needed in ("redis-server", "redis-benchmark", "wrk"):
-        if not shutil.which(needed):
-            raise BenchError(f"{needed} is missing; run ./dev setup --test")
-    with tempfile.TemporaryDirectory(prefix="quipu-bench-", dir=arguments.dir) as folder:
-        place = Workplace(os.path.abspath(arguments.program), arguments.tools, os.path.abspath(folder), arguments.rival)
-        if file_system_of(folder) in FILE_SYSTEMS_IN_MEMORY:
-            raise BenchError(f"{arguments.dir} is in memory, where syncing costs nothing; choose a disk with --dir")
-        about, figures = measure_all(place, scope_of(arguments), arguments.rows)
-    print(f"{circumstances_text(about)}\n\n{table(figures)}")
-    if arguments.json:
-        with open(arguments.json, "w", encoding="utf-8") as file:
-            json.dump({**about, "figures": [figure.as_json() for figure in figures]}, file, indent=1)
-            file.write("\n")
-    if arguments.plot:
-        with open(arguments.plot, "w", encoding="utf-8") as file:
-            file.write(chart(figures))
-    if about["failed"]:
-        raise BenchError(f"not measured: {', '.join(about['failed'])}")
-
-
-def end_on_signal(number, _frame):
-    """As an exception, so that every server is ended on the way out."""
-    sys.exit(128 + number)
-
-
-def main():
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, end_on_signal)
-    try:
-        run(parse_arguments())
-    except (BenchError, OSError) as error:
-        say(str(error))
-        return 1
-    except KeyboardInterrupt:
-        say("interrupted")
-        return 130
-    return 0
+def main() -> None:
+    arguments = parse_arguments()
+    rows = [row for row in ROWS if any(fnmatch.fnmatch(row.name, pattern) for pattern in arguments.rows)]
+    if arguments.list:
+        print("\n".join(f"{row.name:16} {row.title}" for row in rows))
+        return
+    products = [Product("Quipu", [arguments.program], True), Product("Redis", ["redis-server"], False)]
+    products += arguments.rival + ([Product("baseline", [arguments.baseline], True)] if arguments.baseline else [])
+    size, failed = Size(arguments.counters, arguments.runs, arguments.seconds), []
+    tempfile.tempdir = str(arguments.dir.resolve())
+    print_header(products, size)
+    for row in rows:
+        try:
+            print_row(row, measure(row, products, size))
+        except (BenchError, OSError, redis.RedisError, subprocess.TimeoutExpired) as error:
+            print(f"bench: {row.name}: {error}", file=sys.stderr)
+            failed.append(row.name)
+    if failed:
+        raise BenchError(f"not measured: {', '.join(failed)}")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    for signal_number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):  # unwind, to stop servers and remove data
+        signal.signal(signal_number, lambda received, _: sys.exit(128 + received))
+    try:
+        main()
+    except (BenchError, OSError) as failure:
+        sys.exit(f"bench: {failure}")

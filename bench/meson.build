@@ -1,16 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-# What ./dev bench runs besides the product, and measurements of one part alone. `ninja -C build/release bench/<name>`
-# builds one as users' builds are built. Elsewhere they are compiled along with the tests, so that they stay right.
+# Microbenchmarks. `ninja -C build/release bench/<name>` builds one with release flags; test builds compile them all.
 
 bench_programs = {
-  'copy_floor': [base, []],
   'hot_paths': [resp, []],
-  'http_floor': [base, [libuv, llhttp]],
-  'increments': [base, []],
   'keyspace_bench': [keyspace, []],
-  'line_floor': [base, [dependency('threads')]],
-  'resp_bench': [resp, []],
-  'resp_floor': [base, [libuv, xxhash]],
 }
 
 foreach name, needs : bench_programs

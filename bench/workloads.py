@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The kinds of measurement. Each is a generator that prepares its servers and then yields one result per run, so that
+the caller can alternate between products."""
+import random
+import statistics
+import time
+from dataclasses import dataclass
+from typing import Iterator, Optional
+
+from load import CONNECTIONS, fill, redis_benchmark, wrk
+from servers import Config, Server, running, wait_replicated, writable
+
+Results = Iterator[dict[str, float]]  # values by unit
+INCR = "INCR k:{n}"
+RATE, CPU, P99 = "k requests/s", "CPU µs/request", "p99 ms"
+
+
+@dataclass(frozen=True)
+class Size:
+    counters: int
+    runs: int
+    seconds: float  # per run
+
+
+@dataclass(frozen=True)
+class Workload:
+    name: str
+    title: str
+    config: Config = Config()
+    setup: str = INCR  # creates key number {n}; see load.fill
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        raise NotImplementedError
+
+
+@dataclass(frozen=True)
+class Throughput(Workload):
+    command: str = INCR  # each {n} is a random key number; {sha} identifies the script
+    script: str = ""
+    keys: Optional[int] = None  # default: --counters
+    pipeline: int = 64
+    connections: int = CONNECTIONS
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        keys, command = self.keys or size.counters, self.command
+        fill(servers, self.setup, range(keys))
+        for server in writable(servers) if self.script else []:
+            command = command.replace("{sha}", server.call("SCRIPT LOAD", self.script))
+
+        def run(requests: float) -> tuple[int, float, float]:
+            result = redis_benchmark(writable(servers), command, keys, self.pipeline, self.connections, requests)
+            wait_replicated(servers)
+            return result
+
+        def totals() -> dict[str, float]:
+            used = {CPU: sum(server.cpu_seconds() for server in servers) * 1e6}
+            if len(servers) > 1:
+                used["replication bytes/request"] = sum(server.replication_bytes() for server in servers)
+            return used
+
+        _, rate, _ = run(5000 * self.pipeline * size.seconds)  # warms up, and sizes the first run
+        after = totals()
+        while True:
+            requests, rate, p99 = run(rate * size.seconds)
+            before, after = after, totals()  # without gaps, so that deferred work such as a snapshot counts
+            costs = {unit: (after[unit] - before[unit]) / requests for unit in after}
+            yield {RATE: rate / 1000, **costs, **({P99: p99} if self.pipeline == 1 else {})}
+
+
+@dataclass(frozen=True)
+class Http(Workload):
+    path: str = "/v1/counters/hits/increment"
+    body: str = '{"delta":1}'
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        server, = servers
+        while server.product.is_quipu:
+            before = server.cpu_seconds()
+            requests, rate = wrk(server, self.path, self.body, size.seconds)
+            yield {RATE: rate / 1000, CPU: (server.cpu_seconds() - before) * 1e6 / requests}
+
+
+class Memory(Workload):
+    """Growth of resident memory per node. Hash tables double, so the runs sample sizes across the last doubling."""
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        def resident_after(numbers: range) -> float:
+            fill(servers, self.setup, numbers)
+            time.sleep(size.seconds / 3)  # lets commits and rehashing finish
+            return statistics.mean(server.resident_bytes() for server in servers)
+
+        first = count = size.counters // 1000
+        baseline = resident_after(range(first))
+        for run in range(1, size.runs + 1):
+            previous, count = count, round(size.counters * 2 ** (run / size.runs - 1))
+            yield {"bytes/key": (resident_after(range(previous, count)) - baseline) / (count - first)}
+
+
+class Restart(Workload):
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        server, = servers
+        fill(servers, self.setup, range(size.counters))
+        if not server.product.is_quipu:
+            server.call("SAVE")
+        while True:
+            server.stop()
+            began = time.monotonic()
+            server.start()
+            server.wait_for_keys(size.counters)
+            yield {"s": time.monotonic() - began}
+
+
+class InitialSync(Workload):
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        fill(servers, self.setup, range(size.counters))
+        while True:
+            began = time.monotonic()
+            with running(servers[0].product, Config(), primary=servers[0]) as (new,):
+                new.wait_for_keys(size.counters)
+                seconds = time.monotonic() - began
+            yield {"s": seconds}
+
+
+class Visibility(Workload):
+    """Time from sending an increment to one idle node until polling has read it from all others."""
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        def delay_ms() -> float:
+            time.sleep(random.uniform(0.005, 0.015))  # out of step with the servers' timers
+            began = time.monotonic()
+            value = servers[0].call("INCR", "probe")
+            for reader in servers[1:]:
+                reader.wait_for("an increment arrived", lambda: int(reader.call("GET", "probe") or 0) == value, 0)
+            return (time.monotonic() - began) * 1000
+
+        while True:
+            delays = [delay_ms() for _ in range(max(2, round(100 * size.seconds)))]
+            percentiles = statistics.quantiles(delays, n=100, method="inclusive")
+            yield {"p50 ms": percentiles[49], P99: percentiles[98]}

@@ -1,0 +1,27 @@
+# SPDX-License-Identifier: Apache-2.0
+"""./dev bench at a tiny size: the shape of its table, not its figures."""
+import re
+import subprocess
+import sys
+
+from cluster import QUIPU, ROOT
+
+
+def bench(*arguments):
+    return subprocess.run([sys.executable, ROOT / "bench" / "bench.py", "--program", QUIPU, "--counters", "500",
+                           "--runs", "2", "--seconds", "0.01", *arguments], capture_output=True, text=True, timeout=120)
+
+
+def test_selected_rows_have_a_column_for_every_server():
+    result = bench("random-ttl", "memory-tt?", "--baseline", QUIPU, "--rival", "Other=redis-server --hz 20")
+    assert result.returncode == 0, result.stderr
+    header, _, *lines = [line for line in result.stdout.splitlines() if line.startswith("|")]
+    assert re.findall(r"Quipu / (\w+)", header) == ["Redis", "Other", "baseline"]
+    assert "`random-ttl`" in result.stdout and "`memory-ttl`" in result.stdout and "`hot`" not in result.stdout
+    assert all(len(re.findall(r"\d \(\S+–\S+\)", line)) == 4 for line in lines)
+
+
+def test_error_replies_fail_the_row_and_later_rows_still_run():
+    result = bench("get", "memory", "--rival", "Broken=redis-server --rename-command GET gone")
+    assert result.returncode == 1 and "unknown command" in result.stderr and "not measured: get\n" in result.stderr
+    assert "`get`" not in result.stdout and "`memory`" in result.stdout
