@@ -269,7 +269,7 @@ def test_what_follows_a_login_waits_for_it(node):
 
 
 def test_strangers_have_limits(node):
-    """R20, R22, R31: who does not log in is cut off, whether he reads what he is told or not."""
+    """A client that does not log in is disconnected, whether or not it reads its replies."""
     with Canary(node) as canary:
         assert end_of(node.host, node.port, b"*100\r\n").startswith(b"-ERR Protocol error: unauthenticated")
         for reads in (True, False):
