@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 unit_tests = {
+  'command': { 'link': resp, 'threaded': false },
   'feed': { 'link': command, 'threaded': true },
 }

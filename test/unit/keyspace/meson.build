@@ -10,7 +10,7 @@ unit_tests = {
   'keyspace_change': { 'link': keyspace, 'threaded': false },
   'keyspace_drop': { 'link': keyspace, 'threaded': false },
   'keyspace_forms': { 'link': [keyspace_cluster, sim], 'threaded': false },
-  'keyspace_list': { 'link': keyspace, 'threaded': false },
+  'keyspace_explain': { 'link': keyspace, 'threaded': false },
   'keyspace_model': { 'link': keyspace, 'threaded': false },
   'keyspace_nomem': { 'link': keyspace, 'threaded': false },
   'keyspace_take': { 'link': keyspace, 'threaded': true },

@@ -223,17 +223,10 @@ static void test_list_goes_on_after_its_counters_went(void **state)
     struct fixture f;
     assert_ok(fixture_new(1, &f));
     for (uint32_t i = 0; i < 10; i++) add(&f, name_of(i, false), 1);
-    struct walk walk = { 0 };
-    struct listed listed;
-    uint32_t cells = 5;
-    while (cells > 0)
-        assert_int_equal(keyspace_list(f.keyspace, &walk, bytes_of("", 0), &cells, &listed), LISTING_FOUND);
+    struct walk walk = { .cell = 5 };
     for (uint32_t i = 0; i < 10; i++) remove_counter(&f, name_of(i, false));
     assert_int_equal(tidy_alone(&f), 10);
-    struct walk other = walk;
-    cells = 100;
-    assert_int_equal(keyspace_list(f.keyspace, &walk, bytes_of("", 0), &cells, &listed), LISTING_ENDED);
-    assert_false(keyspace_walk(f.keyspace, &other, 100, NULL, NULL));
+    assert_false(keyspace_walk(f.keyspace, &walk, 100, NULL, NULL));
     fixture_release(&f);
 }
 

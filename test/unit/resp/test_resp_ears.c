@@ -99,20 +99,27 @@ static void count_woken(void *context)
     ++*(uint32_t *)context;
 }
 
+struct wanted_cell {
+    const char *name;
+    cell_ref cell;
+};
+
+static void find_cell(void *context, const struct visit *visit)
+{
+    struct wanted_cell *wanted = context;
+    if (bytes_equal(visit->name, bytes_of_text(wanted->name))) wanted->cell = visit->cell;
+}
+
 static void note(struct talk *t, const char *name, uint32_t events)
 {
     struct keyspace *k = t->f.service.keyspace;
     const uint64_t hash = keyspace_hash(k, bytes_of_text(name));
     struct seen seen;
     struct walk walk = { 0 };
-    struct listed one;
-    uint32_t cells = 1000;
+    struct wanted_cell wanted = { .name = name };
     assert_ok(keyspace_add(k, hash, bytes_of_text(name), 0, &seen));
-    while (keyspace_list(k, &walk, bytes_of_text(name), &cells, &one) == LISTING_FOUND && one.name_len != strlen(name))
-        continue;
-    const struct feed_record record = { .cell = (uint64_t)one.at.shard << 32 | (one.at.cell + 1),
-                                        .hash = (uint32_t)hash,
-                                        .events = events };
+    while (keyspace_walk(k, &walk, 1000, find_cell, &wanted)) continue;
+    const struct feed_record record = { .cell = wanted.cell, .hash = (uint32_t)hash, .events = events };
     feed_note(keyspace_feed(k), &record);
 }
 
