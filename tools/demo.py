@@ -45,13 +45,13 @@ class Node:
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen([self.program, "serve"], env=environment, stdin=subprocess.DEVNULL,
                                             stdout=log, stderr=log)
-        wait_for(f"{self.name} answers", self.answers, 10)
+        wait_for(f"{self.name} to start", self.answers, 10)
         self.state = "running"
 
     def answers(self):
         if self.process.poll() is not None:
             with open(self.log, encoding="utf-8", errors="replace") as log:
-                fail(f"{self.name} ended by itself; its log ends with:\n{''.join(log.readlines()[-5:])}")
+                fail(f"{self.name} exited unexpectedly; its log ends with:\n{''.join(log.readlines()[-5:])}")
         try:
             return self.request("GET", "/ping")[0] == 200
         except OSError:
@@ -134,7 +134,7 @@ class Client(threading.Thread):
                 connection.request("POST", "/increment", body)
                 answer = json.loads(connection.getresponse().read())
                 if answer.get("success") is not True:
-                    raise RuntimeError(f"answered {answer}")
+                    raise RuntimeError(f"unexpected reply: {answer}")
                 yield
         finally:
             connection.close()
@@ -146,14 +146,14 @@ class Client(threading.Thread):
                 connection.sendall(b"*2\r\n$4\r\nINCR\r\n$7\r\ndefault\r\n")
                 reply = replies.readline()
                 if not reply.startswith(b":"):
-                    raise RuntimeError(f"answered {reply!r}")
+                    raise RuntimeError(f"unexpected reply: {reply!r}")
                 yield
 
     def pause(self):
         self.idle.clear()
         self.may_send.clear()
         if not self.idle.wait(15):
-            fail(f"the {self.protocol} client of {self.node.name} got no answer")
+            fail(f"the {self.protocol} client of {self.node.name} got no reply within 15 s")
 
     def resume(self):
         self.may_send.set()
@@ -200,26 +200,26 @@ class Demo:
 
     def table(self):
         self.check_clients()
-        print(f"   {'node':<16}{'process':<10}{'sees':<48}{'counts':>10}")
+        print(f"   {'node':<16}{'process':<10}{'peers':<48}{'total':>10}")
         for node in self.nodes:
             sees, count = "-", "-"
             if node.state == "running":
-                sees = " ".join(name.split(":")[1] for name in node.sees()) or "nobody"
+                sees = " ".join(name.split(":")[1] for name in node.sees()) or "none"
                 count = str(node.count())
             line = f"   {node.name:<16}{node.state:<10}{sees:<48}{count:>10}"
             print(line if node.state == "running" else colour(line, DIM))
-        print(colour(f"   answered increments so far: {self.sent()}", DIM))
+        print(colour(f"   acknowledged increments: {self.sent()}", DIM))
 
     def see_each_other(self, *nodes):
         return all(sorted(node.sees()) == sorted(n.name for n in nodes if n is not node) for node in nodes)
 
     def run(self):
         first, second, third, late = self.nodes
-        self.step("Three nodes start; each is told of those before it.")
+        self.step("Three nodes start, each with the earlier ones as peers.")
         for node in (first, second, third):
             node.start()
-        wait_for("the three see each other", lambda: self.see_each_other(first, second, third), 5)
-        print(f"   To watch them in a browser: http://{first.name}/")
+        wait_for("three nodes to connect", lambda: self.see_each_other(first, second, third), 5)
+        print(f"   Dashboard: http://{first.name}/")
         self.table()
 
         self.step("Clients send increments to all three, over HTTP and over the Redis protocol.")
@@ -228,39 +228,39 @@ class Demo:
         self.more_increments(2)
         self.table()
 
-        self.step("A fourth node joins while they count. Its PEERS is empty: it finds the others by itself.")
+        self.step("A fourth node starts with no peer list, discovers the cluster and joins under load.")
         late.start()
-        wait_for("all four see each other", lambda: self.see_each_other(*self.nodes), 5)
+        wait_for("four nodes to connect", lambda: self.see_each_other(*self.nodes), 5)
         self.send_to(late)
         self.more_increments(1)
         self.table()
 
-        self.step(f"{second.name} is killed (SIGKILL); increments go on at the others.")
+        self.step(f"{second.name} is killed (SIGKILL). The other three keep accepting writes.")
         for client in self.clients_of(second):
             client.pause()
         second.kill()
-        wait_for("it is off every list", lambda: self.see_each_other(first, third, late), 5)
+        wait_for("the peers to detect the crash", lambda: self.see_each_other(first, third, late), 5)
         self.more_increments(1)
         self.table()
 
-        self.step(f"{third.name} is frozen (SIGSTOP) as well; increments go on at the other two.")
+        self.step(f"{third.name} is frozen (SIGSTOP). The remaining two keep accepting writes.")
         for client in self.clients_of(third):
             client.pause()
         third.freeze()
-        wait_for("it is off both lists", lambda: self.see_each_other(first, late), 5)
+        wait_for("the peers to detect the freeze", lambda: self.see_each_other(first, late), 5)
         self.more_increments(1)
         self.table()
 
-        self.step("Both come back, by themselves fetch what they missed, and are counted on again.")
+        self.step("Both nodes return, catch up automatically and accept writes again.")
         second.start()
         third.thaw()
-        wait_for("all four see each other again", lambda: self.see_each_other(*self.nodes), 10)
+        wait_for("four nodes to reconnect", lambda: self.see_each_other(*self.nodes), 10)
         for client in self.clients_of(second, third):
             client.resume()
         self.more_increments(1)
         self.table()
 
-        self.step("The clients stop. Every node must show exactly what was sent.")
+        self.step("The clients stop. Every node must converge on the number of increments sent.")
         for client in self.clients:
             client.pause()
             client.ended.set()
@@ -276,7 +276,7 @@ class Demo:
         if set(totals) == {self.sent()}:
             print(colour(f"\nFour equal totals: {totals[0]}, exactly the number of increments sent.", GREEN))
             return 0
-        print(colour(f"\nWrong: {self.sent()} increments were sent, the nodes count {totals}.", RED))
+        print(colour(f"\nMismatch: {self.sent()} increments were sent, but the nodes report {totals}.", RED))
         return 1
 
 
@@ -284,7 +284,7 @@ def wait_for(what, condition, seconds):
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() >= deadline:
-            fail(f"waited {seconds} s in vain until {what}")
+            fail(f"timed out after {seconds} s waiting for {what}")
         time.sleep(0.02)
 
 
@@ -297,8 +297,8 @@ def check_ports():
                     probe.bind((host, port))
             except OSError as error:
                 if error.errno == 98:  # EADDRINUSE; a machine without IPv6 gives others, which are fine
-                    fail(f"port {port} is taken: the demonstration needs localhost:8000 to localhost:8003 for its"
-                         " nodes; end what listens there and try again")
+                    fail(f"port {port} is in use: the demo needs localhost:8000 to localhost:8003 for its"
+                         " nodes; stop the process on that port and try again")
 
 
 def main():

@@ -9,7 +9,7 @@ import { Failure, ask, refusal, send } from './wire';
 
 type Result = Value & { error?: string };
 
-const OTHERS = 'What others count at this moment, and this node has not heard of, stays.';
+const OTHERS = 'Concurrent increments on other nodes are kept.';
 
 async function attempt<T>(change: () => Promise<T>): Promise<T | undefined> {
   try {
@@ -37,15 +37,15 @@ export function add(counter: Named, delta: string): Promise<Value | undefined> {
 
 function hasAddress(counter: Named): boolean {
   if (fitsInPath(counter)) return true;
-  notice(`A browser cannot send the name "${shown(counter)}" in an address. Use quipu set, or quipu del.`, true);
+  notice(`Browsers cannot send the name "${shown(counter)}" in a URL. Use quipu set or quipu del.`, true);
   return false;
 }
 
 export async function set(counter: Named, from: string, to: string): Promise<Value | undefined> {
   if (!hasAddress(counter)) return undefined;
   const title = `Set ${shown(counter)} to ${grouped(to)}?`;
-  const text = `It shows ${grouped(from)} now. That is replaced on all members, and cannot be brought back. ${OTHERS}`;
-  if (!(await isSure(title, text, 'Set it'))) return undefined;
+  const text = `The current value is ${grouped(from)}. This replaces it on all nodes and cannot be undone. ${OTHERS}`;
+  if (!(await isSure(title, text, 'Set value'))) return undefined;
   const path = `v1/counters/${escaped(counter)}`;
   return attempt(() => ask<Value>(path, { method: 'PUT', json: `{"value":${to}}` }));
 }
@@ -53,8 +53,8 @@ export async function set(counter: Named, from: string, to: string): Promise<Val
 /** True when it is gone. */
 export async function remove(counter: Named, value: string): Promise<boolean> {
   if (!hasAddress(counter)) return false;
-  const text = `Its ${grouped(value)} goes on all members, and cannot be brought back. ${OTHERS}`;
-  if (!(await isSure(`Delete ${shown(counter)}?`, text, 'Delete it'))) return false;
+  const text = `The current value is ${grouped(value)}. This deletes it on all nodes and cannot be undone. ${OTHERS}`;
+  if (!(await isSure(`Delete ${shown(counter)}?`, text, 'Delete counter'))) return false;
   const path = `v1/counters/${escaped(counter)}`;
   return (await attempt(async () => (await send(path, { method: 'DELETE' })).ok)) ?? false;
 }

@@ -57,8 +57,8 @@ export function stopWatching(): void {
 
 function emptyText(): string {
   if (batch.length > 0) return '';
-  if (prefix) return `No counter begins with "${shown({ name: prefix })}".`;
-  return `No counters yet. Make one here, or in a terminal: quipu incr visits --node ${at('node').textContent}`;
+  if (prefix) return `No counters match the prefix "${shown({ name: prefix })}".`;
+  return `No counters yet. Create one here, or run: quipu incr visits --node ${at('node').textContent}`;
 }
 
 function range(): string {
@@ -101,7 +101,7 @@ async function read(from: string): Promise<{ found: Value[]; cursor: string } | 
     if (mine !== turn) return undefined;
     found.push(...answer.counters);
     cursor = answer.cursor ?? '';
-    if (found.length === 0 && cursor) tell(at('empty'), 'Looking …');
+    if (found.length === 0 && cursor) tell(at('empty'), 'Searching …');
   } while (cursor && found.length < BATCH);
   found.sort((a, b) => order.compare(shown(a), shown(b)));
   return { found, cursor };

@@ -20,12 +20,12 @@ let shownAt = ''; // when it was last
 /** What a node that answers has to complain of. */
 function complaint(cluster: Cluster, metrics: Metrics): string {
   if (metrics.writesRefused) {
-    return `${node} refuses to count: its disk is full, or it is shutting down. Reading goes on, and so do the others.`;
+    return `${node} is refusing writes: its disk is full or it is shutting down. Send writes to another node.`;
   }
   if (cluster.clock === 'off') {
     const off = duration(Math.abs(cluster.clock_ahead_ms));
     const side = cluster.clock_ahead_ms > 0 ? 'ahead of' : 'behind';
-    return `The clock of ${node} is ${off} ${side} those of the others. Until it is right, no deadlines are set here.`;
+    return `The clock of ${node} is ${off} ${side} its peers, so it refuses to set TTLs. Check NTP.`;
   }
   return '';
 }
@@ -35,7 +35,7 @@ function show(cluster: Cluster, metrics: Metrics): void {
   document.body.classList.remove('stale');
   for (const id of ['members', 'counters', 'same']) at(id).hidden = false;
   setText(at('node'), node);
-  setText(at('cluster'), cluster.cluster === 'quipu' ? '' : `in the cluster ${cluster.cluster}`);
+  setText(at('cluster'), cluster.cluster === 'quipu' ? '' : `cluster ${cluster.cluster}`);
   const { mood, text } = verdictOn(cluster);
   at('verdict').className = mood;
   setText(at('verdict'), text);
@@ -50,9 +50,9 @@ function show(cluster: Cluster, metrics: Metrics): void {
 }
 
 function showFailure(failure: Failure): void {
-  const since = shownAt ? `; what stands below is from ${shownAt}` : '';
-  const reason = failure.status === 0 ? 'does not answer' : `answers with an error: ${failure.message}`;
-  tell(at('trouble'), `${node} ${reason}. This page keeps asking${since}.`);
+  const since = shownAt ? `; the data below is from ${shownAt}` : '';
+  const reason = failure.status === 0 ? 'is not responding' : `returned an error: ${failure.message}`;
+  tell(at('trouble'), `${node} ${reason}. Retrying${since}.`);
   document.title = `(!) ${node} · Quipu`;
   document.body.classList.toggle('stale', since !== '');
   if (isFresh) stopWatching();
@@ -70,8 +70,8 @@ async function askForLogin(): Promise<void> {
     } catch (failure) {
       logOut();
       if (!(failure instanceof Failure)) throw failure;
-      if (failure.status === 401) return 'No user has this name and this password.';
-      return failure.status === 0 ? 'The node does not answer. Try again.' : `${failure.message}. Try again.`;
+      if (failure.status === 401) return 'Wrong user name or password.';
+      return failure.status === 0 ? 'The node is not responding. Try again.' : `${failure.message}. Try again.`;
     }
     setText(at('leave'), `Log out ${user}`);
     at('leave').hidden = false;
@@ -115,10 +115,10 @@ at('leave').addEventListener('click', () => {
 at('new').addEventListener('click', () => {
   void fillIn('create', async (entries) => {
     const delta = typedInteger(String(entries.get('delta')));
-    if (delta === undefined) return 'It has to begin with a whole number of at most 64 bits.';
+    if (delta === undefined) return 'The initial value must be a signed 64-bit integer.';
     try {
       const value = await increment({ name: String(entries.get('name')) }, delta);
-      notice(`${shown(value)} is ${grouped(value.value_string)} now.`);
+      notice(`${shown(value)} is now ${grouped(value.value_string)}.`);
     } catch (failure) {
       return refusal(failure);
     }
@@ -131,14 +131,14 @@ at('create-no').addEventListener('click', () => at<HTMLDialogElement>('create').
 
 at('verify').addEventListener('click', async () => {
   const output = at('digest');
-  setText(output, 'Looking at every counter …');
+  setText(output, 'Computing …');
   try {
     const { digest, counters } = await ask<{ digest: string; counters: number }>('v1/verify');
     const time = new Date().toLocaleTimeString('en-GB');
     setText(output, `${digest.replace(/.{4}(?=.)/g, '$& ')} over ${grouped(counters)} counters, at ${time}`);
   } catch (failure) {
     const isLimited = failure instanceof Failure && failure.status === 403;
-    setText(output, isLimited ? 'This needs a user who may read all counters.' : refusal(failure));
+    setText(output, isLimited ? 'The digest requires read access to all counters.' : refusal(failure));
   }
 });
 

@@ -10,9 +10,9 @@ const LAG_MS_MAX = 5000; // under load somebody is always some milliseconds behi
 const STATES: Record<Member['state'], string> = {
   joining: 'joining',
   alive: 'alive',
-  indirect: 'heard through others',
+  indirect: 'indirect',
   down: 'down',
-  left: 'has left',
+  left: 'left',
 };
 
 const rows = new Map<string, HTMLTableRowElement>();
@@ -26,7 +26,7 @@ function linkTo(node: string): Node {
 function newRow(node: string, isSelf: boolean): HTMLTableRowElement {
   const row = make('tr', { role: 'row' }, make('th', { role: 'rowheader', scope: 'row' }));
   row.cells[0]?.append(isSelf ? node : linkTo(node));
-  for (const label of ['', 'round trip', 'heard', 'lacks']) {
+  for (const label of ['', 'round trip', 'seen', 'lag']) {
     row.append(make('td', { role: 'cell', 'data-label': label, ...(label ? { class: 'number' } : {}) }));
   }
   return row;
@@ -40,7 +40,7 @@ function roundTrip(ms: number): string {
 function cellsOf(member: Member, isSelf: boolean): string[] {
   if (isSelf) return ['this node', '', '', ''];
   const heard = member.last_heard_ms < HEARD_NOW_MS ? 'now' : `${duration(member.last_heard_ms)} ago`;
-  const lag = member.lag_entries === 0 ? 'nothing' : `${counted(member.lag_entries, 'change')}`;
+  const lag = member.lag_entries === 0 ? 'none' : `${counted(member.lag_entries, 'change')}`;
   const hasLeft = member.state === 'left';
   return [STATES[member.state], member.state === 'alive' ? roundTrip(member.rtt_ms) : '', heard, hasLeft ? '' : lag];
 }
@@ -74,18 +74,18 @@ export function verdictOn(cluster: Cluster): { mood: 'good' | 'uneasy' | 'bad'; 
   const late = others.filter((member) => member.lag_ms > LAG_MS_MAX);
   const is = (members: Member[]): string => (members.length === 1 ? 'is' : 'are');
   if (down.length > 0) {
-    const rest = down.length === others.length ? 'This node goes' : 'The others go';
-    const back = down.length === 1 ? 'it is back, it catches' : 'they are back, they catch';
-    return { mood: 'bad', text: `${listed(down)} ${is(down)} down. ${rest} on counting; once ${back} up.` };
+    const rest = down.length === others.length ? 'This node keeps' : 'The other nodes keep';
+    const back = down.length === 1 ? 'It catches' : 'They catch';
+    return { mood: 'bad', text: `${listed(down)} ${is(down)} down. ${back} up on reconnecting. ${rest} serving.` };
   }
   if (indirect.length > 0) {
-    const text = `${listed(indirect)} ${is(indirect)} heard through others only: no connection from here holds.`;
+    const text = `${listed(indirect)} ${is(indirect)} reachable only through other members. Check the network.`;
     return { mood: 'uneasy', text };
   }
   if (joining.length > 0) return { mood: 'uneasy', text: `${listed(joining)} ${is(joining)} joining.` };
   if (late.length > 0) {
-    return { mood: 'uneasy', text: `${listed(late)} ${is(late)} still fetching what was counted here.` };
+    return { mood: 'uneasy', text: `${listed(late)} ${is(late)} catching up with this node's writes.` };
   }
-  if (others.length === 0) return { mood: 'good', text: 'This node is alone, and counts.' };
-  return { mood: 'good', text: `All ${all.length} members are up, and have what was counted here.` };
+  if (others.length === 0) return { mood: 'good', text: 'This node is running with no peers.' };
+  return { mood: 'good', text: `All ${all.length} members are up and replicating.` };
 }

@@ -25,7 +25,7 @@ const size = (value: bigint): bigint => (value < 0n ? -value : value);
 
 function linesOf(explanation: Explanation): Line[] {
   const lines = explanation.parts
-    .map((part) => ({ label: part.node ?? `a former node, ${part.replica.slice(0, 8)}`, counts: BigInt(part.counts) }))
+    .map((part) => ({ label: part.node ?? `former replica ${part.replica.slice(0, 8)}`, counts: BigInt(part.counts) }))
     .filter((line) => line.counts !== 0n)
     .sort((a, b) => a.label.localeCompare(b.label, 'en', { numeric: true }));
   if (explanation.assigned === null) return lines;
@@ -46,11 +46,11 @@ function draw(lines: Line[]): HTMLElement {
 
 /** What is to be shown of this counter, also when it cannot be found out. */
 export async function partsOf(counter: Named): Promise<HTMLElement> {
-  if (!fitsInPath(counter)) return make('p', { class: 'hint' }, 'A browser cannot ask for the parts of this name.');
+  if (!fitsInPath(counter)) return make('p', { class: 'hint' }, 'Use QUIPU.EXPLAIN: this name is not URL-safe.');
   try {
     const explanation = await ask<Explanation>(`v1/counters/${escaped(counter)}/explain`);
     const lines = linesOf(explanation);
-    const zero = `${counted(explanation.parts.length, 'node')} counted here, and nothing is left of it.`;
+    const zero = `${counted(explanation.parts.length, 'node')} wrote to this counter; every contribution is now 0.`;
     return lines.length > 0 ? draw(lines) : make('p', { class: 'hint' }, zero);
   } catch (failure) {
     return make('p', { class: 'hint' }, refusal(failure));

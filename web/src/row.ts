@@ -9,7 +9,7 @@ import { partsOf } from './parts';
 import type { Value } from './stream';
 
 const PARTS_MS = 500; // between two questions for the parts of a value that keeps changing
-const NO_INTEGER = 'Write a whole number of at most 64 bits, such as 5 or -5.';
+const NO_INTEGER = 'Enter a signed 64-bit integer, such as 5 or -5.';
 
 /** One field and one button; act gets the digits. */
 function smallForm(label: string, value: string, button: string, act: (digits: string) => void): HTMLFormElement {
@@ -57,11 +57,11 @@ export class Row {
   show(value: Value): void {
     const isGone = value.exists === false;
     const isNews = this.value.textContent !== '';
-    const hasChanged = setText(this.value, isGone ? 'gone' : grouped(value.value_string));
+    const hasChanged = setText(this.value, isGone ? 'removed' : grouped(value.value_string));
     this.digits = value.value_string;
     this.element.classList.toggle('gone', isGone);
     const end = value.expires_at_ms === undefined ? '' : new Date(Number(value.expires_at_ms)).toLocaleString('en-GB');
-    setText(this.deadline, end && `Ends on ${end}.`);
+    setText(this.deadline, end && `Expires on ${end}.`);
     if (!hasChanged || !isNews) return;
     this.value.getAnimations().forEach((animation) => animation.cancel());
     this.value.animate([{ color: 'var(--accent)' }, {}], { duration: 900, easing: 'ease-in' });

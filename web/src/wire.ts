@@ -59,12 +59,12 @@ async function failureOf(answer: Response): Promise<Failure> {
     const problem = parse<{ type: string; detail: string; indeterminate: boolean }>(text);
     return new Failure(answer.status, problem.type.split(':').pop() ?? '', problem.detail, problem.indeterminate);
   } catch {
-    return new Failure(answer.status, '', `The answer was ${answer.status} ${answer.statusText}`, answer.status >= 500);
+    return new Failure(answer.status, '', `HTTP ${answer.status} ${answer.statusText}`, answer.status >= 500);
   }
 }
 
 function noAnswer(): Failure {
-  return new Failure(0, '', 'no answer came', true);
+  return new Failure(0, '', 'no response', true);
 }
 
 export interface Request {
@@ -109,18 +109,18 @@ export async function ask<T>(path: string, request: Request = {}): Promise<T> {
 export function refusal(failure: unknown): string {
   if (!(failure instanceof Failure)) throw failure;
   if (failure.status === 0) {
-    return 'No answer came, so this may have been done or not. Look at the value before you try again.';
+    return 'The node did not respond, so the change may have been applied. Check the value before retrying.';
   }
   const reasons: Record<string, string> = {
-    unauthenticated: 'you are not logged in any more.',
-    forbidden: 'your user may not do this. Log in as one who may.',
-    'out-of-range': 'the value would leave 64 bits.',
-    'disk-full': 'the disk of this node is full. Reading goes on, and so do the other members.',
-    'out-of-memory': 'this node has no memory left for new counters. Those that exist go on.',
-    'shutting-down': 'this node is shutting down. Use another member.',
-    fenced: 'the data directory of this node is an old state or a copy, and being sorted out. Try again in a moment.',
-    'not-found': 'there is no such counter any more.',
+    unauthenticated: 'your login is no longer valid. Log in again.',
+    forbidden: 'permission denied. Log in as a user with access.',
+    'out-of-range': 'the value would overflow a signed 64-bit integer.',
+    'disk-full': 'the disk of this node is full. Free some space or use another node.',
+    'out-of-memory': 'this node has no memory for new counters. Delete some or raise --max-memory.',
+    'shutting-down': 'this node is shutting down. Use another node.',
+    fenced: 'this node is recovering from a cloned or rolled-back data directory. Try again in a moment.',
+    'not-found': 'the counter no longer exists.',
   };
   const reason = reasons[failure.kind] ?? `${failure.message}.`;
-  return failure.mayHaveHappened ? `This may have been done or not: ${reason}` : `Nothing was changed: ${reason}`;
+  return failure.mayHaveHappened ? `The change may have been applied: ${reason}` : `Nothing was changed: ${reason}`;
 }
