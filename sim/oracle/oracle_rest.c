@@ -20,8 +20,8 @@ static bool takes_part(const struct machine *m)
 static bool is_idle(struct sim *s, uint32_t node)
 {
     const struct machine *m = sim_machine(s, node);
-    return m->waiting_count == 0 && !keyspace_is_dirty(node_keyspace(m->node)) && m->jobs_count == 0 &&
-           !m->write_scheduled && !m->sync_scheduled && m->written == m->appended;
+    return m->waiting_count == 0 && !keyspace_is_dirty(node_keyspace(m->node)) && !m->write_scheduled &&
+           m->synced == m->flush.state.submitted;
 }
 
 /* Everything that either node has met, one by one; what differs first is the problem. */

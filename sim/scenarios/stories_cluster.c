@@ -433,10 +433,11 @@ void story_all_peers_refuse(uint64_t seed, struct tally *tally)
     for (uint32_t i = 1; i < 5; i++) sim_kill(s, i);
     sim_run_ms(s, 120000);
     const struct machine *m = sim_machine(s, 0);
-    uint64_t appended = m->appended, dials = stats_get(&m->stats, STAT_peer_connects), steps = tally->events;
+    uint64_t appended = m->flush.state.submitted, dials = stats_get(&m->stats, STAT_peer_connects),
+             steps = tally->events;
     sim_run_ms(s, 3600000);
     story_expect(s, tally->events - steps < 10 * 3600, "it takes a few steps a second, of some microseconds each");
-    story_expect(s, m->appended == appended, "nothing is written to the journal");
+    story_expect(s, m->flush.state.submitted == appended, "nothing is written to the journal");
     dials = stats_get(&m->stats, STAT_peer_connects) - dials;
     story_expect(s, dials <= 4 * 3600 / 20 && dials >= 4 * 3600 / 40, "each peer is tried every half a minute");
     story_end(s);

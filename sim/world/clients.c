@@ -326,7 +326,7 @@ static void answer_write(struct sim *s, uint32_t node, const struct operation *o
 void oracle_answer(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    uint64_t done = s->options.async ? m->written : m->synced;
+    uint64_t done = flush_acknowledged(&m->flush.state);
     uint32_t kept = 0;
     deeds_answer(s, node);
     for (uint32_t i = 0; i < m->waiting_count; i++) {

@@ -7,10 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define FULL_RETRY_MS 500u
 #define HELD_AGAIN_MS 5u
 #define STALL_MS_MAX 5000u
-#define JOURNAL_TOLD_BYTES 1024u
 
 static void schedule_for(struct sim *s, uint32_t node, enum happening_kind kind, uint32_t delay_ms)
 {
@@ -125,10 +123,16 @@ enum err machine_start(struct sim *s, uint32_t node)
     oracle_found(s, node, report.holes);
     m->up = true;
     m->paused = m->has_left = false;
-    m->appended = m->written = m->synced = 0;
-    m->write_scheduled = m->sync_scheduled = m->retry_scheduled = m->is_syncing = false;
-    m->journal_told = 0;
-    m->full_told = false;
+    const struct flush_options flush = { .journal = m->journal,
+                                         .storage = options.storage,
+                                         .keyspace = node_keyspace(m->node),
+                                         .replicas = node_replicas(m->node),
+                                         .stats = &m->stats,
+                                         .durability_sync = !s->options.async };
+    flush_init(&m->flush, &flush);
+    m->written = m->synced = 0;
+    m->write_scheduled = false;
+    m->flush_due_ms = UINT64_MAX;
     m->wake_ms = UINT64_MAX;
     return ERR_OK;
 }
@@ -139,14 +143,12 @@ void machine_end(struct sim *s, uint32_t node)
     if (!m->up) return;
     m->up = m->paused = false;
     m->life++;
-    snapshot_free(m->snapshot);
-    m->snapshot = NULL;
+    flush_release(&m->flush);
     journal_close(m->journal);
     m->journal = NULL;
     node_free(m->node);
     m->node = NULL;
-    for (uint32_t i = 0; i < m->jobs_count; i++) action_release(&m->jobs[i]);
-    m->jobs_count = m->held_count = 0;
+    m->held_count = 0;
     m->blow = BLOW_NONE;
 }
 
@@ -159,237 +161,111 @@ static void disk_failed(struct sim *s, uint32_t node)
         sim_kill(s, node);
 }
 
-/* The journal thread does its jobs in order. */
-void machine_job(struct sim *s, uint32_t node, struct action *action)
+/* The rest stands in for the threads of server/disk/writer.c: it only decides how long each task of flush.h takes. */
+
+static void schedule_write(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    if (action->kind == ACTION_APPEND) oracle_append(s, node, action);
-    m->jobs = sim_grow(m->jobs, &m->jobs_cap, m->jobs_count, sizeof *m->jobs);
-    m->jobs[m->jobs_count++] = *action;
-    action->as.append.records = NULL;
-    action->as.append.count = 0;
     if (m->write_scheduled) return;
     m->write_scheduled = true;
     schedule_for(s, node, HAPPEN_WRITE, sim_random(s, s->options.write_ms_max));
 }
 
-/* A few bytes more are no news. */
-static void tell_journal(struct sim *s, uint32_t node, bool full)
+void machine_job(struct sim *s, uint32_t node, struct action *action)
+{
+    if (action->kind == ACTION_APPEND) oracle_append(s, node, action);
+    flush_submit(&sim_machine(s, node)->flush, action);
+    schedule_write(s, node);
+}
+
+/* Tells the oracle and the node. False: the process has ended. */
+static bool report_progress(struct sim *s, uint32_t node, enum err err)
 {
     struct machine *m = sim_machine(s, node);
-    struct event event = { .kind = EVENT_JOURNAL };
-    event.as.journal.full = full || journal_is_full(m->journal);
-    event.as.journal.bytes = journal_bytes(m->journal);
-    bool grew = event.as.journal.bytes - m->journal_told >= JOURNAL_TOLD_BYTES; /* or it has shrunk */
-    if (!grew && event.as.journal.full == m->full_told) return;
-    m->journal_told = event.as.journal.bytes;
-    m->full_told = event.as.journal.full;
-    event.as.journal.snapshot_bytes = journal_snapshot_bytes(m->journal);
-    sim_event(s, node, &event);
-}
-
-static void done_event(struct sim *s, uint32_t node, enum event_kind kind, uint64_t append)
-{
-    struct event event = { .kind = kind };
-    event.as.done.append = append;
-    sim_event(s, node, &event);
-}
-
-static void append_records(struct machine *m, const struct action *a)
-{
-    for (uint32_t k = 0; k < a->as.append.count; k++) {
-        const struct record *r = &a->as.append.records[k];
-        struct bytes bytes = bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip);
-        REQUIRE(journal_append(m->journal, r->kind, bytes) == ERR_OK);
+    const uint32_t life = m->life;
+    struct event events[FLUSH_EVENTS_MAX];
+    const uint32_t count = flush_events(&m->flush, events);
+    if (err != ERR_OK) disk_failed(s, node);
+    for (struct event *e = events; e < events + count && m->life == life; e++) {
+        if (e->kind == EVENT_WRITTEN) oracle_in_file(s, node, m->written = e->as.done.append);
+        if (e->kind == EVENT_SYNCED) oracle_on_disk(s, node, m->synced = e->as.done.append);
+        sim_event(s, node, e);
+        if (e->kind == EVENT_SYNCED && m->life == life) oracle_kept(s, node);
     }
-    m->appended = a->as.append.number;
+    return m->life == life;
 }
 
-static enum err snapshot_start(struct machine *m, const struct action *a)
-{
-    struct snapshot_options options = { .journal = m->journal,
-                                        .keyspace = node_keyspace(m->node),
-                                        .replicas = node_replicas(m->node),
-                                        .segment = a->as.append.segment,
-                                        .entries_kind = RECORD_ENTRIES };
-    enum err err = snapshot_begin(&options, &m->snapshot);
-    for (uint32_t i = 0; err == ERR_OK && i < a->as.append.count; i++) {
-        const struct record *r = &a->as.append.records[i];
-        err = snapshot_append(m->snapshot, r->kind, bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip));
-    }
-    return err;
-}
-
-/* What the jobs brought beside appends, to be told to the node after the write. */
-struct outcome {
-    struct event event; /* ROTATED, or SNAPSHOT when that failed at its beginning */
-    bool has_event;
-    enum err err; /* of the disk: the process ends */
-};
-
-static void do_job(struct sim *s, uint32_t node, struct action *a, struct outcome *o)
+/* Writes during a sync may or may not reach the disk with it: the file is synced at the end, or at once. */
+static enum err schedule_sync(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    uint64_t segment;
-    enum err err = ERR_OK;
-    if (a->kind == ACTION_APPEND) {
-        append_records(m, a);
-    } else if (a->kind == ACTION_ROTATE) {
-        err = journal_rotate(m->journal, &segment);
-        o->has_event = true;
-        o->event.kind = err == ERR_OK ? EVENT_ROTATED : EVENT_SNAPSHOT;
-        if (err == ERR_OK)
-            o->event.as.rotated.segment = segment;
-        else
-            o->event.as.snapshot.result = err;
-        if (err != ERR_OK && err != ERR_FULL) o->err = err;
-    } else {
-        err = snapshot_start(m, a);
-        if (err == ERR_OK) {
-            schedule_for(s, node, HAPPEN_SNAPSHOT, 1);
-            return;
-        }
-        snapshot_free(m->snapshot);
-        m->snapshot = NULL;
-        o->has_event = true;
-        o->event.kind = EVENT_SNAPSHOT;
-        o->event.as.snapshot.result = err;
-    }
-}
-
-static void do_jobs(struct sim *s, uint32_t node, struct outcome *o)
-{
-    struct machine *m = sim_machine(s, node);
-    for (uint32_t i = 0; i < m->jobs_count; i++) {
-        if (o->err == ERR_OK) do_job(s, node, &m->jobs[i], o);
-        action_release(&m->jobs[i]);
-    }
-    m->jobs_count = 0;
-}
-
-static void retry_later(struct sim *s, uint32_t node)
-{
-    struct machine *m = sim_machine(s, node);
-    if (m->retry_scheduled) return;
-    m->retry_scheduled = true;
-    schedule_for(s, node, HAPPEN_RETRY, FULL_RETRY_MS);
-}
-
-static enum err sync_file(const struct machine *m)
-{
-    return m->is_syncing ? disk_storage(m->disk).ops->sync(m->sync.file) : ERR_OK;
-}
-
-/* As the server: under `async` a sync goes on beside later writes, and is only of what was written before. What is
- * written meanwhile reaches the disk with it, or does not: it is synced at the end, or at once. */
-static void sync_begin(struct sim *s, uint32_t node)
-{
-    struct machine *m = sim_machine(s, node);
-    m->sync_append = m->written;
-    m->is_syncing = s->options.async && journal_sync_begin(m->journal, &m->sync); /* or a rotation has synced it all */
-    m->is_sync_early = m->is_syncing && sim_random(s, 1) == 0;
-    if (m->is_sync_early && sync_file(m) != ERR_OK) {
-        disk_failed(s, node);
-        return;
-    }
-    m->sync_scheduled = true;
     schedule_for(s, node, HAPPEN_SYNC, sim_random(s, m->stalls ? STALL_MS_MAX : s->options.sync_ms_max));
     s->tally->faults[FAULT_SYNC_STALLS] += m->stalls;
     m->stalls = false;
+    m->is_sync_early = s->options.async && sim_random(s, 1) == 0;
+    return m->is_sync_early ? flush_sync(&m->flush) : ERR_OK;
 }
 
-static void write_done(struct sim *s, uint32_t node)
+/* False: the process has ended. */
+static bool run_task(struct sim *s, uint32_t node, enum flush_role role)
 {
     struct machine *m = sim_machine(s, node);
-    uint32_t life = m->life;
-    m->written = m->appended;
-    oracle_in_file(s, node, m->written);
-    done_event(s, node, EVENT_WRITTEN, m->written);
-    if (m->life == life) tell_journal(s, node, false);
-    if (m->life == life && !m->sync_scheduled) sync_begin(s, node);
+    enum flush_task task;
+    enum err err = flush_step(&m->flush, role, s->now_ms * 1000, &task);
+    if (task == FLUSH_SYNC) err = schedule_sync(s, node);
+    if (task == FLUSH_SNAPSHOT && m->flush.snapshot) schedule_for(s, node, HAPPEN_SNAPSHOT, 1);
+    return report_progress(s, node, err);
+}
+
+/* Asks the policy for each thread's next task. Syncs and snapshots start at once, writes after a delay. */
+static void wake_threads(struct sim *s, uint32_t node)
+{
+    struct machine *m = sim_machine(s, node);
+    if (m->flush_due_ms <= s->now_ms) m->flush_due_ms = UINT64_MAX;
+    for (enum flush_role role = 0; role < FLUSH_WORKER; role++) {
+        const struct flush_plan plan = flush_policy(&m->flush.state, role, s->now_ms * 1000);
+        if (plan.task == FLUSH_NOTHING) continue;
+        const uint64_t due_ms = (plan.due_us + 999) / 1000;
+        if (due_ms >= m->flush_due_ms) continue;
+        if (due_ms > s->now_ms) {
+            m->flush_due_ms = due_ms;
+            schedule_for(s, node, HAPPEN_RETRY, (uint32_t)(due_ms - s->now_ms));
+        } else if (plan.task != FLUSH_SYNC && plan.task != FLUSH_SNAPSHOT) {
+            schedule_write(s, node);
+        } else if (!run_task(s, node, role)) {
+            return;
+        }
+    }
 }
 
 static void happen_write(struct sim *s, uint32_t node)
 {
-    struct machine *m = sim_machine(s, node);
-    uint32_t life = m->life;
-    struct outcome outcome = { 0 };
-    m->write_scheduled = false;
-    do_jobs(s, node, &outcome);
-    enum err err = outcome.err;
-    if (err == ERR_OK) err = journal_write(m->journal);
-    if (err == ERR_FULL || (err == ERR_OK && journal_is_full(m->journal))) retry_later(s, node);
-    if (err != ERR_OK && err != ERR_FULL) {
-        disk_failed(s, node);
-        return;
-    }
-    if (err == ERR_FULL)
-        tell_journal(s, node, true);
-    else if (m->written < m->appended)
-        write_done(s, node);
-    else
-        tell_journal(s, node, false);
-    if (outcome.has_event && m->life == life) sim_event(s, node, &outcome.event);
-}
-
-/* As the server: room is sought again, then what waits is written. */
-static void happen_retry(struct sim *s, uint32_t node)
-{
-    struct machine *m = sim_machine(s, node);
-    m->retry_scheduled = false;
-    enum err err = journal_is_full(m->journal) ? journal_reserve(m->journal) : ERR_OK;
-    if (err == ERR_OK || err == ERR_FULL)
-        happen_write(s, node);
-    else
-        disk_failed(s, node);
+    sim_machine(s, node)->write_scheduled = false;
+    const bool is_worker = s->options.async && sim_random(s, 1) == 0;
+    if (run_task(s, node, is_worker ? FLUSH_WORKER : FLUSH_WRITER)) wake_threads(s, node);
 }
 
 static void happen_sync(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    const uint32_t life = m->life;
-    const enum err err = !s->options.async ? journal_sync(m->journal) : m->is_sync_early ? ERR_OK : sync_file(m);
-    m->sync_scheduled = false;
-    if (err != ERR_OK) {
-        disk_failed(s, node);
-        return;
-    }
-    if (m->is_syncing) journal_sync_end(m->journal, &m->sync);
-    m->is_syncing = false;
-    m->synced = m->sync_append;
-    oracle_on_disk(s, node, m->synced);
-    done_event(s, node, EVENT_SYNCED, m->synced);
-    if (m->life != life) return;
-    oracle_kept(s, node);
-    if (m->synced < m->written && !m->sync_scheduled) sync_begin(s, node);
-}
-
-static void snapshot_ended(struct sim *s, uint32_t node, enum err err)
-{
-    struct machine *m = sim_machine(s, node);
-    snapshot_free(m->snapshot);
-    m->snapshot = NULL;
-    struct event event = { .kind = EVENT_SNAPSHOT };
-    event.as.snapshot.result = err;
-    sim_event(s, node, &event);
+    const enum err err = m->is_sync_early ? ERR_OK : flush_sync(&m->flush);
+    if (err == ERR_OK) flush_sync_end(&m->flush);
+    if (report_progress(s, node, err)) wake_threads(s, node);
 }
 
 static void happen_snapshot(struct sim *s, uint32_t node)
 {
-    struct machine *m = sim_machine(s, node);
+    struct flusher *f = &sim_machine(s, node)->flush;
     bool done = false;
-    enum err err = snapshot_step(m->snapshot, 16, &done);
-    if (err == ERR_OK && !done) {
+    enum err result = snapshot_step(f->snapshot, 16, &done);
+    if (result == ERR_OK && !done) {
         schedule_for(s, node, HAPPEN_SNAPSHOT, 1);
         return;
     }
-    if (err == ERR_OK && journal_sync(m->journal) != ERR_OK) {
-        disk_failed(s, node);
-        return;
-    }
-    if (err == ERR_OK) err = snapshot_finish(m->snapshot);
-    while (err == ERR_OK && snapshot_remove_next(m->snapshot)) continue;
-    snapshot_ended(s, node, err);
+    const enum err err = result == ERR_OK ? flush_snapshot_finish(f, &result) : ERR_OK;
+    while (err == ERR_OK && result == ERR_OK && snapshot_remove_next(f->snapshot)) continue;
+    if (err == ERR_OK) flush_snapshot_end(f, result);
+    if (report_progress(s, node, err)) wake_threads(s, node);
 }
 
 void machine_happen(struct sim *s, const struct happening *h)
@@ -406,7 +282,7 @@ void machine_happen(struct sim *s, const struct happening *h)
         happen_sync(s, h->node);
         return;
     case HAPPEN_RETRY:
-        happen_retry(s, h->node);
+        wake_threads(s, h->node);
         return;
     case HAPPEN_SNAPSHOT:
         happen_snapshot(s, h->node);

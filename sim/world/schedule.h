@@ -12,7 +12,7 @@ enum happening_kind {
     HAPPEN_WAKE,  /* node */
     HAPPEN_WRITE, /* node's journal */
     HAPPEN_SYNC,
-    HAPPEN_RETRY, /* the disk was full */
+    HAPPEN_RETRY, /* a task that flush_policy put off is due */
     HAPPEN_SNAPSHOT,
     HAPPEN_CONNECT, /* wire */
     HAPPEN_REFUSE,

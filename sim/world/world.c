@@ -405,7 +405,6 @@ static void machine_free(struct sim *s, uint32_t node)
     ledger_release(&m->ledger);
     pledges_release(&m->pledges);
     deeds_page_release(&m->deeds);
-    free(m->jobs);
     free(m->held);
     free(m->waiting);
     free(m->dialled);

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "journal/journal.h"
+#include "node/flush.h"
 #include "node/node.h"
 #include "sim/oracle/deeds.h"
 #include "sim/oracle/oracle.h"
@@ -52,17 +53,12 @@ struct machine {
     struct node *node;
     struct journal *journal;
     struct stats stats;
-    struct snapshot *snapshot;
-    struct action *jobs; /* of the journal thread, taken over, in order */
-    uint32_t jobs_count, jobs_cap;
-    uint64_t appended, written, synced;
-    bool write_scheduled, sync_scheduled, retry_scheduled;
-    struct journal_sync sync; /* beside later writes: machine.c, sync_begin */
-    uint64_t sync_append;
-    bool is_syncing, is_sync_early, stalls; /* stalls: the next one */
-    bool full_told;                         /* to the node, of its journal */
-    uint64_t journal_told;
-    uint64_t wake_ms; /* simulated time */
+    struct flusher flush;
+    uint64_t written, synced; /* as reported to the node */
+    uint64_t flush_due_ms;    /* of the next HAPPEN_RETRY */
+    bool write_scheduled;
+    bool is_sync_early, stalls; /* stalls: the next sync */
+    uint64_t wake_ms;           /* simulated time */
     struct clock clock;
     struct happening *held; /* while it is paused */
     uint32_t held_count, held_cap;

@@ -3,6 +3,7 @@ node_sources = files(
   'actions.c',
   'commit.c',
   'deadlines.c',
+  'flush.c',
   'identity.c',
   'node.c',
   'rotation.c',

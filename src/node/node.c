@@ -374,11 +374,6 @@ bool node_awaits_snapshot(const struct node *n)
     return n->splits_due || n->salvage.is_unrepaired;
 }
 
-bool node_awaits_syncs(const struct node *n)
-{
-    return n->links_count > 0 || n->acks.count > 0 || n->stopping;
-}
-
 uint64_t node_view_version(const struct node *n)
 {
     return n->view_version + n->members.version;

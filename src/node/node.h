@@ -65,8 +65,6 @@ uint64_t node_wake_at_ms(const struct node *n);
 bool node_takes_bytes(const struct node *n);
 /* More than room on the disk depends on the end of a snapshot: a split cannot be made before, or damage is mended. */
 bool node_awaits_snapshot(const struct node *n);
-/* Somebody is to hear of EVENT_SYNCED soon: there is a link, a client that waits, or the node stops. */
-bool node_awaits_syncs(const struct node *n);
 
 /* Rises whenever the peer list, a member's state, readiness or stopping changed. */
 uint64_t node_view_version(const struct node *n);

@@ -5,6 +5,7 @@ os_sources = files(
   'entropy.c',
   'histogram.c',
   'log.c',
+  'loop.c',
   'tar.c',
   'text.c',
 )

@@ -32,7 +32,7 @@ static enum err open_archive(struct backup *b)
     if (atomic_fetch_add(&s->backups, 1) >= BACKUPS_MAX) return ERR_LOCKED;
     b->part = mem_alloc(BACKUP_PART_BYTES);
     if (!b->part) return ERR_NOMEM;
-    enum err err = archive_open(s->keeper, s->files, clock_wall_us() / 1000000, &b->archive);
+    enum err err = archive_open(s->writer, s->files, clock_wall_us() / 1000000, &b->archive);
     if (err == ERR_OK) b->news.bytes = archive_bytes(b->archive);
     return err;
 }

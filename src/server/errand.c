@@ -2,16 +2,17 @@
 #include "server/errand.h"
 
 #include "base/alloc.h"
+#include "os/loop.h"
 
 #include <stdatomic.h>
 
 struct errand {
-    struct ack_waiter waiter; /* known to the replica thread until it has answered */
-    uv_async_t back;          /* sent once, by the replica thread, ... */
+    struct ack_waiter waiter; /* known to the node thread until it has answered */
+    uv_async_t back;          /* sent once, by the node thread, ... */
     atomic_uint result;       /* ... after it has set these; of an ack the peers */
     atomic_bool is_local;
     /* The loop's thread only. */
-    struct replica *replica;
+    struct node_thread *node_thread;
     order_done *ordered;
     ack_done *acked; /* one of the two */
     void *context;
@@ -37,13 +38,13 @@ static void on_back(uv_async_t *async)
     e->acked(e->context, &acked);
 }
 
-/* The replica thread. */
+/* The node thread. */
 
 static void note_result(void *context, enum order_result result)
 {
     struct errand *e = context;
     atomic_store_explicit(&e->result, (unsigned)result, memory_order_release);
-    uv_async_send(&e->back);
+    loop_wake(&e->back);
 }
 
 static void note_acked(struct ack_waiter *waiter, const struct acked *acked)
@@ -51,17 +52,17 @@ static void note_acked(struct ack_waiter *waiter, const struct acked *acked)
     struct errand *e = (struct errand *)waiter; /* its first member */
     atomic_store_explicit(&e->is_local, acked->local, memory_order_relaxed);
     atomic_store_explicit(&e->result, acked->peers, memory_order_release);
-    uv_async_send(&e->back);
+    loop_wake(&e->back);
 }
 
 /* The loop. */
 
-static struct errand *errand_new(uv_loop_t *loop, struct replica *replica, void *context)
+static struct errand *errand_new(uv_loop_t *loop, struct node_thread *node_thread, void *context)
 {
     struct errand *e = mem_alloc_zero(1, sizeof *e);
     if (!e) return NULL;
     e->waiter.done = note_acked;
-    e->replica = replica;
+    e->node_thread = node_thread;
     e->context = context;
     if (uv_async_init(loop, &e->back, on_back) != 0) {
         mem_free(e);
@@ -80,26 +81,26 @@ static enum err errand_sent(struct errand *e, enum err err, struct errand **ret_
     return err;
 }
 
-enum err errand_start(uv_loop_t *loop, struct replica *replica, enum order_kind kind, struct bytes name,
+enum err errand_start(uv_loop_t *loop, struct node_thread *node_thread, enum order_kind kind, struct bytes name,
                       order_done *done, void *context, struct errand **ret_errand)
 {
-    struct errand *e = errand_new(loop, replica, context);
+    struct errand *e = errand_new(loop, node_thread, context);
     if (!e) return ERR_NOMEM;
     e->ordered = done;
-    return errand_sent(e, replica_order(replica, kind, name, note_result, e), ret_errand);
+    return errand_sent(e, node_thread_order(node_thread, kind, name, note_result, e), ret_errand);
 }
 
-enum err errand_start_ack(uv_loop_t *loop, struct replica *replica, const struct ack_wanted *wanted, ack_done *done,
-                          void *context, struct errand **ret_errand)
+enum err errand_start_ack(uv_loop_t *loop, struct node_thread *node_thread, const struct ack_wanted *wanted,
+                          ack_done *done, void *context, struct errand **ret_errand)
 {
-    struct errand *e = errand_new(loop, replica, context);
+    struct errand *e = errand_new(loop, node_thread, context);
     if (!e) return ERR_NOMEM;
     e->acked = done;
-    return errand_sent(e, replica_ack(replica, wanted, &e->waiter), ret_errand);
+    return errand_sent(e, node_thread_ack(node_thread, wanted, &e->waiter), ret_errand);
 }
 
 void errand_cancel(struct errand *e)
 {
     e->is_cancelled = true;
-    if (e->acked) replica_ack_cancel(e->replica, &e->waiter);
+    if (e->acked) node_thread_ack_cancel(e->node_thread, &e->waiter);
 }

@@ -4,7 +4,7 @@
  *   RUNNING    SIGTERM, SIGINT or SHUTDOWN, or the node has left: no more connections, no more writes
  *   FINISHING  each worker answers what has come and closes its connections (10 s at most)
  *   STOPPING   the node says goodbye and makes all durable, the links are flushed and closed
- *   ENDING     the journal thread ends, then the workers (it wakes them), then the replica thread (it tells that one)
+ *   ENDING     the journal thread ends, then the workers (it wakes them), then the node thread (it tells that one)
  *
  * Threads report by counting up and waking the main loop, which looks at the counts. The first signal takes the signals
  * from that loop, so that the second one ends the process whatever the main thread does. SHUTDOWN and leave are no
@@ -18,11 +18,11 @@
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/log.h"
+#include "os/loop.h"
 #include "resp/shared.h"
 #include "server/boot.h"
 #include "server/service.h"
 #include "server/startup.h"
-#include "server/worker/stand_in.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -53,7 +53,6 @@ struct serve {
     struct boot boot;
     struct listener *listener;
     struct discovery *discovery;
-    struct stand_in *stand_in;
     uv_loop_t loop;
     uv_async_t report;
     uv_signal_t sigterm, sigint, sighup;
@@ -74,21 +73,21 @@ static void report_worker_finished(void *context)
 {
     struct serve *s = context;
     atomic_fetch_add(&s->workers_finished, 1);
-    uv_async_send(&s->report);
+    loop_wake(&s->report);
 }
 
 static void report_replica_stopped(void *context)
 {
     struct serve *s = context;
     atomic_store(&s->replica_has_stopped, true);
-    uv_async_send(&s->report);
+    loop_wake(&s->report);
 }
 
 static void report_replica_ended(void *context)
 {
     struct serve *s = context;
     atomic_store(&s->replica_has_ended, true);
-    uv_async_send(&s->report);
+    loop_wake(&s->report);
 }
 
 /* Whoever put something into the feed. */
@@ -124,7 +123,7 @@ static void on_accepted(void *context, int fd, const struct sockaddr_storage *fr
 static void on_found(void *context, const char *node)
 {
     struct serve *s = context;
-    if (replica_seed(s->server.replica, node, true) != ERR_OK)
+    if (node_thread_seed(s->server.node_thread, node, true) != ERR_OK)
         log_line(LOG_WARN, "%s was found and is not contacted: out of memory", node);
 }
 
@@ -170,7 +169,7 @@ static void finish(struct serve *s)
     discovery_stop(s->discovery, on_discovery_closed, s);
     s->discovery = NULL;
     keyspace_refuse_writes(node_keyspace(s->boot.node), ERR_CLOSED);
-    replica_refuse_writes(server->replica); /* and it stays so */
+    node_thread_refuse_writes(server->node_thread); /* and it stays so */
     for (uint32_t i = 0; i < server->workers_count; i++) worker_finish(server->workers[i], clock_ms() + FINISH_MS);
     deadline_set(s, FINISH_MS + STOP_MS); /* a worker may wait for a disk */
 }
@@ -192,13 +191,13 @@ static void end(struct serve *s)
     status_at_end = s->status;
     (void)signal(SIGALRM, on_alarm); /* cannot fail */
     (void)alarm(END_MS / 1000);
-    if (!keeper_quit(server->keeper)) {
+    if (!writer_quit(server->writer)) {
         log_line(LOG_ERROR, "not everything could be made durable");
         status_at_end = s->status = 1;
     }
     for (uint32_t i = 0; i < server->workers_count; i++) worker_quit(server->workers[i]);
     (void)alarm(0);
-    replica_quit(server->replica);
+    node_thread_quit(server->node_thread);
     deadline_set(s, END_MS);
 }
 
@@ -237,13 +236,13 @@ static void on_report(uv_async_t *async)
     }
     if (s->phase == SERVE_FINISHING && atomic_load(&s->workers_finished) == s->server.workers_count) {
         s->phase = SERVE_STOPPING;
-        replica_stop(s->server.replica);
+        node_thread_stop(s->server.node_thread);
         deadline_set(s, STOP_MS);
     }
     if (s->phase == SERVE_STOPPING && atomic_load(&s->replica_has_stopped)) end(s);
     if (s->phase == SERVE_ENDING && atomic_load(&s->replica_has_ended)) {
         s->phase = SERVE_ENDED;
-        replica_join(s->server.replica);
+        node_thread_join(s->server.node_thread);
         handles_close(s);
     }
 }
@@ -367,12 +366,12 @@ static enum err loop_init(struct serve *s)
     return ERR_OK;
 }
 
-static enum err make_replica_and_keeper(struct serve *s)
+static enum err make_node_thread_and_writer(struct serve *s)
 {
     struct server *server = &s->server;
     server->keyspace = node_keyspace(s->boot.node);
     server->files = s->boot.files;
-    struct replica_options replica = {
+    struct node_thread_options node_thread = {
         .node = s->boot.node,
         .tls = server->tls,
         .secrets = server->secrets,
@@ -384,24 +383,23 @@ static enum err make_replica_and_keeper(struct serve *s)
         .changed = report_changed,
         .context = s,
     };
-    enum err err = replica_new(&replica, &server->replica);
+    enum err err = node_thread_new(&node_thread, &server->node_thread);
     if (err != ERR_OK) return err;
-    struct keeper_options keeper = {
-        .journal = s->boot.journal,
-        .storage = s->boot.storage,
+    struct writer_options writer = {
+        .flush = { .journal = s->boot.journal,
+                   .storage = s->boot.storage,
+                   .keyspace = node_keyspace(s->boot.node),
+                   .replicas = node_replicas(s->boot.node),
+                   .durability_sync = server->settings->durability_sync },
         .files = s->boot.files,
         .directory = s->boot.files ? server->settings->data_dir : NULL,
-        .keyspace = node_keyspace(s->boot.node),
-        .replicas = node_replicas(s->boot.node),
-        .durability_sync = server->settings->durability_sync,
         .gate = &server->gate,
-        .progress = replica_note_progress,
-        .heed = replica_heed_progress,
-        .context = server->replica,
+        .progress = node_thread_note_progress,
+        .context = server->node_thread,
     };
-    err = keeper_new(&keeper, &server->keeper);
+    err = writer_new(&writer, &server->writer);
     if (err != ERR_OK) return err;
-    replica_set_keeper(server->replica, server->keeper);
+    node_thread_set_writer(server->node_thread, server->writer);
     return ERR_OK;
 }
 
@@ -430,15 +428,13 @@ static enum err make_worker(struct serve *s, uint32_t number)
         .random_seed = entropy_u64(),
         .gate = &server->gate,
         .waiter = &server->gate.waiters[number],
-        .stand_in = s->stand_in,
         .traffic = &server->traffic,
         .tls = server->tls,
-        .peer = replica_take_peer,
-        .peer_context = server->replica,
-        .dirty = replica_note_dirty,
-        .commit = replica_commit,
-        .commit_and_sync = replica_commit_and_sync,
-        .dirty_context = server->replica,
+        .peer = node_thread_take_peer,
+        .peer_context = server->node_thread,
+        .dirty = node_thread_note_dirty,
+        .commit = node_thread_commit,
+        .dirty_context = server->node_thread,
         .changed = report_changed,
         .changed_context = s,
         .finished = report_worker_finished,
@@ -458,8 +454,7 @@ static enum err make_threads(struct serve *s)
     if (err == ERR_OK) server->resp->access = access;
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
     if (err == ERR_OK) err = serving_new(wanted, &server->serving);
-    if (err == ERR_OK) err = make_replica_and_keeper(s);
-    if (err == ERR_OK && server->settings->durability_sync) err = stand_in_new(&s->stand_in);
+    if (err == ERR_OK) err = make_node_thread_and_writer(s);
     server->workers = mem_alloc_zero(wanted, sizeof(struct worker *));
     server->gate.waiters = aligned_alloc(_Alignof(struct gate_waiter), wanted * sizeof(struct gate_waiter));
     if (!server->workers || !server->gate.waiters) err = ERR_NOMEM;
@@ -475,8 +470,8 @@ static enum err make_threads(struct serve *s)
 static enum err start_threads(struct serve *s)
 {
     struct server *server = &s->server;
-    enum err err = keeper_start(server->keeper);
-    if (err == ERR_OK) err = replica_start(server->replica);
+    enum err err = writer_start(server->writer);
+    if (err == ERR_OK) err = node_thread_start(server->node_thread);
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
     return err;
 }
@@ -521,14 +516,12 @@ static void release(struct serve *s)
     struct server *server = &s->server;
     for (uint32_t i = 0; i < server->workers_count; i++) worker_free(server->workers[i]);
     mem_free(server->workers);
-    stand_in_free(s->stand_in);
     logins_free(server->logins);
     resp_shared_free(server->resp);
     serving_free(server->serving);
     free(server->gate.waiters);
-    if (server->keeper) s->boot.journal = NULL; /* the keeper's */
-    keeper_free(server->keeper);
-    replica_free(server->replica);
+    writer_free(server->writer);
+    node_thread_free(server->node_thread);
     boot_release(&s->boot);
     listener_free(s->listener);
 }

@@ -2,6 +2,7 @@
 #include "server/service.h"
 
 #include "os/clock.h"
+#include "os/loop.h"
 #include "server/backup.h"
 #include "server/errand.h"
 #include "server/worker/turns.h"
@@ -15,7 +16,7 @@
 static const struct view *service_view(void *server)
 {
     struct server *s = server;
-    return replica_view(s->replica);
+    return node_thread_view(s->node_thread);
 }
 
 static enum err service_join(void *server, struct bytes address)
@@ -23,7 +24,7 @@ static enum err service_join(void *server, struct bytes address)
     struct server *s = server;
     struct endpoint endpoint;
     enum err err = endpoint_parse(address, &endpoint);
-    return err == ERR_OK ? replica_seed(s->replica, endpoint.text, false) : err;
+    return err == ERR_OK ? node_thread_seed(s->node_thread, endpoint.text, false) : err;
 }
 
 /* 0 where the system does not tell. */
@@ -66,16 +67,18 @@ static void service_info(void *server, struct service_info *ret_info)
         .cpu_system_us = timeval_us(usage.ru_stime),
         .durability_sync = s->settings->durability_sync,
         .data_dir_none = s->settings->data_dir_none,
-        .journal_sync_p99_us = keeper_sync_p99_us(s->keeper),
+        .journal_sync_p99_us = writer_sync_p99_us(s->writer),
     };
-    keeper_sizes(s->keeper, &ret_info->journal_bytes, &ret_info->snapshot_bytes);
+    const struct flush_state journal = flush_state(writer_queue(s->writer));
+    ret_info->journal_bytes = journal.bytes;
+    ret_info->snapshot_bytes = journal.snapshot_bytes;
 }
 
 static uint64_t service_stat(void *server, enum stats_item stat)
 {
     struct server *s = server;
     uint64_t sum =
-        stats_get(&s->node_stats, stat) + stats_get(&s->main_stats, stat) + stats_get(keeper_stats(s->keeper), stat);
+        stats_get(&s->node_stats, stat) + stats_get(&s->main_stats, stat) + stats_get(writer_stats(s->writer), stat);
     for (uint32_t i = 0; i < s->workers_count; i++) sum += stats_get(worker_stats(s->workers[i]), stat);
     return sum;
 }
@@ -101,9 +104,9 @@ static uint64_t service_wall_us(void *server)
 static void *service_order(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context)
 {
     struct worker *w = worker;
-    struct replica *replica = worker_server(w)->replica;
+    struct node_thread *node_thread = worker_server(w)->node_thread;
     struct errand *errand = NULL;
-    return errand_start(worker_loop(w), replica, kind, name, done, context, &errand) == ERR_OK ? errand : NULL;
+    return errand_start(worker_loop(w), node_thread, kind, name, done, context, &errand) == ERR_OK ? errand : NULL;
 }
 
 static void service_errand_cancel(void *handle)
@@ -114,9 +117,9 @@ static void service_errand_cancel(void *handle)
 static void *service_ack(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context)
 {
     struct worker *w = worker;
-    struct replica *replica = worker_server(w)->replica;
+    struct node_thread *node_thread = worker_server(w)->node_thread;
     struct errand *errand = NULL;
-    return errand_start_ack(worker_loop(w), replica, wanted, done, context, &errand) == ERR_OK ? errand : NULL;
+    return errand_start_ack(worker_loop(w), node_thread, wanted, done, context, &errand) == ERR_OK ? errand : NULL;
 }
 
 static void *service_turns(void *worker, void (*turn)(void *context), void *context)
@@ -151,7 +154,7 @@ static void service_stop(void *server)
 {
     struct server *s = server;
     atomic_store(&s->is_stop_asked, true);
-    uv_async_send(s->report);
+    loop_wake(s->report);
 }
 
 static void service_end_killed(void *server)

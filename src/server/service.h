@@ -8,8 +8,8 @@
 #include "command/service.h"
 #include "config/settings.h"
 #include "http/site.h"
-#include "server/disk/keeper.h"
-#include "server/replica.h"
+#include "server/disk/writer.h"
+#include "server/node_thread.h"
 #include "server/worker/logins.h"
 #include "server/worker/worker.h"
 
@@ -17,8 +17,8 @@
 struct server {
     const struct settings *settings;
     struct keyspace *keyspace;
-    struct replica *replica;
-    struct keeper *keeper;
+    struct node_thread *node_thread;
+    struct writer *writer;
     const struct files *files; /* the data directory; NULL without one */
     atomic_uint backups;       /* under way */
     struct worker **workers;

@@ -55,14 +55,14 @@ static void visit(void *context, const char *name, const char *name_damaged, uin
     if (a->err == ERR_OK) a->err = add(a, name, name_damaged, written);
 }
 
-enum err archive_open(struct keeper *keeper, const struct files *files, uint64_t now_s, struct archive **ret_archive)
+enum err archive_open(struct writer *writer, const struct files *files, uint64_t now_s, struct archive **ret_archive)
 {
     struct archive *a = mem_alloc_zero(1, sizeof *a);
     if (!a) return ERR_NOMEM;
     a->files = files;
     a->now_s = now_s;
     a->bytes = TAR_END_BYTES;
-    keeper_files(keeper, visit, a);
+    writer_files(writer, visit, a);
     enum err err = a->err;
     /* All but the last were synced before there was another. */
     if (err == ERR_OK && a->count > 0 && fdatasync(a->parts[a->count - 1].fd) != 0) err = err_of(errno);

@@ -9,13 +9,13 @@
 
 #include "base/err.h"
 #include "server/disk/files.h"
-#include "server/disk/keeper.h"
+#include "server/disk/writer.h"
 
 struct archive;
 
 /* All that is in it is on disk when this returns: what another process makes of it never knows more than that disk.
  * ERR_FULL: no more open files. ERR_IO, ERR_NOMEM. */
-MUST_USE enum err archive_open(struct keeper *keeper, const struct files *files, uint64_t now_s,
+MUST_USE enum err archive_open(struct writer *writer, const struct files *files, uint64_t now_s,
                                struct archive **ret_archive);
 uint64_t archive_bytes(const struct archive *a); /* in all */
 /* The next bytes, *len of them at most; *len becomes 0 at the end. ERR_IO: the rest is not to be had. */

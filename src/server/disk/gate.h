@@ -8,12 +8,15 @@
 #ifndef QUIPU_SERVER_GATE_H
 #define QUIPU_SERVER_GATE_H
 
+#include "os/loop.h"
+
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 
 #define GATE_NOTHING UINT64_MAX
+#define GATE_STAND_US 1000u /* the longest that a worker blocks for a sync */
 
 /* One per worker. Written by the worker, read by who raises the gate. */
 struct gate_waiter {
@@ -26,7 +29,7 @@ struct gate_waiter {
 
 struct gate {
     _Alignas(64) atomic_uint_fast64_t released;
-    atomic_uint sync_us; /* how long the last sync took, and it takes one to raise the gate; or 0 */
+    atomic_bool is_quick; /* replies wait for syncs, and the last one took less than GATE_STAND_US */
     struct gate_waiter *waiters;
     uint32_t waiters_count;
 };
@@ -59,11 +62,11 @@ static inline void gate_raise(struct gate *g, uint64_t commit)
 {
     atomic_store(&g->released, commit);
     for (uint32_t i = 0; i < g->waiters_count; i++) {
-        if (atomic_load(&g->waiters[i].wanted) <= commit) uv_async_send(g->waiters[i].wake);
+        if (atomic_load(&g->waiters[i].wanted) <= commit) loop_wake(g->waiters[i].wake);
         if (!atomic_load(&g->waiters[i].stands)) continue;
         uv_mutex_lock(&g->waiters[i].lock); /* it has looked at the gate, and waits */
-        uv_cond_signal(&g->waiters[i].opened);
         uv_mutex_unlock(&g->waiters[i].lock);
+        uv_cond_signal(&g->waiters[i].opened);
     }
 }
 

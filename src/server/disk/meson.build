@@ -3,9 +3,8 @@ server_sources += files(
   'archive.c',
   'files.c',
   'inspect.c',
-  'jobs.c',
-  'keeper.c',
   'pace.c',
   'remains.c',
-  'syncer.c',
+  'snapshotter.c',
+  'writer.c',
 )

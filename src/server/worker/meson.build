@@ -7,7 +7,6 @@ server_sources += files(
   'logins.c',
   'outbox.c',
   'serving.c',
-  'stand_in.c',
   'turns.c',
   'verifier.c',
   'worker.c',

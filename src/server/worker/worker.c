@@ -7,8 +7,8 @@
 #include "http/site.h"
 #include "os/clock.h"
 #include "os/log.h"
+#include "os/loop.h"
 #include "resp/shared.h"
-#include "server/worker/stand_in.h"
 #include "server/worker/turns.h"
 #include "server/worker/verifier.h"
 
@@ -22,8 +22,6 @@
 #define VALUES_ALIVE_MS 15000
 #define COMMIT_HERE_BYTES (256u << 10) /* of commands: more would keep the others waiting for milliseconds */
 #define AWAIT_BYTES_MAX (16u << 10)    /* of commands in a turn: who sends more has more on its way */
-#define SYNC_QUICK_US 1000u
-#define AWAIT_US_MAX 1000u
 
 struct arrival {
     int fd;
@@ -145,23 +143,8 @@ static void arm_heralds(struct worker *w)
  * this time, or hangs, makes nobody else wait for more than a moment. */
 static bool may_await_sync(const struct worker *w)
 {
-    const unsigned sync_us = atomic_load_explicit(&w->options.gate->sync_us, memory_order_relaxed);
-    const bool is_quick = sync_us > 0 && sync_us <= SYNC_QUICK_US;
+    const bool is_quick = atomic_load_explicit(&w->options.gate->is_quick, memory_order_relaxed);
     return is_quick && !w->connections.answered && w->turn_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
-}
-
-/* Between two turns, where the loop can be left to the stand-in. To sync here saves two wake-ups, and the journal
- * thread does not have to find a core. */
-static void sync_fed(struct worker *w)
-{
-    const struct worker_options *o = &w->options;
-    if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(o->keyspace)) return;
-    if (!stand_in_claim(o->stand_in)) return;
-    (void)gate_look_away(o->waiter); /* whoever has the loop next passes the gate, and says anew what he waits for */
-    stand_in_leave(o->stand_in, &w->async, AWAIT_US_MAX);
-    o->commit_and_sync(o->dirty_context);
-    stand_in_return(o->stand_in);
-    connections_pass_gate(&w->connections);
 }
 
 /* What was fed is committed here, where its counters are still in the cache and nobody has to be woken; then its
@@ -185,7 +168,7 @@ static void commit_fed(struct worker *w, bool is_turn_over)
     const uint64_t wanted = gate_look_away(w->options.waiter);
     w->options.commit(w->options.dirty_context);
     if (may_stand && wanted != GATE_NOTHING)
-        gate_stand(w->options.gate, w->options.waiter, wanted, AWAIT_US_MAX * 1000);
+        gate_stand(w->options.gate, w->options.waiter, wanted, GATE_STAND_US * 1000);
     if (!gate_wait_anew(w->options.gate, w->options.waiter, wanted)) connections_pass_gate(set);
 }
 
@@ -246,7 +229,7 @@ static void on_async(uv_async_t *async)
 static void run(void *context)
 {
     struct worker *w = context;
-    while (uv_run(&w->loop, UV_RUN_ONCE)) sync_fed(w);
+    (void)uv_run(&w->loop, UV_RUN_DEFAULT);
 }
 
 /* Life */
@@ -394,7 +377,7 @@ enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *fr
     enum err err = in->count < in->cap ? ERR_OK : inbox_grow(in);
     if (err == ERR_OK) in->arrivals[in->count++] = (struct arrival){ fd, *from };
     uv_mutex_unlock(&in->lock);
-    if (err == ERR_OK) uv_async_send(&w->async);
+    if (err == ERR_OK) loop_wake(&w->async);
     return err;
 }
 
@@ -403,7 +386,7 @@ void worker_finish(struct worker *w, uint64_t deadline_ms)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.finish_deadline_ms = deadline_ms;
     uv_mutex_unlock(&w->inbox.lock);
-    uv_async_send(&w->async);
+    loop_wake(&w->async);
 }
 
 void worker_end_killed(struct worker *w)
@@ -411,12 +394,12 @@ void worker_end_killed(struct worker *w)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.end_killed = true;
     uv_mutex_unlock(&w->inbox.lock);
-    uv_async_send(&w->async);
+    loop_wake(&w->async);
 }
 
 void worker_ring(struct worker *w)
 {
-    if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) uv_async_send(&w->async);
+    if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) loop_wake(&w->async);
 }
 
 void worker_quit(struct worker *w)
@@ -425,7 +408,7 @@ void worker_quit(struct worker *w)
     uv_mutex_lock(&w->inbox.lock);
     w->inbox.quit = true;
     uv_mutex_unlock(&w->inbox.lock);
-    uv_async_send(&w->async);
+    loop_wake(&w->async);
     (void)uv_thread_join(&w->thread);
 }
 

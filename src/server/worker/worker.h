@@ -3,8 +3,6 @@
  * itself, and wakes the replica thread only for very much; it is woken when replies may leave; and whoever noted a
  * change in the feed wakes those workers whose clients listen, unless they are about to look anyway.
  *
- * What is said to be on the worker's thread is on the stand-in's (stand_in.h) while that one has the loop.
- *
  * Life: worker_new, worker_start, worker_take ..., worker_finish, worker_quit, worker_free. It must outlive the journal
  * thread, which wakes it. */
 #ifndef QUIPU_SERVER_WORKER_H
@@ -15,7 +13,6 @@
 
 struct server;
 struct site;
-struct stand_in;
 struct turns;
 struct verifier;
 struct worker;
@@ -31,14 +28,12 @@ struct worker_options {
     uint64_t random_seed;
     const struct gate *gate;
     struct gate_waiter *waiter; /* worker_new sets its wake */
-    struct stand_in *stand_in;  /* NULL unless replies wait for a sync */
     struct traffic *traffic;
     struct tls_door *tls; /* as in struct connections_options */
     connections_peer *peer;
     void *peer_context;
-    void (*dirty)(void *context);           /* some counter changed: wakes the replica thread */
-    void (*commit)(void *context);          /* the same, but may commit them before it returns */
-    void (*commit_and_sync)(void *context); /* ... and may wait for the disk */
+    void (*dirty)(void *context);  /* some counter changed: wakes the replica thread */
+    void (*commit)(void *context); /* the same, but may commit them before it returns */
     void *dirty_context;
     void (*changed)(void *context); /* there may be something new in the feed: wakes all workers that listen */
     void *changed_context;

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 unit_tests = {
   'files': { 'link': server, 'threaded': false },
-  'keeper': { 'link': server, 'threaded': true },
+  'flush': { 'link': server, 'threaded': false },
   'pace': { 'link': server, 'threaded': false },
   'remains': { 'link': server, 'threaded': false },
-  'syncer': { 'link': server, 'threaded': true },
+  'writer': { 'link': server, 'threaded': true },
 }

@@ -172,24 +172,6 @@ static void test_who_asks_is_told_as_soon_as_it_is_on_disk(void **state)
     stage_free(s);
 }
 
-static void test_syncs_are_awaited_by_who_waits_and_by_peers(void **state)
-{
-    (void)state;
-    struct stage *s = calloc(1, sizeof *s);
-    assert_non_null(s);
-    assert_ok(lone_start(&s->w, LONE_NAME, NULL, 1));
-    struct event event = { .kind = EVENT_ACK };
-    event.as.ack.wanted = (struct ack_wanted){ .commit = write_one(s), .local = true };
-    assert_false(node_awaits_syncs(s->w.node));
-    assert_ok(lone_step(&s->w, event));
-    assert_true(node_awaits_syncs(s->w.node));
-    step(s, EVENT_TICK);
-    assert_false(node_awaits_syncs(s->w.node));
-    assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
-    assert_true(node_awaits_syncs(s->w.node));
-    stage_free(s);
-}
-
 static void test_who_has_gone_is_waited_for_no_more(void **state)
 {
     (void)state;
@@ -501,7 +483,6 @@ int main(void)
         cmocka_unit_test(test_commits_long_past_are_answered_for),
         cmocka_unit_test(test_behind_the_entries_goes_what_asks_to_confirm_them),
         cmocka_unit_test(test_who_asks_is_told_as_soon_as_it_is_on_disk),
-        cmocka_unit_test(test_syncs_are_awaited_by_who_waits_and_by_peers),
         cmocka_unit_test(test_who_has_gone_is_waited_for_no_more),
         cmocka_unit_test(test_a_node_that_stops_answers_all),
         cmocka_unit_test(test_whichever_allocation_fails_a_client_that_waits_is_not_forgotten),

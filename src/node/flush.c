@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/flush.h"
+
+struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role, uint64_t now_us)
+{
+    const bool can_rotate = s->wants_rotation && s->written == s->rotate_after;
+    const bool can_write = s->written < s->submitted && !can_rotate && !s->is_stuck;
+    const bool can_sync = s->synced < s->written && !s->is_syncing;
+    const bool is_slow = s->is_syncing && now_us > s->sync_began_us + FLUSH_SYNC_SLOW_US;
+    switch (role) {
+    case FLUSH_WRITER:
+        if (can_sync && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
+        if (can_rotate) return (struct flush_plan){ FLUSH_ROTATE, 0 };
+        if (s->is_full && (!can_write || now_us >= s->retry_us)) return (struct flush_plan){ FLUSH_RETRY, s->retry_us };
+        if (can_write) return (struct flush_plan){ FLUSH_WRITE, 0 };
+        break;
+    case FLUSH_SNAPSHOTTER:
+        if (s->wants_snapshot) return (struct flush_plan){ FLUSH_SNAPSHOT, 0 };
+        break;
+    case FLUSH_SYNCER:
+        if (can_sync && !s->durability_sync)
+            return (struct flush_plan){ FLUSH_SYNC, s->sync_began_us + FLUSH_SYNC_PERIOD_US };
+        break;
+    case FLUSH_WORKER:
+        if (can_write && !s->durability_sync && !s->needs_segment && !s->is_full && !is_slow)
+            return (struct flush_plan){ FLUSH_WRITE, 0 };
+        break;
+    }
+    return (struct flush_plan){ FLUSH_NOTHING, FLUSH_NEVER };
+}
+
+void flush_init(struct flusher *f, const struct flush_options *options)
+{
+    *f = (struct flusher){ .options = *options, .state.durability_sync = options->durability_sync };
+    f->append.kind = ACTION_APPEND;
+    f->snapshot_action.kind = ACTION_SNAPSHOT;
+}
+
+void flush_release(struct flusher *f)
+{
+    action_release(&f->append);
+    action_release(&f->snapshot_action);
+    snapshot_free(f->snapshot);
+    f->snapshot = NULL;
+}
+
+/* Actions in, events out */
+
+static void move_records(struct action *to, struct action *from)
+{
+    to->as.append = from->as.append;
+    from->as.append.records = NULL;
+    from->as.append.count = 0;
+}
+
+void flush_submit(struct flusher *f, struct action *action)
+{
+    struct flush_state *s = &f->state;
+    spinlock_take(&f->lock);
+    if (action->kind == ACTION_APPEND) {
+        REQUIRE(s->written == s->submitted && action->as.append.number == s->submitted + 1);
+        s->submitted++;
+        move_records(&f->append, action);
+    } else if (action->kind == ACTION_ROTATE) {
+        REQUIRE(!s->wants_rotation);
+        s->wants_rotation = true;
+        s->rotate_after = s->submitted;
+    } else {
+        REQUIRE(action->kind == ACTION_SNAPSHOT && !s->wants_snapshot);
+        s->wants_snapshot = true;
+        move_records(&f->snapshot_action, action);
+    }
+    spinlock_give(&f->lock);
+}
+
+struct flush_state flush_state(struct flusher *f)
+{
+    spinlock_take(&f->lock);
+    const struct flush_state state = f->state;
+    spinlock_give(&f->lock);
+    return state;
+}
+
+uint32_t flush_events(struct flusher *f, struct event ret_events[FLUSH_EVENTS_MAX])
+{
+    const struct flush_state *s = &f->state;
+    struct event *next = ret_events;
+    spinlock_take(&f->lock);
+    if (s->written > f->reported_written) *next++ = (struct event){ .kind = EVENT_WRITTEN, .as.done = { s->written } };
+    if (s->synced > f->reported_synced) *next++ = (struct event){ .kind = EVENT_SYNCED, .as.done = { s->synced } };
+    /* Before the outcome: with the sizes from before a snapshot, the node would ask for another. */
+    if (f->has_status)
+        *next++ = (struct event){ .kind = EVENT_JOURNAL, .as.journal = { s->is_full, s->bytes, s->snapshot_bytes } };
+    if (f->has_outcome) *next++ = f->outcome;
+    f->reported_written = s->written;
+    f->reported_synced = s->synced;
+    f->has_status = f->has_outcome = false;
+    spinlock_give(&f->lock);
+    return (uint32_t)(next - ret_events);
+}
+
+/* Under the lock. */
+static void update_status(struct flusher *f)
+{
+    const bool is_full = f->state.is_stuck || journal_is_full(f->options.journal);
+    f->has_status |= is_full != f->state.is_full;
+    f->state.is_full = is_full;
+    f->state.bytes = journal_bytes(f->options.journal);
+    f->state.snapshot_bytes = journal_snapshot_bytes(f->options.journal);
+}
+
+static void report_outcome(struct flusher *f, struct event outcome)
+{
+    spinlock_take(&f->lock);
+    update_status(f);
+    f->state.wants_rotation = false;
+    f->outcome = outcome;
+    f->has_status = f->has_outcome = true;
+    spinlock_give(&f->lock);
+}
+
+/* Tasks */
+
+static struct bytes record_bytes(const struct record *r)
+{
+    return bytes_of(r->bytes->ptr + r->skip, r->bytes->len - r->skip);
+}
+
+/* The first attempt moves the records into the journal's buffer, where they stay until they are written. */
+static enum err write_append(struct flusher *f, bool may_block)
+{
+    struct journal *journal = f->options.journal;
+    for (uint32_t i = 0; i < f->append.as.append.count; i++) {
+        const struct record *r = &f->append.as.append.records[i];
+        const enum err err = journal_append(journal, r->kind, record_bytes(r));
+        if (err != ERR_OK) return err;
+        stats_add(f->options.stats, STAT_journal_bytes, record_bytes(r).len);
+    }
+    action_release(&f->append);
+    const bool is_deferred = !may_block && !journal_fits(journal);
+    const enum err err = is_deferred ? ERR_OK : journal_write(journal);
+    if (err != ERR_OK && err != ERR_FULL) return err;
+    spinlock_take(&f->lock);
+    f->state.needs_segment = is_deferred;
+    f->state.is_stuck = err == ERR_FULL;
+    if (!is_deferred && err == ERR_OK) f->state.written++;
+    update_status(f);
+    spinlock_give(&f->lock);
+    return ERR_OK;
+}
+
+static enum err retry(struct flusher *f, bool is_stuck)
+{
+    const enum err err = journal_reserve(f->options.journal);
+    if (err != ERR_OK && err != ERR_FULL) return err;
+    if (is_stuck) return write_append(f, true);
+    spinlock_take(&f->lock);
+    update_status(f);
+    spinlock_give(&f->lock);
+    return ERR_OK;
+}
+
+/* Without room for a new segment the snapshot fails, and appends go on in the old one. */
+static enum err rotate(struct flusher *f)
+{
+    struct event outcome = { .kind = EVENT_ROTATED };
+    const enum err err = journal_rotate(f->options.journal, &outcome.as.rotated.segment);
+    if (err != ERR_OK && err != ERR_FULL) return err;
+    report_outcome(f, err == ERR_OK ? outcome : (struct event){ .kind = EVENT_SNAPSHOT, .as.snapshot = { err } });
+    return ERR_OK;
+}
+
+static void start_sync(struct flusher *f, uint64_t now_us)
+{
+    if (!journal_sync_begin(f->options.journal, &f->sync)) f->sync.file = NULL;
+    spinlock_take(&f->lock);
+    f->sync_append = f->state.written;
+    f->state.is_syncing = true;
+    f->state.sync_began_us = now_us;
+    spinlock_give(&f->lock);
+}
+
+static void start_snapshot(struct flusher *f)
+{
+    struct action *a = &f->snapshot_action;
+    const struct snapshot_options options = {
+        .journal = f->options.journal,
+        .keyspace = f->options.keyspace,
+        .replicas = f->options.replicas,
+        .segment = a->as.append.segment,
+        .entries_kind = RECORD_ENTRIES,
+    };
+    REQUIRE(!f->snapshot);
+    enum err err = snapshot_begin(&options, &f->snapshot);
+    for (uint32_t i = 0; err == ERR_OK && i < a->as.append.count; i++)
+        err = snapshot_append(f->snapshot, a->as.append.records[i].kind, record_bytes(&a->as.append.records[i]));
+    action_release(a);
+    if (err != ERR_OK) flush_snapshot_end(f, err);
+}
+
+enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, enum flush_task *ret_task)
+{
+    struct flush_state *s = &f->state;
+    spinlock_take(&f->lock);
+    const struct flush_plan plan = flush_policy(s, role, now_us);
+    const enum flush_task task = plan.due_us <= now_us ? plan.task : FLUSH_NOTHING;
+    const bool is_stuck = s->is_stuck;
+    if (task == FLUSH_RETRY || !s->is_full) s->retry_us = now_us + FLUSH_RETRY_US;
+    if (task == FLUSH_SNAPSHOT) s->wants_snapshot = false;
+    spinlock_give(&f->lock);
+    *ret_task = task;
+    if (task == FLUSH_WRITE) return write_append(f, role != FLUSH_WORKER);
+    if (task == FLUSH_RETRY) return retry(f, is_stuck);
+    if (task == FLUSH_ROTATE) return rotate(f);
+    if (task == FLUSH_SYNC) start_sync(f, now_us);
+    if (task == FLUSH_SNAPSHOT) start_snapshot(f);
+    return ERR_OK;
+}
+
+enum err flush_sync(const struct flusher *f)
+{
+    return f->sync.file ? f->options.storage.ops->sync(f->sync.file) : ERR_OK;
+}
+
+void flush_sync_end(struct flusher *f)
+{
+    if (f->sync.file) {
+        journal_sync_end(f->options.journal, &f->sync);
+        stats_add(f->options.stats, STAT_journal_syncs, 1);
+    }
+    spinlock_take(&f->lock);
+    f->state.is_syncing = false;
+    f->state.synced = f->sync_append;
+    f->has_status = true;
+    spinlock_give(&f->lock);
+}
+
+/* The snapshot may hold entries that were written during its walk, so those must be durable before it is. */
+enum err flush_snapshot_finish(struct flusher *f, enum err *ret_result)
+{
+    const enum err err = journal_sync(f->options.journal);
+    if (err == ERR_OK) *ret_result = snapshot_finish(f->snapshot);
+    return err;
+}
+
+void flush_snapshot_end(struct flusher *f, enum err result)
+{
+    snapshot_free(f->snapshot);
+    f->snapshot = NULL;
+    report_outcome(f, (struct event){ .kind = EVENT_SNAPSHOT, .as.snapshot = { result } });
+}

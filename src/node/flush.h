@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* flush: group commit. Carries out the node's journal actions and reports the results as events. It has no thread and
+ * no clock, so the server (server/disk/writer.c) and the simulator both run it.
+ *
+ *   node --flush_submit--> queue --flush_step, as flush_policy decides--> journal --flush_events--> node
+ *
+ *  (1) Appends and rotations happen in the order submitted. The node has at most one unwritten append and one rotation
+ *      or snapshot outstanding, which bounds the queue.
+ *  (2) Under `sync` each write is synced at once. Under `async` syncs run beside later writes, and start at least
+ *      FLUSH_SYNC_PERIOD_US apart.
+ *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk.
+ *  (4) On a full disk the records are kept, and the write is retried every FLUSH_RETRY_US. Any error that these
+ *      functions return is fatal: the process must exit without acknowledging anything more. */
+#ifndef QUIPU_NODE_FLUSH_H
+#define QUIPU_NODE_FLUSH_H
+
+#include "base/lock.h"
+#include "node/journal.h"
+#include "node/node.h"
+
+#define FLUSH_SYNC_PERIOD_US 6500u /* leaves time for the sync itself within the documented 10 ms */
+#define FLUSH_SYNC_SLOW_US 50000u  /* during a longer sync even a write may block */
+#define FLUSH_RETRY_US 500000u
+#define FLUSH_NEVER UINT64_MAX
+#define FLUSH_EVENTS_MAX 4
+
+/* The kind of thread that asks for work. */
+enum flush_role { FLUSH_WRITER, FLUSH_SNAPSHOTTER, FLUSH_SYNCER, FLUSH_WORKER };
+enum flush_task { FLUSH_NOTHING, FLUSH_WRITE, FLUSH_RETRY, FLUSH_ROTATE, FLUSH_SYNC, FLUSH_SNAPSHOT };
+
+struct flush_state {
+    bool durability_sync;
+    uint64_t submitted, written, synced; /* append numbers */
+    bool wants_rotation, wants_snapshot;
+    uint64_t rotate_after; /* the last append of the old segment */
+    bool needs_segment;    /* the unwritten append does not fit the active segment */
+    bool is_stuck;         /* the disk had no room for it */
+    bool is_full;          /* stuck, or no next segment could be reserved */
+    bool is_syncing;
+    uint64_t sync_began_us, retry_us;
+    uint64_t bytes, snapshot_bytes; /* journal_bytes, journal_snapshot_bytes */
+};
+
+struct flush_plan {
+    enum flush_task task;
+    uint64_t due_us; /* FLUSH_NEVER with FLUSH_NOTHING */
+};
+
+/* The scheduling policy, a pure function: what a thread in this role does next, and when. */
+struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role, uint64_t now_us);
+
+/* Replies that depend on commits up to this one may be sent. */
+static inline uint64_t flush_acknowledged(const struct flush_state *s)
+{
+    return s->durability_sync ? s->synced : s->written;
+}
+
+struct flush_options {
+    struct journal *journal;
+    struct storage storage;
+    struct keyspace *keyspace; /* these two are for snapshots */
+    const struct replicas *replicas;
+    struct stats *stats;
+    bool durability_sync;
+};
+
+struct flusher {
+    struct flush_options options;
+    struct spinlock lock; /* guards the next group; never held during I/O */
+    struct flush_state state;
+    uint64_t reported_written, reported_synced;
+    bool has_status, has_outcome; /* EVENT_JOURNAL and `outcome` are yet to be reported */
+    struct event outcome;         /* of a rotation or snapshot */
+    /* Filled by flush_submit, then the journal owner's. */
+    struct action append, snapshot_action;
+    /* The journal owner's. */
+    struct journal_sync sync; /* no file: a rotation or snapshot has synced everything already */
+    uint64_t sync_append;
+    struct snapshot *snapshot;
+};
+
+void flush_init(struct flusher *f, const struct flush_options *options);
+void flush_release(struct flusher *f); /* abandons a running snapshot; leaves the journal open */
+
+/* --- Any thread; these never wait for the disk --- */
+
+/* Queues ACTION_APPEND, _ROTATE or _SNAPSHOT, and takes over its records. */
+void flush_submit(struct flusher *f, struct action *action);
+struct flush_state flush_state(struct flusher *f);
+/* Progress since the last call, to be given to node_step in order. Returns the number of events. */
+uint32_t flush_events(struct flusher *f, struct event ret_events[FLUSH_EVENTS_MAX]);
+
+/* --- The thread that owns the journal, one at a time --- */
+
+/* Does the task that is due for this role, if any, and names it in *ret_task even on failure. Two are only begun:
+ * after FLUSH_SYNC call flush_sync and flush_sync_end; after FLUSH_SNAPSHOT, unless f->snapshot is NULL because it
+ * failed to start, walk it with snapshot_step, then call flush_snapshot_finish and flush_snapshot_end. */
+MUST_USE enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, enum flush_task *ret_task);
+MUST_USE enum err flush_sync(const struct flusher *f); /* another thread may own the journal meanwhile */
+void flush_sync_end(struct flusher *f);
+/* *ret_result is the snapshot's own result, which is not fatal. */
+MUST_USE enum err flush_snapshot_finish(struct flusher *f, enum err *ret_result);
+void flush_snapshot_end(struct flusher *f, enum err result);
+
+#endif

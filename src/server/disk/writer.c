@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/disk/writer.h"
+
+#include "os/clock.h"
+#include "os/histogram.h"
+#include "os/log.h"
+#include "os/loop.h"
+#include "server/disk/files.h"
+#include "server/disk/snapshotter.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#define THREADS_MAX FLUSH_WORKER /* one for each role before it */
+
+struct writer_thread {
+    struct writer *writer;
+    enum flush_role role;
+    uv_thread_t id;
+    uv_cond_t wake;
+    uint64_t sleeps_until_us; /* under sleep_lock; 0: it is awake */
+};
+
+struct writer {
+    struct stats stats; /* written under journal_lock, like sync_times */
+    struct histogram sync_times;
+    struct writer_options options;
+    struct flusher flush;
+    struct snapshotter snapshotter;
+    uv_mutex_t journal_lock, sleep_lock;
+    struct writer_thread threads[THREADS_MAX];
+    uint32_t started;
+    atomic_bool is_quitting;
+};
+
+static void exit_on_error(const struct writer *w, const char *what, enum err err)
+{
+    if (err == ERR_OK) return;
+    const int number = w->options.files ? files_last_error(w->options.files) : 0;
+    log_take_last_word();
+    log_line(LOG_ERROR, "the journal in %s cannot be trusted any more, so this node ends: %s: %s",
+             w->options.directory ? w->options.directory : "memory", what,
+             number != 0 ? loop_strerror(-number) : err_text(err));
+    _exit(1);
+}
+
+/* Under `sync` the lock stays held: a concurrent sync of the same file could consume this one's error. */
+static void complete_sync(struct writer *w)
+{
+    const bool is_async = !w->options.flush.durability_sync;
+    if (is_async) uv_mutex_unlock(&w->journal_lock);
+    const uint64_t began_us = clock_us();
+    exit_on_error(w, "fdatasync", flush_sync(&w->flush));
+    const uint64_t us = clock_us() - began_us;
+    if (is_async) uv_mutex_lock(&w->journal_lock);
+    flush_sync_end(&w->flush);
+    histogram_add(&w->sync_times, us);
+    if (!is_async) atomic_store_explicit(&w->options.gate->is_quick, us < GATE_STAND_US, memory_order_relaxed);
+}
+
+static void complete_snapshot(struct writer *w)
+{
+    uv_mutex_unlock(&w->journal_lock);
+    enum err result = snapshotter_write(&w->snapshotter);
+    uv_mutex_lock(&w->journal_lock);
+    if (result == ERR_CLOSED) return; /* not a failure to report; writer_free removes the file */
+    if (result == ERR_OK) exit_on_error(w, "fdatasync", flush_snapshot_finish(&w->flush, &result));
+    uv_mutex_unlock(&w->journal_lock);
+    if (result == ERR_OK) snapshotter_remove_replaced(&w->snapshotter);
+    uv_mutex_lock(&w->journal_lock);
+    flush_snapshot_end(&w->flush, result);
+}
+
+/* The only route to the disk, for every thread. False: nothing was done. */
+static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
+{
+    if (role != FLUSH_WORKER)
+        uv_mutex_lock(&w->journal_lock);
+    else if (uv_mutex_trylock(&w->journal_lock) != 0)
+        return false;
+    enum flush_task task;
+    const enum err err = flush_step(&w->flush, role, now_us, &task);
+    exit_on_error(w, task == FLUSH_ROTATE ? "rotation" : "write", err);
+    if (task == FLUSH_SYNC) complete_sync(w);
+    if (task == FLUSH_SNAPSHOT && w->flush.snapshot) complete_snapshot(w);
+    const struct flush_state state = flush_state(&w->flush);
+    const uint64_t commit = flush_acknowledged(&state);
+    if (commit > gate_released(w->options.gate)) gate_raise(w->options.gate, commit);
+    uv_mutex_unlock(&w->journal_lock);
+    if (task == FLUSH_NOTHING) return false;
+    writer_wake(w);
+    w->options.progress(w->options.context, role);
+    return true;
+}
+
+void writer_try_flush(struct writer *w)
+{
+    if (atomic_load(&w->is_quitting) || !flush_once(w, FLUSH_WORKER, clock_us())) writer_wake(w);
+}
+
+/* No wake-up is lost: a thread holds sleep_lock from reading the state until it sleeps. */
+void writer_wake(struct writer *w)
+{
+    const struct flush_state state = flush_state(&w->flush);
+    const uint64_t now_us = clock_us();
+    for (struct writer_thread *t = w->threads; t < w->threads + THREADS_MAX; t++) {
+        const uint64_t due_us = atomic_load(&w->is_quitting) ? 0 : flush_policy(&state, t->role, now_us).due_us;
+        if (due_us == FLUSH_NEVER) continue;
+        uv_mutex_lock(&w->sleep_lock);
+        const bool is_late = due_us < t->sleeps_until_us;
+        uv_mutex_unlock(&w->sleep_lock);
+        if (is_late) uv_cond_signal(&t->wake);
+    }
+}
+
+/* False: the thread is to end. */
+static bool wait_for_task(struct writer_thread *t)
+{
+    struct writer *w = t->writer;
+    uv_mutex_lock(&w->sleep_lock);
+    while (!atomic_load(&w->is_quitting)) {
+        const struct flush_state state = flush_state(&w->flush);
+        const uint64_t now_us = clock_us();
+        t->sleeps_until_us = flush_policy(&state, t->role, now_us).due_us;
+        if (t->sleeps_until_us <= now_us) break;
+        if (t->sleeps_until_us == FLUSH_NEVER)
+            uv_cond_wait(&t->wake, &w->sleep_lock);
+        else
+            (void)uv_cond_timedwait(&t->wake, &w->sleep_lock, (t->sleeps_until_us - now_us) * 1000);
+    }
+    t->sleeps_until_us = 0;
+    uv_mutex_unlock(&w->sleep_lock);
+    return !atomic_load(&w->is_quitting);
+}
+
+static void run(void *context)
+{
+    struct writer_thread *t = context;
+    while (wait_for_task(t)) (void)flush_once(t->writer, t->role, clock_us());
+}
+
+enum err writer_new(const struct writer_options *options, struct writer **ret_writer)
+{
+    struct writer *w = aligned_alloc(_Alignof(struct writer), sizeof *w);
+    if (!w) return ERR_NOMEM;
+    *w = (struct writer){ .options = *options, .snapshotter = { .flush = &w->flush, .files = options->files } };
+    w->options.flush.stats = &w->stats;
+    flush_init(&w->flush, &w->options.flush);
+    /* On Linux, initializing a mutex or a condition variable cannot fail. */
+    REQUIRE(uv_mutex_init(&w->journal_lock) == 0 && uv_mutex_init(&w->sleep_lock) == 0);
+    for (enum flush_role role = 0; role < THREADS_MAX; role++) {
+        w->threads[role] = (struct writer_thread){ .writer = w, .role = role };
+        REQUIRE(uv_cond_init(&w->threads[role].wake) == 0);
+    }
+    *ret_writer = w;
+    return ERR_OK;
+}
+
+enum err writer_start(struct writer *w)
+{
+    const uint32_t count = w->options.flush.durability_sync ? FLUSH_SYNCER : THREADS_MAX;
+    for (; w->started < count; w->started++)
+        if (uv_thread_create(&w->threads[w->started].id, run, &w->threads[w->started]) != 0) return ERR_NOMEM;
+    return ERR_OK;
+}
+
+bool writer_quit(struct writer *w)
+{
+    atomic_store(&w->snapshotter.is_cancelled, true);
+    atomic_store(&w->is_quitting, true);
+    writer_wake(w);
+    while (w->started > 0) REQUIRE(uv_thread_join(&w->threads[--w->started].id) == 0);
+    const uint64_t submitted = flush_state(&w->flush).submitted, now_us = clock_us();
+    while (flush_once(w, FLUSH_WRITER, now_us)) continue;
+    (void)flush_once(w, FLUSH_SYNCER, now_us + FLUSH_SYNC_PERIOD_US);
+    return flush_state(&w->flush).synced >= submitted;
+}
+
+void writer_free(struct writer *w)
+{
+    if (!w) return;
+    flush_release(&w->flush);
+    for (uint32_t i = 0; i < THREADS_MAX; i++) uv_cond_destroy(&w->threads[i].wake);
+    uv_mutex_destroy(&w->sleep_lock);
+    uv_mutex_destroy(&w->journal_lock);
+    free(w);
+}
+
+struct flusher *writer_queue(struct writer *w)
+{
+    return &w->flush;
+}
+
+void writer_hurry(struct writer *w, bool is_snapshot_awaited)
+{
+    atomic_store_explicit(&w->snapshotter.is_awaited, is_snapshot_awaited, memory_order_relaxed);
+}
+
+const struct stats *writer_stats(const struct writer *w)
+{
+    return &w->stats;
+}
+
+uint64_t writer_sync_p99_us(const struct writer *w)
+{
+    return histogram_percentile(&w->sync_times, 99);
+}
+
+void writer_files(struct writer *w, journal_file_visitor *visitor, void *context)
+{
+    uv_mutex_lock(&w->journal_lock);
+    journal_files(w->options.flush.journal, visitor, context);
+    uv_mutex_unlock(&w->journal_lock);
+}

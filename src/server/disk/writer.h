@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* writer: the threads and the journal lock around node/flush.h. The writer thread, the snapshot thread and, under
+ * `async`, the sync thread run the same loop: sleep until flush_policy has a task for the role, do it, report it.
+ *
+ *  (1) The gate is raised before the node is told, so replies never wait for the node lock.
+ *  (2) A failed write or sync ends the process at once. */
+#ifndef QUIPU_SERVER_WRITER_H
+#define QUIPU_SERVER_WRITER_H
+
+#include "node/flush.h"
+#include "server/disk/gate.h"
+
+struct files;
+struct writer;
+
+struct writer_options {
+    struct flush_options flush; /* the writer supplies `stats` */
+    const struct files *files;  /* both NULL without a data directory */
+    const char *directory;
+    struct gate *gate;
+    /* flush_events may have something. Called on the thread of that role, with no lock held. */
+    void (*progress)(void *context, enum flush_role role);
+    void *context;
+};
+
+MUST_USE enum err writer_new(const struct writer_options *options, struct writer **ret_writer);
+MUST_USE enum err writer_start(struct writer *w);
+/* Abandons a snapshot, ends the threads, then writes and syncs what is left. False: not everything is durable. */
+MUST_USE bool writer_quit(struct writer *w);
+/* After writer_quit, or if it was never started. Leaves the journal open. NULL is fine. */
+void writer_free(struct writer *w);
+
+/* --- Any thread --- */
+
+/* For flush_submit, flush_events and flush_state. writer_wake or writer_try_flush must follow a flush_submit. */
+struct flusher *writer_queue(struct writer *w);
+/* Wakes the threads that have a task. Never waits for the disk. */
+void writer_wake(struct writer *w);
+/* The same, but first writes on this thread if the policy lets a worker: that costs less than a wake-up. */
+void writer_try_flush(struct writer *w);
+void writer_hurry(struct writer *w, bool is_snapshot_awaited);
+const struct stats *writer_stats(const struct writer *w);
+uint64_t writer_sync_p99_us(const struct writer *w);
+/* journal_files under the journal lock, so that the files are consistent. May wait for the disk. */
+void writer_files(struct writer *w, journal_file_visitor *visitor, void *context);
+
+#endif

@@ -1,0 +1,688 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/node_thread.h"
+
+#include "base/alloc.h"
+#include "net/links.h"
+#include "net/names.h"
+#include "os/clock.h"
+#include "os/log.h"
+#include "os/loop.h"
+#include "server/notices.h"
+#include "server/views.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#define VIEW_PERIOD_MS 250
+#define INLINE_STEPS_MAX 4
+/* That connected. Each may cost an earlier one its place (links.c), which is to be read from before that happens, and
+ * whatever strangers do, heartbeats and commits have their turn. */
+#define PEERS_A_TURN_MAX 32
+#define PEERS_WAITING_MAX 1024 /* each has an open file */
+
+/* Comes back from the node with the result of an order. */
+struct ticket {
+    node_thread_ordered *done;
+    void *context;
+};
+
+/* A thing that must not be merged with another: a seed, a peer that connected, an order, a wait for peers. */
+struct post {
+    struct post *next;
+    int fd;                /* -1: no peer */
+    struct tls *tls;       /* of a peer; NULL: none */
+    struct ticket *ticket; /* NULL: no order */
+    enum order_kind order;
+    struct ack_waiter *waiter; /* NULL: none */
+    struct ack_wanted wanted;
+    bool is_cancelled; /* the wait */
+    bool from_discovery;
+    char address[ADDRESS_BYTES_MAX];
+    size_t first_bytes;
+    uint8_t first[];
+};
+
+/* What others have for the node. Under the lock, but for the marks, which may be looked at without. */
+struct inbox {
+    uv_mutex_t lock;
+    struct post *first, **last;
+    atomic_uint peers_waiting; /* here, and among node_thread.posts */
+    bool refuse_writes, stop, quit;
+    atomic_bool dirty, has_progress;
+};
+
+struct node_thread {
+    struct node_thread_options options;
+    struct node *node;
+    struct writer *writer;
+    struct inbox inbox;
+    uv_loop_t loop;
+    uv_async_t async;
+    uv_timer_t wake, view_timer;
+    uv_thread_t thread;
+    bool is_started, is_joined;
+    /* The node thread only. */
+    struct links *links;
+    struct names names;
+    struct post *posts, **posts_last; /* out of the inbox, and not taken yet */
+    bool is_stop_asked;
+    struct views views;
+    atomic_bool is_lock_wanted; /* by the node thread */
+    /* Under the node lock. */
+    uv_mutex_t lock;
+    bool is_inline;         /* a worker or the writer thread holds it */
+    struct actions actions; /* not carried out yet */
+    bool has_submitted;     /* a journal action, in this inline step */
+    uint64_t wake_armed_ms;
+    bool is_refusing, takes_bytes;
+    uint64_t view_version;
+};
+
+static _Noreturn void node_thread_die(const char *what, enum err err)
+{
+    log_take_last_word();
+    log_line(LOG_ERROR, "this node ends: %s: %s", what, err_text(err));
+    _exit(1); /* what was not answered yet never is; what was answered is in the journal */
+}
+
+/* Actions and events */
+
+static void on_links_stopped(void *context)
+{
+    struct node_thread *nt = context;
+    nt->options.stopped(nt->options.context);
+}
+
+static void ticket_redeem(const struct action *a)
+{
+    struct ticket *t = (struct ticket *)(uintptr_t)a->as.ordered.ticket;
+    t->done(t->context, a->as.ordered.result);
+    mem_free(t);
+}
+
+static void waiter_answer(const struct action *a)
+{
+    struct ack_waiter *waiter = (struct ack_waiter *)(uintptr_t)a->as.acked.ticket;
+    waiter->done(waiter, &a->as.acked.acked);
+}
+
+static enum err carry_out_link(struct node_thread *nt, struct action *a)
+{
+    if (a->kind == ACTION_CONNECT) return links_connect(nt->links, a->as.link.link, a->as.link.address);
+    if (a->kind == ACTION_CLOSE) {
+        links_close(nt->links, a->as.link.link);
+        return ERR_OK;
+    }
+    struct shared *bytes = a->as.link.bytes;
+    a->as.link.bytes = NULL;
+    return links_send(nt->links, a->as.link.link, bytes);
+}
+
+static enum err carry_out(struct node_thread *nt, struct action *a)
+{
+    switch (a->kind) {
+    case ACTION_APPEND:
+    case ACTION_ROTATE:
+    case ACTION_SNAPSHOT:
+        flush_submit(writer_queue(nt->writer), a);
+        nt->has_submitted = true;
+        if (!nt->is_inline) writer_wake(nt->writer); /* (3) */
+        return ERR_OK;
+    case ACTION_CONNECT:
+    case ACTION_SEND:
+    case ACTION_CLOSE:
+        return carry_out_link(nt, a);
+    case ACTION_NOTICE:
+        notice_log(&a->as.notice);
+        return ERR_OK;
+    case ACTION_ORDERED:
+        ticket_redeem(a);
+        return ERR_OK;
+    case ACTION_ACKED:
+        waiter_answer(a);
+        return ERR_OK;
+    case ACTION_STOPPED:
+        links_flush(nt->links);
+        links_stop(nt->links, on_links_stopped);
+        return ERR_OK;
+    }
+    return ERR_OK;
+}
+
+static bool is_for_journal(const struct action *a)
+{
+    return a->kind == ACTION_APPEND || a->kind == ACTION_ROTATE || a->kind == ACTION_SNAPSHOT;
+}
+
+/* An inline step leaves to the node thread what is not for the journal. */
+static void carry_out_all(struct node_thread *nt)
+{
+    uint32_t left = 0;
+    for (uint32_t i = 0; i < nt->actions.count; i++) {
+        struct action *a = &nt->actions.items[i];
+        if (nt->is_inline && !is_for_journal(a)) {
+            nt->actions.items[left++] = *a;
+            continue;
+        }
+        enum err err = carry_out(nt, a);
+        if (err != ERR_OK) node_thread_die("an action could not be carried out", err);
+        action_release(a);
+    }
+    nt->actions.count = left;
+    /* The node takes writes again when the disk has room again, also while the process drains. */
+    struct keyspace *keyspace = node_keyspace(nt->node);
+    if (nt->is_refusing && keyspace_writes_refused(keyspace) != ERR_CLOSED)
+        keyspace_refuse_writes(keyspace, ERR_CLOSED);
+}
+
+static void step(struct node_thread *nt, struct event *event)
+{
+    event->now_us = clock_us();
+    event->now_ms = event->now_us / 1000;
+    event->wall_ms = clock_wall_us() / 1000;
+    enum err err = node_step(nt->node, event, &nt->actions);
+    if (err != ERR_OK) node_thread_die("an event could not be taken in", err);
+    carry_out_all(nt);
+}
+
+/* Views */
+
+static void publish_view(struct node_thread *nt)
+{
+    const struct view *fresh = NULL;
+    uint64_t version = node_view_version(nt->node), ticket = views_wanted(&nt->views);
+    if (node_view(nt->node, clock_ms(), &fresh) != ERR_OK) {
+        log_line(LOG_WARN, "the view of the cluster is not up to date: out of memory");
+        return;
+    }
+    views_replace(&nt->views, fresh);
+    views_serve(&nt->views, ticket);
+    nt->view_version = version;
+}
+
+static void node_lock(struct node_thread *nt);
+static void node_unlock(struct node_thread *nt);
+
+/* Ages, lags and vectors change without a new version. */
+static void on_view_timer(uv_timer_t *timer)
+{
+    node_lock(timer->data);
+    publish_view(timer->data);
+    node_unlock(timer->data);
+}
+
+const struct view *node_thread_view(struct node_thread *nt)
+{
+    return views_hold(&nt->views);
+}
+
+void node_thread_refresh_view(struct node_thread *nt)
+{
+    uint64_t ticket = views_want(&nt->views);
+    loop_wake(&nt->async);
+    views_wait(&nt->views, ticket);
+}
+
+/* News: what the journal has done, and counters that changed */
+
+static void step_news(struct node_thread *nt)
+{
+    struct event events[FLUSH_EVENTS_MAX];
+    const bool is_dirty = atomic_exchange(&nt->inbox.dirty, false);
+    const bool has_progress = atomic_exchange(&nt->inbox.has_progress, false);
+    const uint32_t count = has_progress ? flush_events(writer_queue(nt->writer), events) : 0;
+    for (uint32_t i = 0; i < count; i++) step(nt, &events[i]);
+    if (is_dirty) step(nt, &(struct event){ .kind = EVENT_DIRTY });
+}
+
+/* After releasing the node lock, and after setting a flag: (2). */
+static bool has_news(struct node_thread *nt)
+{
+    atomic_thread_fence(memory_order_seq_cst);
+    const struct inbox *in = &nt->inbox;
+    return atomic_load(&in->dirty) || atomic_load(&in->has_progress);
+}
+
+/* Steps the node on the calling thread. The node thread has priority, and takes over if news keeps arriving. */
+static void step_inline(struct node_thread *nt)
+{
+    for (uint32_t i = 0; has_news(nt); i++) {
+        if (i == INLINE_STEPS_MAX) {
+            loop_wake(&nt->async);
+            return;
+        }
+        if (atomic_load(&nt->is_lock_wanted) || uv_mutex_trylock(&nt->lock) != 0) return;
+        nt->is_inline = true;
+        nt->has_submitted = false;
+        step_news(nt);
+        nt->is_inline = false;
+        const bool has_submitted = nt->has_submitted;
+        const bool is_thread_wanted = nt->actions.count > 0 || node_wake_at_ms(nt->node) < nt->wake_armed_ms ||
+                                      node_view_version(nt->node) != nt->view_version ||
+                                      node_takes_bytes(nt->node) != nt->takes_bytes;
+        uv_mutex_unlock(&nt->lock);
+        if (is_thread_wanted) loop_wake(&nt->async);
+        if (has_submitted) writer_try_flush(nt->writer);
+        nt->options.changed(nt->options.context);
+    }
+}
+
+/* On the node thread */
+
+static void on_wake(uv_timer_t *timer);
+
+static void arm_wake(struct node_thread *nt)
+{
+    uint64_t wake_ms = node_wake_at_ms(nt->node), now_ms = clock_ms();
+    if (wake_ms == nt->wake_armed_ms && uv_is_active((uv_handle_t *)&nt->wake)) return;
+    nt->wake_armed_ms = wake_ms;
+    uv_update_time(&nt->loop);
+    REQUIRE(uv_timer_start(&nt->wake, on_wake, wake_ms > now_ms ? wake_ms - now_ms : 1, 0) == 0);
+}
+
+/* Recursive, because accepting a peer reports an event at once. */
+static void node_lock(struct node_thread *nt)
+{
+    atomic_store(&nt->is_lock_wanted, true); /* a mutex is not fair, and heartbeats must not wait */
+    uv_mutex_lock(&nt->lock);
+    atomic_store(&nt->is_lock_wanted, false);
+    carry_out_all(nt); /* what inline steps have left */
+}
+
+static void node_unlock(struct node_thread *nt)
+{
+    nt->options.changed(nt->options.context);
+    if (node_view_version(nt->node) != nt->view_version || views_is_wanted(&nt->views)) publish_view(nt);
+    arm_wake(nt);
+    writer_hurry(nt->writer, node_awaits_snapshot(nt->node));
+    const bool takes_bytes = nt->takes_bytes = node_takes_bytes(nt->node);
+    uv_mutex_unlock(&nt->lock);
+    links_flush(nt->links);
+    links_set_reading(nt->links, takes_bytes);
+    if (has_news(nt)) loop_wake(&nt->async); /* from the loop, so that links and timers get their turn as well */
+}
+
+static void on_wake(uv_timer_t *timer)
+{
+    struct node_thread *nt = timer->data;
+    struct event event = { .kind = EVENT_TICK };
+    node_lock(nt);
+    step(nt, &event);
+    node_unlock(nt);
+}
+
+static void on_event(void *context, struct event *event)
+{
+    struct node_thread *nt = context;
+    node_lock(nt);
+    step(nt, event);
+    node_unlock(nt);
+}
+
+static void on_named(void *context, const char *address)
+{
+    struct event event = { .kind = EVENT_SEED };
+    event.as.seed.address = address;
+    event.as.seed.from_discovery = true;
+    on_event(context, &event);
+}
+
+/* The inbox */
+
+static void take_post(struct node_thread *nt, struct post *post)
+{
+    struct event event = { 0 };
+    if (post->fd >= 0) {
+        links_accept(nt->links, post->fd, post->tls, bytes_of(post->first, post->first_bytes), post->address);
+    } else if (post->ticket) {
+        event.kind = EVENT_ORDER;
+        event.as.order.kind = post->order;
+        event.as.order.ticket = (uintptr_t)post->ticket;
+        event.as.order.name = bytes_of_text(post->address);
+        step(nt, &event);
+    } else if (post->waiter) {
+        event.kind = post->is_cancelled ? EVENT_ACK_CANCEL : EVENT_ACK;
+        event.as.ack.ticket = (uintptr_t)post->waiter;
+        event.as.ack.wanted = post->wanted;
+        step(nt, &event);
+    } else {
+        event.kind = EVENT_SEED;
+        event.as.seed.address = post->address;
+        event.as.seed.from_discovery = post->from_discovery;
+        step(nt, &event);
+    }
+}
+
+static void take_posts(struct node_thread *nt, bool takes_all)
+{
+    for (uint32_t peers = 0; nt->posts && (takes_all || peers < PEERS_A_TURN_MAX);) {
+        struct post *post = nt->posts;
+        const bool is_peer = post->fd >= 0;
+        nt->posts = post->next;
+        take_post(nt, post);
+        mem_free(post);
+        peers += is_peer;
+        if (is_peer) atomic_fetch_sub(&nt->inbox.peers_waiting, 1);
+    }
+    if (nt->posts)
+        loop_wake(&nt->async);
+    else
+        nt->posts_last = &nt->posts;
+}
+
+static void handles_close(struct node_thread *nt)
+{
+    uv_close((uv_handle_t *)&nt->async, NULL);
+    uv_close((uv_handle_t *)&nt->wake, NULL);
+    uv_close((uv_handle_t *)&nt->view_timer, NULL);
+    names_stop(&nt->names);
+}
+
+static void take_wishes(struct node_thread *nt, bool refuse_writes, bool stop)
+{
+    if (refuse_writes && !nt->is_refusing) {
+        nt->is_refusing = true;
+        keyspace_refuse_writes(node_keyspace(nt->node), ERR_CLOSED);
+    }
+    if (!stop || nt->is_stop_asked) return;
+    nt->is_stop_asked = true;
+    struct event event = { .kind = EVENT_STOP };
+    step(nt, &event);
+}
+
+static void on_async(uv_async_t *async)
+{
+    struct node_thread *nt = async->data;
+    struct inbox *in = &nt->inbox;
+    uv_mutex_lock(&in->lock);
+    if (in->first) {
+        *nt->posts_last = in->first;
+        nt->posts_last = in->last;
+    }
+    in->first = NULL;
+    in->last = &in->first;
+    bool refuse_writes = in->refuse_writes, stop = in->stop, asked_to_quit = in->quit;
+    uv_mutex_unlock(&in->lock);
+    node_lock(nt);
+    step_news(nt);
+    take_posts(nt, asked_to_quit);
+    take_wishes(nt, refuse_writes, stop);
+    if (asked_to_quit) {
+        handles_close(nt);
+        uv_mutex_unlock(&nt->lock);
+    } else {
+        node_unlock(nt);
+    }
+}
+
+/* Life */
+
+static void run(void *context)
+{
+    struct node_thread *nt = context;
+    (void)uv_run(&nt->loop, UV_RUN_DEFAULT);
+    nt->options.ended(nt->options.context);
+}
+
+static enum err loop_init(struct node_thread *nt)
+{
+    if (uv_loop_init(&nt->loop) != 0) return ERR_NOMEM;
+    if (uv_async_init(&nt->loop, &nt->async, on_async) != 0) {
+        REQUIRE(uv_loop_close(&nt->loop) == 0);
+        return ERR_NOMEM;
+    }
+    REQUIRE(uv_timer_init(&nt->loop, &nt->wake) == 0);
+    REQUIRE(uv_timer_init(&nt->loop, &nt->view_timer) == 0);
+    REQUIRE(uv_timer_start(&nt->view_timer, on_view_timer, VIEW_PERIOD_MS, VIEW_PERIOD_MS) == 0);
+    names_start(&nt->names, &nt->loop, nt->options.peers, nt->options.peers_count, on_named, nt);
+    nt->async.data = nt;
+    nt->wake.data = nt;
+    nt->view_timer.data = nt;
+    return ERR_OK;
+}
+
+static enum err parts_init(struct node_thread *nt)
+{
+    struct links_options links = {
+        .loop = &nt->loop,
+        .event = on_event,
+        .context = nt,
+        .random_seed = nt->options.random_seed,
+        .tls = nt->options.tls,
+        .secrets = nt->options.secrets,
+    };
+    enum err err = links_new(&links, &nt->links);
+    if (err != ERR_OK) return err;
+    const struct view *first = NULL;
+    err = node_view(nt->node, clock_ms(), &first);
+    if (err != ERR_OK) goto failed_links;
+    err = views_init(&nt->views, first);
+    if (err != ERR_OK) {
+        view_drop(first);
+        goto failed_links;
+    }
+    err = loop_init(nt);
+    if (err == ERR_OK) return ERR_OK;
+    views_release(&nt->views);
+failed_links:
+    links_free(nt->links);
+    return err;
+}
+
+enum err node_thread_new(const struct node_thread_options *options, struct node_thread **ret_thread)
+{
+    struct node_thread *nt = aligned_alloc(_Alignof(struct node_thread), sizeof *nt);
+    if (!nt) return ERR_NOMEM;
+    memset(nt, 0, sizeof *nt);
+    nt->options = *options;
+    nt->node = options->node;
+    nt->inbox.last = &nt->inbox.first;
+    nt->posts_last = &nt->posts;
+    if (uv_mutex_init(&nt->inbox.lock) != 0) goto failed;
+    if (uv_mutex_init_recursive(&nt->lock) != 0) goto failed_inbox;
+    if (parts_init(nt) != ERR_OK) goto failed_lock;
+    *ret_thread = nt;
+    return ERR_OK;
+failed_lock:
+    uv_mutex_destroy(&nt->lock);
+failed_inbox:
+    uv_mutex_destroy(&nt->inbox.lock);
+failed:
+    free(nt);
+    return ERR_NOMEM;
+}
+
+void node_thread_set_writer(struct node_thread *nt, struct writer *writer)
+{
+    nt->writer = writer;
+}
+
+enum err node_thread_start(struct node_thread *nt)
+{
+    enum err err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
+    if (err != ERR_OK) return err;
+    node_lock(nt);
+    node_unlock(nt);
+    if (uv_thread_create(&nt->thread, run, nt) != 0) return ERR_NOMEM;
+    nt->is_started = true;
+    return ERR_OK;
+}
+
+static void posts_free(struct post *post)
+{
+    while (post) {
+        struct post *next = post->next;
+        if (post->fd >= 0) (void)close(post->fd);
+        tls_free(post->tls);
+        mem_free(post->ticket);
+        mem_free(post);
+        post = next;
+    }
+}
+
+void node_thread_free(struct node_thread *nt)
+{
+    if (!nt) return;
+    if (!nt->is_started) {
+        handles_close(nt);
+        (void)uv_run(&nt->loop, UV_RUN_DEFAULT);
+    }
+    REQUIRE(uv_loop_close(&nt->loop) == 0);
+    links_free(nt->links);
+    actions_release(&nt->actions);
+    posts_free(nt->inbox.first);
+    views_release(&nt->views);
+    uv_mutex_destroy(&nt->lock);
+    uv_mutex_destroy(&nt->inbox.lock);
+    free(nt);
+}
+
+/* From other threads */
+
+void node_thread_note_dirty(void *node_thread)
+{
+    struct node_thread *nt = node_thread;
+    if (!atomic_exchange(&nt->inbox.dirty, true)) loop_wake(&nt->async);
+}
+
+void node_thread_commit(void *node_thread)
+{
+    struct node_thread *nt = node_thread;
+    atomic_store(&nt->inbox.dirty, true);
+    step_inline(nt);
+}
+
+/* A worker is inside step_inline already. The sync thread must not be late for its next sync. */
+void node_thread_note_progress(void *node_thread, enum flush_role role)
+{
+    struct node_thread *nt = node_thread;
+    atomic_store(&nt->inbox.has_progress, true);
+    if (role == FLUSH_WRITER)
+        step_inline(nt);
+    else if (role != FLUSH_WORKER)
+        loop_wake(&nt->async);
+}
+
+static void inbox_post(struct node_thread *nt, struct post *post)
+{
+    uv_mutex_lock(&nt->inbox.lock);
+    *nt->inbox.last = post;
+    nt->inbox.last = &post->next;
+    uv_mutex_unlock(&nt->inbox.lock);
+    loop_wake(&nt->async);
+}
+
+static struct post *post_new(const char *address, struct bytes first)
+{
+    struct post *post = mem_alloc_zero(1, sizeof *post + first.len);
+    size_t len = strlen(address);
+    if (!post || len >= sizeof post->address) {
+        mem_free(post);
+        return NULL;
+    }
+    memcpy(post->address, address, len);
+    post->fd = -1;
+    post->first_bytes = first.len;
+    if (first.len > 0) memcpy(post->first, first.ptr, first.len);
+    return post;
+}
+
+void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct bytes first, const char *address)
+{
+    struct node_thread *nt = node_thread;
+    const bool has_room = atomic_fetch_add(&nt->inbox.peers_waiting, 1) < PEERS_WAITING_MAX;
+    struct post *post = has_room ? post_new(address, first) : NULL;
+    if (!post) {
+        log_line(LOG_WARN, "link from %s refused: %s", address, has_room ? err_text(ERR_NOMEM) : "too many at a time");
+        atomic_fetch_sub(&nt->inbox.peers_waiting, 1);
+        (void)close(fd);
+        tls_free(tls);
+        return;
+    }
+    post->fd = fd;
+    post->tls = tls;
+    inbox_post(nt, post);
+}
+
+enum err node_thread_seed(struct node_thread *nt, const char *address, bool from_discovery)
+{
+    struct post *post = post_new(address, bytes_of(NULL, 0));
+    if (!post) return ERR_NOMEM;
+    post->from_discovery = from_discovery;
+    inbox_post(nt, post);
+    return ERR_OK;
+}
+
+enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name, node_thread_ordered *done,
+                           void *context)
+{
+    struct post *post = post_new("", bytes_of(NULL, 0));
+    struct ticket *ticket = mem_alloc(sizeof *ticket);
+    if (!post || !ticket) {
+        mem_free(post);
+        mem_free(ticket);
+        return ERR_NOMEM;
+    }
+    *ticket = (struct ticket){ done, context };
+    post->ticket = ticket;
+    post->order = kind;
+    /* What is longer, or holds a NUL, is no member's name. */
+    bool fits = name.len > 0 && name.len < sizeof post->address && !memchr(name.ptr, '\0', name.len);
+    if (fits) memcpy(post->address, name.ptr, name.len);
+    inbox_post(nt, post);
+    return ERR_OK;
+}
+
+static enum err post_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter)
+{
+    struct post *post = post_new("", bytes_of(NULL, 0));
+    if (!post) return ERR_NOMEM;
+    post->waiter = waiter;
+    post->is_cancelled = !wanted;
+    if (wanted) post->wanted = *wanted;
+    inbox_post(nt, post);
+    return ERR_OK;
+}
+
+enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter)
+{
+    return post_ack(nt, wanted, waiter);
+}
+
+/* The inbox is in order: should the answer be on its way already, and the waiter's place be taken by another before
+ * this is read, the other's wish is read later still. Without memory the wait ends by itself, when its time or the node
+ * does. */
+void node_thread_ack_cancel(struct node_thread *nt, struct ack_waiter *waiter)
+{
+    (void)!post_ack(nt, NULL, waiter);
+}
+
+static void note_wish(struct node_thread *nt, bool *which)
+{
+    uv_mutex_lock(&nt->inbox.lock);
+    *which = true;
+    uv_mutex_unlock(&nt->inbox.lock);
+    loop_wake(&nt->async);
+}
+
+void node_thread_refuse_writes(struct node_thread *nt)
+{
+    note_wish(nt, &nt->inbox.refuse_writes);
+}
+
+void node_thread_stop(struct node_thread *nt)
+{
+    note_wish(nt, &nt->inbox.stop);
+}
+
+void node_thread_quit(struct node_thread *nt)
+{
+    note_wish(nt, &nt->inbox.quit);
+}
+
+void node_thread_join(struct node_thread *nt)
+{
+    if (!nt->is_started || nt->is_joined) return;
+    nt->is_joined = true;
+    (void)uv_thread_join(&nt->thread);
+}

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_thread: runs `struct node` with its links, timers and inbox. The node belongs to the holder of the node lock.
+ * A wake-up costs more than a small commit, so a worker or the writer thread that finds the lock free steps the node
+ * inline.
+ *
+ *  (1) Only the node thread touches links and timers. It is woken for the actions that an inline step leaves, and
+ *      carries them out first, in order.
+ *  (2) A thread that sets `dirty` or `has_progress` and finds the lock taken moves on: the holder checks both flags
+ *      after unlocking. Flags and lock are accessed in one total order, so one of the two threads sees the other.
+ *  (3) No thread waits for the disk under the node lock, and the node thread never does: heartbeats continue while a
+ *      disk hangs. */
+#ifndef QUIPU_SERVER_NODE_THREAD_H
+#define QUIPU_SERVER_NODE_THREAD_H
+
+#include "net/tls_door.h"
+#include "node/node.h"
+#include "server/disk/writer.h"
+
+struct node_thread;
+
+struct node_thread_options {
+    struct node *node;    /* recovered, not started; the node thread's from node_thread_start to node_thread_quit */
+    struct tls_door *tls; /* both as in struct links_options */
+    const struct secrets *secrets;
+    uint64_t random_seed;
+    char *const *peers; /* of the settings */
+    uint32_t peers_count;
+    /* On the node thread. */
+    void (*stopped)(void *context); /* all is durable, the peers know, links are closed; also when the node left */
+    void (*ended)(void *context);   /* the thread is about to end */
+    void (*changed)(void *context); /* on any thread: there may be something new in the feed */
+    void *context;
+};
+
+MUST_USE enum err node_thread_new(const struct node_thread_options *options, struct node_thread **ret_thread);
+/* Before node_thread_start; the writer must run already by then. */
+void node_thread_set_writer(struct node_thread *nt, struct writer *writer);
+/* Starts the node, then the thread: once this has returned, workers may use the keyspace. */
+MUST_USE enum err node_thread_start(struct node_thread *nt);
+/* After node_thread_quit, or when it was never started. NULL is fine. */
+void node_thread_free(struct node_thread *nt);
+
+/* --- Any thread, from start to quit --- */
+
+/* Some counter has uncommitted changes. The first wakes the node thread; the second commits inline if it can, and may
+ * have raised the gate when it returns. */
+void node_thread_note_dirty(void *node_thread);
+void node_thread_commit(void *node_thread);
+/* `progress` of struct writer_options. */
+void node_thread_note_progress(void *node_thread, enum flush_role role);
+/* A peer that connected; takes over fd and tls (NULL: it speaks without). */
+void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct bytes first, const char *address);
+/* ERR_NOMEM. */
+MUST_USE enum err node_thread_seed(struct node_thread *nt, const char *address, bool from_discovery);
+/* An order for the node. Exactly one call of done follows, on the node thread, before that ends. ERR_NOMEM: none
+ * will. A name that is no member's is fine. */
+typedef void node_thread_ordered(void *context, enum order_result result);
+MUST_USE enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name,
+                                    node_thread_ordered *done, void *context);
+/* Who has these writes on disk. Exactly one call of waiter->done follows, on the node thread, before that ends;
+ * the waiter stays where it is until then. ERR_NOMEM: none will. */
+struct ack_waiter {
+    void (*done)(struct ack_waiter *waiter, const struct acked *acked);
+};
+MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter);
+/* The answer need not be waited for: it comes at once. From the thread that called node_thread_ack, until the waiter is
+ * gone. */
+void node_thread_ack_cancel(struct node_thread *nt, struct ack_waiter *waiter);
+/* Refuses writes from now on. */
+void node_thread_refuse_writes(struct node_thread *nt);
+/* Says goodbye and makes all durable; `stopped` is called. */
+void node_thread_stop(struct node_thread *nt);
+/* Ends the thread. node_thread_join waits for it. */
+void node_thread_quit(struct node_thread *nt);
+void node_thread_join(struct node_thread *nt);
+
+/* The view of this moment, held for the caller. */
+const struct view *node_thread_view(struct node_thread *nt);
+/* Any other thread, which waits: from now on node_thread_view gives nothing older than this call. */
+void node_thread_refresh_view(struct node_thread *nt);
+
+#endif

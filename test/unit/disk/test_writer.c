@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The writer's threads beside a worker. Run it under ThreadSanitizer too. */
+#include "test/unit/disk/flush_fixture.h"
+
+#include "server/disk/writer.h"
+
+#include <errno.h>
+#include <semaphore.h>
+
+static struct writer *w;
+static struct flusher *queue;
+static struct gate gate;
+static sem_t progress, sync_began, sync_allowed;
+
+static void await(sem_t *semaphore)
+{
+    const struct timespec deadline = { .tv_sec = time(NULL) + 30 };
+    REQUIRE(sem_timedwait(semaphore, &deadline) == 0);
+}
+
+static void on_progress(void *context, enum flush_role role)
+{
+    (void)context, (void)role;
+    REQUIRE(sem_post(&progress) == 0);
+}
+
+static enum err sync_when_allowed(struct storage_file *file)
+{
+    (void)file;
+    REQUIRE(sem_post(&sync_began) == 0);
+    await(&sync_allowed);
+    REQUIRE(sem_post(&sync_allowed) == 0);
+    return ERR_OK;
+}
+
+static void begin(bool is_sync)
+{
+    const struct writer_options options = { .flush = open_journal(is_sync), .gate = &gate, .progress = on_progress };
+    atomic_store(&gate.released, 0);
+    assert_ok(writer_new(&options, &w));
+    assert_ok(writer_start(w));
+    queue = writer_queue(w);
+}
+
+static bool quit(void)
+{
+    struct journal *journal = queue->options.journal;
+    const bool is_durable = writer_quit(w);
+    writer_free(w);
+    journal_close(journal);
+    return is_durable;
+}
+
+static void commit(uint64_t number)
+{
+    submit(queue, number, 100);
+    (number % 3 ? writer_try_flush : writer_wake)(w);
+    while (gate_released(&gate) < number) await(&progress);
+}
+
+static void test_no_wake_up_is_lost(void **state)
+{
+    (void)state;
+    for (int is_sync = 0; is_sync < 2; is_sync++) {
+        begin(is_sync);
+        for (uint64_t number = 1; number <= 2000; number++) commit(number);
+        while (flush_state(queue).synced < 2000) await(&progress);
+        assert_true(quit());
+    }
+}
+
+static void test_async_writes_are_acknowledged_while_a_sync_hangs(void **state)
+{
+    (void)state;
+    begin(false);
+    disk_ops.sync = sync_when_allowed;
+    commit(1);
+    await(&sync_began);
+    for (uint64_t number = 2; number <= 6; number++) commit(number);
+    assert_int_equal(flush_state(queue).synced, 0);
+    assert_int_equal(sem_post(&sync_allowed), 0);
+    assert_true(quit());
+}
+
+static void test_the_writer_retries_what_a_worker_found_no_room_for(void **state)
+{
+    (void)state;
+    begin(false);
+    atomic_store(&is_disk_full, true);
+    submit(queue, 1, 1);
+    writer_try_flush(w);
+    while (!flush_state(queue).is_full) await(&progress);
+    atomic_store(&is_disk_full, false);
+    while (gate_released(&gate) < 1) await(&progress);
+    assert_false(flush_state(queue).is_full);
+    assert_true(quit());
+}
+
+static void test_quitting_flushes_the_queue_or_says_that_it_could_not(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 4; i++) {
+        const bool is_full = i >= 2;
+        begin(i % 2);
+        atomic_store(&is_disk_full, is_full);
+        submit(queue, 1, 1);
+        assert_int_equal(quit(), !is_full);
+    }
+}
+
+static void test_disk_errors_that_libuv_does_not_know_have_a_message(void **state)
+{
+    (void)state;
+    assert_string_equal(loop_strerror(-EDQUOT), "Disk quota exceeded");
+    assert_string_equal(loop_strerror(-ESTALE), "Stale file handle");
+    assert_string_equal(loop_strerror(UV_EOF), "end of file");
+}
+
+int main(void)
+{
+    REQUIRE(sem_init(&progress, 0, 0) == 0 && sem_init(&sync_began, 0, 0) == 0 && sem_init(&sync_allowed, 0, 0) == 0);
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_no_wake_up_is_lost),
+        cmocka_unit_test(test_async_writes_are_acknowledged_while_a_sync_hangs),
+        cmocka_unit_test(test_the_writer_retries_what_a_worker_found_no_room_for),
+        cmocka_unit_test(test_quitting_flushes_the_queue_or_says_that_it_could_not),
+        cmocka_unit_test(test_disk_errors_that_libuv_does_not_know_have_a_message),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
