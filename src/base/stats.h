@@ -16,6 +16,8 @@
     X(http_requests, "HTTP requests answered.")                                                                        \
     X(http_errors, "HTTP requests answered with a status of 400 or more.")                                             \
     X(protocol_errors, "Connections closed because of broken framing.")                                                \
+    X(login_failures, "Logins refused for a wrong user name or password.")                                             \
+    X(memory_refusals, "Writes refused because of --max-memory or a failed allocation.")                               \
     X(increments, "Increments accepted from clients.")                                                                 \
     X(reads, "Counter values read by clients.")                                                                        \
     X(bytes_in, "Bytes received from clients.")                                                                        \

@@ -32,6 +32,7 @@ enum err command_atomic_begin(struct command_context *c, write_preflight *prefli
 {
     exclude_others(c, true);
     const enum err err = preflight ? begin_writes(c, preflight, context) : ERR_OK;
+    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (err == ERR_OK)
         keyspace_hold_clock(c->service->keyspace, true); /* this lifts the limits, so it follows the preflight */
     else

@@ -16,11 +16,12 @@
 struct command_context {
     const struct service *service;
     const struct peer_info *peer;
-    const struct user *user; /* NULL: not authenticated. Set with command_set_user */
-    bool is_unrestricted;    /* the user may read and write every key */
-    bool is_atomic;          /* inside an atomic section (atomic.h) that is not suspended */
-    bool has_atomic_writes;  /* an atomic section with writes has begun and must run to its end */
-    uint64_t wait_commit;    /* 0: the reply need not wait. The session resets it */
+    const struct user *user;    /* NULL: not authenticated. Set with command_set_user */
+    const struct user *claimed; /* the user named by the last login attempt; NULL: an unknown name */
+    bool is_unrestricted;       /* the user may read and write every key */
+    bool is_atomic;             /* inside an atomic section (atomic.h) that is not suspended */
+    bool has_atomic_writes;     /* an atomic section with writes has begun and must run to its end */
+    uint64_t wait_commit;       /* 0: the reply need not wait. The session resets it */
     struct blocked blocked;
 };
 

@@ -7,6 +7,7 @@ enum err command_apply(struct command_context *c, struct key key, const struct c
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
     err = keyspace_change(c->service->keyspace, key.hash, key.name, change, ret_changed);
+    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (ret_changed->done && change->kind == CHANGE_ADD) stats_add(c->service->stats, STAT_increments, 1);
     if (err != ERR_OK && err != ERR_RANGE) return err;
     command_depend_on(c, ret_changed->before.commit);
@@ -21,6 +22,7 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     uint64_t commit = 0;
     for (uint32_t i = 0; err == ERR_OK && i < count; i++) err = command_check_key(c, RIGHT_WRITE, items[i].name);
     if (err == ERR_OK) err = keyspace_set_all(c->service->keyspace, items, count, if_absent, ret_done, &commit);
+    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     command_depend_on(c, commit);
     return err;
 }

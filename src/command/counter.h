@@ -4,6 +4,7 @@
 #ifndef QUIPU_COMMAND_COUNTER_H
 #define QUIPU_COMMAND_COUNTER_H
 
+#include "command/audit.h"
 #include "command/context.h"
 
 /* The hash is computed apart from the operation, so that a pipeline can prefetch its keys. */
@@ -52,6 +53,7 @@ MUST_USE static inline enum err command_add(struct command_context *c, struct ke
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
     err = keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
+    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, 1);
     if (err == ERR_OK || err == ERR_RANGE) command_depend_on(c, ret_seen->commit); /* overflow reveals the value */
     return err;

@@ -2,6 +2,7 @@
 command_sources = files(
   'admin.c',
   'atomic.c',
+  'audit.c',
   'blocked.c',
   'context.c',
   'counter.c',

@@ -49,6 +49,8 @@ typedef void backup_told(void *context, const struct backup_news *news);
 typedef void order_done(void *context, enum order_result result);
 typedef void ack_done(void *context, const struct acked *acked);
 
+struct audit_event;
+
 struct service_ops {
     /* The view of this moment; give it back with view_drop. Never NULL. */
     const struct view *(*view)(void *server);
@@ -86,6 +88,8 @@ struct service_ops {
     void (*end_killed)(void *server);
     /* From true to false, which is in the same call of the session, no other worker serves clients. */
     void (*alone)(void *worker, bool is_alone);
+    /* Writes a rate-limited log line (audit.h). NULL: the service has no log. */
+    void (*audit)(const struct audit_event *event);
 };
 
 struct herald;

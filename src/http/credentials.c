@@ -29,20 +29,24 @@ static bool decode(struct bytes field, uint8_t *decoded, struct bytes *ret_name,
     return true;
 }
 
-void *credentials_take(struct credentials *c, const struct access *access, void *worker, struct bytes field,
-                       login_done *done, void *context)
+void *credentials_take(struct credentials *c, const struct access *access, struct command_context *caller,
+                       struct bytes field, login_done *done, void *context)
 {
     uint8_t decoded[DECODED_BYTES_MAX];
     struct bytes name, password;
     const bool is_known = c->known && secret_is_equal(field, buffer_view(&c->right));
     c->user = is_known ? c->known : NULL;
     c->is_unchecked = false;
+    c->error = NULL;
     if (is_known) return NULL;
     void *handle = NULL;
     if (decode(field, decoded, &name, &password)) {
+        caller->claimed = users_find(access->users, name);
         buffer_bytes(&c->asked, field);
-        if (!c->asked.failed) handle = access->log_in(worker, name, password, done, context);
+        if (!c->asked.failed) handle = access->log_in(caller->service->worker, name, password, done, context);
         if (!handle) c->is_unchecked = true;
+    } else if (field.len > 0) {
+        c->error = "Authorization must be Basic, with a user name and password";
     }
     secret_wipe(decoded, sizeof decoded);
     if (!handle) secret_release(&c->asked);
@@ -53,6 +57,7 @@ void credentials_note(struct credentials *c, enum err err, const struct user *us
 {
     c->user = user;
     c->is_unchecked = err == ERR_FULL;
+    if (err == ERR_INVALID) c->error = "The user name or password is wrong";
     if (err != ERR_OK) {
         secret_release(&c->asked);
         return;

@@ -6,6 +6,7 @@
 
 #include "access/access.h"
 #include "base/bytes.h"
+#include "command/context.h"
 
 #include <stdbool.h>
 
@@ -13,6 +14,7 @@
 struct credentials {
     const struct user *user;  /* of the request; NULL: nobody, or not yet */
     bool is_unchecked;        /* nobody had the time, or the memory, to verify them */
+    const char *error;        /* why the request's credentials were rejected, or NULL */
     struct buffer asked;      /* the field that is being verified */
     struct buffer right;      /* the last that was right, and ... */
     const struct user *known; /* ... whose it is; NULL: there was none */
@@ -22,8 +24,8 @@ void credentials_release(struct credentials *c);
 
 /* Takes up a request's field, empty for none. A handle means that the user is known once done was called, which hands
  * him to credentials_note; without one he is known now. */
-void *credentials_take(struct credentials *c, const struct access *access, void *worker, struct bytes field,
-                       login_done *done, void *context);
+void *credentials_take(struct credentials *c, const struct access *access, struct command_context *caller,
+                       struct bytes field, login_done *done, void *context);
 void credentials_note(struct credentials *c, enum err err, const struct user *user);
 
 #endif

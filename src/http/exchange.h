@@ -27,8 +27,10 @@ struct exchange {
     const struct service *service; /* short for context->service */
     const struct request *request;
     const struct caller *caller;
-    bool is_unchecked;    /* there is no user because the password could not be verified in time */
-    struct bytes segment; /* the {name} in the path, still encoded */
+    bool is_unchecked;       /* there is no user because the password could not be verified in time */
+    bool is_admin;           /* set by router_find: the route needs RIGHT_ADMIN */
+    const char *login_error; /* as in struct credentials */
+    struct bytes segment;    /* the {name} in the path, still encoded */
     struct answer *answer;
     struct ack_option *ack;
     handler *finish;     /* set by exchange_block: the answer comes later */

@@ -35,7 +35,7 @@
       "The node's clock is off, or it cannot tell yet whether it is right: it sets no deadlines")                      \
     X(VERSION, 505, "version-not-supported", "The version of HTTP is not supported")                                   \
     X(DISK_FULL, 507, "disk-full", "No space is left on the disk")                                                     \
-    X(MEMORY, 507, "out-of-memory", "No memory is left")
+    X(MEMORY, 507, "out-of-memory", "No memory is left: --max-memory is reached, or an allocation failed")
 
 #define X(name, status, code, title) FAULT_##name,
 enum fault { FAULT_NONE, FAULT_LIST(X) FAULT_COUNT };

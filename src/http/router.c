@@ -191,10 +191,16 @@ static bool check_caller(struct exchange *x, const struct route *route)
 static bool check_user(struct exchange *x, const struct route *route)
 {
     const bool looks = x->request->method == METHOD_GET || x->request->method == METHOD_HEAD;
-    const bool may = command_authorize(x->context, looks ? route->look : route->change);
+    const enum right right = looks ? route->look : route->change;
+    const bool may = command_authorize(x->context, right);
+    x->is_admin = right == RIGHT_ADMIN;
     if (!may) x->answer->style = STYLE_PROBLEM; /* the original knew no users */
     if (!may)
-        (void)refuse(x, x->context->user ? FAULT_FORBIDDEN : x->is_unchecked ? FAULT_LOGINS : FAULT_STRANGER, NULL);
+        (void)refuse(x,
+                     x->context->user  ? FAULT_FORBIDDEN
+                     : x->is_unchecked ? FAULT_LOGINS
+                                       : FAULT_STRANGER,
+                     x->login_error);
     return may;
 }
 

@@ -7,6 +7,7 @@
 #include "http/session.h"
 
 #include "base/alloc.h"
+#include "command/audit.h"
 #include "http/credentials.h"
 #include "http/exchange.h"
 #include "http/grammar.h"
@@ -93,6 +94,11 @@ bool http_session_is_stranger(const struct http_session *s)
     return s->context.service->site->access && !s->credentials.known;
 }
 
+bool http_session_is_revoked(const struct http_session *s)
+{
+    return user_is_revoked(s->credentials.known);
+}
+
 static struct exchange session_exchange(struct http_session *s)
 {
     if (s->context.service->site->access) command_set_user(&s->context, s->credentials.user);
@@ -101,6 +107,7 @@ static struct exchange session_exchange(struct http_session *s)
         .service = s->context.service,
         .request = &s->request,
         .caller = &s->caller,
+        .login_error = s->credentials.error,
         .is_unchecked = s->credentials.is_unchecked,
         .answer = &s->answer,
         .ack = &s->ack,
@@ -170,10 +177,18 @@ static void session_watch(struct http_session *s, struct watch *watch, struct fe
 }
 
 /* The request is complete. */
+static void audit(const struct http_session *s)
+{
+    const struct request *r = &s->request;
+    const struct bytes words[] = { r->path, r->body };
+    command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, r->body.len > 0 ? 2 : 1);
+}
+
 static void session_execute(struct http_session *s, struct feeding *f)
 {
     struct exchange x = session_exchange(s);
     handler *handle = router_find(&x);
+    if (handle && x.is_admin) audit(s);
     if (handle) handle(&x);
     if (handle) ack_begin(&x);
     if (x.watch) {
@@ -222,6 +237,7 @@ static void session_begin_body(struct http_session *s, struct feeding *f)
 static void login_arrived(void *context, enum err err, const struct user *user)
 {
     struct http_session *s = context;
+    if (err == ERR_INVALID) command_audit_login_failure(&s->context, s->context.claimed);
     credentials_note(&s->credentials, err, user);
     blocked_complete(&s->context.blocked);
 }
@@ -233,7 +249,7 @@ static void session_begin_login(struct http_session *s, struct feeding *f)
     const struct access *access = s->context.service->site->access;
     const struct bytes field = router_needs_user(&x) ? s->request.authorization : bytes_of(NULL, 0);
     blocked_prepare(&s->context.blocked);
-    void *handle = credentials_take(&s->credentials, access, s->context.service->worker, field, login_arrived, s);
+    void *handle = credentials_take(&s->credentials, access, &s->context, field, login_arrived, s);
     s->request.authorization = bytes_of(NULL, 0);
     if (blocked_on(&s->context.blocked, handle, access->log_in_cancel) != ERR_OK) { /* no password is being verified */
         session_begin_body(s, f);

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/call.h"
 
+#include "command/audit.h"
 #include "resp/shared.h"
+
+#define AUDIT_WORDS_MAX 16u
 
 void tally_take(struct resp_session *s)
 {
@@ -32,9 +35,20 @@ void session_count(struct resp_session *s)
     s->commands = s->reply.errors = s->errors_known = 0;
 }
 
+static void audit(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    struct bytes words[AUDIT_WORDS_MAX] = { 0 };
+    const uint32_t name_words = c == q->command ? 1 : 2;
+    const uint32_t limit = c->traits & TRAIT_AUDIT_NO_VALUES ? name_words + 1 : AUDIT_WORDS_MAX;
+    uint32_t count = 0;
+    for (; count < q->argc && count < limit; count++) words[count] = request_arg(q, count);
+    command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, count);
+}
+
 void command_call(struct resp_session *s, const struct request *q, const struct command *c)
 {
     tally_note(s, c);
+    if (c->right == RIGHT_ADMIN && !(c->traits & TRAIT_NOT_AUDITED)) audit(s, q, c);
     const bool is_timed =
         !(c->flags & COMMAND_SKIP_SLOWLOG) && (s->times_all || (s->times_long && q->hash == 0 && q->argc > 1));
     if (!is_timed) {

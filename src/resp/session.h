@@ -19,6 +19,8 @@ void resp_session_set_wake(struct resp_session *s, resp_wake *wake, void *contex
 bool resp_session_is_killed(const struct resp_session *s);
 /* Somebody has to log in, and has not. */
 bool resp_session_is_stranger(const struct resp_session *s);
+/* Whether a reload has removed or changed the user who logged in on it. */
+bool resp_session_is_revoked(const struct resp_session *s);
 void resp_session_free(struct resp_session *s); /* NULL is fine; cancels what is under way */
 
 /* Executes the complete commands at the front of input and appends their replies to out, at most about 64 KiB of input

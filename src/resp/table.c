@@ -38,7 +38,8 @@ static const struct command client_children[] = {
     { NAME("kill"), NEEDS(ADMIN), .arity = -3, .flags = ADMINISTRATIVE, .categories = CATEGORY_CONNECTION,
       .handler = client_kill, ABOUT("2.4.0", "connection", "Ends connections.") },
     { NAME("list"), NEEDS(ADMIN), .arity = -2, .flags = ADMINISTRATIVE, .categories = CATEGORY_CONNECTION,
-      .handler = client_list, ABOUT("2.4.0", "connection", "Shows what is known of all connections, one a line.") },
+      .traits = TRAIT_NOT_AUDITED, .handler = client_list,
+      ABOUT("2.4.0", "connection", "Shows what is known of all connections, one a line.") },
     { NAME("no-evict"), NEEDS(ADMIN), .arity = 3, .flags = ADMINISTRATIVE, .categories = CATEGORY_CONNECTION,
       .handler = client_switch, ABOUT("7.0.0", "connection", "Accepted: no connection is ever evicted.") },
     { NAME("no-touch"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .categories = CATEGORY_CONNECTION,
@@ -67,15 +68,16 @@ static const struct command command_children[] = {
 };
 
 static const struct command config_children[] = {
-    { NAME("get"), NEEDS(ADMIN), .arity = -3, .flags = ADMINISTRATIVE, .handler = config_get,
-      ABOUT("2.0.0", "server", "Shows the settings whose names match.") },
+    { NAME("get"), NEEDS(ADMIN), .arity = -3, .flags = ADMINISTRATIVE, .traits = TRAIT_NOT_AUDITED,
+      .handler = config_get, ABOUT("2.0.0", "server", "Shows the settings whose names match.") },
     { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
       ABOUT("5.0.0", "server", "Lists what there is.") },
     { NAME("resetstat"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .handler = config_resetstat,
       ABOUT("2.0.0", "server", "Begins the counts of INFO anew.") },
     { NAME("rewrite"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .handler = config_rewrite,
       ABOUT("2.8.0", "server", "Refused: there is no file of settings.") },
-    { NAME("set"), NEEDS(ADMIN), .arity = -4, .flags = ADMINISTRATIVE, .handler = config_set,
+    { NAME("set"), NEEDS(ADMIN), .arity = -4, .flags = ADMINISTRATIVE, .traits = TRAIT_AUDIT_NO_VALUES,
+      .handler = config_set,
       ABOUT("2.0.0", "server", "Changes notify-keyspace-events; the others are given at the start.") },
 };
 
@@ -113,12 +115,12 @@ static const struct command pubsub_children[] = {
 };
 
 static const struct command slowlog_children[] = {
-    { NAME("get"), NEEDS(ADMIN), .arity = -2, .flags = ADMINISTRATIVE & ~COMMAND_NOSCRIPT, .handler = slowlog_get,
-      ABOUT("2.2.12", "server", "Shows the latest commands that took long.") },
+    { NAME("get"), NEEDS(ADMIN), .arity = -2, .flags = ADMINISTRATIVE & ~COMMAND_NOSCRIPT, .traits = TRAIT_NOT_AUDITED,
+      .handler = slowlog_get, ABOUT("2.2.12", "server", "Shows the latest commands that took long.") },
     { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
       ABOUT("6.2.0", "server", "Lists what there is.") },
-    { NAME("len"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE & ~COMMAND_NOSCRIPT, .handler = slowlog_len,
-      ABOUT("2.2.12", "server", "Shows how many such commands are remembered.") },
+    { NAME("len"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE & ~COMMAND_NOSCRIPT, .traits = TRAIT_NOT_AUDITED,
+      .handler = slowlog_len, ABOUT("2.2.12", "server", "Shows how many such commands are remembered.") },
     { NAME("reset"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE & ~COMMAND_NOSCRIPT, .handler = slowlog_reset,
       ABOUT("2.2.12", "server", "Forgets them.") },
 };
@@ -201,7 +203,7 @@ static const struct command commands[] = {
       .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS, .handler = scan_keys,
       ABOUT("1.0.0", "generic", "Shows all counters whose names match.") },
     { NAME("lastsave"), NEEDS(ADMIN), .arity = 1, .flags = CONNECTION,
-      .categories = CATEGORY_ADMIN | CATEGORY_DANGEROUS, .handler = server_lastsave,
+      .categories = CATEGORY_ADMIN | CATEGORY_DANGEROUS, .traits = TRAIT_NOT_AUDITED, .handler = server_lastsave,
       ABOUT("1.0.0", "server", "Shows the time: everything is saved at any time.") },
     { NAME("memory"), .arity = -2, CHILDREN(memory_children),
       ABOUT("4.0.0", "server", "Holds the commands about memory.") },

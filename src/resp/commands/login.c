@@ -3,6 +3,7 @@
 #include "resp/commands/login.h"
 
 #include "access/password.h"
+#include "command/audit.h"
 #include "resp/commands/counter.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
@@ -26,6 +27,11 @@ void login_begin(struct resp_session *s)
 bool resp_session_is_stranger(const struct resp_session *s)
 {
     return !s->context.user;
+}
+
+bool resp_session_is_revoked(const struct resp_session *s)
+{
+    return user_is_revoked(s->context.user);
 }
 
 /* What he may do */
@@ -73,6 +79,7 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
 static void login_arrived(void *context, enum err err, const struct user *user)
 {
     struct resp_session *s = context;
+    if (err == ERR_INVALID) command_audit_login_failure(&s->context, s->context.claimed);
     s->context.blocked.result.login.err = err;
     s->context.blocked.result.login.user = user;
     blocked_complete(&s->context.blocked);
@@ -92,6 +99,7 @@ static bool login_end(struct resp_session *s)
 static void log_in(struct resp_session *s, struct bytes name, struct bytes password, resp_finish *finish)
 {
     const struct access *access = s->service->resp->access;
+    s->context.claimed = users_find(access->users, name);
     blocked_prepare(&s->context.blocked);
     void *handle = access->log_in(s->service->worker, name, password, login_arrived, s);
     session_block(s, blocked_on(&s->context.blocked, handle, access->log_in_cancel), finish);

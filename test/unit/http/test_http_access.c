@@ -8,9 +8,10 @@
 #define ROB "Authorization: basic  cm9iOnJvYidz\r\n"
 #define EVE "Authorization: BASIC ZXZlOmV2ZSdz\r\n"
 #define ANN_WITH_ROBS "Authorization: Basic YW5uOnJvYidz\r\n"
-#define STRANGER                                                                                                       \
-    PROBLEM("unauthenticated", "The name and password of a user are needed", "401",                                    \
-            "The name and password of a user are needed")
+#define UNAUTHENTICATED(detail) PROBLEM("unauthenticated", "The name and password of a user are needed", "401", detail)
+#define STRANGER UNAUTHENTICATED("The name and password of a user are needed")
+#define WRONG UNAUTHENTICATED("The user name or password is wrong")
+#define NOT_BASIC UNAUTHENTICATED("Authorization must be Basic, with a user name and password")
 #define FORBIDDEN PROBLEM("forbidden", "The user may not do this", "403", "The user may not do this")
 #define NOT_HIS                                                                                                        \
     PROBLEM("forbidden", "The user may not do this", "403", "the user may not work with counters of this name")
@@ -63,7 +64,7 @@ static void test_a_connection_pays_once(void **state)
     for (int i = 0; i < 3; i++) ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
     assert_int_equal(played.asked, 1);
     assert_false(http_session_is_stranger(w.session));
-    ask_with(&w, "GET /v1/counters", ANN_WITH_ROBS, NULL, STRANGER); /* what was right before does not help */
+    ask_with(&w, "GET /v1/counters", ANN_WITH_ROBS, NULL, WRONG); /* what was right before does not help */
     ask_with(&w, "GET /v1/counters", "", NULL, STRANGER);
     ask_with(&w, "GET /v1/counters", ANN, NULL, "200 {\"counters\":[]}\n");
     assert_int_equal(played.asked, 2);
@@ -83,12 +84,12 @@ static void test_what_is_no_login_is_not_verified(void **state)
     };
     struct world w;
     begin(&w);
-    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) ask_with(&w, "GET /peers", fields[i], NULL, STRANGER);
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) ask_with(&w, "GET /peers", fields[i], NULL, NOT_BASIC);
     struct buffer longest = { 0 };
     buffer_text(&longest, "Authorization: Basic ");
     for (int i = 0; i < 1000; i++) buffer_text(&longest, "YTph");
     buffer_printf(&longest, "\r\n%c", 0);
-    ask_with(&w, "GET /peers", (const char *)longest.ptr, NULL, STRANGER);
+    ask_with(&w, "GET /peers", (const char *)longest.ptr, NULL, NOT_BASIC);
     buffer_release(&longest);
     assert_int_equal(played.asked, 0);
     played.is_busy = true;

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/audit.h"
+
+static void emit(const struct command_context *c, enum audit_kind kind, const struct user *user, struct bytes command)
+{
+    if (!c->service->ops->audit) return;
+    const struct audit_event event = { kind, user ? user->name : "(unknown)", c->peer->address, command };
+    c->service->ops->audit(&event);
+}
+
+void command_audit(const struct command_context *c, enum audit_kind kind, const struct bytes *words, uint32_t count)
+{
+    uint8_t text[AUDIT_COMMAND_BYTES_MAX] = { 0 };
+    size_t len = 0;
+    for (uint32_t i = 0; i < count && len < sizeof text; i++) {
+        if (i > 0) text[len++] = ' ';
+        for (size_t at = 0; at < words[i].len && len < sizeof text; at++) text[len++] = words[i].ptr[at];
+    }
+    emit(c, kind, c->user, bytes_of(text, len));
+}
+
+void command_audit_login_failure(const struct command_context *c, const struct user *claimed)
+{
+    stats_add(c->service->stats, STAT_login_failures, 1);
+    emit(c, AUDIT_LOGIN_FAILED, claimed, bytes_of(NULL, 0));
+}
+
+void command_audit_out_of_memory(const struct command_context *c)
+{
+    stats_add(c->service->stats, STAT_memory_refusals, 1);
+    emit(c, AUDIT_OUT_OF_MEMORY, c->user, bytes_of(NULL, 0));
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* audit: client actions that the operator's log records, with the user and the client's address. Each kind has its own
+ * rate limit, so that a flood of failed logins cannot hide a FLUSHALL. A new kind needs a row in server/audit_log.c. */
+#ifndef QUIPU_COMMAND_AUDIT_H
+#define QUIPU_COMMAND_AUDIT_H
+
+#include "command/context.h"
+
+#define AUDIT_COMMAND_BYTES_MAX 256u
+
+enum audit_kind { AUDIT_LOGIN_FAILED, AUDIT_ADMIN_COMMAND, AUDIT_OUT_OF_MEMORY, AUDIT_KIND_COUNT };
+
+struct audit_event {
+    enum audit_kind kind;
+    const char *user, *address;
+    struct bytes command; /* may be empty; the log escapes it */
+};
+
+/* Logs an event of the context's user. The words, which must hold no secrets, are joined by spaces and truncated. */
+void command_audit(const struct command_context *c, enum audit_kind kind, const struct bytes *words, uint32_t count);
+/* claimed is NULL for an unknown name. Such a name is not logged, because it may be a misplaced password. */
+void command_audit_login_failure(const struct command_context *c, const struct user *claimed);
+/* A write was refused with ERR_NOMEM. */
+void command_audit_out_of_memory(const struct command_context *c) __attribute__((cold));
+
+#endif
