@@ -5,12 +5,12 @@
 
 #include "base/alloc.h"
 #include "config/settings_rows.h"
+#include "os/cpus.h"
 #include "os/text.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <uv.h>
 
 #define VALUE_SHOWN_BYTES 72 /* of a value in a message */
 #define PREFIX "QUIPU_"      /* of variables */
@@ -172,7 +172,7 @@ static void settings_complete(struct settings *s, const struct words *w)
     }
     if (s->data_dir_none) s->durability_sync = false;
     if (!w->items[ROW_WORKERS].value) {
-        unsigned cores = uv_available_parallelism();
+        unsigned cores = cpus_available();
         s->workers = cores < WORKERS_MAX ? cores : WORKERS_MAX;
     }
     if (!w->items[ROW_DISCOVER].value) {
