@@ -75,15 +75,22 @@ class Server:
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
 
+    def failure(self, what: str) -> BenchError:
+        return BenchError(f"{self.product.name} {what}; its log ends:\n{self.log.read_text(errors='replace')[-600:]}")
+
+    def run_for(self, seconds: float) -> None:
+        """Waits, and fails if the server exits meanwhile."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            raise self.failure(f"exited with status {self.process.wait(seconds)}")
+
     def wait_for(self, what: str, condition: Callable[[], bool], period_s: float = 0.005) -> None:
         deadline = time.monotonic() + TIMEOUT_S
-        while self.process.poll() is None and time.monotonic() < deadline:
+        while time.monotonic() < deadline:
             with contextlib.suppress(redis.ConnectionError):  # not listening yet, or LOADING
                 if condition():
                     return
-            time.sleep(period_s)
-        raise BenchError(f"{self.product.name} exited or timed out before {what}; its log ends with:\n"
-                         + self.log.read_text(errors="replace")[-600:])
+            self.run_for(period_s)
+        raise self.failure(f"timed out before {what}")
 
     def wait_for_keys(self, count: int) -> None:
         self.wait_for(f"it had {count} keys", lambda: self.call("DBSIZE") == count)

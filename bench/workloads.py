@@ -86,7 +86,7 @@ class Memory(Workload):
     def measure(self, servers: list[Server], size: Size) -> Results:
         def resident_after(numbers: range) -> float:
             fill(servers, self.setup, numbers)
-            time.sleep(size.seconds / 3)  # lets commits and rehashing finish
+            servers[0].run_for(size.seconds / 3)  # lets commits and rehashing finish
             return statistics.mean(server.resident_bytes() for server in servers)
 
         first = count = size.counters // 1000
@@ -126,7 +126,7 @@ class Visibility(Workload):
 
     def measure(self, servers: list[Server], size: Size) -> Results:
         def delay_ms() -> float:
-            time.sleep(random.uniform(0.005, 0.015))  # out of step with the servers' timers
+            servers[0].run_for(random.uniform(0.005, 0.015))  # out of step with the servers' timers
             began = time.monotonic()
             value = servers[0].call("INCR", "probe")
             for reader in servers[1:]:
