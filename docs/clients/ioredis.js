@@ -15,6 +15,9 @@ function connect(nodes) {
     // No retries: an unacknowledged increment may have been applied, so the caller gets an error instead.
     maxRetriesPerRequest: 0,
     autoResendUnfulfilledCommands: false,
+    // Leave a node that is loading its data, instead of waiting for it.
+    enableReadyCheck: false,
+    reconnectOnError: (error) => error.message.startsWith('LOADING'),
     retryStrategy: (attempt) => {
       Object.assign(client.options, place());
       return attempt <= nodes.length ? 50 : 1000;

@@ -17,9 +17,12 @@ function connect(nodes) {
       client.on('error', () => {}); // pending commands are rejected with the error
       try {
         await client.connect();
+        // Skip a node that answers LOADING. A restricted user gets NOPERM.
+        await client.exists('probe').catch((error) => { if (!error.message.startsWith('NOPERM')) throw error; });
         client.once('error', () => { current = null; });
         return client;
       } catch (error) {
+        if (client.isOpen) client.destroy();
         next++;
         if (left === 1) throw error;
       }

@@ -3,27 +3,39 @@
 
     client = connect([("10.0.0.1", 8000), ("10.0.0.2", 8000), ("10.0.0.3", 8000)])
 """
+import contextlib
+
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 
 class AnyNode(redis.Connection):
-    """Connects to the first reachable node, starting with the one used last."""
+    """Connects to the first reachable node that is not loading its data, starting with the one used last."""
 
     def __init__(self, nodes, **options):
         super().__init__(**options)
         self.nodes = list(nodes)
 
     def connect(self):
+        if self._sock:
+            return
         for left in reversed(range(len(self.nodes))):
             self.host, self.port = self.nodes[0]
             try:
-                return super().connect()
+                super().connect()
+                return self.check_loaded()
             except (redis.ConnectionError, redis.TimeoutError):
+                self.disconnect()
                 if left == 0:
                     raise
                 self.nodes.append(self.nodes.pop(0))
+
+    def check_loaded(self):
+        """Raises BusyLoadingError, a ConnectionError, if the node answers LOADING."""
+        self.send_command("EXISTS", "probe", check_health=False)
+        with contextlib.suppress(redis.ResponseError):  # NOPERM for a restricted user
+            self.read_response()
 
 
 def connect(nodes, **options):

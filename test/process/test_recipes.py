@@ -3,8 +3,10 @@
 Redis's own. All send increments in pipelines.
 
 Whatever was answered counts, once; what was not answered may."""
+import functools
 import importlib.util
 import json
+import socketserver
 import subprocess
 import threading
 
@@ -14,6 +16,7 @@ import redis
 from cluster import QUIPU, ROOT, clean_environment, wait_counts, wait_mesh
 from npm_clients import start_node_js
 from programs import compile_go_redis, compile_hiredis, needs
+from test_startup import LOADING, recovering
 from waiting import eventually
 
 ROW = 10
@@ -38,12 +41,16 @@ def in_the_middle(nodes) -> None:
     wait_mesh(nodes)
 
 
-def test_redis_py(cluster):
+def connect_redis_py(addresses):
     spec = importlib.util.spec_from_file_location("redis_py", ROOT / "docs" / "clients" / "redis_py.py")
     recipe = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(recipe)
+    return recipe.connect(addresses)
+
+
+def test_redis_py(cluster):
     nodes = cluster.start(3)
-    client = recipe.connect([(node.host, node.port) for node in nodes])
+    client = connect_redis_py([(node.host, node.port) for node in nodes])
     ends, answered, unanswered = threading.Event(), [], []
 
     def count():
@@ -65,12 +72,15 @@ def test_redis_py(cluster):
     check(nodes, len(answered), len(unanswered))
 
 
+go_program = functools.cache(compile_go_redis)  # slow, so the tests share one build
+
+
 def start_counting(cluster, client: str, names: list[str]) -> subprocess.Popen:
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "cwd": cluster.folder}
     if client == "hiredis":
         return subprocess.Popen([compile_hiredis(cluster.folder, "count_hiredis"), *names], text=True, **pipes)
     if client == "go_redis":
-        return subprocess.Popen([compile_go_redis(cluster.folder), *names], text=True, **pipes)
+        return subprocess.Popen([go_program(cluster.folder.parent), *names], text=True, **pipes)
     return start_node_js("count.js", client, *names, **pipes)
 
 
@@ -87,6 +97,45 @@ def test_programs(cluster, client):
         process.wait()
     counted = json.loads(said)
     check(nodes, counted["answered"], counted["unanswered"])
+
+
+class LoadsAfterHandshake(socketserver.StreamRequestHandler):
+    """Accepts a library's connection setup, then rejects commands on keys."""
+
+    def handle(self):
+        for header in self.rfile:
+            lines = [self.rfile.readline().strip().upper() for _ in range(2 * int(header[1:]))]
+            self.wfile.write(LOADING if lines[1] in (b"EXISTS", b"INCR", b"INCRBY") else b"+OK\r\n")
+
+
+@pytest.fixture
+def loading_ports(cluster):
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), LoadsAfterHandshake) as mock:
+        mock.daemon_threads = True
+        with recovering(cluster.new()) as node:
+            threading.Thread(target=mock.serve_forever, args=(0.02,)).start()
+            yield [node.port, mock.server_address[1]]
+            mock.shutdown()
+
+
+def test_redis_py_skips_loading_nodes(cluster, loading_ports):
+    node = cluster.new().start()
+    client = connect_redis_py([("127.0.0.1", port) for port in (*loading_ports, node.port)])
+    assert client.incr("recipe") == node.count("recipe") == 1
+
+
+@pytest.mark.parametrize("client", ["ioredis", "node_redis", "go_redis"])
+def test_programs_skip_loading_nodes(cluster, loading_ports, client):
+    node = cluster.new().start()
+    process = start_counting(cluster, client, [f"127.0.0.1:{port}" for port in (*loading_ports, node.port)])
+    try:
+        eventually(lambda: node.count("recipe") > 0, 20, "the client reaches the healthy node")
+        counted = json.loads(process.communicate(timeout=20)[0].splitlines()[-1])
+    finally:
+        process.kill()
+        process.wait()
+    assert counted["answered"] == node.count("recipe")
+    assert counted["unanswered"] == 0 or client == "ioredis", "only ioredis rejects queued commands when it fails over"
 
 
 @pytest.mark.parametrize("words", [["redis-cli", "--pipe"],
