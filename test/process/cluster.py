@@ -60,7 +60,7 @@ def clean_environment(extra: Mapping[str, str] = {}) -> dict[str, str]:
     """Ours, without any setting that a developer may have exported."""
     kept = {name: value for name, value in os.environ.items()
             if not name.startswith("QUIPU_") and name not in SETTING_VARIABLES}
-    return {**kept, **extra}
+    return {**kept, "LD_BIND_NOW": "1", **extra}  # as in the documented systemd unit
 
 
 class LogLine(NamedTuple):
