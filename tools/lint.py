@@ -74,6 +74,12 @@ BANNED_IN_CORE = {
 }
 SYSTEM_IN_CORE = {"src/base/alloc.c", "src/base/err.c"}  # these two may call them, on behalf of all
 
+# --- The protocols only parse and format. The keyspace, access rules and these service operations are for src/command.
+
+PROTOCOLS = {"resp", "http"}
+COMMAND_LAYER_ONLY = re.compile(
+    r"\b(?:keyspace(?:_\w+)?|user_may|user_has_name|ops\s*->\s*(?:ack|alone|join|order|stop|verify))\b")
+
 # --- Sizes.
 
 FUNCTION_LINES_MAX = 70
@@ -244,6 +250,14 @@ def check_calls(source: Source) -> Iterator[tuple[int, str, str]]:
                    f"{match.group(1)}() is not used here; use {banned[match.group(1)]}")
 
 
+def check_command_layer(source: Source) -> Iterator[tuple[int, str, str]]:
+    if source.folder not in PROTOCOLS:
+        return
+    for match in COMMAND_LAYER_ONLY.finditer(source.code):
+        yield (source.line_of(match.start()), "command-layer",
+               f"{match.group()} in {source.folder}; call a function of src/command instead")
+
+
 def check_must_use(source: Source) -> Iterator[tuple[int, str, str]]:
     if source.suffix != ".h" or source.folder == "test":
         return
@@ -261,7 +275,7 @@ def check_sleeps(source: Source) -> Iterator[tuple[int, str, str]]:
 
 
 RULES = (check_text, check_prose_width, check_file_length, check_layers, check_core_headers, check_calls,
-         check_must_use, check_sleeps)
+         check_command_layer, check_must_use, check_sleeps)
 
 
 # --- Rules that need the whole tree.

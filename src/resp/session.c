@@ -41,12 +41,6 @@ struct resp_session *resp_session_new(const struct service *service, const struc
     return s;
 }
 
-/* What EXEC has begun it ends first: half a transaction is none. */
-bool resp_session_is_killed(const struct resp_session *s)
-{
-    return atomic_load(&s->client.is_killed) && !transaction_is_running(s);
-}
-
 bool resp_session_has_begun(const struct resp_session *s)
 {
     return s->context.has_atomic_writes || s->chore.flush.is_under_way;

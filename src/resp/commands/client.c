@@ -68,6 +68,12 @@ void client_setinfo(struct resp_session *s, const struct request *q)
     if (done) reply_ok(&s->reply);
 }
 
+/* What EXEC has begun it ends first: half a transaction is none. */
+bool resp_session_is_killed(const struct resp_session *s)
+{
+    return atomic_load(&s->client.is_killed) && !transaction_is_running(s);
+}
+
 /* --- Lines about clients --- */
 
 void client_note(struct resp_session *s, const struct command *c)
