@@ -225,6 +225,7 @@ void answer_write(const struct answer *a, const struct answer_frame *frame, stru
         if (a->media) field_write(out, "Content-Type", a->media);
         if (a->is_endless) {
             field_write(out, "Cache-Control", "no-store");
+            field_write(out, "X-Accel-Buffering", "no"); /* nginx would otherwise hold events back */
         } else {
             buffer_text(out, "Content-Length: ");
             buffer_decimal(out, (int64_t)(a->body.len + a->body_follows));

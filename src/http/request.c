@@ -4,6 +4,7 @@
 #include "http/grammar.h"
 
 #define STORE_BYTES_KEPT (4u << 10)
+#define EXTENSION_BYTES_MAX (64u << 10)
 
 /* Fields */
 
@@ -269,13 +270,18 @@ static int on_chunk(llhttp_t *parser)
     return r->last_chunk ? HPE_PAUSED : 0;
 }
 
-/* Nobody has a use for them but smugglers. */
+/* Extensions are ignored (RFC 9112, 7.1.1). Some versions of llhttp accept a line break inside a quoted value, where a
+ * proxy might see the end of the line, so control characters are refused here. */
 static int on_chunk_extension(llhttp_t *parser, const char *at, size_t len)
 {
-    (void)at;
-    (void)len;
     struct request *r = request_of(parser);
-    return stop_if(r, request_refuse(r, FAULT_MALFORMED, "chunk extensions are not taken"));
+    bool is_valid = len <= EXTENSION_BYTES_MAX - r->extension_bytes;
+    for (size_t i = 0; is_valid && i < len; i++) is_valid = at[i] == '\t' || ((uint8_t)at[i] >= ' ' && at[i] != 0x7f);
+    if (!is_valid)
+        return stop_if(
+            r, request_refuse(r, FAULT_MALFORMED, "chunk extensions exceed 64 KiB or contain a control character"));
+    r->extension_bytes += (uint32_t)len;
+    return 0;
 }
 
 static const llhttp_settings_t callbacks = {
@@ -287,6 +293,7 @@ static const llhttp_settings_t callbacks = {
     .on_body = on_body,
     .on_chunk_header = on_chunk,
     .on_chunk_extension_name = on_chunk_extension,
+    .on_chunk_extension_value = on_chunk_extension,
 };
 
 /* Requests */

@@ -45,7 +45,8 @@ struct request {
     const char *detail; /* of the fault, where there is more to say than its title */
 
     /* Private to request.c */
-    enum fault fault; /* found in a callback */
+    enum fault fault;         /* found in a callback */
+    uint32_t extension_bytes; /* of all chunks so far */
     uint8_t hosts;
     bool head_complete, last_chunk, has_media;
     struct bytes target, name, value; /* name and value: of the field being read */

@@ -14,6 +14,7 @@ struct route {
     const char *query; /* parameters that it takes, as they are listed for a reader; NULL: none */
     bool repeats;      /* they may stand there several times */
     bool any_host;     /* asked by monitoring under whatever name; says nothing of counters */
+    bool is_probe;     /* OPTIONS is answered like GET, because HAProxy checks health with it by default */
     enum right look;   /* what a user needs for GET and HEAD, and ... */
     enum right change; /* ... for the other methods */
 };
@@ -40,7 +41,7 @@ static const struct route routes[] = {
     { "/v1/verify", STYLE_PROBLEM, .get = verify_get, .look = RIGHT_READ_ALL },
     { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .look = RIGHT_ADMIN },
     { "/livez", STYLE_PROBLEM, .get = live_get, .any_host = true, .look = RIGHT_OPEN },
-    { "/readyz", STYLE_PROBLEM, .get = ready_get, .any_host = true, .look = RIGHT_OPEN },
+    { "/readyz", STYLE_PROBLEM, .get = ready_get, .is_probe = true, .any_host = true, .look = RIGHT_OPEN },
     { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .look = RIGHT_READ },
     { "/", STYLE_PROBLEM, .get = dashboard_get, .look = RIGHT_OPEN }, /* has nothing in it that this node knows */
     { "/openapi.json", STYLE_PROBLEM, .get = openapi_get, .look = RIGHT_READ },
@@ -93,7 +94,8 @@ static handler *refuse_method(struct exchange *x, const char *allow)
 static handler *check_body(struct exchange *x, const struct route *route, handler *handle)
 {
     const struct request *r = x->request;
-    if (r->media == MEDIA_OTHER || (r->media == MEDIA_FORM && route->style != STYLE_ORIGINAL)) {
+    const bool has_body = r->length > 0 || r->body.len > 0; /* many libraries label an empty POST as a form */
+    if (has_body && (r->media == MEDIA_OTHER || (r->media == MEDIA_FORM && route->style != STYLE_ORIGINAL))) {
         return refuse(x, FAULT_MEDIA,
                       "the body must be application/json in UTF-8 (curl --json), without a Content-Encoding");
     }
@@ -230,11 +232,15 @@ handler *router_find(struct exchange *x)
                                            : refuse(x, FAULT_MALFORMED, NULL);
     }
     if (!route) return refuse(x, FAULT_NOT_FOUND, "no such route");
+    x->ack->is_given = false;
+    if (r->method == METHOD_OPTIONS && route->is_probe && r->origin.len == 0) {
+        x->answer->allow = methods_of(route);
+        return route->get;
+    }
     if (r->method == METHOD_OPTIONS) return tell_methods(x, methods_of(route));
     handler *handle = handler_for(route, r->method);
     if (!handle) return refuse_method(x, methods_of(route));
     if (!check_user(x, route)) return NULL;
-    x->ack->is_given = false;
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;
     return r->method == METHOD_POST || r->method == METHOD_PUT ? check_body(x, route, handle) : handle;
 }

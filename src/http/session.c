@@ -191,6 +191,8 @@ static void session_execute(struct http_session *s, struct feeding *f)
     if (handle && x.is_admin) audit(s);
     if (handle) handle(&x);
     if (handle) ack_begin(&x);
+    /* An unauthenticated connection has a time limit, which would cut a kept-alive probe off in mid-request. */
+    if (handle && http_session_is_stranger(s)) s->answer.close = true;
     if (x.watch) {
         session_watch(s, x.watch, f);
     } else if (x.finish) {

@@ -66,7 +66,8 @@ static bool host_is_known(const struct site *site, struct bytes host)
         if (site->own[i] && is_same(name, without_root(bytes_of_text(site->own[i])))) return true;
     }
     if (find(site->hosts, name).len > 0) return true;
-    const bool is_local = !memchr(name.ptr, '.', name.len) || is_below(name, ".local") || is_below(name, ".internal");
+    const bool is_local = !memchr(name.ptr, '.', name.len) || is_below(name, ".local") || is_below(name, ".internal") ||
+                          is_below(name, ".svc");
     return site->is_shared && is_local;
 }
 

@@ -9,8 +9,8 @@
  *           is always right, as nobody else decides where it leads.
  *   Origin  Browsers say which page a request comes from whenever it could change something. Programs say nothing.
  *
- * Names that only a local network gives out (without a dot, below .local or .internal) are right where the node listens
- * beyond loopback: who can forge them reaches it anyway. */
+ * Names that only a local network gives out (without a dot, below .local, .internal or .svc) are right where the node
+ * listens beyond loopback: who can forge them reaches it anyway. */
 #ifndef QUIPU_HTTP_SITE_H
 #define QUIPU_HTTP_SITE_H
 

@@ -19,13 +19,13 @@ static enum sniff match(struct bytes first, const char *text, size_t len, enum s
     return first.len < len ? SNIFF_MORE : when_matched;
 }
 
-static enum sniff match_http(struct bytes first, const char *method)
+static enum sniff match_http(struct bytes first, const char *method, const char *target_starts)
 {
     size_t len = strlen(method);
     enum sniff matched = match(first, method, len, SNIFF_HTTP);
     if (matched != SNIFF_HTTP) return matched;
     if (first.len == len) return SNIFF_MORE;
-    return memchr(HTTP_TARGET_STARTS, first.ptr[len], sizeof HTTP_TARGET_STARTS - 1) ? SNIFF_HTTP : SNIFF_RESP;
+    return memchr(target_starts, first.ptr[len], strlen(target_starts)) ? SNIFF_HTTP : SNIFF_RESP;
 }
 
 enum sniff sniff_protocol(struct bytes first)
@@ -33,7 +33,12 @@ enum sniff sniff_protocol(struct bytes first)
     if (first.len == 0) return SNIFF_MORE;
     if (first.ptr[0] == TLS_HANDSHAKE) return SNIFF_TLS;
     enum sniff best = match(first, LINK_GREETING, LINK_GREETING_BYTES, SNIFF_PEER);
+    /* One empty line may precede a request (RFC 9112, 2.2). Only a path counts then, so "GET hits" stays RESP. */
+    const enum sniff empty_line = match(first, "\r\n", 2, SNIFF_HTTP);
+    if (empty_line == SNIFF_MORE) return SNIFF_MORE;
+    const size_t skipped = empty_line == SNIFF_HTTP ? 2 : 0;
+    const struct bytes line = bytes_of(first.ptr + skipped, first.len - skipped);
     for (size_t i = 0; best == SNIFF_RESP && i < sizeof http_methods / sizeof *http_methods; i++)
-        best = match_http(first, http_methods[i]);
+        best = match_http(line, http_methods[i], skipped > 0 ? "/" : HTTP_TARGET_STARTS);
     return best == SNIFF_MORE && first.len >= SNIFF_BYTES_MAX ? SNIFF_RESP : best;
 }

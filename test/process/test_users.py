@@ -303,8 +303,8 @@ def test_time_to_log_in(node):
     web, probe = http_as(node, "rob"), node.connect(60 * SLOW)
     assert ann.ask("AUTH", "ann", password("ann")) == b"+OK\r\n" and stranger.ask("PING") == NOAUTH
     assert web.get("/peers").status == 200
-    probe.sendall(b"GET /ping HTTP/1.1\r\nHost: localhost\r\n\r\n")
-    assert probe.recv(65536).startswith(b"HTTP/1.1 200")
+    probe.sendall(b"GET /peers HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    assert probe.recv(65536).startswith(b"HTTP/1.1 401")
     assert stranger.stream.read() == b"" and probe.recv(1) == b""
     assert TIME_TO_LOG_IN_S - 1 <= time.monotonic() - began < (TIME_TO_LOG_IN_S + 3) * SLOW
     pass_time(2)

@@ -4,6 +4,8 @@
 #include "http/exchange.h"
 #include "http/query.h"
 
+#include <stdio.h>
+
 static const char name_default[] = "default";
 
 void original_ping(struct exchange *x)
@@ -63,10 +65,55 @@ void original_join(struct exchange *x)
     if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
 }
 
+/* These routes ignore unknown parameters, such as cache busters. Ignoring a field of the /v1 API would use the wrong
+ * counter, amount or TTL, so those are refused. False: the exchange was answered. */
+static bool query_check(struct exchange *x)
+{
+    static const char *const fields[] = { "name", "name_base64", "delta", "lower", "upper", "ttl_ms" };
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
+        uint32_t times;
+        (void)query_find(x->request->query, bytes_of_text(fields[i]), &times);
+        if (times == 0) continue;
+        char detail[128];
+        snprintf(detail, sizeof detail, "query parameter %s is not supported here; use /v1/counters/{name}", fields[i]);
+        answer_fail(x->answer, FAULT_INVALID, detail);
+        return false;
+    }
+    return true;
+}
+
+/* Reads ?counter=; the name is empty if there is none. False: the exchange was answered. */
+static bool query_read_counter(struct exchange *x, struct name *ret_name)
+{
+    ret_name->len = 0;
+    if (x->request->query.len == 0) return true;
+    if (!query_check(x)) return false;
+    uint32_t times;
+    const struct bytes encoded = query_find(x->request->query, bytes_of_text("counter"), &times);
+    if (times > 1) answer_fail(x->answer, FAULT_INVALID, "counter stands twice in the query");
+    return times == 0 || (times == 1 && exchange_decode(x, encoded, true, ret_name));
+}
+
+/* Zero and empty mean not given. */
 struct original_increment {
     int64_t count;
     struct bytes counter;
 };
+
+/* Fills in what the body left out, from the query or the defaults. Returns what is wrong, or NULL. */
+static const char *increment_complete(struct original_increment *i, struct bytes query, struct bytes counter)
+{
+    uint32_t times;
+    int64_t count = 1;
+    const struct bytes text = query_find(query, bytes_of_text("increment_count"), &times);
+    if (times > 1 || (times == 1 && (bytes_to_int64(text, &count) != ERR_OK || count == 0)))
+        return "increment_count in the query must be one integer other than 0";
+    if (i->count == 0) i->count = count;
+    if (i->counter.len == 0) i->counter = counter.len > 0 ? counter : bytes_of_text(name_default);
+    if (times == 1 && i->count != count) return "increment_count differs between the query and the body";
+    if (counter.len > 0 && !bytes_equal(i->counter, counter)) return "counter differs between the query and the body";
+    return NULL;
+}
 
 static const char *increment_set(struct original_increment *i, const struct json_field *field)
 {
@@ -86,11 +133,15 @@ static const char *increment_set(struct original_increment *i, const struct json
 
 static const char *increment(struct exchange *x, const struct json_object *object)
 {
-    struct original_increment i = { .count = 1, .counter = bytes_of_text(name_default) };
+    struct original_increment i = { 0 };
     for (uint32_t k = 0; k < object->count; k++) {
         const char *wrong = increment_set(&i, &object->fields[k]);
         if (wrong) return wrong;
     }
+    struct name name;
+    if (!query_read_counter(x, &name)) return NULL;
+    const char *wrong = increment_complete(&i, x->request->query, bytes_of(name.ptr, name.len));
+    if (wrong) return wrong;
     struct seen seen;
     if (!exchange_permits(x, i.counter)) return NULL;
     enum err err = command_add(x->context, command_key(x->context, i.counter), i.count, &seen);
@@ -116,18 +167,9 @@ void original_increment(struct exchange *x)
 
 void original_count(struct exchange *x)
 {
-    uint32_t times;
-    struct bytes encoded = query_find(x->request->query, bytes_of_text("counter"), &times);
-    struct bytes counter = bytes_of_text(name_default);
     struct name name;
-    if (times > 1) {
-        answer_fail(x->answer, FAULT_INVALID, "counter stands twice in the query");
-        return;
-    }
-    if (times == 1) {
-        if (!exchange_decode(x, encoded, true, &name)) return;
-        counter = bytes_of(name.ptr, name.len);
-    }
+    if (!query_read_counter(x, &name)) return;
+    const struct bytes counter = name.len > 0 ? bytes_of(name.ptr, name.len) : bytes_of_text(name_default);
     struct seen seen;
     if (!exchange_permits(x, counter)) return;
     if (!exchange_succeeded(x, command_get(x->context, command_key(x->context, counter), &seen))) return;

@@ -72,8 +72,7 @@ void command_waitaof(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "ERR value is out of range, value must between 0 and 1");
         return;
     }
-    if (!read_integer(s, request_arg(q, 2), &peers)) return;
-    if (peers < 0) {
+    if (bytes_to_int64(request_arg(q, 2), &peers) != ERR_OK || peers < 0) {
         reply_error(&s->reply, "ERR value is out of range, must be positive");
         return;
     }

@@ -40,11 +40,6 @@ static void test_only_health_and_the_page_are_open(void **state)
     (void)state;
     struct world w;
     begin(&w);
-    ask_with(&w, "GET /ping", "", NULL, "200\n");
-    ask_with(&w, "GET /livez", ANN_WITH_ROBS, NULL, "200 ok\n\n");
-    ask_with(&w, "GET /readyz", "", NULL, "200 ok\n\n");
-    ask_with(&w, "GET /", "If-None-Match: *\r\n", NULL, "304\n");
-    assert_int_equal(played.asked, 0);
     static const char *const closed[] = { "GET /metrics",  "GET /openapi.json", "GET /peers",      "GET /count",
                                           "GET /v1/watch", "GET /v1/counters",  "GET /v1/cluster", "GET /v1/verify" };
     for (size_t i = 0; i < sizeof closed / sizeof *closed; i++) ask_with(&w, closed[i], "", NULL, STRANGER);
@@ -168,6 +163,7 @@ static void test_names_of_others_are_refused(void **state)
         { "POST /increment", "{\"counter\":\"x\"}" },
         { "GET /count", NULL },
         { "GET /count?counter=x", NULL },
+        { "POST /increment?counter=x", "{}" },
         { "GET /v1/watch?name=user:1&name=x", NULL },
     };
     struct world w;
@@ -202,6 +198,32 @@ static void test_a_login_does_not_help_a_foreign_page(void **state)
     end(&w);
 }
 
+static void test_open_routes_close_a_connection_without_a_login(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *line, *fields, *expected;
+    } cases[] = {
+        { "GET /ping", "", "200\nclosed\n" },
+        { "GET /livez", ANN_WITH_ROBS, "200 ok\n\nclosed\n" },
+        { "GET /readyz", "", "200 ok\n\nclosed\n" },
+        { "OPTIONS /readyz", "", "200 ok\n\nclosed\n" },
+        { "GET /", "If-None-Match: *\r\n", "304\nclosed\n" },
+    };
+    struct world w;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin(&w);
+        ask_with(&w, cases[i].line, cases[i].fields, NULL, cases[i].expected);
+        assert_non_null(find_text(buffer_view(&w.out), "Connection: close\r\n"));
+        assert_int_equal(played.asked, 0);
+        end(&w);
+    }
+    begin(&w);
+    ask_with(&w, "GET /count", EVE, NULL, "200 {\"count\":0}\n");
+    ask_with(&w, "GET /ping", "", NULL, "200\n");
+    end(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -213,6 +235,7 @@ int main(void)
         cmocka_unit_test(test_no_body_is_taken_from_a_stranger),
         cmocka_unit_test(test_names_of_others_are_refused),
         cmocka_unit_test(test_a_login_does_not_help_a_foreign_page),
+        cmocka_unit_test(test_open_routes_close_a_connection_without_a_login),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -127,7 +127,11 @@ static void test_broken_chunks_end_the_connection(void **state)
 {
     (void)state;
     static const char *const chunks[] = {
-        "2;a=b\r\n{}\r\n0\r\n\r\n",
+        "2;a\nb\r\n{}\r\n0\r\n\r\n",
+        "2;a=b\nc\r\n{}\r\n0\r\n\r\n",
+        "2;a=\"\n\"\r\n{}\r\n0\r\n\r\n",
+        "2;a=\"\r\n\"\r\n{}\r\n0\r\n\r\n",
+        "2;a=b\rc\r\n{}\r\n0\r\n\r\n",
         "2;\r\n{}\r\n0\r\n\r\n",
         "2 \r\n{}\r\n0\r\n\r\n",
         "2\n{}\r\n0\r\n\r\n",
@@ -480,6 +484,14 @@ static void test_after_the_end_nothing_is_read(void **state)
     world_release(&w);
 }
 
+static void test_chunk_extensions_are_ignored(void **state)
+{
+    (void)state;
+    expect("POST /increment HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"
+           "1;a;b=c\r\n{\r\n1;d=\"e; f\"\r\n}\r\n0;last\r\n\r\n" PING,
+           "200 {\"success\":true,\"count\":1}\n200\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -511,6 +523,7 @@ int main(void)
         cmocka_unit_test(test_session_knows_when_it_is_within_a_head),
         cmocka_unit_test(test_long_answers_are_given_in_portions),
         cmocka_unit_test(test_after_the_end_nothing_is_read),
+        cmocka_unit_test(test_chunk_extensions_are_ignored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -713,6 +713,55 @@ static void test_running_out_of_memory_is_told_or_ends_the_connection(void **sta
     world_release(&w);
 }
 
+static void test_options_on_readyz_reports_readiness(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w);
+    ask(&w, "OPTIONS /readyz", NULL, "200 ok\n\n");
+    keyspace_refuse_writes(w.service.keyspace, ERR_FULL);
+    ask(&w, "OPTIONS /readyz", NULL, "503 not ready: writes are refused\n\n");
+    ask_with(&w, "OPTIONS /readyz", "Origin: http://localhost:8000\r\n", NULL, "204\n");
+    world_release(&w);
+}
+
+static void test_content_type_of_an_empty_body_is_ignored(void **state)
+{
+    (void)state;
+    static const char one[] = "200 {\"name\":\"a\",\"value\":1,\"value_string\":\"1\",\"applied\":1}\n";
+    expect_request("POST /v1/counters/a/increment", "Content-Type: application/x-www-form-urlencoded\r\n", "", one);
+    expect_request("POST /v1/counters/a/increment", "Content-Type: text/plain\r\n", NULL, one);
+    expect("POST /v1/counters/a/increment HTTP/1.1\r\n" HOST
+           "Content-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+           one);
+    expect_status("POST /v1/counters/a/increment HTTP/1.1\r\n" HOST
+                  "Content-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
+                  "415");
+}
+
+static void test_increment_honours_or_refuses_its_query(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w);
+    ask(&w, "POST /increment?counter=a+b&_=1", "{}", "200 {\"success\":true,\"count\":1}\n");
+    ask(&w, "POST /increment?counter=a+b&increment_count=5", "{\"counter\":\"a b\"}",
+        "200 {\"success\":true,\"count\":6}\n");
+    ask(&w, "POST /increment?counter=c", "{\"counter\":\"a b\"}",
+        REFUSED("400", "counter differs between the query and the body"));
+    ask(&w, "POST /increment?increment_count=2", "{\"increment_count\":3}",
+        REFUSED("400", "increment_count differs between the query and the body"));
+    ask(&w, "POST /increment?increment_count=x", "{}",
+        REFUSED("400", "increment_count in the query must be one integer other than 0"));
+    ask(&w, "POST /increment?delta=2", "{}",
+        REFUSED("400", "query parameter delta is not supported here; use /v1/counters/{name}"));
+    ask(&w, "GET /count?name=a", NULL,
+        REFUSED("400", "query parameter name is not supported here; use /v1/counters/{name}"));
+    ask(&w, "GET /count?counter=a+b", NULL, "200 {\"count\":6}\n");
+    assert_int_equal(keyspace_count(w.service.keyspace), 1);
+    world_release(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -749,6 +798,9 @@ int main(void)
         cmocka_unit_test(test_missing_body_is_asked_for),
         cmocka_unit_test(test_unknown_query_parameters_are_refused),
         cmocka_unit_test(test_running_out_of_memory_is_told_or_ends_the_connection),
+        cmocka_unit_test(test_options_on_readyz_reports_readiness),
+        cmocka_unit_test(test_content_type_of_an_empty_body_is_ignored),
+        cmocka_unit_test(test_increment_honours_or_refuses_its_query),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -39,7 +39,8 @@ static void test_names_of_the_local_network_are_right_beyond_loopback(void **sta
 {
     (void)state;
     static const struct site shared = { .own = { "node1.example.", "::" }, .is_shared = true };
-    static const char *const local[] = { "quipu:8000", "quipu.prod.svc.cluster.local", "db.internal:80" };
+    static const char *const local[] = { "quipu:8000", "quipu.prod.svc.cluster.local", "db.internal:80",
+                                         "quipu.prod.svc:8000" };
     for (size_t i = 0; i < sizeof local / sizeof *local; i++) {
         assert_true(knows_host(&shared, local[i]));
         assert_false(knows_host(&alone, local[i]));

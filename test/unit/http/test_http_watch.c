@@ -78,7 +78,8 @@ static void test_names_are_told_as_they_are_and_then_as_they_change(void **state
     world_send_text(&t.w, "GET /v1/watch?name=a&name=b%20c&name=a HTTP/1.1\r\n" HOST "\r\n");
     buffer_u8(&t.w.out, 0);
     assert_string_equal((const char *)t.w.out.ptr, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"
-                                                   "Cache-Control: no-store\r\nDate: Sun, 06 Nov 1994 08:49:37 GMT\r\n"
+                                                   "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n"
+                                                   "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\n"
                                                    "Connection: close\r\n\r\n");
     assert_false(t.w.closed);
     t.w.gate = 0;

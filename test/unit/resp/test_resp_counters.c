@@ -458,7 +458,8 @@ static const struct conversation waiting[] = {
     { "WAITAOF, its errors",
       SAYS("WAITAOF 1 1\r\nWAITAOF x 1 1\r\nWAITAOF 2 1 1\r\nWAITAOF 1 x 1\r\nWAITAOF 1 -1 1\r\nWAITAOF 1 1 -1\r\n"),
       SAYS("-ERR wrong number of arguments for 'waitaof' command\r\n" NOT_A_NUMBER
-           "-ERR value is out of range, value must between 0 and 1\r\n" NOT_A_NUMBER
+           "-ERR value is out of range, value must between 0 and 1\r\n"
+           "-ERR value is out of range, must be positive\r\n"
            "-ERR value is out of range, must be positive\r\n-ERR timeout is negative\r\n"),
       false },
 };

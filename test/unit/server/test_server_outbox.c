@@ -154,7 +154,8 @@ static void test_first_bytes_tell_the_protocol(void **state)
         { "G", SNIFF_MORE },         { "GET ", SNIFF_MORE },       { "GET /", SNIFF_HTTP },
         { "GET http", SNIFF_HTTP },  { "GET a\r\n", SNIFF_RESP },  { "OPTIONS *", SNIFF_HTTP },
         { "get /", SNIFF_RESP },     { "*1\r\n", SNIFF_RESP },     { "P", SNIFF_MORE },
-        { "PING\r\n", SNIFF_RESP },  { "POST x\r\n", SNIFF_RESP }, { "\r\n", SNIFF_RESP },
+        { "PING\r\n", SNIFF_RESP },  { "POST x\r\n", SNIFF_RESP }, { "\r\n", SNIFF_MORE },
+        { "\r\nGET /", SNIFF_HTTP }, { "\r\nGET h", SNIFF_RESP },  { "\r\n*1", SNIFF_RESP },
         { "DELETE", SNIFF_MORE },    { "DELETE /v1", SNIFF_HTTP }, { "PRI * HTTP/2", SNIFF_HTTP },
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
