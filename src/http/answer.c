@@ -141,6 +141,8 @@ static const char *reason_of(unsigned status)
         return "Conflict";
     case 411:
         return "Length Required";
+    case 412:
+        return "Precondition Failed";
     case 413:
         return "Content Too Large";
     case 414:
@@ -185,7 +187,8 @@ static void origin_write(const struct answer *a, struct buffer *out)
     if (a->status != 204 || !a->allow) return;
     field_write(out, "Access-Control-Allow-Methods", a->allow);
     field_write(out, "Access-Control-Allow-Headers",
-                a->has_users ? "Authorization, Content-Type, Last-Event-ID" : "Content-Type, Last-Event-ID");
+                a->has_users ? "Authorization, Content-Type, Last-Event-ID, If-Match, If-None-Match"
+                             : "Content-Type, Last-Event-ID, If-Match, If-None-Match");
     field_write(out, "Access-Control-Max-Age", "600");
 }
 

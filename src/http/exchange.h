@@ -33,9 +33,10 @@ struct exchange {
     struct bytes segment;    /* the {name} in the path, still encoded */
     struct answer *answer;
     struct ack_option *ack;
-    handler *finish;     /* set by exchange_block: the answer comes later */
-    bool streams;        /* set by a finish whose answer has a body that comes in parts, by backup_take */
-    struct watch *watch; /* set by the handler whose answer has no end */
+    handler *finish;        /* set by exchange_block: the answer comes later */
+    bool preconditions_met; /* a batch has tested them for all its counters, in its atomic section */
+    bool streams;           /* set by a finish whose answer has a body that comes in parts, by backup_take */
+    struct watch *watch;    /* set by the handler whose answer has no end */
 };
 
 handler original_ping, original_peers, original_join, original_increment, original_count;

@@ -19,6 +19,7 @@
     X(CONFLICT, 409, "conflict", "The state of the cluster does not allow it")                                         \
     X(NO_DATA, 409, "no-data-directory", "The node keeps nothing on disk")                                             \
     X(LENGTH, 411, "length-required", "A body is needed")                                                              \
+    X(PRECONDITION, 412, "precondition-failed", "The condition in If-Match or If-None-Match is false")                 \
     X(BODY_LARGE, 413, "body-too-large", "The body is too large")                                                      \
     X(TARGET_LONG, 414, "target-too-long", "The request target is too long")                                           \
     X(MEDIA, 415, "unsupported-media-type", "The body has a form that is not understood")                              \

@@ -6,6 +6,7 @@ http_sources = files(
   'grammar.c',
   'habit.c',
   'json.c',
+  'precondition.c',
   'query.c',
   'request.c',
   'router.c',

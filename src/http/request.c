@@ -107,8 +107,21 @@ static enum fault take_event_id(struct request *r, struct bytes value)
     return FAULT_NONE;
 }
 
+static enum match match_of(struct bytes value)
+{
+    return bytes_equal(value, bytes_of_text("*")) ? MATCH_ANY : MATCH_TAGS;
+}
+
+/* Of repeated If-Match or If-None-Match fields, the stricter one applies. */
+static enum fault take_if_match(struct request *r, struct bytes value)
+{
+    if (r->if_match != MATCH_TAGS) r->if_match = match_of(value);
+    return FAULT_NONE;
+}
+
 static enum fault take_tags(struct request *r, struct bytes value)
 {
+    if (r->if_none_match != MATCH_ANY) r->if_none_match = match_of(value);
     r->tags_len = (uint8_t)(value.len < TAGS_BYTES_MAX ? value.len : TAGS_BYTES_MAX);
     if (value.len > 0) memcpy(r->tags, value.ptr, r->tags_len);
     return FAULT_NONE;
@@ -139,6 +152,7 @@ static enum fault take_field(struct request *r)
         { "content-encoding", take_encoding },
         { "expect", take_expectation },
         { "last-event-id", take_event_id },
+        { "if-match", take_if_match },
         { "if-none-match", take_tags },
         { "authorization", take_authorization },
     };

@@ -27,10 +27,12 @@ enum method {
     METHOD_UNKNOWN
 };
 enum media { MEDIA_NONE, MEDIA_JSON, MEDIA_FORM, MEDIA_OTHER };
+enum match { MATCH_NOT_GIVEN, MATCH_TAGS, MATCH_ANY }; /* a list of entity tags, or "*" */
 
 struct request {
     enum method method; /* OTHER: known, but no route takes it */
     enum media media;
+    enum match if_match, if_none_match;
     bool keep_alive, old_version; /* HTTP/1.0 */
     bool expects_continue;
     bool has_length, is_chunked; /* neither: there is no body */
@@ -59,6 +61,11 @@ void request_init(struct request *r);
 void request_release(struct request *r);
 /* Forgets the last one; gives back memory that only a large one needed. */
 void request_clear(struct request *r);
+
+static inline bool request_is_conditional(const struct request *r)
+{
+    return r->if_match != MATCH_NOT_GIVEN || r->if_none_match != MATCH_NOT_GIVEN;
+}
 
 /* Whether the client holds the version with this entity tag, quotes included. Weak or not is the same to a GET. */
 bool request_has_tag(const struct request *r, const char *tag);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "http/router.h"
 
+#include "http/precondition.h"
 #include "http/query.h"
 
 #include <stdio.h>
@@ -242,5 +243,8 @@ handler *router_find(struct exchange *x)
     if (!handle) return refuse_method(x, methods_of(route));
     if (!check_user(x, route)) return NULL;
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;
-    return r->method == METHOD_POST || r->method == METHOD_PUT ? check_body(x, route, handle) : handle;
+    if (r->method == METHOD_GET || r->method == METHOD_HEAD) return handle;
+    if (r->method != METHOD_DELETE && !check_body(x, route, handle)) return NULL;
+    /* Counter routes test preconditions as they write. The others have no representation that could match. */
+    return route->has_acks || precondition_holds(r, false) ? handle : refuse(x, FAULT_PRECONDITION, NULL);
 }

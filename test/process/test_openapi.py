@@ -61,6 +61,9 @@ def ask_what_is_there(node: Node, http: Http) -> None:
     ask_all(http, 400, "?ack=x")
     http("PUT", "/v1/counters/a", {"value": MAX})
     http("PUT", "/v1/counters/default", {"value": MAX})
+    for method, path, body in (*WRITES, ("POST", "/join", {"id": node.id}), ("POST", "/v1/cluster/leave", None),
+                               ("DELETE", f"/v1/cluster/members/{node.id}", None)):
+        assert http(method, path, body, {"If-Match": '"x"'}).status == 412, (method, path)
     for path, status in (
             ("/v1/counters", 200), ("/v1/counters?limit=0", 400), ("/v1/counters/a", 200), ("/v1/counters/%", 400),
             ("/v1/counters/b", 404), ("/v1/counters/a/explain", 200), ("/v1/counters/%/explain", 400),

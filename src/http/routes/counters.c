@@ -2,6 +2,9 @@
 /* Counters: /v1/counters/{name}, what can be done to one, and many increments in one request. */
 #include "http/routes/change.h"
 
+#include "command/atomic.h"
+#include "http/precondition.h"
+
 #include <stdio.h>
 
 #define DETAIL_RANGE "the value would leave the range of signed 64-bit integers; nothing was changed"
@@ -19,9 +22,9 @@ static bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wis
     return is_sound;
 }
 
-static void refuse(struct exchange *x, enum err err)
+static void refuse(struct exchange *x, enum fault fault)
 {
-    answer_fail(x->answer, fault_of_err(err), err == ERR_RANGE ? DETAIL_RANGE : NULL);
+    answer_fail(x->answer, fault, fault == FAULT_RANGE ? DETAIL_RANGE : NULL);
 }
 
 static void write_counter(struct exchange *x, struct bytes name, const struct seen *seen)
@@ -51,11 +54,11 @@ void route_set(struct exchange *x)
     struct changed changed;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_SET, &wish)) return;
     const struct change change = wish_change(&wish);
-    enum err err = command_apply(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &change, &changed);
-    if (err == ERR_OK)
+    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), &change, &changed);
+    if (fault == FAULT_NONE)
         write_counter(x, bytes_of(name.ptr, name.len), &changed.after);
     else
-        refuse(x, err);
+        refuse(x, fault);
 }
 
 void route_delete(struct exchange *x)
@@ -64,9 +67,10 @@ void route_delete(struct exchange *x)
     struct name name;
     struct changed changed;
     if (!exchange_counter(x, x->segment, false, &name)) return;
-    enum err err = command_apply(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &change, &changed);
-    if (err != ERR_OK)
-        refuse(x, err);
+    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), &change, &changed);
+    if (fault == FAULT_PRECONDITION && !changed.before.exists) fault = FAULT_NONE; /* 404 wins: RFC 9110, 13.2.1 */
+    if (fault != FAULT_NONE)
+        refuse(x, fault);
     else if (changed.done)
         x->answer->status = 204;
     else
@@ -81,9 +85,9 @@ void route_drain(struct exchange *x)
     struct wish wish;
     struct changed changed;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_NONE, &wish)) return;
-    enum err err = command_apply(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &change, &changed);
-    if (err != ERR_OK) {
-        refuse(x, err);
+    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), &change, &changed);
+    if (fault != FAULT_NONE) {
+        refuse(x, fault);
         return;
     }
     struct buffer *body = &x->answer->body;
@@ -105,25 +109,25 @@ static bool is_out_of_range(const struct wish *wish, int64_t value)
 }
 
 /* Writes the counter, unless there is an error. */
-static enum err increment(struct exchange *x, const struct wish *wish, struct bytes name)
+static enum fault increment(struct exchange *x, const struct wish *wish, struct bytes name)
 {
     struct changed changed = { .applied = wish->delta, .done = true };
-    enum err err;
+    enum fault fault;
     if (wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
         const struct change change = wish_change(wish);
-        err = command_apply(x->context, command_key(x->context, name), &change, &changed);
+        fault = precondition_apply(x, name, &change, &changed);
     } else {
-        err = command_add(x->context, command_key(x->context, name), wish->delta, &changed.after);
+        fault = precondition_add(x, name, wish->delta, &changed.after);
     }
-    if (err == ERR_OK && !changed.done && is_out_of_range(wish, changed.after.value)) err = ERR_RANGE;
-    if (err != ERR_OK) return err;
+    if (fault == FAULT_NONE && !changed.done && is_out_of_range(wish, changed.after.value)) fault = FAULT_RANGE;
+    if (fault != FAULT_NONE) return fault;
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
     exchange_write_counter(x, name, &changed.after);
     buffer_text(body, ",\"applied\":");
     buffer_decimal(body, changed.applied);
     buffer_u8(body, '}');
-    return ERR_OK;
+    return FAULT_NONE;
 }
 
 void route_increment(struct exchange *x)
@@ -131,8 +135,8 @@ void route_increment(struct exchange *x)
     struct name name;
     struct wish wish;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_INCREMENT, &wish)) return;
-    enum err err = increment(x, &wish, bytes_of(name.ptr, name.len));
-    if (err != ERR_OK) refuse(x, err);
+    enum fault fault = increment(x, &wish, bytes_of(name.ptr, name.len));
+    if (fault != FAULT_NONE) refuse(x, fault);
 }
 
 /* Many */
@@ -173,14 +177,71 @@ static void batch_item(struct exchange *x, json_t *item)
     struct wish wish;
     REQUIRE(item_read(item, &wish)); /* it was checked */
     const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
-    enum err err = increment(x, &wish, name);
-    if (err == ERR_OK) return;
+    enum fault fault = increment(x, &wish, name);
+    if (fault == FAULT_NONE) return;
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
     json_write_name(body, name);
     buffer_text(body, ",\"error\":");
-    json_write_text(body, bytes_of_text(fault_title(fault_of_err(err))));
+    json_write_text(body, bytes_of_text(fault_title(fault)));
     buffer_u8(body, '}');
+}
+
+static void batch_apply(struct exchange *x, json_t *items)
+{
+    struct buffer *body = &x->answer->body;
+    buffer_text(body, "{\"results\":[");
+    for (size_t at = 0; at < json_array_size(items); at++) {
+        if (at > 0) buffer_u8(body, ',');
+        batch_item(x, json_array_get(items, at));
+    }
+    buffer_text(body, "]}");
+}
+
+struct batch {
+    struct exchange *exchange;
+    json_t *items;
+};
+
+static enum err batch_preflight(void *context, struct write_limits limits)
+{
+    const struct batch *batch = context;
+    for (size_t at = 0; at < json_array_size(batch->items); at++) {
+        struct wish wish;
+        REQUIRE(item_read(json_array_get(batch->items, at), &wish));
+        const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
+        if (limits.refuses_ttls && wish.given & MEMBER_TTL_MS) return ERR_SKEWED;
+        if (limits.refuses_new_keys && command_would_create(batch->exchange->context, name)) return ERR_NOMEM;
+    }
+    return ERR_OK;
+}
+
+/* False: the exchange was answered. */
+static bool batch_meets_preconditions(struct exchange *x, json_t *items)
+{
+    for (size_t at = 0; at < json_array_size(items); at++) {
+        struct wish wish;
+        struct seen seen;
+        REQUIRE(item_read(json_array_get(items, at), &wish));
+        const struct key key = command_key(x->context, bytes_of(wish.name.ptr, wish.name.len));
+        if (!exchange_succeeded(x, command_get(x->context, key, &seen))) return false;
+        if (precondition_holds(x->request, seen.exists)) continue;
+        char detail[96];
+        snprintf(detail, sizeof detail, "item %zu: the precondition is false; nothing was applied", at);
+        answer_fail(x->answer, FAULT_PRECONDITION, detail);
+        return false;
+    }
+    return true;
+}
+
+/* The preconditions must hold for every counter before the first is changed. */
+static void batch_apply_conditionally(struct exchange *x, json_t *items)
+{
+    struct batch batch = { x, items };
+    if (!exchange_succeeded(x, command_atomic_begin(x->context, batch_preflight, &batch))) return;
+    x->preconditions_met = batch_meets_preconditions(x, items);
+    if (x->preconditions_met) batch_apply(x, items);
+    command_atomic_end(x->context);
 }
 
 void route_increments(struct exchange *x)
@@ -193,13 +254,10 @@ void route_increments(struct exchange *x)
         return;
     }
     if (batch_check(x, items)) {
-        struct buffer *body = &x->answer->body;
-        buffer_text(body, "{\"results\":[");
-        for (size_t at = 0; at < json_array_size(items); at++) {
-            if (at > 0) buffer_u8(body, ',');
-            batch_item(x, json_array_get(items, at));
-        }
-        buffer_text(body, "]}");
+        if (request_is_conditional(x->request))
+            batch_apply_conditionally(x, items);
+        else
+            batch_apply(x, items);
     }
     json_decref(items);
 }

@@ -2,6 +2,7 @@
 /* The routes of the original system, on the counter named `default`, answered byte for byte as its users know them. */
 #include "command/admin.h"
 #include "http/exchange.h"
+#include "http/precondition.h"
 #include "http/query.h"
 
 #include <stdio.h>
@@ -144,13 +145,13 @@ static const char *increment(struct exchange *x, const struct json_object *objec
     if (wrong) return wrong;
     struct seen seen;
     if (!exchange_permits(x, i.counter)) return NULL;
-    enum err err = command_add(x->context, command_key(x->context, i.counter), i.count, &seen);
-    if (err == ERR_OK) {
+    const enum fault fault = precondition_add(x, i.counter, i.count, &seen);
+    if (fault == FAULT_NONE) {
         buffer_text(&x->answer->body, "{\"success\":true,\"count\":");
         buffer_decimal(&x->answer->body, seen.value);
         buffer_u8(&x->answer->body, '}');
     } else {
-        answer_fail(x->answer, fault_of_err(err), NULL);
+        answer_fail(x->answer, fault, NULL);
     }
     return NULL;
 }

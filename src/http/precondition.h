@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* precondition: If-Match and If-None-Match on writes (RFC 9110, 13.1). Counters have no entity tags, so "*" tests
+ * whether the counter exists on this node, and a list of tags never matches. */
+#ifndef QUIPU_HTTP_PRECONDITION_H
+#define QUIPU_HTTP_PRECONDITION_H
+
+#include "http/exchange.h"
+
+/* Whether the request's preconditions hold for a resource that does or does not exist. */
+bool precondition_holds(const struct request *r, bool exists);
+/* command_apply, with the preconditions tested under the same lock. FAULT_PRECONDITION: nothing has changed, and
+ * ret_changed->before is set. */
+enum fault precondition_apply(struct exchange *x, struct bytes name, const struct change *change,
+                              struct changed *ret_changed);
+/* The same for command_add. */
+enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen);
+
+#endif
