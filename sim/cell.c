@@ -2,7 +2,7 @@
 #include "sim/cell.h"
 
 #include "crdt/replicas.h"
-#include "keyspace/store/keyspace_ref.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
 
 #define XXH_INLINE_ALL

@@ -44,15 +44,15 @@ MUTANTS = (
     Mutant(
         "short_way_takes_any_entry",
         "the short way of a plain entry is for newer ones alone",
-        "src/keyspace/merge/keyspace_join.c",
+        "src/keyspace/store/counter.c",
         "    if (entry->seq <= old.seq || __builtin",
         "    if (entry->seq == old.seq || __builtin"),
     Mutant(
         "short_way_forgets_older_versions",
         "the short way of a commit is not for an entry that stood when a loose boot began",
         "src/keyspace/merge/keyspace_commit.c",
-        "(own.seq > 0 && own.seq <= taking->stood)",
-        "(own.seq > 0 && own.seq < taking->stood)",
+        "(durable > 0 && durable <= taking->stood)",
+        "(durable > 0 && durable < taking->stood)",
         always=FORKS),
     Mutant(
         "supersedes_a_neighbour",
@@ -82,7 +82,7 @@ MUTANTS = (
     Mutant(
         "packed_seals_what_is_durable",
         "a commit takes the increments since the one before along, also where they are not in the share so far",
-        "src/keyspace/merge/keyspace_commit.c",
+        "src/keyspace/store/seal.c",
         "    own.net += c->net - packed_value(cell_packed(c));\n",
         ""),
     Mutant(
@@ -331,7 +331,7 @@ MUTANTS = (
     Mutant(
         "reply_waits_for_last_commit",
         "a reply waits for the commit that takes the change, not for the one before it",
-        "src/keyspace/keyspace.c",
+        "src/keyspace/store/increment.c",
         "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };\n    return true;",
         "    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number - 1 };\n    return true;"),
     Mutant(

@@ -4,20 +4,12 @@
 #include "keyspace/merge/keyspace_replica.h"
 
 #include "base/alloc.h"
-#include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
-#include "keyspace/merge/keyspace_tidy.h"
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_ref.h"
 #include "keyspace/store/keyspace_table.h"
-#include "keyspace/store/keyspace_work.h"
-
-#define XXH_INLINE_ALL
-#include <xxhash.h>
 
 #define SHARDS_MAX 65536u
 
@@ -69,27 +61,10 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     return ERR_OK;
 }
 
-static void shard_release(struct shard *s)
-{
-    for (uint32_t number = 1; number <= s->cells.used; number++) {
-        struct cell *c = shard_cell(s, number);
-        if (cell_is_full(c)) full_free(c->full);
-        slab_unpack(&s->cells, c);
-        if (cell_has_long_name(c)) mem_free(c->name_long.bytes);
-    }
-    slab_release(&s->cells);
-    pool_release(&s->opens, &s->opens_free);
-    table_release(s);
-}
-
 void keyspace_free(struct keyspace *k)
 {
     if (!k) return;
-    for (uint32_t i = 0; i < k->count; i++) {
-        shard_release(&k->shards[i]);
-        older_release(&k->olders[i]);
-        ends_release(&k->ends[i]);
-    }
+    for (uint32_t i = 0; i < k->count; i++) shard_release(k, &k->shards[i]);
     mem_free(k->drained.shards);
     feed_release(k->feed);
     mem_free(k->feed);
@@ -119,11 +94,6 @@ void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all)
                           memory_order_relaxed);
 }
 
-uint64_t keyspace_hash(const struct keyspace *k, struct bytes name)
-{
-    return XXH3_64bits_withSeed(name.ptr, name.len, k->hash_seed);
-}
-
 void keyspace_refuse_writes(struct keyspace *k, enum err reason)
 {
     atomic_store_explicit(&k->refused, (int)reason, memory_order_relaxed);
@@ -134,11 +104,6 @@ void keyspace_refuse_writes(struct keyspace *k, enum err reason)
     }
 }
 
-enum err keyspace_writes_refused(const struct keyspace *k)
-{
-    return (enum err)atomic_load_explicit(&k->refused, memory_order_relaxed);
-}
-
 struct feed *keyspace_feed(const struct keyspace *k)
 {
     return k->feed;
@@ -147,151 +112,6 @@ struct feed *keyspace_feed(const struct keyspace *k)
 bool keyspace_is_dirty(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->dirty, memory_order_relaxed);
-}
-
-/* Adding. Everything that can fail comes before the first change. */
-
-static enum err shard_add_first(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
-                                uint32_t own, struct reader_view by, struct seen *ret_seen, void **ret_retired)
-{
-    uint32_t number;
-    struct packed *packed = NULL;
-    enum err err = held_is_full(k) ? ERR_NOMEM : shard_open_reserve(s);
-    /* It may have been here before: its entry begins anew, and is to say so (keyspace_full.h, full_open). */
-    if (err == ERR_OK && keyspace_gone(k) > 0) err = packed_new_own(k, own, &packed);
-    if (err == ERR_OK) err = shard_create(k, s, hash, name, &number, ret_retired);
-    if (err != ERR_OK) {
-        mem_free(packed);
-        return err;
-    }
-    struct cell *c = shard_cell(s, number);
-    c->replica = (uint16_t)own;
-    if (packed) slab_adopt(&s->cells, number, packed);
-    shard_open(s, number, c);
-    c->net = delta;
-    s->existing++;
-    shard_mark_dirty(k, s, c);
-    shard_see(k, s, number, by, ret_seen);
-    return ERR_OK;
-}
-
-/* An increment that may meet resets and deadlines. */
-static enum err shard_add_slowly(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
-                                 struct reader_view by)
-{
-    struct seen seen;
-    struct own_change change;
-    shard_see(k, s, number, by, &seen); /* the value as it is now, should a deadline have passed */
-    if (!seen.exists && held_is_full(k)) return ERR_NOMEM;
-    enum err err = shard_begin_own(k, s, number, by, &change);
-    if (err != ERR_OK) return err;
-    struct full *f = change.full;
-    err = full_settle_window(f, by, change.seq_open, &change.has_changed);
-    if (err == ERR_OK) err = full_add(f, change.seq_open, delta);
-    if (err == ERR_OK) change.has_changed = true;
-    shard_end_own(k, s, number, &change);
-    f->is_steady = err == ERR_OK && f->exists && share_exists(f->shares, f->count, f->own);
-    return err;
-}
-
-/* One that only adds to the value: readers' view of the counter need not be worked out anew. */
-static enum err shard_add_plainly(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own)
-{
-    struct cell *c = shard_cell(s, number);
-    enum err err = c->open && cell_is_full(c) ? ERR_OK : shard_open_full(k, s, number, c, own);
-    if (err != ERR_OK) return err;
-    struct full *f = c->full;
-    const bool existed = f->exists;
-    f->is_quiet = false;
-    err = full_add(f, shard_seq_open(k, c, &f->shares[f->own].entry), delta);
-    s->existing += (uint64_t)f->exists - existed;
-    if (err == ERR_OK)
-        shard_mark_dirty(k, s, c);
-    else
-        shard_settle(s, c);
-    return err;
-}
-
-static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
-                               struct reader_view by, struct seen *ret_seen)
-{
-    const struct cell *c = shard_cell(s, number);
-    const struct full *f = cell_is_full(c) ? c->full : NULL;
-    const bool is_plain = !f || !f->has_extras || (f->is_steady && full_is_fresh(f, by));
-    enum err err = is_plain ? shard_add_plainly(k, s, number, delta, own) : shard_add_slowly(k, s, number, delta, by);
-    shard_see(k, s, number, by, ret_seen);
-    return err;
-}
-
-static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
-                                 struct reader_view by, struct seen *ret_seen)
-{
-    struct cell *c = shard_cell(s, number);
-    if (cell_is_full(c) || FORCE(SPILL)) return shard_add_full(k, s, number, delta, own, by, ret_seen);
-    int64_t net;
-    if (__builtin_add_overflow(c->net, delta, &net)) {
-        shard_see(k, s, number, by, ret_seen);
-        return ERR_RANGE;
-    }
-    enum err err = c->open ? ERR_OK : shard_open_reserve(s);
-    if (err == ERR_OK && c->replica != own) err = shard_begin_count(k, s, number, own);
-    if (err == ERR_TOO_LONG) return shard_add_full(k, s, number, delta, own, by, ret_seen);
-    if (err != ERR_OK) return err;
-    if (!c->open) shard_open(s, number, c);
-    c->net = net;
-    shard_mark_dirty(k, s, c);
-    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
-    return ERR_OK;
-}
-
-/* Whether writes are refused, and whose they are, is read under the lock: once every shard's list was drained after a
- * refusal, nothing is pending any more. */
-static enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
-                             int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
-{
-    enum err err = keyspace_may_write(k);
-    if (err != ERR_OK) return err;
-    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    REQUIRE(own != REPLICA_NONE);
-    return number > 0 ? shard_add(k, s, number, delta, own, by, ret_seen)
-                      : shard_add_first(k, s, hash, name, delta, own, by, ret_seen, ret_retired);
-}
-
-enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
-                       struct reader_view by, struct seen *ret_seen, void **ret_retired)
-{
-    return shard_add_at(k, s, table_find(s, hash, name), hash, name, delta, by, ret_seen, ret_retired);
-}
-
-/* As shard_add, without all that it may have to make or ask first. False: there is some, and nothing was done. */
-static inline bool cell_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
-                                  struct seen *ret_seen)
-{
-    struct cell *c = shard_cell(s, number);
-    int64_t net;
-    const bool is_own = c->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (cell_is_full(c) || !is_own || !(c->open || s->opens_free.at_hand) || FORCE(SPILL)) return false;
-    if (keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net)) return false;
-    if (!c->open) shard_open(s, number, c);
-    c->net = net;
-    if (s->dirty == 0 || !(c->kind & dirty_bit(s->number))) shard_mark_dirty(k, s, c);
-    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
-    return true;
-}
-
-enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)
-{
-    if (name.len == 0 || name.len > NAME_BYTES_MAX) return ERR_INVALID;
-    struct shard *s = keyspace_shard(k, hash);
-    void *retired = NULL;
-    spinlock_take(&s->lock);
-    const uint32_t number = table_find(s, hash, name);
-    enum err err = ERR_OK;
-    if (number == 0 || !cell_add_plain(k, s, number, delta, ret_seen))
-        err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k), ret_seen, &retired);
-    spinlock_give(&s->lock);
-    if (retired) mem_free(retired);
-    return err;
 }
 
 /* Reading */
@@ -349,17 +169,7 @@ static void shard_visit(const struct keyspace *k, struct shard *s, uint32_t numb
         .commit = seen.commit,
         .older = keyspace_older(k, s),
     };
-    struct unpacked all;
-    if (cell_is_full(c)) {
-        visit.count = full_turn(c->full);
-        visit.shares = c->full->shares;
-    } else {
-        cell_read(s, c, &all);
-        visit.shares = all.shares;
-        visit.count = all.count;
-    }
-    visitor(context, &visit);
-    if (cell_is_full(c)) (void)full_turn(c->full);
+    cell_visit_durable(s, c, &visit, visitor, context);
 }
 
 uint32_t visit_older(const struct visit *visit, const struct share *share, struct entry ret_older[BLOCK_OLDER_MAX])
@@ -377,7 +187,7 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
     uint32_t count = left < cells_max ? left : cells_max;
     /* The cells of the next slice, and what those of this one point to. */
     for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(shard_cell(s, from + i));
-    if (slab_points_much(&s->cells, s->heap_bytes))
+    if (shard_points_much(s))
         for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(shard_cell(s, from + i));
     for (uint32_t i = 1; i <= count; i++) {
         if (!cell_is_free(shard_cell(s, from + i))) shard_visit(k, s, from + i, by, visitor, context);

@@ -5,12 +5,10 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 #include "crdt/window.h"
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/keyspace_reset.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_shard.h"
 #include "keyspace/store/keyspace_table.h"
-#include "keyspace/store/keyspace_work.h"
 
 /* Threads that tell the time may be held up on the way. So one that goes back by less than this stands still here
  * instead; what goes back further, or ahead, was decided by the replica thread. */
@@ -70,26 +68,6 @@ bool keyspace_is_full(const struct keyspace *k)
     return held_is_full(k);
 }
 
-/* Who begins counts first and then asks whether writes are refused; who refuses them says so first and then looks who
- * has begun. So one of the two sees the other. */
-
-void keyspace_begin_work(struct keyspace *k)
-{
-    atomic_fetch_add(&k->works, 1);
-    atomic_thread_fence(memory_order_seq_cst);
-}
-
-void keyspace_end_work(struct keyspace *k)
-{
-    REQUIRE(atomic_fetch_sub(&k->works, 1) > 0);
-}
-
-bool keyspace_has_work(const struct keyspace *k)
-{
-    atomic_thread_fence(memory_order_seq_cst);
-    return atomic_load(&k->works) > 0;
-}
-
 /* One change under the shard's lock. */
 struct changing {
     struct keyspace *k;
@@ -110,21 +88,19 @@ struct changing {
 static enum err change_own(const struct changing *ch, struct own_change *own)
 {
     const struct change *change = ch->change;
-    struct full *f = own->full;
     const uint64_t seq_open = own->seq_open;
-    enum err err = ch->sets_life ? full_renew_window(f, ch->by, seq_open, &own->has_changed)
-                                 : full_settle_window(f, ch->by, seq_open, &own->has_changed);
-    if (err == ERR_OK && change->kind == CHANGE_ADD) err = full_may_add(f, ch->amount);
+    enum err err = own_change_prepare(own, ch->sets_life);
+    if (err == ERR_OK && change->kind == CHANGE_ADD) err = own_change_may_add(own, ch->amount);
     if (err != ERR_OK) return err;
     if (change->kind == CHANGE_DRAIN) {
-        err = shares_drain(ch->by.replicas, f->shares, f->count, seq_open, &ch->changed->applied);
+        err = shares_drain(ch->by.replicas, own->shares, own->count, seq_open, &ch->changed->applied);
     } else if (ch->sets_life) {
-        err = window_set(f->shares, f->count, seq_open,
-                         (struct deadline){ shard_stamp(ch->k, f, ch->by, true), ch->at_ms });
+        err = window_set(own->shares, own->count, seq_open,
+                         (struct deadline){ shard_stamp(ch->k, own, true), ch->at_ms });
     }
     if (err != ERR_OK) return err;
     own->has_changed = true;
-    return change->kind == CHANGE_ADD ? full_add(f, seq_open, ch->amount) : ERR_OK;
+    return change->kind == CHANGE_ADD ? entry_add(own->entry, seq_open, ch->amount) : ERR_OK;
 }
 
 static enum err shard_change_own(const struct changing *ch)
@@ -179,7 +155,7 @@ static enum err change_decide_add(struct changing *ch)
     int128 amount;
     const struct cell *c = ch->number > 0 ? shard_cell(ch->s, ch->number) : NULL;
     const int64_t value = ch->changed->before.value;
-    ch->changed->done = add_amount(ch->change, value, c && cell_is_full(c) ? c->full->shown : value, &amount);
+    ch->changed->done = add_amount(ch->change, value, c ? cell_exact_value(c) : value, &amount);
     if (!ch->changed->done) return ERR_OK;
     if (amount > INT64_MAX || amount < INT64_MIN) return ERR_RANGE;
     ch->changed->applied = ch->amount = (int64_t)amount;

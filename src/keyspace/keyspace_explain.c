@@ -3,23 +3,34 @@
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
 
-static enum err explain_full(const struct keyspace *k, const struct full *f, struct explanation *e)
+struct explaining {
+    const struct keyspace *keyspace;
+    const struct shard *shard;
+    const struct cell *cell;
+    struct explanation *result;
+};
+
+static enum err explain_shares(void *context, struct counter_view view)
 {
-    e->parts = mem_alloc(f->count * sizeof *e->parts);
+    const struct explaining *x = context;
+    const struct keyspace *k = x->keyspace;
+    struct explanation *e = x->result;
+    struct extras room;
+    e->parts = mem_alloc(view.count * sizeof *e->parts);
     if (!e->parts) return ERR_NOMEM;
-    for (uint32_t i = 0; i < f->count; i++) {
-        const struct share *share = &f->shares[i];
-        const int128 counts = shares_part(f->shares, f->count, i);
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct share *share = &view.shares[i];
+        const int128 counts = shares_part(view.shares, view.count, i);
         e->parts[e->count++] = (struct explained_part){ .replica = *replicas_id(k->replicas, share->replica),
-                                                        .seq = full_durable(f, i).seq,
+                                                        .seq = cell_entry(x->shard, x->cell, share->replica, &room).seq,
                                                         .net = share->entry.net,
                                                         .base = share->entry.net - counts,
                                                         .counts = counts };
     }
-    const struct assignment assigned = shares_assigned(k->replicas, f->shares, f->count);
+    const struct assignment assigned = shares_assigned(k->replicas, view.shares, view.count);
     e->is_assigned = assigned.stamp.time > 0 && assigned.has_value;
     if (e->is_assigned) e->assigned = assigned.value;
     return ERR_OK;
@@ -30,16 +41,8 @@ static enum err shard_explain(const struct keyspace *k, struct shard *s, uint32_
     shard_see(k, s, number, keyspace_view(k), &e->seen);
     const struct cell *c = shard_cell(s, number);
     if (!e->seen.exists) return ERR_OK;
-    e->bytes = slab_cell_bytes(&s->cells, number) + sizeof(uint32_t);
-    if (cell_has_long_name(c)) e->bytes += c->name_long.len;
-    if (cell_is_full(c)) e->bytes += full_bytes(c->full);
-    if (cell_is_full(c)) return explain_full(k, c->full, e);
-    struct full *f;
-    enum err err = cell_unfold(k, s, c, &f);
-    if (err != ERR_OK) return err;
-    err = explain_full(k, f, e);
-    full_free(f);
-    return err;
+    e->bytes = shard_counter_bytes(s, number);
+    return cell_read_current(k, s, c, explain_shares, &(struct explaining){ k, s, c, e });
 }
 
 enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name, struct explanation *ret_explanation)

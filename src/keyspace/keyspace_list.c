@@ -2,7 +2,7 @@
 #include "keyspace/keyspace_list.h"
 
 #include "keyspace/feed.h"
-#include "keyspace/store/keyspace_ref.h"
+#include "keyspace/store/counter.h"
 
 static void shard_look(const struct keyspace *k, struct shard *s, uint32_t number, struct listed *ret_listed)
 {

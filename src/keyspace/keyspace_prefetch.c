@@ -6,7 +6,7 @@
  *
  * An address may be stale by then. It is only a number here, and nothing is read from it. */
 #include "keyspace/merge/keyspace_replica.h"
-#include "keyspace/store/keyspace_ref.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
 
 struct lines {
@@ -48,7 +48,7 @@ static inline void ahead_add(struct ahead *a, const struct shard *s, cell_ref re
     const uint32_t number = (uint32_t)ref;
     if (number == 0 || number > s->cells.used) return;
     lines_add(&a->lines, shard_cell(s, number), sizeof(struct cell));
-    if (slab_points_much(&s->cells, s->heap_bytes)) a->pointing[a->pointing_count++] = ref;
+    if (shard_points_much(s)) a->pointing[a->pointing_count++] = ref;
 }
 
 static void ahead_load(struct ahead *a, const struct keyspace *k)
@@ -59,7 +59,8 @@ static void ahead_load(struct ahead *a, const struct keyspace *k)
         spinlock_take(&s->lock);
         const struct cell *c = (uint32_t)a->pointing[i] <= s->cells.used ? cell_ref_cell(s, a->pointing[i]) : NULL;
         if (c && cell_has_long_name(c)) lines_add(&a->lines, c->name_long.bytes, c->name_long.len);
-        if (c && cell_has_shares_outside(c)) lines_add(&a->lines, c->outside, SHARES_ROOM_MIN);
+        const struct bytes shares = c ? cell_shares_memory(c) : (struct bytes){ 0 };
+        if (shares.len > 0) lines_add(&a->lines, shares.ptr, shares.len);
         spinlock_give(&s->lock);
     }
     lines_load(&a->lines);

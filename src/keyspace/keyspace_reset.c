@@ -1,25 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Observed resets in the keyspace: of one counter, of several at once (MSET, MSETNX), of all (FLUSHALL). */
+#include "keyspace/keyspace_reset.h"
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 #include "crdt/window.h"
 #include "keyspace/keyspace_change.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_shard.h"
 #include "keyspace/store/keyspace_table.h"
-#include "keyspace/store/keyspace_work.h"
 
 #include <stdlib.h>
 
 /* Later than all that is known of the counter. So a peer whose clock is years ahead spoils the order for those counters
  * that it touched, and for no others. */
-struct stamp shard_stamp(const struct keyspace *k, const struct full *f, struct reader_view by, bool is_of_deadline)
+struct stamp shard_stamp(const struct keyspace *k, const struct own_change *change, bool is_of_deadline)
 {
-    struct stamp stamp = { .time = by.now_us };
+    struct stamp stamp = { .time = change->by.now_us };
     stamp.replica = atomic_load_explicit(&k->own, memory_order_relaxed);
-    const uint64_t latest = shares_latest_stamp(f->shares, f->count);
+    const uint64_t latest = shares_latest_stamp(change->shares, change->count);
     if (stamp.time <= latest) stamp.time = latest < UINT64_MAX ? latest + 1 : latest;
     if (stamp_is_of_deadline(stamp) != is_of_deadline && stamp.time < UINT64_MAX) stamp.time++;
     return stamp;
@@ -29,11 +28,11 @@ struct stamp shard_stamp(const struct keyspace *k, const struct full *f, struct 
 static enum err own_reset(const struct keyspace *k, const struct own_change *change, struct entry *own,
                           const struct reset_to *to)
 {
-    const struct full *f = change->full;
-    const struct deadline known = window_judge(change->by.replicas, f->shares, f->count, view_ms(change->by)).known;
-    const struct stamp stamp = shard_stamp(k, f, change->by, to->at_ms > 0);
+    const struct deadline known =
+        window_judge(change->by.replicas, change->shares, change->count, view_ms(change->by)).known;
+    const struct stamp stamp = shard_stamp(k, change, to->at_ms > 0);
     const struct assignment assigned = { stamp, to->has_value, to->value };
-    enum err err = entry_observe_reset(own, change->seq_open, f->shares, full_others(f), &assigned);
+    enum err err = entry_observe_reset(own, change->seq_open, change->shares, change->count - 1, &assigned);
     if (err != ERR_OK) return err;
     own->extras->due = to->at_ms > 0 ? (struct deadline){ assigned.stamp, to->at_ms } : known;
     own->extras->fresh = to->at_ms == 0 && known.set.time > 0;
@@ -46,20 +45,19 @@ enum err shard_reset(struct keyspace *k, struct shard *s, uint32_t number, struc
     struct own_change own;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    err = own_reset(k, &own, full_own(own.full), to);
+    err = own_reset(k, &own, own.entry, to);
     own.has_changed = err == ERR_OK;
     shard_end_own(k, s, number, &own);
     return err;
 }
 
 /* Where a deadline still runs with nothing to end, it goes as by a DEL: else the counter would take memory until then.
- * For a cell that was just seen (shard_see). ERR_NOMEM: nothing has changed. */
+ * For a cell that was just seen not to exist (shard_see). ERR_NOMEM: nothing has changed. */
 static enum err shard_end_life(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
 {
     static const struct reset_to nothing = { 0 };
-    const struct cell *c = shard_cell(s, number);
-    if (!cell_is_full(c) || c->full->exists || !c->full->has_extras) return ERR_OK;
-    const struct window w = window_judge(by.replicas, c->full->shares, c->full->count, view_ms(by));
+    const struct counter_view view = shard_view(s, number);
+    const struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
     return w.runs && w.last.at_ms < DEADLINE_NEVER ? shard_reset(k, s, number, by, &nothing) : ERR_OK;
 }
 
@@ -133,7 +131,7 @@ struct setting {
     uint64_t hash;
     uint32_t number;
     void *retired;         /* to be freed without the lock */
-    struct own_change own; /* full is NULL: not begun */
+    struct own_change own; /* entry is NULL: not begun */
     struct entry entry;    /* as the own one is to be */
 };
 
@@ -178,7 +176,7 @@ static enum err setting_begin(struct keyspace *k, struct setting *one, struct re
     if (one->number == 0) err = shard_create_empty(k, s, one->hash, one->item->name, &one->number, &one->retired);
     if (err == ERR_OK) err = shard_begin_own(k, s, one->number, by, &one->own);
     if (err != ERR_OK) return err;
-    const struct entry *own = full_own(one->own.full);
+    const struct entry *own = one->own.entry;
     one->entry = (struct entry){ .seq = own->seq, .net = own->net };
     err = extras_copy(own->extras, &one->entry.extras);
     const struct reset_to to = { .has_value = true, .value = one->item->amount };
@@ -187,25 +185,23 @@ static enum err setting_begin(struct keyspace *k, struct setting *one, struct re
 
 static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
 {
-    if (one->own.full && is_set) {
-        struct entry *own = full_own(one->own.full);
+    if (one->own.entry && is_set) {
+        struct entry *own = one->own.entry;
         const struct entry before = *own;
         *own = one->entry;
         one->entry = before;
         one->own.has_changed = true;
     }
     extras_free(one->entry.extras);
-    if (one->own.full) shard_end_own(k, one->shard, one->number, &one->own);
+    if (one->own.entry) shard_end_own(k, one->shard, one->number, &one->own);
 }
 
 /* What the missing ones take at least: with half of them made there would be room for nobody's, and nothing set. */
 static uint64_t settings_bytes(const struct setting *settings, uint32_t count)
 {
-    const uint64_t each = sizeof(struct cell) + sizeof(struct full) + sizeof(struct share) + sizeof(struct extras);
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const size_t len = settings[i].item->name.len;
-        if (settings[i].number == 0) bytes += each + (len > NAME_INLINE_MAX ? len : 0);
+        if (settings[i].number == 0) bytes += assigned_counter_bytes(settings[i].item->name.len);
     }
     return bytes;
 }

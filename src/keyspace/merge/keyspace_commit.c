@@ -11,11 +11,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
-#include "keyspace/merge/keyspace_tidy.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_ref.h"
-#include "keyspace/store/keyspace_tell.h"
+#include "keyspace/store/counter.h"
 
 #define BATCH_ITEMS_MIN 16u
 
@@ -99,81 +95,11 @@ static enum err cell_keep_older(struct older *o, const struct taking *taking, ui
     return ERR_OK;
 }
 
-/* A packed cell's. Room for the numbers is made now, since publishing cannot fail. ERR_TOO_LONG: it has to be a full
- * one.
- */
-static enum err packed_seal(struct shard *s, struct cell *c, struct batch_item *item, struct entry *ret_entry)
-{
-    struct extras extras;
-    struct entry own;
-    (void)packed_find(cell_packed(c), c->replica, &extras, &own);
-    own.net += c->net - packed_value(cell_packed(c));
-    own.seq = item->seq;
-    if (!net_is_narrow(own.net)) return ERR_TOO_LONG;
-    struct packed_draft draft;
-    packed_copy(cell_packed(c), &draft);
-    enum err err = packed_widen(&draft, c->replica, own.seq, (int64_t)own.net);
-    if (err == ERR_OK) err = slab_pack(&s->cells, (uint32_t)item->cell, packed_of(&draft));
-    if (err != ERR_OK) return err;
-    item->net = (int64_t)own.net;
-    *ret_entry = own;
-    ret_entry->extras = NULL;
-    if (!own.extras) return ERR_OK;
-    extras.add_seq = own.seq;
-    extras.after = extras.self_base.seq > 0;
-    struct entry *wide = mem_alloc(sizeof *wide);
-    if (!wide) return ERR_NOMEM;
-    err = extras_copy(&extras, &ret_entry->extras);
-    if (err != ERR_OK) {
-        mem_free(wide);
-        return err;
-    }
-    *wide = *ret_entry;
-    item->wide = wide;
-    return ERR_OK;
-}
-
-/* The entry as this commit writes it, in *ret_entry; what it has of extras is item->wide's. */
-static enum err cell_seal(const struct keyspace *k, struct shard *s, struct cell *c, struct batch_item *item,
-                          struct entry *ret_entry)
-{
-    if (cell_is_compact(c)) {
-        *ret_entry = (struct entry){ .seq = item->seq, .net = c->net };
-        item->net = c->net;
-        return ERR_OK;
-    }
-    if (cell_is_packed(c)) {
-        enum err err = packed_seal(s, c, item, ret_entry);
-        if (err == ERR_TOO_LONG) err = shard_spill(k, s, c);
-        if (err != ERR_OK || cell_is_packed(c)) return err;
-    }
-    const bool is_wide = c->full->has_extras || !net_is_narrow(c->full->shares[c->full->own].entry.net);
-    struct entry *wide = is_wide ? mem_alloc(sizeof *wide) : NULL;
-    if (is_wide && !wide) return ERR_NOMEM;
-    const struct weight before = full_weight(c->full);
-    enum err err = full_seal(c->full, item->seq, ret_entry);
-    shard_resized(s, c->full, before);
-    if (err != ERR_OK) {
-        mem_free(wide);
-        return err;
-    }
-    if (wide)
-        *wide = *ret_entry;
-    else
-        item->net = (int64_t)ret_entry->net;
-    item->wide = wide;
-    return ERR_OK;
-}
-
 /* Room was made for the entry as it was when it came on the list. It may have grown since, and sealing may give it
  * extras, though no longer lists. */
 static bool cell_reserve(const struct cell *c, const struct entry *older, uint32_t older_count, struct buffer *out)
 {
-    static struct extras some;
-    struct entry entry = { 0 };
-    if (cell_is_full(c)) entry.extras = c->full->shares[c->full->own].entry.extras;
-    if ((cell_is_packed(c) || (cell_is_full(c) && c->full->has_extras)) && !entry.extras) entry.extras = &some;
-    size_t bytes = block_put_bytes(cell_name(c), &entry);
+    size_t bytes = cell_sealed_bytes(c);
     for (uint32_t i = 0; i < older_count; i++) bytes += block_older_bytes(&older[i]);
     return block_reserve(out, bytes);
 }
@@ -183,16 +109,13 @@ static bool cell_reserve(const struct cell *c, const struct entry *older, uint32
 static inline bool cell_encode_plain(const struct keyspace *k, const struct shard *s, const struct cell *c,
                                      struct batch_item *item, const struct taking *taking)
 {
-    struct plain_share own;
+    uint64_t durable;
+    int64_t net;
     const struct buffer *out = taking->block->out;
-    if (!cell_find_plain(c, c->replica, &own)) return false;
-    if (taking->loose && ((own.seq > 0 && own.seq <= taking->stood) || keyspace_older(k, s)->live > 0)) return false;
+    if (!cell_seal_plain(c, item->seq, &net, &durable)) return false;
+    if (taking->loose && ((durable > 0 && durable <= taking->stood) || keyspace_older(k, s)->live > 0)) return false;
     const struct bytes name = cell_name(c);
     if (out->cap - out->len < block_put_bytes(name, &(struct entry){ .extras = NULL })) return false;
-    int64_t net = c->net;
-    if (cell_is_packed(c) && (__builtin_add_overflow(c->net - packed_value(cell_packed(c)), own.net, &net) ||
-                              !packed_plain_fits(&own, item->seq, net)))
-        return false;
     item->net = net;
     block_put_plain(taking->block, name, item->seq, net);
     return true;
@@ -212,9 +135,11 @@ static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number
         err = cell_keep_older(keyspace_older(k, s), taking, number, own, &durable, item->seq, older, &older_count);
     }
     if (err == ERR_OK && !cell_reserve(c, older, older_count, taking->block->out)) err = ERR_NOMEM;
-    if (err == ERR_OK) err = cell_seal(k, s, c, item, &entry);
-    if (err == ERR_OK) block_put_older(taking->block, k->replicas, cell_name(c), &entry, older, older_count);
-    return err;
+    if (err == ERR_OK) err = cell_seal(k, s, number, item->seq, &entry, &item->wide);
+    if (err != ERR_OK) return err;
+    if (!item->wide) item->net = (int64_t)entry.net;
+    block_put_older(taking->block, k->replicas, cell_name(c), &entry, older, older_count);
+    return ERR_OK;
 }
 
 /* After an error the counter is still to be encoded. */
@@ -247,7 +172,7 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
         cell_prefetch_to_write(cells[count]);
         open = records[count]->next[taking->commit % 2];
     }
-    if (slab_points_much(&s->cells, s->heap_bytes))
+    if (shard_points_much(s))
         for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(cells[i]);
     for (uint32_t i = 0; i < count; i++) {
         struct cell *c = cells[i];
@@ -359,24 +284,15 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
 /* Publishing */
 
 /* The short way, as in taking it. */
-static inline bool cell_publish_plain(const struct keyspace *k, struct cell *c, struct open_record *record,
+static inline bool item_publish_plain(const struct keyspace *k, struct cell *c, struct open_record *record,
                                       struct batch_item *item)
 {
-    struct plain_share own;
-    if (item->wide || !cell_find_plain(c, c->replica, &own)) return false;
-    REQUIRE(item->seq > own.seq);
-    replicas_note_entry(k->replicas, c->replica, own.seq, item->seq);
-    item->superseded = own.seq;
-    if (cell_is_packed(c)) {
-        packed_put_plain(cell_packed(c), &own, item->seq, item->net);
-    } else {
-        c->seq = item->seq;
-        record->net_durable = item->net;
-    }
+    if (item->wide || !cell_publish_plain(c, record, item->seq, item->net, &item->superseded)) return false;
+    replicas_note_entry(k->replicas, atomic_load_explicit(&k->own, memory_order_relaxed), item->superseded, item->seq);
     return true;
 }
 
-static void cell_publish(const struct keyspace *k, struct shard *s, struct cell *c, struct open_record *record,
+static void item_publish(const struct keyspace *k, struct shard *s, struct cell *c, struct open_record *record,
                          struct batch_item *item)
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
@@ -387,20 +303,9 @@ static void cell_publish(const struct keyspace *k, struct shard *s, struct cell 
     const bool is_kept = older_version(keyspace_older(k, s), (uint32_t)item->cell, own, durable.seq).seq > 0;
     if (!is_kept) item->superseded = durable.seq;
     shard_tell_own(k, s, (uint32_t)item->cell, entry);
-    if (cell_is_full(c)) {
-        const struct weight before = full_weight(c->full);
-        full_publish(c->full, entry);
-        mem_free(item->wide); /* without its extras */
-        item->wide = NULL;
-        shard_resized(s, c->full, before);
-    } else if (cell_is_packed(c)) {
-        packed_count(cell_packed(c), c->replica, item->seq, item->net);
-        item_release(item);
-    } else {
-        REQUIRE(item->seq > c->seq);
-        c->seq = item->seq;
-        record->net_durable = item->net;
-    }
+    cell_publish(s, c, record, entry);
+    mem_free(item->wide); /* without its extras */
+    item->wide = NULL;
 }
 
 /* Items of one shard, from the first on. Returns how many. */
@@ -419,16 +324,18 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         REQUIRE(cells[i]->open);
         records[i] = shard_open_record(s, cells[i]->open);
         __builtin_prefetch(records[i], 1);
-        if (cell_has_shares_outside(cells[i])) __builtin_prefetch(cells[i]->outside, 1);
+        const struct bytes shares = cell_shares_memory(cells[i]);
+        if (shares.len > 0) __builtin_prefetch(shares.ptr, 1);
     }
     const bool is_plain = shard_is_plain(k, s);
     for (uint32_t i = 0; i < count; i++) {
         struct cell *c = cells[i];
         REQUIRE(records[i]->in_flight > 0);
         records[i]->in_flight--;
-        if (!is_plain || !cell_publish_plain(k, c, records[i], &items[i])) cell_publish(k, s, c, records[i], &items[i]);
+        const bool is_done = is_plain && item_publish_plain(k, c, records[i], &items[i]);
+        if (!is_done) item_publish(k, s, c, records[i], &items[i]);
         shard_settle(s, c);
-        if (cell_is_full(c)) shard_fold(k, s, (uint32_t)items[i].cell);
+        if (!is_done) shard_fold(k, s, (uint32_t)items[i].cell);
     }
     shard_arrange(k, s);
     spinlock_give(&s->lock);

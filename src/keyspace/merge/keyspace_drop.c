@@ -2,36 +2,40 @@
 #include "keyspace/merge/keyspace_drop.h"
 
 #include "crdt/replicas.h"
-#include "keyspace/merge/keyspace_tidy.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/store/counter.h"
+
+struct search {
+    entry_stays *stays;
+    void *context;
+    uint32_t found;
+};
+
+static void search_visit(void *context, const struct visit *visit)
+{
+    struct search *search = context;
+    for (uint32_t i = 0; i < visit->count && search->found == REPLICA_NONE; i++) {
+        const struct share *share = &visit->shares[i];
+        if (share->entry.seq > 0 && !search->stays(search->context, share->replica, share->entry.seq))
+            search->found = share->replica;
+    }
+}
 
 /* The replica of a share of the cell that does not stay; REPLICA_NONE if all do. */
 static uint32_t cell_next_to_go(const struct shard *s, const struct cell *c, entry_stays *stays, void *context)
 {
-    struct unpacked all;
-    const bool is_full = cell_is_full(c);
-    if (!is_full) cell_read(s, c, &all);
-    const uint32_t count = is_full ? c->full->count : all.count;
-    for (uint32_t i = 0; i < count; i++) {
-        const uint32_t replica = is_full ? c->full->shares[i].replica : all.shares[i].replica;
-        const uint64_t seq = is_full ? full_durable(c->full, i).seq : all.shares[i].entry.seq;
-        if (seq > 0 && !stays(context, replica, seq)) return replica;
-    }
-    return REPLICA_NONE;
+    struct search search = { stays, context, REPLICA_NONE };
+    cell_visit_durable(s, c, &(struct visit){ 0 }, search_visit, &search);
+    return search.found;
 }
 
 static enum err shard_drop(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica)
 {
-    struct cell *c = shard_cell(s, number);
-    enum err err = ends_reserve(keyspace_ends(k, s));
-    if (err == ERR_OK && !cell_is_full(c)) err = shard_spill(k, s, c);
+    struct entry dropped;
+    const struct entry nothing = { 0 };
+    const enum err err = shard_remove_entry(k, s, number, replica, keyspace_view(k), &dropped);
     if (err != ERR_OK) return err;
-    const struct weight before = full_weight(c->full);
-    const struct entry dropped = full_take_out(c->full, replica), nothing = { 0 };
     shard_note_entry(k, replica, &dropped, &nothing);
     older_retain(keyspace_older(k, s), number, replica, NULL, 0);
-    shard_changed(k, s, number, keyspace_view(k), before);
     extras_free(dropped.extras);
     return ERR_OK;
 }

@@ -3,9 +3,8 @@
  * have set. */
 #include "crdt/window.h"
 #include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_ref.h"
 
 bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
 {
@@ -25,22 +24,22 @@ bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
 
 static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t number)
 {
-    const struct cell *c = shard_cell(s, number);
     const uint32_t replica = atomic_load_explicit(&k->own, memory_order_relaxed);
     const struct reader_view by = keyspace_view(k);
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK; /* a split may be near; keyspace_follow_all comes later */
-    if (!cell_is_full(c) || !c->full->has_extras || !full_find(c->full, replica)) return ERR_OK;
+    if (!view_find(shard_view(s, number), replica)) return ERR_OK;
     struct seen seen;
     shard_see(k, s, number, by, &seen); /* should a deadline have passed: whoever listens is told */
     if (!seen.exists) return ERR_OK;
-    struct window w = window_judge(by.replicas, c->full->shares, c->full->count, view_ms(by));
+    const struct counter_view view = shard_view(s, number);
+    struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
     w.later_ms = by.later_ms;
-    const uint32_t at = (uint32_t)(full_find(c->full, replica) - c->full->shares);
-    if (!window_must_follow(&w, c->full->shares, c->full->count, at)) return ERR_OK;
+    const uint32_t at = (uint32_t)(view_find(view, replica) - view.shares);
+    if (!window_must_follow(&w, view.shares, view.count, at)) return ERR_OK;
     struct own_change own;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    err = window_follow(&w, own.full->shares, own.full->count, own.seq_open, &own.has_changed);
+    err = window_follow(&w, own.shares, own.count, own.seq_open, &own.has_changed);
     shard_end_own(k, s, number, &own);
     return err;
 }

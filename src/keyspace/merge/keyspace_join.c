@@ -1,65 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entries of peers, and of this node's own journal when it starts, come in; single ones are looked up to be sent on. */
 #include "base/alloc.h"
-#include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_ref.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
-#include "keyspace/store/keyspace_tell.h"
-
-static void cell_set_compact(struct cell *c, uint32_t replica, const struct entry *entry)
-{
-    c->replica = (uint16_t)replica;
-    c->seq = entry->seq;
-    c->net = (int64_t)entry->net;
-}
-
-static enum err shard_join_full(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                                struct reader_view by, struct entry *entry)
-{
-    struct cell *c = shard_cell(s, number);
-    enum err err = cell_is_full(c) ? ERR_OK : shard_spill(k, s, c);
-    if (err != ERR_OK) return err;
-    const struct weight before = full_weight(c->full);
-    if (!full_find(c->full, replica)) {
-        err = full_reserve(&c->full);
-        if (err != ERR_OK) return err;
-    }
-    full_join(c->full, replica, entry);
-    shard_changed(k, s, number, by, before);
-    return ERR_OK;
-}
-
-/* old: what is there of the replica, which the entry is newer than. */
-static enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                           struct reader_view by, const struct entry *old, struct entry *entry)
-{
-    struct cell *c = shard_cell(s, number);
-    REQUIRE(replica != atomic_load_explicit(&k->own, memory_order_relaxed) || !c->open);
-    enum err err = cell_is_full(c) ? ERR_TOO_LONG : shard_join_count(k, s, number, replica, old, entry);
-    if (err == ERR_TOO_LONG) return shard_join_full(k, s, number, replica, by, entry);
-    if (err == ERR_OK) extras_free(entry->extras);
-    return err;
-}
-
-static enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
-                                 uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
-                                 void **ret_retired)
-{
-    const bool is_compact = entry_is_plain(entry);
-    enum err err = is_compact ? shard_create(k, s, hash, name, ret_number, ret_retired)
-                              : shard_create_empty(k, s, hash, name, ret_number, ret_retired);
-    if (err != ERR_OK) return err;
-    if (!is_compact) return shard_join_full(k, s, *ret_number, replica, by, entry); /* for which there is room */
-    cell_set_compact(shard_cell(s, *ret_number), replica, entry);
-    s->existing++;
-    return ERR_OK;
-}
 
 /* Rows for the older versions that come along, ready to be added under the shard's lock. */
 struct older_rows {
@@ -142,28 +89,6 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
         shard_tell_nobody(s, *number);
     shard_fold(k, s, *number);
     return ERR_OK;
-}
-
-/* The short way, for a plain entry that takes the place of an older plain one. False: it is another, and nothing was
- * done. */
-static bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                             const struct entry *entry)
-{
-    struct cell *c = shard_cell(s, number);
-    struct plain_share old;
-    int64_t value;
-    if (!entry_is_plain(entry) || !shard_is_plain(k, s) || FORCE(SPILL)) return false;
-    if (!cell_find_plain(c, replica, &old) || (c->open && c->replica == replica)) return false;
-    const int64_t net = (int64_t)entry->net;
-    if (entry->seq <= old.seq || __builtin_add_overflow((int128)c->net - old.net, net, &value)) return false;
-    if (cell_is_packed(c) && !packed_plain_fits(&old, entry->seq, net)) return false;
-    if (cell_is_packed(c))
-        packed_put_plain(cell_packed(c), &old, entry->seq, net);
-    else
-        c->seq = entry->seq;
-    c->net = value;
-    replicas_note_entry(k->replicas, replica, old.seq, entry->seq);
-    return true;
 }
 
 /* *number: the counter's, or 0 before there is one. */

@@ -7,10 +7,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_shard.h"
-#include "keyspace/store/keyspace_tell.h"
+#include "keyspace/store/counter.h"
 
 struct split {
     struct keyspace *k;
@@ -158,28 +155,6 @@ static void rows_put(const struct split *split, struct older *o, uint32_t cell, 
     rows->count = 0;
 }
 
-/* A compact cell all of which is the fork's only changes hands. */
-static bool cell_is_all_of(const struct cell *c, const struct parts *p)
-{
-    return cell_is_compact(c) && p->before.seq == 0 && !p->after[0].extras;
-}
-
-static enum err cell_take_apart(const struct split *split, struct shard *s, uint32_t number, struct parts *p)
-{
-    struct cell *c = shard_cell(s, number);
-    if (cell_is_all_of(c, p)) {
-        c->replica = (uint16_t)split->to;
-        return ERR_OK;
-    }
-    enum err err = ends_reserve(keyspace_ends(split->k, s));
-    if (err == ERR_OK && !cell_is_full(c)) err = shard_spill(split->k, s, c);
-    if (err != ERR_OK) return err;
-    const struct weight before = full_weight(c->full);
-    err = full_split(&c->full, split->from, &p->before, split->to, &p->after[0]);
-    shard_changed(split->k, s, number, keyspace_view(split->k), before);
-    return err;
-}
-
 static enum err cell_split(const struct split *split, struct shard *s, uint32_t number, struct cell *c,
                            const struct entry *entry)
 {
@@ -194,7 +169,7 @@ static enum err cell_split(const struct split *split, struct shard *s, uint32_t 
     if (err == ERR_OK) err = rows_of(split, o, number, &p, &rows);
     const bool is_bare = err == ERR_OK && entry_is_bare(&p.before);
     const bool to_is_bare = err == ERR_OK && entry_is_bare(&p.after[0]);
-    if (err == ERR_OK) err = cell_take_apart(split, s, number, &p);
+    if (err == ERR_OK) err = shard_split_entry(split->k, s, number, split->from, &p.before, split->to, &p.after[0]);
     if (err == ERR_OK) {
         struct replicas *r = split->k->replicas;
         if (was_bare) replicas_note_bare(r, split->from, entry->seq);
@@ -226,7 +201,7 @@ static enum err shard_split_cell(const struct split *split, struct shard *s, uin
     REQUIRE(!split->is_own || !c->open);
     enum err err = bases_split(split, s, number);
     if (err != ERR_OK) return err;
-    if (cell_is_full(c) && split->is_own) shard_disown(s, c);
+    if (split->is_own) shard_disown(s, c);
     struct extras room;
     const struct entry entry = cell_entry(s, c, split->from, &room);
     if (entry.seq <= split->fork) return ERR_OK;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/merge/keyspace_tidy.h"
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
 
 void keyspace_mark(struct keyspace *k, uint64_t hash, struct bytes name)

@@ -4,7 +4,7 @@
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/keyspace_replica.h"
-#include "keyspace/store/keyspace_tell.h"
+#include "keyspace/store/counter.h"
 
 /* --- writing --- */
 
@@ -13,6 +13,7 @@ struct writing {
     const struct keyspace *k;
     struct shard *s;
     uint32_t number;
+    struct counter_view view;
     struct replica_base *steps;
     uint32_t count, cap;
 };
@@ -21,7 +22,7 @@ struct writing {
 static enum err steps_find(struct writing *w, const struct replica_base *item)
 {
     const struct trail *trail = replicas_trail(w->k->replicas, item->replica);
-    const struct share *share = full_find(shard_cell(w->s, w->number)->full, item->replica);
+    const struct share *share = view_find(w->view, item->replica);
     struct entry versions[BLOCK_OLDER_MAX];
     if (!share || share->entry.seq < item->base.seq || !trail_is_loose(trail, 0, item->base.seq)) return ERR_OK;
     if (w->cap < w->count + BASE_STEPS_MAX) {
@@ -47,14 +48,14 @@ static enum err list_write_steps(struct writing *w, struct base_list *list)
     return err == ERR_OK ? base_list_add(list, w->steps, w->count) : err;
 }
 
-bool full_doubt(struct keyspace *k, struct full *f, uint32_t own)
+bool view_doubt(struct keyspace *k, struct counter_view view, uint32_t own)
 {
     const struct trail *trail = replicas_trail(k->replicas, own);
     const uint64_t durable = replicas_known(k->replicas, own)->durable;
     bool has_doubts = false;
-    for (uint32_t i = 0; i < f->count; i++) {
-        struct extras *x = f->shares[i].entry.extras;
-        if (x && f->shares[i].replica != own) has_doubts |= base_list_doubt(&x->bases, own, trail, durable);
+    for (uint32_t i = 0; i < view.count; i++) {
+        struct extras *x = view.shares[i].entry.extras;
+        if (x && view.shares[i].replica != own) has_doubts |= base_list_doubt(&x->bases, own, trail, durable);
     }
     k->has_steps |= has_doubts;
     return has_doubts;
@@ -62,18 +63,22 @@ bool full_doubt(struct keyspace *k, struct full *f, uint32_t own)
 
 enum err shard_write_steps(struct keyspace *k, struct shard *s, uint32_t number)
 {
-    const struct cell *c = shard_cell(s, number);
-    if (!cell_is_full(c) || !c->full->open) return ERR_OK;
-    if (c->full->has_extras) (void)full_doubt(k, c->full, c->full->shares[c->full->own].replica);
-    struct extras *x = full_own(c->full)->extras;
-    if (!x || x->bases.count + x->later.count == 0) return ERR_OK;
-    struct writing w = { .k = k, .s = s, .number = number };
-    const struct weight before = full_weight(c->full);
-    enum err err = list_write_steps(&w, &x->bases);
-    if (err == ERR_OK) err = list_write_steps(&w, &x->later);
-    mem_free(w.steps);
-    shard_resized(s, c->full, before);
-    k->has_steps |= x->bases.has_steps || x->later.has_steps;
+    if (!shard_cell(s, number)->open) return ERR_OK;
+    const struct counter_edit edit = shard_begin_edit(s, number);
+    if (edit.view.count == 0) return ERR_OK;
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    const bool has_doubts = view_doubt(k, edit.view, own);
+    struct extras *x = view_find(edit.view, own)->entry.extras;
+    const bool has_bases = x && x->bases.count + x->later.count > 0;
+    enum err err = ERR_OK;
+    if (has_bases) {
+        struct writing w = { .k = k, .s = s, .number = number, .view = edit.view };
+        err = list_write_steps(&w, &x->bases);
+        if (err == ERR_OK) err = list_write_steps(&w, &x->later);
+        mem_free(w.steps);
+        k->has_steps |= x->bases.has_steps || x->later.has_steps;
+    }
+    if (has_doubts || has_bases) shard_end_edit_unseen(s, number, &edit);
     return err;
 }
 
@@ -102,18 +107,19 @@ void entry_read_steps(struct keyspace *k, const struct entry *entry)
 void shard_read_steps(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                       const struct fork *fork)
 {
-    if (!k->has_steps || number == 0 || !cell_is_full(shard_cell(s, number))) return;
-    struct full *f = shard_cell(s, number)->full;
-    const struct weight before = full_weight(f);
-    bool has_read = extras_read_steps(k, f->durable.extras, fork);
-    for (uint32_t i = 0; i < f->count; i++) has_read |= extras_read_steps(k, f->shares[i].entry.extras, fork);
-    if (has_read) shard_changed(k, s, number, by, before);
+    if (!k->has_steps || number == 0) return;
+    const struct counter_edit edit = shard_begin_edit(s, number);
+    bool has_read = extras_read_steps(k, edit.durable, fork);
+    for (uint32_t i = 0; i < edit.view.count; i++)
+        has_read |= extras_read_steps(k, edit.view.shares[i].entry.extras, fork);
+    if (has_read) shard_end_edit(k, s, number, by, &edit);
 }
 
-static bool full_has_steps(const struct full *f)
+static bool shard_has_steps(const struct shard *s, uint32_t number)
 {
-    bool has_steps = extras_have_steps(f->durable.extras);
-    for (uint32_t i = 0; i < f->count; i++) has_steps |= extras_have_steps(f->shares[i].entry.extras);
+    const struct counter_edit edit = shard_begin_edit(s, number);
+    bool has_steps = extras_have_steps(edit.durable);
+    for (uint32_t i = 0; i < edit.view.count; i++) has_steps |= extras_have_steps(edit.view.shares[i].entry.extras);
     return has_steps;
 }
 
@@ -121,8 +127,7 @@ static bool full_has_steps(const struct full *f)
 static enum err shard_read_again(struct keyspace *k, struct shard *s, uint32_t number, bool *ret_has_steps)
 {
     static const struct fork none;
-    const struct cell *c = shard_cell(s, number);
-    if (!cell_is_full(c) || !full_has_steps(c->full)) return ERR_OK;
+    if (!shard_has_steps(s, number)) return ERR_OK;
     enum err err = ends_reserve(keyspace_ends(k, s));
     if (err != ERR_OK) return err;
     const struct reader_view by = keyspace_view(k);
@@ -130,7 +135,7 @@ static enum err shard_read_again(struct keyspace *k, struct shard *s, uint32_t n
     shard_see(k, s, number, by, &seen);
     shard_read_steps(k, s, number, by, &none);
     shard_tell_joined(k, s, number, by, &seen, 0);
-    *ret_has_steps |= full_has_steps(c->full);
+    *ret_has_steps |= shard_has_steps(s, number);
     return ERR_OK;
 }
 

@@ -5,39 +5,8 @@
 #include "crdt/replicas.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_own.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
-
-static struct untidy_cells *shard_untidy(const struct keyspace *k, const struct shard *s)
-{
-    return &k->untidy[s - k->shards];
-}
-
-void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before, const struct entry *after)
-{
-    replicas_note_entry(k->replicas, replica, before->seq, after->seq);
-    if (entry_is_bare(before)) replicas_note_bare(k->replicas, replica, before->seq);
-    if (entry_is_bare(after)) replicas_note_bare(k->replicas, replica, after->seq);
-}
-
-static void list_push(struct shard *s, uint32_t *list, uint32_t number)
-{
-    struct full *f = shard_cell(s, number)->full;
-    f->untidy_next = *list;
-    f->is_untidy = true;
-    *list = number;
-}
-
-void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t number)
-{
-    const struct full *f = shard_cell(s, number)->full;
-    if (f->is_untidy) shard_untidy(k, s)->round = 0; /* it may wait for what has happened now: a deadline passed */
-    if (!f->is_untidy && (f->has_extras || !f->exists)) list_push(s, &shard_untidy(k, s)->changed, number);
-    if (!f->is_untidy) return;
-    if (!keyspace_is_untidy(k)) atomic_store_explicit((atomic_bool *)&k->has_untidy, true, memory_order_relaxed);
-}
 
 bool keyspace_is_untidy(const struct keyspace *k)
 {
@@ -62,21 +31,20 @@ static void note_gone(struct keyspace *k, const struct shard *s, uint32_t number
 static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own, struct reader_view by,
                           const struct tidying *t)
 {
-    struct full *f = shard_cell(s, number)->full;
-    const struct weight before = full_weight(f);
-    const uint32_t count = f->count;
+    struct counter_edit edit = shard_begin_edit(s, number);
+    const uint32_t count = edit.view.count;
     uint32_t waiting = 0;
-    for (uint32_t i = f->count; i-- > 0;) {
-        const struct share share = f->shares[i];
+    for (uint32_t i = edit.view.count; i-- > 0;) {
+        const struct share share = edit.view.shares[i];
         if (share.replica == own || !entry_is_bare(&share.entry)) continue;
-        const bool goes = t->may_drop && tidy_is_spare(f->shares, f->count, i, own, &t->spread);
+        const bool goes = t->may_drop && tidy_is_spare(edit.view.shares, edit.view.count, i, own, &t->spread);
         waiting += !goes;
         if (!goes) continue;
         note_gone(k, s, number, &share);
-        (void)full_take_out(f, share.replica);
+        shard_edit_remove(s, number, &edit, share.replica);
         extras_free(share.entry.extras);
     }
-    if (f->count < count) shard_changed(k, s, number, by, before);
+    if (edit.view.count < count) shard_end_edit(k, s, number, by, &edit);
     return waiting;
 }
 
@@ -84,32 +52,18 @@ static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, 
 static void shard_empty(const struct keyspace *k, struct shard *s)
 {
     REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
-    slab_release(&s->cells);
-    pool_release(&s->opens, &s->opens_free);
-    s->cells_free = 0;
-    table_release(s);
+    shard_release_empty(k, s);
     table_init(s);
-    ends_release(keyspace_ends(k, s));
-    older_release(keyspace_older(k, s));
-    shard_untidy(k, s)->free_count = 0;
 }
 
 /* False: not yet. */
 static bool shard_drop(struct keyspace *k, struct shard *s, uint32_t number, void **ret_retired)
 {
-    struct cell *c = shard_cell(s, number);
-    REQUIRE(!c->open && !c->full->exists && c->full->end == 0);
-    const struct bytes name = cell_name(c);
+    const struct bytes name = cell_name(shard_cell(s, number));
     if (!table_erase(k, s, keyspace_hash(k, name), number, ret_retired)) return false;
-    for (uint32_t i = 0; i < c->full->count; i++) note_gone(k, s, number, &c->full->shares[i]);
-    s->heap_bytes -= full_bytes(c->full);
-    full_free(c->full);
-    if (cell_has_long_name(c)) {
-        s->heap_bytes -= c->name_long.len;
-        mem_free(c->name_long.bytes);
-    }
-    *c = (struct cell){ .net = s->cells_free };
-    s->cells_free = number;
+    const struct counter_view view = shard_view(s, number);
+    for (uint32_t i = 0; i < view.count; i++) note_gone(k, s, number, &view.shares[i]);
+    shard_free_counter(k, s, number);
     return true;
 }
 
@@ -117,39 +71,28 @@ static bool shard_drop(struct keyspace *k, struct shard *s, uint32_t number, voi
 
 enum outcome { OUTCOME_DONE, OUTCOME_WAITS, OUTCOME_GONE, OUTCOME_AGAIN };
 
-/* The own share of a full counter. */
+/* The own share. */
 static enum err cell_rewrite(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                              const struct spread *spread, const struct untidy *u)
 {
-    struct cell *c = shard_cell(s, number);
-    enum err err = ends_reserve(keyspace_ends(k, s));
-    if (err == ERR_OK) err = shard_open_full(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
+    struct own_change own;
+    enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    struct full *f = c->full;
-    const struct weight before = full_weight(f);
-    const uint64_t seq_open = shard_seq_open(k, c, full_own(f));
-    bool has_changed = false;
-    if (u->is_under_deadline) err = full_settle_window(f, by, seq_open, &has_changed);
-    if (err == ERR_OK && (u->is_due || has_changed)) {
-        err = tidy_write(k->replicas, f->shares, f->count, f->own, spread, seq_open);
-        has_changed |= err == ERR_OK;
+    if (u->is_under_deadline) err = own_change_prepare(&own, false);
+    if (err == ERR_OK && (u->is_due || own.has_changed)) {
+        err = tidy_write(k->replicas, own.shares, own.count, own.count - 1, spread, own.seq_open);
+        own.has_changed |= err == ERR_OK;
     }
-    shard_changed(k, s, number, by, before);
-    f->is_quiet = true; /* nothing else was pending */
-    if (has_changed)
-        shard_mark_dirty(k, s, c);
-    else
-        shard_settle(s, c);
+    own.is_quiet = true; /* nothing else was pending */
+    shard_end_own(k, s, number, &own);
     return err;
 }
 
 static enum err cell_doubt(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
 {
-    struct full *f = shard_cell(s, number)->full;
-    const struct weight before = full_weight(f);
-    if (!f->has_extras) return ERR_OK;
-    enum err err = ends_reserve(keyspace_ends(k, s));
-    if (err == ERR_OK && full_doubt(k, f, own)) shard_changed(k, s, number, keyspace_view(k), before);
+    const struct counter_edit edit = shard_begin_edit(s, number);
+    const enum err err = ends_reserve(keyspace_ends(k, s));
+    if (err == ERR_OK && view_doubt(k, edit.view, own)) shard_end_edit(k, s, number, keyspace_view(k), &edit);
     return err;
 }
 
@@ -185,10 +128,10 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     *ret_outcome = OUTCOME_WAITS;
     if (c->open) return ERR_OK;
     shard_see(k, s, number, by, &seen); /* as it is now, should a deadline have passed */
-    const struct full *f = c->full;
+    struct counter_view view = shard_view(s, number);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (tidy_is_bare(f->shares, f->count)) {
-        const bool may_go = t->may_drop && tidy_may_go(f->shares, f->count, own, &t->spread) &&
+    if (tidy_is_bare(view.shares, view.count)) {
+        const bool may_go = t->may_drop && tidy_may_go(view.shares, view.count, own, &t->spread) &&
                             !(t->spread.is_nobody_else && cell_has_older(k, s, number, own));
         if (may_go) *ret_outcome = shard_drop(k, s, number, ret_retired) ? OUTCOME_GONE : OUTCOME_AGAIN;
         return ERR_OK;
@@ -196,13 +139,14 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     enum err err = cell_doubt(k, s, number, own);
     if (err != ERR_OK) return err;
     const uint32_t waiting = cell_shed(k, s, number, own, by, t);
-    const struct share *share = full_find(c->full, own);
+    view = shard_view(s, number);
+    const struct share *share = view_find(view, own);
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
-    const uint32_t which = (uint32_t)(share - f->shares);
+    const uint32_t which = (uint32_t)(share - view.shares);
     struct spread spread = t->spread;
     if (cell_had_more(k, s, number, share)) spread.settled = 0;
-    const struct untidy u = tidy_judge(k->replicas, f->shares, f->count, which, &spread);
+    const struct untidy u = tidy_judge(k->replicas, view.shares, view.count, which, &spread);
     const bool is_due = u.is_due || u.is_under_deadline;
     if (u.until_ms > t->until_ms) t->until_ms = u.until_ms;
     if (u.is_due || u.waits) *ret_outcome = OUTCOME_WAITS;
@@ -238,22 +182,14 @@ static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *
     if (u->now == 0) list_choose(u, t->round);
     const uint64_t round = u->round;
     for (; err == ERR_OK && u->now > 0 && cells_max > 0 && !*ret_retired; cells_max--, t->cells_max--) {
-        const uint32_t number = u->now;
+        const uint32_t number = gc_queue_pop(s, &u->now);
         enum outcome outcome;
-        struct full *f = shard_cell(s, number)->full;
-        u->now = f->untidy_next;
         err = cell_tidy(k, s, number, t, &outcome, ret_retired);
-        if (outcome == OUTCOME_GONE) {
-            t->dropped++;
-            u->free_count++;
-            continue;
-        }
-        f = shard_cell(s, number)->full; /* it may have moved */
-        f->is_untidy = false;
-        if (outcome == OUTCOME_WAITS) list_push(s, &u->waiting, number);
-        if (outcome == OUTCOME_DONE) shard_fold(k, s, number);
+        t->dropped += outcome == OUTCOME_GONE;
+        if (outcome == OUTCOME_WAITS) gc_queue_push(s, &u->waiting, number);
+        if (outcome == OUTCOME_DONE) gc_queue_dismiss(k, s, number);
         if (outcome != OUTCOME_AGAIN) continue;
-        list_push(s, &u->now, number);
+        gc_queue_push(s, &u->now, number);
         t->cells_max--; /* it took as long */
         break;
     }

@@ -38,20 +38,4 @@ void keyspace_mark(struct keyspace *k, uint64_t hash, struct bytes name);
 MUST_USE bool keyspace_put_stale(struct keyspace *k, struct walk *walk, uint32_t cells_max, uint32_t replica,
                                  uint64_t upto, struct block_writer *block);
 
-/* --- Private to the keyspace, under the shard's lock --- */
-
-struct shard;
-/* Of a shard: the lists, and cells to be used again. */
-struct untidy_cells {
-    uint32_t changed, now, waiting; /* linked by untidy_next */
-    uint32_t free_count;
-    uint64_t round; /* those that wait were looked at in */
-    bool is_changed_next;
-};
-/* The cell, a full one, has changed. */
-void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t number);
-/* On the replica thread: an entry is another now; seq 0: there was none, or is none. */
-void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before,
-                      const struct entry *after);
-
 #endif

@@ -130,4 +130,10 @@ static inline struct bytes cell_name(const struct cell *c)
     return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len) : bytes_of(c->name, c->name_len);
 }
 
+/* The cell's part of its shard's heap_bytes. */
+static inline size_t cell_heap_bytes(const struct cell *c)
+{
+    return (cell_is_full(c) ? full_bytes(c->full) : 0) + (cell_has_long_name(c) ? c->name_long.len : 0u);
+}
+
 #endif

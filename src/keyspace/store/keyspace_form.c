@@ -5,8 +5,8 @@
 #include "base/force.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_own.h"
 
 /* Reading */
 

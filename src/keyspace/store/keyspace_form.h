@@ -1,17 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The forms that a cell's counter can have (keyspace_cell.h), and how it gets from one to another. Private to the
- * keyspace; under the shard's lock. Nobody outside sees a difference. */
+ * store; under the shard's lock. Nobody outside sees a difference. */
 #ifndef QUIPU_COUNT_KEYSPACE_FORM_H
 #define QUIPU_COUNT_KEYSPACE_FORM_H
 
-#include "keyspace/feed.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/store/counter.h"
 
-/* Of one with an open record: the own entry as it is durable; seq 0: there is none. Its extras are the counter's or in
- * *room. */
-struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room);
-/* The durable entry that the cell has of this replica; seq 0: none. The same for its extras. */
-struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct extras *room);
 /* All durable entries of a compact or packed cell. */
 void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret_unpacked);
 
@@ -24,12 +18,6 @@ static inline bool cell_find_plain(const struct cell *c, uint32_t replica, struc
     return cell_is_compact(c) && c->replica == replica;
 }
 
-/* When one plain entry takes the place of another, nobody is to be told of it, and no older version hangs on it. */
-static inline bool shard_is_plain(const struct keyspace *k, const struct shard *s)
-{
-    return !feed_is_on(k->feed) && keyspace_older(k, s)->live == 0;
-}
-
 /* A full counter that says what the cell's does, which stays as it is. ERR_NOMEM. */
 MUST_USE enum err cell_unfold(const struct keyspace *k, const struct shard *s, const struct cell *c,
                               struct full **ret_full);
@@ -37,11 +25,6 @@ MUST_USE enum err cell_unfold(const struct keyspace *k, const struct shard *s, c
 MUST_USE enum err shard_spill(const struct keyspace *k, struct shard *s, struct cell *c);
 /* A cell that was given no entry so far becomes a full one without any. */
 void shard_set_full(struct shard *s, struct cell *c, struct full *f);
-/* Gives the memory of a full counter back that needs none, if there is any to be had for the other form. Not while a
- * change is under way: the full one is gone then. */
-void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number);
-/* A step towards the width of cells that suits, within the limit on memory. Pointers to cells are stale then. */
-void shard_arrange(const struct keyspace *k, struct shard *s);
 
 /* For a counter that begins anew with increments of this node, which nothing is durable of; see slab_adopt.
  * ERR_NOMEM. */
@@ -53,8 +36,5 @@ MUST_USE enum err shard_begin_count(const struct keyspace *k, struct shard *s, u
  * caller's. Errors as above. */
 MUST_USE enum err shard_join_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
                                    const struct entry *old, const struct entry *entry);
-
-/* Whether increments of this node, under its current or a former replica id, are part of the value. */
-bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c);
 
 #endif

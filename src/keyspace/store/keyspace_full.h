@@ -28,7 +28,7 @@ struct full {
     uint16_t count, cap;
     uint16_t own; /* where the own share is; unknown until the first own change */
     bool open, exists;
-    bool was_there;  /* existed by what the feed was told; keyspace_tell.h */
+    bool was_there;  /* existed by what the feed was told; shard_tell_own */
     bool has_extras; /* some share has; with none the value is a plain sum */
     bool is_steady;  /* an own increment adds to the value, and that is all */
     bool is_untidy;  /* on that list */

@@ -2,7 +2,6 @@
 #include "keyspace/store/keyspace_held.h"
 
 #include "base/alloc.h"
-#include "keyspace/merge/keyspace_tidy.h"
 #include "keyspace/store/keyspace_table.h"
 
 struct held *held_new(const struct keyspace_options *options)

@@ -5,7 +5,7 @@
 #ifndef QUIPU_COUNT_KEYSPACE_HELD_H
 #define QUIPU_COUNT_KEYSPACE_HELD_H
 
-#include "keyspace/store/keyspace_work.h"
+#include "keyspace/store/counter.h"
 
 struct held {
     _Atomic(uint64_t) bytes, bytes_max; /* max 0: no limit */

@@ -13,6 +13,7 @@
 #define QUIPU_COUNT_KEYSPACE_SHARD_H
 
 #include "base/lock.h"
+#include "keyspace/feed.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/store/keyspace_ends.h"
 #include "keyspace/store/keyspace_older.h"
@@ -63,6 +64,14 @@ struct drained {
     uint32_t count, done; /* shards in all, and those that are encoded */
     uint32_t entries;
     size_t bytes; /* estimated size of the entries in a block */
+};
+
+/* Of a shard: the lists, and cells to be used again. */
+struct untidy_cells {
+    uint32_t changed, now, waiting; /* linked by untidy_next */
+    uint32_t free_count;
+    uint64_t round; /* those that wait were looked at in */
+    bool is_changed_next;
 };
 
 struct keyspace {
@@ -149,5 +158,90 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
                    struct weight before);
 /* The same for a change that no reader sees. */
 void shard_resized(struct shard *s, const struct full *f, struct weight before);
+
+/* Queues the cell, a full one that has changed, for garbage collection. */
+void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t number);
+
+/* After ERR_OK the next shard_open cannot fail. */
+MUST_USE enum err shard_open_reserve(struct shard *s);
+/* Gives a compact cell an open record, before its first pending change. */
+void shard_open(struct shard *s, uint32_t number, struct cell *c);
+/* Takes the open record back, if there is one and everything of the cell is durable. */
+void shard_settle(struct shard *s, struct cell *c);
+/* The cell, which has an open record, was changed: the next commit is to take it. */
+void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c);
+/* The next commit has to look at the shard. */
+void shard_report_dirty(struct keyspace *k, const struct shard *s);
+
+/* The number that the next new counter gets. */
+static inline uint32_t shard_next_cell(const struct shard *s)
+{
+    return s->cells_free > 0 ? s->cells_free : s->cells.used + 1;
+}
+
+/* As shard_create, but a full cell, which needs no entry: a counter that does not exist so far. */
+MUST_USE enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+                                     uint32_t *ret_number, void **ret_retired);
+/* Makes the cell a full one whose own entry may be changed, by reset.h with shard_seq_open. Then comes
+ * shard_mark_dirty, or shard_settle if nothing came of it. */
+MUST_USE enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c,
+                                  uint32_t own);
+/* The seq that an own entry begins at. Others may still speak of one that was dropped (tidy.h), and what is pending is
+ * later than that. */
+static inline uint64_t keyspace_seq_before(const struct keyspace *k, uint64_t seq)
+{
+    return seq > 0 ? seq : atomic_load_explicit(&k->given, memory_order_relaxed);
+}
+
+/* Of the own entries that were dropped, the highest seq; 0: none was. */
+static inline uint64_t keyspace_gone(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->gone, memory_order_relaxed);
+}
+
+static inline uint64_t shard_seq_open(const struct keyspace *k, const struct cell *c, const struct entry *own)
+{
+    return keyspace_seq_before(k, own->seq) + !(c->kind & CELL_DIRTY);
+}
+
+/* Lets at most cells_max counters end whose time has come, and returns how many did. */
+uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max);
+
+/* A cell_ref is the shard index and the cell number, 32 bits each. */
+static inline cell_ref cell_ref_of(const struct keyspace *k, const struct shard *s, uint32_t number)
+{
+    return (uint64_t)(s - k->shards) << 32 | number;
+}
+
+static inline struct shard *cell_ref_shard(const struct keyspace *k, cell_ref ref)
+{
+    REQUIRE(ref >> 32 < k->count);
+    return &k->shards[ref >> 32];
+}
+
+static inline struct cell *cell_ref_cell(const struct shard *s, cell_ref ref)
+{
+    REQUIRE((uint32_t)ref > 0 && (uint32_t)ref <= s->cells.used);
+    return shard_cell(s, (uint32_t)ref);
+}
+
+/* Whoever writes at this moment does so for a transaction: the clock is held for nobody else, and nobody else is
+ * served. */
+static inline bool keyspace_is_held(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->clock_us, memory_order_relaxed) & CLOCK_HELD;
+}
+
+/* Whether a client's write is taken. */
+MUST_USE static inline enum err keyspace_may_write(const struct keyspace *k)
+{
+    const enum err refused = keyspace_writes_refused(k);
+    return refused != ERR_OK && keyspace_is_held(k) ? ERR_OK : refused;
+}
+
+static inline struct untidy_cells *shard_untidy(const struct keyspace *k, const struct shard *s)
+{
+    return &k->untidy[s - k->shards];
+}
 
 #endif

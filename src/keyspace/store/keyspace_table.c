@@ -21,6 +21,9 @@
 #include "base/alloc.h"
 #include "base/force.h"
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #define CAP_FIRST 64u
 #define CAP_MAX (1u << 31)
 #define STEP_SLOTS 48u /* a growth is over after 1/48 of its size in new counters */
@@ -231,4 +234,9 @@ bool table_erase(const struct keyspace *k, struct shard *s, uint64_t hash, uint3
     }
     slots[gap] = 0;
     return true;
+}
+
+uint64_t keyspace_hash(const struct keyspace *k, struct bytes name)
+{
+    return XXH3_64bits_withSeed(name.ptr, name.len, k->hash_seed);
 }

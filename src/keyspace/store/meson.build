@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
+  'counter.c',
+  'gc_queue.c',
+  'increment.c',
   'keyspace_ends.c',
   'keyspace_form.c',
   'keyspace_full.c',
@@ -10,5 +13,5 @@ keyspace_sources += files(
   'keyspace_shard.c',
   'keyspace_slab.c',
   'keyspace_table.c',
-  'keyspace_tell.c',
+  'seal.c',
 )

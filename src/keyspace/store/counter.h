@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* counter: what the rest of the keyspace can do with a stored counter, whatever its encoding.
+ *
+ * Only this folder knows the encodings; tools/lint.py checks that. Callers work on decoded shares (crdt/entry.h) and
+ * tell the store when they have changed them. Every function needs the shard's lock. */
+#ifndef QUIPU_KEYSPACE_COUNTER_H
+#define QUIPU_KEYSPACE_COUNTER_H
+
+#include "keyspace/store/keyspace_shard.h"
+
+/* --- Reading --- */
+
+/* Decoded shares, in any order. Valid until the counter is next changed. */
+struct counter_view {
+    struct share *shares;
+    uint32_t count;
+};
+
+/* The replica's share, or NULL. */
+struct share *view_find(struct counter_view view, uint32_t replica);
+/* The shares, including pending changes. May be empty instead, if the counter has no TTL, no baseline for another
+ * replica and is not queued for garbage collection. */
+struct counter_view shard_view(const struct shard *s, uint32_t number);
+/* Calls `read` once with the shares of any counter, including pending changes. Returns its result, or ERR_NOMEM. */
+typedef enum err counter_reader(void *context, struct counter_view view);
+MUST_USE enum err cell_read_current(const struct keyspace *k, const struct shard *s, const struct cell *c,
+                                    counter_reader *read, void *context);
+/* Sets the durable shares in *visit and calls the visitor. */
+void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
+                        void *context);
+/* Of one with an open record: the own entry as it is durable; seq 0: there is none. Its extras are the counter's or in
+ * *room. */
+struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room);
+/* The durable entry that the cell has of this replica; seq 0: none. The same for its extras. */
+struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct extras *room);
+/* Whether increments of this node, under its current or a former replica id, are part of the value. */
+bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c);
+/* The value that shard_see has just reported, before it was clamped to 64 bits. */
+int128 cell_exact_value(const struct cell *c);
+
+/* --- Local writes --- */
+
+/* keyspace_add under the lock, see there; *ret_retired as in shard_create. */
+MUST_USE enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
+                                struct reader_view by, struct seen *ret_seen, void **ret_retired);
+
+/* Any other write goes between shard_begin_own and shard_end_own, and uses crdt/reset.h and crdt/window.h. */
+struct own_change {
+    struct reader_view by;
+    struct share *shares; /* the own share is the last */
+    uint32_t count;
+    struct entry *entry; /* of the own share */
+    uint64_t seq_open;
+    bool has_changed; /* set by the caller: the entry needs a commit */
+    bool is_quiet;    /* set by the caller: keep it out of the change feed */
+    /* Private to the store. */
+    struct full *full;
+    struct weight before;
+};
+/* After ERR_NOMEM, do not call shard_end_own. */
+MUST_USE enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                                  struct own_change *ret_change);
+void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change);
+/* Clears what has expired and, unless a new TTL is about to be set, puts the own share under the current one. */
+MUST_USE enum err own_change_prepare(struct own_change *change, bool sets_ttl);
+/* ERR_RANGE if adding delta would overflow. */
+MUST_USE enum err own_change_may_add(const struct own_change *change, int64_t delta);
+
+/* --- Editing any share in place --- */
+
+struct counter_edit {
+    struct counter_view view; /* as shard_view */
+    struct extras *durable;   /* of the own entry's durable version while a change is pending; or NULL */
+    struct weight before;     /* private to the store */
+};
+struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number);
+/* Removes a durable share and keeps the order of the others. The caller frees its extras. */
+void shard_edit_remove(struct shard *s, uint32_t number, struct counter_edit *edit, uint32_t replica);
+/* An edit that changed something ends with one of these. The first re-evaluates the counter and needs ends_reserve;
+ * the second is for changes that readers cannot see. */
+void shard_end_edit(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                    const struct counter_edit *edit);
+void shard_end_edit_unseen(struct shard *s, uint32_t number, const struct counter_edit *edit);
+
+/* --- Durable entries. The caller updates fingerprints and before-images. ERR_NOMEM changes nothing. --- */
+
+/* When one plain entry takes the place of another, nobody is to be told of it, and no older version hangs on it. */
+static inline bool shard_is_plain(const struct keyspace *k, const struct shard *s)
+{
+    return !feed_is_on(k->feed) && keyspace_older(k, s)->live == 0;
+}
+
+/* Replaces `old`, the replica's entry so far, with a newer one, and takes over its extras. */
+MUST_USE enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                             struct reader_view by, const struct entry *old, struct entry *entry);
+/* The same for a counter without a cell; *ret_retired as in shard_create. */
+MUST_USE enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+                                   uint32_t replica, struct reader_view by, struct entry *entry, uint32_t *ret_number,
+                                   void **ret_retired);
+/* Fast path, which also updates the fingerprint. False if it does not apply; then nothing was done. */
+bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                      const struct entry *entry);
+/* The entry of `from` becomes `before` (seq 0: it is removed), and `after` is merged as that of `to`. Zeroes the extras
+ * that it takes over. */
+MUST_USE enum err shard_split_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t from,
+                                    struct entry *before, uint32_t to, struct entry *after);
+/* Removes the replica's entry; the caller frees its extras. */
+MUST_USE enum err shard_remove_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                                     struct reader_view by, struct entry *ret_entry);
+/* The node is about to change its replica id, and nothing of the cell is pending. */
+void shard_disown(struct shard *s, const struct cell *c);
+/* Updates the replica's fingerprints for a replaced entry; seq 0 stands for none. */
+void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before,
+                      const struct entry *after);
+
+/* --- Committing the own entry (seal.c). Each fast path returns false, and does nothing, if it does not apply. --- */
+
+/* An upper bound for the sealed entry's size in a block. */
+size_t cell_sealed_bytes(const struct cell *c);
+/* Gives the pending entry its sequence number. Unless *ret_entry is plain, *ret_wide is an allocated copy that owns the
+ * extras; otherwise it may be left as it was. */
+MUST_USE enum err cell_seal(const struct keyspace *k, struct shard *s, uint32_t number, uint64_t seq,
+                            struct entry *ret_entry, struct entry **ret_wide);
+/* Changes nothing, so the caller may still use cell_seal. *ret_durable is the sequence number of the durable entry. */
+bool cell_seal_plain(const struct cell *c, uint64_t seq, int64_t *ret_net, uint64_t *ret_durable);
+/* The sealed entry is on disk and becomes the durable one. Takes over its extras. */
+void cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry);
+bool cell_publish_plain(struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
+                        uint64_t *ret_superseded);
+
+/* --- The change feed (feed.h) --- */
+
+/* The commands that made the writer's entry what it is `after`. What an owner does by itself, such as following
+ * another's deadline, is none. Both entries stay as they are. */
+uint32_t entry_events(const struct entry *before, const struct entry *after, uint32_t writer);
+
+/* The entry is on disk, and about to become the durable one. */
+void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry);
+/* A peer's entry was joined. Told if it makes a difference here; before: what a read showed. */
+void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                       const struct seen *before, uint32_t events);
+/* ... while nobody listens: keeps the books for later. */
+void shard_tell_nobody(const struct shard *s, uint32_t number);
+
+/* --- The queue for garbage collection (gc_queue.c). `list` is one of struct untidy_cells. --- */
+
+/* The popped counter counts as queued until it is pushed again, dismissed or freed. */
+uint32_t gc_queue_pop(struct shard *s, uint32_t *list);
+void gc_queue_push(struct shard *s, uint32_t *list, uint32_t number);
+void gc_queue_dismiss(const struct keyspace *k, struct shard *s, uint32_t number);
+
+/* --- Memory --- */
+
+/* Frees a popped counter that does not exist, after table_erase. */
+void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t number);
+/* Frees all counters and indexes of the shard. It can be used again after table_init. */
+void shard_release(const struct keyspace *k, struct shard *s);
+/* The same without a pass over the cells, when all of them are free. */
+void shard_release_empty(const struct keyspace *k, struct shard *s);
+/* Moves the counter to the smallest encoding that holds it. Not during a change or an edit. */
+void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number);
+/* Does one step of rearranging the shard's cells. Invalidates pointers to them. */
+void shard_arrange(const struct keyspace *k, struct shard *s);
+size_t shard_counter_bytes(const struct shard *s, uint32_t number);
+/* A lower bound for a counter that SET creates. */
+size_t assigned_counter_bytes(size_t name_len);
+
+/* Whether enough cells point to other memory to make prefetching that worthwhile. */
+static inline bool shard_points_much(const struct shard *s)
+{
+    return slab_points_much(&s->cells, s->heap_bytes);
+}
+
+/* What to prefetch of the shares, beyond the cell; may be empty. */
+static inline struct bytes cell_shares_memory(const struct cell *c)
+{
+    return cell_has_shares_outside(c) ? bytes_of(c->outside, SHARES_ROOM_MIN) : (struct bytes){ 0 };
+}
+
+#endif
