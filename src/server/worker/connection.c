@@ -7,6 +7,7 @@
 #include "net/sniff.h"
 #include "os/clock.h"
 #include "os/log.h"
+#include "os/loop.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -147,7 +148,7 @@ static void hand_over_peer(struct connection *c, struct bytes first)
     uv_os_fd_t fd = -1;
     int moved = uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
     if (moved < 0) { /* errno is fcntl's: the handle is open */
-        log_line(LOG_WARN, "connection of the peer at %s closed: %s", c->peer.address, uv_strerror(-errno));
+        log_line(LOG_WARN, "connection of the peer at %s closed: %s", c->peer.address, loop_strerror(-errno));
     } else {
         struct bytes rest = bytes_of(first.ptr + LINK_GREETING_BYTES, first.len - LINK_GREETING_BYTES);
         tls_door_warn_key_usage(c->set->options.tls, c->tls, c->peer.address);
@@ -401,7 +402,7 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     }
     stats_add(c->set->options.service.stats, STAT_bytes_in, (uint64_t)got);
     if (c->phase != PHASE_OPEN) return; /* lingering */
-    moderation_note(&c->set->moderation, &c->heard, c->protocol == PROTOCOL_RESP && got >= MODERATION_BULK_BYTES_MIN);
+    moderation_note(&c->set->moderation, &c->heard);
     const struct bytes came = bytes_of(buf->base, (size_t)got);
     if (c->protocol == PROTOCOL_UNKNOWN && speaks_tls(c, came) && !connection_begin_tls(c)) return;
     if (c->tls) {

@@ -7,9 +7,9 @@
 #define CLIENTS_MAX 1000u
 #define TURNS 1000u
 
-/* So many clients speak one after the other, some in each turn; the first `bulk` of them send long pipelines. */
+/* So many clients speak one after the other, some in each turn. */
 struct crowd {
-    uint32_t clients, bulk, a_turn;
+    uint32_t clients, a_turn;
     uint64_t turn_us;
 };
 
@@ -21,7 +21,7 @@ static uint32_t paused_by(struct moderation *m, uint64_t *now_us, struct crowd c
     for (uint32_t turn = 0; turn < TURNS; turn++) {
         for (uint32_t i = 0; i < crowd.a_turn; i++) {
             const uint32_t client = (turn * crowd.a_turn + i) % crowd.clients;
-            moderation_note(m, &heard[client], client < crowd.bulk);
+            moderation_note(m, &heard[client]);
         }
         paused_us += moderation_pause_us(m, *now_us += crowd.turn_us);
     }
@@ -37,7 +37,7 @@ static uint32_t paused_at_first(struct crowd crowd)
 
 static uint32_t pauses_at_first(uint32_t clients, uint32_t a_turn, uint64_t turn_us)
 {
-    return paused_at_first((struct crowd){ clients, 0, a_turn, turn_us }) / MODERATION_PAUSE_US;
+    return paused_at_first((struct crowd){ clients, a_turn, turn_us }) / MODERATION_PAUSE_US;
 }
 
 static void test_many_clients_that_come_one_by_one_are_gathered(void **state)
@@ -70,36 +70,9 @@ static void test_who_comes_after_a_crowd_has_gone_does_not_wait(void **state)
     (void)state;
     struct moderation m = { 0 };
     uint64_t now_us = 1000000;
-    assert_true(paused_by(&m, &now_us, (struct crowd){ 50, 0, 1, 20 }) > 0);
+    assert_true(paused_by(&m, &now_us, (struct crowd){ 50, 1, 20 }) > 0);
     now_us += 10 * MODERATION_WINDOW_US;
-    assert_int_equal(paused_by(&m, &now_us, (struct crowd){ 1, 0, 1, 20 }), 0);
-}
-
-static void test_long_pipelines_are_gathered_for_longer_the_fewer_come(void **state)
-{
-    (void)state;
-    const uint32_t longest_us = TURNS * MODERATION_BULK_PAUSE_US_MAX;
-    const uint32_t of_forty_us = TURNS * MODERATION_BULK_AWAITED * MODERATION_WINDOW_US / 40;
-    assert_in_range(paused_at_first((struct crowd){ 10, 10, 1, 100 }), longest_us * 9 / 10, longest_us);
-    assert_in_range(paused_at_first((struct crowd){ 40, 40, 1, 25 }), of_forty_us * 9 / 10, of_forty_us);
-}
-
-static void test_one_client_without_a_pipeline_does_not_wait_for_those_with(void **state)
-{
-    (void)state;
-    assert_int_equal(paused_at_first((struct crowd){ 10, 9, 1, 100 }), 0);
-}
-
-static void test_pipelines_that_come_again_at_once_do_not_wait(void **state)
-{
-    (void)state;
-    assert_int_equal(paused_at_first((struct crowd){ 10, 10, 1, 50 }), 0);
-}
-
-static void test_pipelines_that_are_slow_because_of_the_worker_do_not_wait(void **state)
-{
-    (void)state;
-    assert_int_equal(paused_at_first((struct crowd){ 8, 8, 8, 1250 }), 0);
+    assert_int_equal(paused_by(&m, &now_us, (struct crowd){ 1, 1, 20 }), 0);
 }
 
 int main(void)
@@ -110,10 +83,6 @@ int main(void)
         cmocka_unit_test(test_many_clients_that_speak_seldom_never_wait),
         cmocka_unit_test(test_a_worker_that_is_behind_does_not_pause),
         cmocka_unit_test(test_who_comes_after_a_crowd_has_gone_does_not_wait),
-        cmocka_unit_test(test_long_pipelines_are_gathered_for_longer_the_fewer_come),
-        cmocka_unit_test(test_one_client_without_a_pipeline_does_not_wait_for_those_with),
-        cmocka_unit_test(test_pipelines_that_come_again_at_once_do_not_wait),
-        cmocka_unit_test(test_pipelines_that_are_slow_because_of_the_worker_do_not_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
