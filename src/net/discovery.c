@@ -17,6 +17,7 @@
 #include "net/beacon.h"
 #include "os/endpoint.h"
 #include "os/log.h"
+#include "os/loop.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>
@@ -91,7 +92,7 @@ static void send_once(struct discovery *d)
     }
     uv_buf_t datagram = uv_buf_init((char *)d->announcement.ptr, (unsigned)d->announcement.len);
     int sent = uv_udp_try_send(&d->socket, &datagram, 1, (const struct sockaddr *)&d->everybody);
-    if (sent < 0) log_line(LOG_DEBUG, "discovery: sending failed: %s", uv_strerror(sent));
+    if (sent < 0) log_line(LOG_DEBUG, "discovery: sending failed: %s", loop_strerror(sent));
 }
 
 static bool is_wanted(const struct discovery *d, const uv_interface_address_t *network)
@@ -107,7 +108,7 @@ static void send_to_networks(struct discovery *d)
     uv_interface_address_t *networks;
     int count, err = uv_interface_addresses(&networks, &count);
     if (err) {
-        log_line(LOG_WARN, "discovery: cannot find out this machine's networks: %s", uv_strerror(err));
+        log_line(LOG_WARN, "discovery: cannot find out this machine's networks: %s", loop_strerror(err));
         return;
     }
     for (int i = 0; i < count; i++) {
@@ -119,7 +120,7 @@ static void send_to_networks(struct discovery *d)
         if (!err) err = uv_udp_set_multicast_interface(&d->socket, address);
         if (err)
             log_line(LOG_DEBUG, "discovery: the network %s takes no multicasts: %s", networks[i].name,
-                     uv_strerror(err));
+                     loop_strerror(err));
         else
             send_once(d);
     }
@@ -242,7 +243,7 @@ static void input_came(uv_udp_t *socket, ssize_t len, const uv_buf_t *buf, const
     struct discovery *d = socket->data;
     struct beacon beacon;
     if (len < 0) {
-        log_line(LOG_WARN, "discovery: receiving failed: %s", uv_strerror((int)len));
+        log_line(LOG_WARN, "discovery: receiving failed: %s", loop_strerror((int)len));
         return;
     }
     if (!from) return; /* nothing more to read */
@@ -350,7 +351,7 @@ enum err discovery_start(uv_loop_t *loop, const struct discovery_options *option
     err = socket_open(d, options->lan, options->port);
     if (err) {
         log_line(LOG_WARN, "discovery: cannot use UDP port %" PRIu16 " of %s: %s; going on without", options->port,
-                 options->lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, uv_strerror(err));
+                 options->lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, loop_strerror(err));
         discovery_stop(d, NULL, NULL);
         return ERR_IO;
     }

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "os/log.h"
+#include "os/loop.h"
 
 #include <netinet/in.h>
 #include <stdio.h>
@@ -241,7 +242,7 @@ void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, 
     int status = uv_tcp_open(&k->tcp, fd);
     if (status != 0) (void)close(fd);
     if (status != 0)
-        tcp_link_end(k, uv_strerror(status));
+        tcp_link_end(k, loop_strerror(status));
     else
         tcp_link_begin_proof(k);
     tcp_link_hear(k, first);

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "os/endpoint.h"
 #include "os/entropy.h"
+#include "os/loop.h"
 
 #include <stdio.h>
 #include <sys/socket.h>
@@ -19,7 +20,7 @@ static void give_up_address(struct tcp_link *k, int error)
     if (k->addresses_tried < k->addresses_count) {
         try_address(k);
     } else {
-        tcp_link_end(k, uv_strerror(error));
+        tcp_link_end(k, loop_strerror(error));
     }
 }
 
@@ -102,7 +103,7 @@ static void say_proof(struct tcp_link *k, struct buffer *said)
 {
     const int status = said->failed ? UV_ENOMEM : said->len > 0 ? say_plain(k, buffer_view(said)) : 0;
     buffer_release(said);
-    if (status != 0) tcp_link_end(k, uv_strerror(status));
+    if (status != 0) tcp_link_end(k, loop_strerror(status));
 }
 
 static void on_proof_time(uv_timer_t *timer)
@@ -216,7 +217,7 @@ static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *
         return;
     }
     if (status != 0) {
-        tcp_link_end(k, uv_strerror(status));
+        tcp_link_end(k, loop_strerror(status));
         return;
     }
     k->addresses = addresses;

@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "os/log.h"
+#include "os/loop.h"
 
 #include <stdio.h>
 
@@ -77,7 +78,7 @@ static void on_written(uv_write_t *write, int status)
         return;
     }
     if (status != 0) {
-        tcp_link_end(k, uv_strerror(status));
+        tcp_link_end(k, loop_strerror(status));
         return;
     }
     queue_take(&k->queue, k->writing_bytes);
@@ -124,7 +125,7 @@ void tcp_link_write_start(struct tcp_link *k)
     k->writing_bytes = total;
     int status = uv_write(&k->write, (uv_stream_t *)&k->tcp, bufs, count, on_written);
     if (status != 0) {
-        tcp_link_end(k, uv_strerror(status));
+        tcp_link_end(k, loop_strerror(status));
         return;
     }
     k->is_writing = true;
@@ -205,7 +206,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         bool was_asked = k->state == LINK_CLOSING;
         tcp_link_end(k, was_asked       ? NULL
                         : got == UV_EOF ? "closed by the other side, whose log may say why"
-                                        : uv_strerror((int)got));
+                                        : loop_strerror((int)got));
         return;
     }
     const struct bytes came = bytes_of(buf->base, (size_t)got);
@@ -221,7 +222,7 @@ void tcp_link_read_start(struct tcp_link *k)
     if (k->is_reading) return;
     int status = uv_read_start((uv_stream_t *)&k->tcp, on_alloc, on_read);
     if (status != 0) {
-        tcp_link_end(k, uv_strerror(status));
+        tcp_link_end(k, loop_strerror(status));
         return;
     }
     k->is_reading = true;

@@ -7,6 +7,7 @@
 #include "cli/replies.h"
 #include "http/json.h"
 #include "os/clock.h"
+#include "os/loop.h"
 
 #include <inttypes.h>
 #include <llhttp.h>
@@ -114,7 +115,7 @@ static void on_written(uv_write_t *write, int status)
 {
     struct client *c = write->data;
     c->is_writing = false;
-    if (status < 0) fail(c->load, "cannot send to", uv_strerror(status));
+    if (status < 0) fail(c->load, "cannot send to", loop_strerror(status));
 }
 
 static void send_request(struct client *c)
@@ -124,7 +125,7 @@ static void send_request(struct client *c)
     const int sent = uv_try_write((uv_stream_t *)&c->tcp, &buf, 1);
     if (sent == (int)c->request.len) return;
     if (sent < 0 && sent != UV_EAGAIN) {
-        fail(c->load, "cannot send to", uv_strerror(sent));
+        fail(c->load, "cannot send to", loop_strerror(sent));
         return;
     }
     const size_t done = sent > 0 ? (size_t)sent : 0;
@@ -132,7 +133,7 @@ static void send_request(struct client *c)
     c->write.data = c;
     c->is_writing = true;
     const int err = uv_write(&c->write, (uv_stream_t *)&c->tcp, &rest, 1, on_written);
-    if (err) fail(c->load, "cannot send to", uv_strerror(err));
+    if (err) fail(c->load, "cannot send to", loop_strerror(err));
 }
 
 /* The next batch; without one the client has done its share. */
@@ -210,7 +211,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct load *l = c->load;
     if (got == 0 || l->has_ended) return;
     if (got < 0) {
-        fail(l, "no answer from", got == UV_EOF ? "it closed the connection" : uv_strerror((int)got));
+        fail(l, "no answer from", got == UV_EOF ? "it closed the connection" : loop_strerror((int)got));
         return;
     }
     if (l->options->protocol == LOAD_RESP)
@@ -255,7 +256,7 @@ static bool open_client(struct load *l, struct client *c)
     if (err) close(fd);
     if (!err) err = uv_tcp_nodelay(&c->tcp, 1);
     if (!err) err = uv_read_start((uv_stream_t *)&c->tcp, give_buffer, on_read);
-    if (err) fail(l, "cannot use a connection to", uv_strerror(err));
+    if (err) fail(l, "cannot use a connection to", loop_strerror(err));
     c->replies = (struct replies){ .take = take_reply, .context = c };
     llhttp_init(&c->parser, HTTP_RESPONSE, &l->settings);
     c->parser.data = c;

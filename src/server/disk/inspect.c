@@ -4,6 +4,7 @@
 #include "node/node.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "os/loop.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -92,7 +93,7 @@ void inspect_refusal_text(const struct files *files, const struct journal_report
     char place[STORAGE_NAME_MAX + 40] = "";
     const int number = files ? files_last_error(files) : 0;
     if (report->file[0]) (void)snprintf(place, sizeof place, "%s at byte %" PRIu64 ": ", report->file, report->offset);
-    const char *what = err == ERR_IO && number != 0 ? uv_strerror(-number) : err_text(err);
+    const char *what = err == ERR_IO && number != 0 ? loop_strerror(-number) : err_text(err);
     if (err == ERR_CORRUPT) what = "not what this program wrote there";
     if (err == ERR_NEWER) what = "written by a newer version of quipu";
     if (err == ERR_INVALID) what = "it belongs to another cluster";

@@ -5,6 +5,7 @@
 
 #include "access/password.h"
 #include "base/alloc.h"
+#include "os/loop.h"
 
 #include <stdatomic.h>
 
@@ -144,7 +145,7 @@ static void work_off(uv_work_t *work)
         if (is_fresh && !recall(all, login, name, password)) continue;
         if (!is_fresh) verify(all, login, name, password);
         secret_wipe(login->password, sizeof login->password);
-        uv_async_send(&login->back);
+        loop_wake(&login->back);
     }
 }
 
