@@ -103,6 +103,22 @@ json_t *ask(const struct output *out, const struct question *question, bool *ret
     return value;
 }
 
+json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path, uint32_t timeout_ms)
+{
+    const struct call call = { .node = node,
+                               .caller = caller,
+                               .method = "GET",
+                               .path = path,
+                               .body = bytes_of_text(""),
+                               .timeout_ms = timeout_ms };
+    struct answer answer = { 0 };
+    struct failure failure;
+    if (client_call(&call, &answer, &failure) != ERR_OK) return NULL;
+    json_t *value = answer.status == 200 ? parse(&answer) : NULL;
+    buffer_release(&answer.body);
+    return value;
+}
+
 bool ask_done(const struct output *out, const struct question *question, bool *ret_missing)
 {
     struct answer answer = { 0 };
@@ -128,6 +144,12 @@ bool ask_parts(const struct output *out, const struct question *question)
 const char *ask_text(const json_t *object, const char *member)
 {
     return json_string_value(json_object_get(object, member));
+}
+
+bool ask_text_is(const json_t *object, const char *member, const char *text)
+{
+    const char *found = ask_text(object, member);
+    return found && strcmp(found, text) == 0;
 }
 
 bool ask_integer(const json_t *object, const char *member, int64_t *ret_value)

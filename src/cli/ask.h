@@ -32,8 +32,13 @@ MUST_USE json_t *ask(const struct output *out, const struct question *question, 
 /* Whether the body of a 200 was handed to question->part, until that or the node ended it; false after a message. */
 MUST_USE bool ask_parts(const struct output *out, const struct question *question);
 
+/* A GET whose failure is not worth a message: the body of a 200, or NULL. */
+MUST_USE json_t *ask_quietly(const struct endpoint *node, const struct caller *caller, const char *path,
+                             uint32_t timeout_ms);
+
 /* Strict looks into an answer: NULL, or false, for a member that is not there or of another kind. */
 const char *ask_text(const json_t *object, const char *member);
+bool ask_text_is(const json_t *object, const char *member, const char *text);
 bool ask_integer(const json_t *object, const char *member, int64_t *ret_value);
 
 /* A counter as it stands in lists and events; the name may lie in the object. False: it is none. */

@@ -136,6 +136,11 @@ static bool verb_has_options(const struct options *o)
     return o->verb && strcmp(o->verb, "bench") == 0;
 }
 
+static bool verb_has_check(const struct options *o)
+{
+    return o->verb && (is_either(o->verb, "status", "verify") || strcmp(o->verb, "join") == 0);
+}
+
 enum err options_parse(int argc, char **argv, struct options *ret_options, char ret_error[OPTIONS_ERROR_BYTES])
 {
     struct options o = { .words = argv };
@@ -153,6 +158,8 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
             options_ended = true;
         } else if (strcmp(word, "--json") == 0) {
             o.json = true;
+        } else if (strcmp(word, "--check") == 0 && verb_has_check(&o)) {
+            o.check = true;
         } else if (is_either(word, "--help", "-h")) {
             o.help = true;
         } else if (is_either(word, "--version", "-V")) {

@@ -14,6 +14,7 @@
 struct options {
     const char *verb; /* NULL: none */
     bool help, version, json;
+    bool check;                       /* status, verify and join: a warning is a failure */
     struct endpoint node;             /* only with a verb other than serve, and without help and version */
     const char *user, *password_file; /* the same; NULL: nobody logs in */
     bool tls;                         /* the same: whether the node is to be asked over TLS */

@@ -124,6 +124,9 @@ static void help_one(struct output *out, const struct verb *verb)
     } else {
         buffer_text(&out->text, "\noptions:\n");
         if (verb->run == verb_bench) buffer_text(&out->text, BENCH_OPTIONS);
+        if (verb->run == verb_status || verb->run == verb_verify || verb->run == verb_join)
+            buffer_text(&out->text,
+                        "  --check           exit status 1 on any warning, such as a node that is not reached\n");
         help_options(out);
     }
 }

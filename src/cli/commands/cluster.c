@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verbs about nodes: peers, join, forget, leave, status. */
+/* The verbs about nodes: peers, join, forget, leave. */
 #include "cli/ask.h"
 #include "cli/verbs.h"
+#include "os/clock.h"
 #include "os/text.h"
 
-#include <inttypes.h>
-#include <string.h>
+#include <uv.h>
+
+#define JOIN_WAIT_MS 5000u
+#define JOIN_POLL_MS 50u
 
 /* An array of node ids, as it is or one a line. */
 static int show_nodes(const struct options *o, struct output *out, const json_t *nodes)
@@ -42,6 +45,48 @@ int verb_peers(const struct options *o, struct output *out)
                      &(struct question){ .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/peers" });
 }
 
+static const json_t *find_contact(const json_t *contacts, const char *address)
+{
+    for (size_t i = 0; i < json_array_size(contacts); i++) {
+        if (ask_text_is(json_array_get(contacts, i), "address", address)) return json_array_get(contacts, i);
+    }
+    return NULL;
+}
+
+/* An unreachable address is no failure without --check: the node retries, and scripts join nodes that are starting. */
+static int report_join(const struct options *o, const struct output *out, const char *address, const json_t *contact)
+{
+    if (ask_text_is(contact, "state", "connected") || ask_text_is(contact, "state", "self")) return EXIT_OK;
+    const char *error = ask_text(contact, "error");
+    if (!error || !error[0]) error = "no answer";
+    if (ask_text_is(contact, "state", "refused")) {
+        output_complain(out, "cannot join %s: %s", address, error);
+        return EXIT_FAILED;
+    }
+    output_complain(out, "%s is not joined yet: %s; the node will retry a few times", address, error);
+    return o->check ? EXIT_FAILED : EXIT_OK;
+}
+
+/* Waits for the outcome of the node's first attempt. Releases up to 0.2.0 do not report it. */
+static int await_join(const struct options *o, const struct output *out, const char *address)
+{
+    const struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
+    const uint64_t until_ms = clock_ms() + JOIN_WAIT_MS;
+    int status = EXIT_OK;
+    for (bool waits = true; waits;) {
+        bool missing = false;
+        uv_sleep(JOIN_POLL_MS);
+        json_t *cluster = ask(out, &q, &missing);
+        if (!cluster) return EXIT_FAILED;
+        const json_t *contacts = json_object_get(cluster, "contacts"), *contact = find_contact(contacts, address);
+        const bool is_reported = contacts && !ask_text_is(cluster, "node", address);
+        waits = is_reported && (!contact || ask_text_is(contact, "state", "connecting")) && clock_ms() < until_ms;
+        if (is_reported && !waits) status = report_join(o, out, address, contact);
+        json_decref(cluster);
+    }
+    return status;
+}
+
 int verb_join(const struct options *o, struct output *out)
 {
     struct endpoint other;
@@ -56,11 +101,16 @@ int verb_join(const struct options *o, struct output *out)
         output_complain(out, "%s", err_text(ERR_NOMEM));
         return EXIT_FAILED;
     }
-    int status = ask_nodes(
-        o, out,
-        &(struct question){ .node = &o->node, .caller = &o->caller, .method = "POST", .path = "/join", .body = body });
+    bool missing = false;
+    const struct question q = {
+        .node = &o->node, .caller = &o->caller, .method = "POST", .path = "/join", .body = body
+    };
+    json_t *peers = ask(out, &q, &missing);
     json_decref(body);
-    return status;
+    if (!peers) return EXIT_FAILED;
+    const int status = json_is_array(peers) ? await_join(o, out, other.text) : ask_misfit(out, &o->node);
+    json_decref(peers);
+    return status == EXIT_OK ? verb_peers(o, out) : status;
 }
 
 /* Forget and leave */
@@ -112,107 +162,4 @@ int verb_leave(const struct options *o, struct output *out)
                           .timeout_ms = LEAVE_TIMEOUT_MS,
                           .unsure_text = "it may have left or not" };
     return ask_done(out, &q, NULL) ? show_gone(o, out, o->node.text) : EXIT_FAILED;
-}
-
-/* Status */
-
-static enum colour state_colour(const char *state)
-{
-    if (strcmp(state, "alive") == 0) return COLOUR_GOOD;
-    return strcmp(state, "down") == 0 || strcmp(state, "left") == 0 ? COLOUR_BAD : COLOUR_WARN;
-}
-
-static void put_text(struct sheet *t, const json_t *member, const char *name)
-{
-    const char *text = ask_text(member, name);
-    sheet_cell(t, bytes_of_text(text ? text : "-"), COLOUR_NONE);
-}
-
-/* Milliseconds may come with a fraction; 0 means that it is not known. */
-static void put_rtt(struct sheet *t, const json_t *member)
-{
-    const json_t *rtt = json_object_get(member, "rtt_ms");
-    double rtt_ms = json_number_value(rtt);
-    if (!json_is_number(rtt) || !(rtt_ms > 0))
-        sheet_printf(t, COLOUR_NONE, "-");
-    else
-        sheet_printf(t, COLOUR_NONE, "%.*f ms", rtt_ms < 10 ? 2 : 0, rtt_ms);
-}
-
-static void put_heard(struct sheet *t, const json_t *member, bool is_self)
-{
-    int64_t heard_ms = 0;
-    if (is_self || !ask_integer(member, "last_heard_ms", &heard_ms))
-        sheet_printf(t, COLOUR_NONE, "-");
-    else if (heard_ms < 10000)
-        sheet_printf(t, COLOUR_NONE, "%" PRId64 " ms ago", heard_ms);
-    else
-        sheet_printf(t, COLOUR_NONE, "%" PRId64 " s ago", heard_ms / 1000);
-}
-
-static void put_lag(struct sheet *t, const json_t *member)
-{
-    int64_t entries = 0, lag_ms = 0;
-    if (!ask_integer(member, "lag_entries", &entries))
-        sheet_printf(t, COLOUR_NONE, "-");
-    else if (!ask_integer(member, "lag_ms", &lag_ms) || entries == 0)
-        sheet_printf(t, COLOUR_NONE, "%" PRId64, entries);
-    else
-        sheet_printf(t, COLOUR_WARN, "%" PRId64 " for %" PRId64 " ms", entries, lag_ms);
-}
-
-/* On a terminal the node that was asked is marked; programs compare it with the line above. */
-static void put_member(struct sheet *t, const json_t *member, const char *self, bool marks)
-{
-    const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
-    bool is_self = node && strcmp(node, self) == 0;
-    sheet_cell(t, bytes_of_text(node ? node : "-"), is_self ? COLOUR_STRONG : COLOUR_NONE);
-    sheet_printf(t, is_self ? COLOUR_GOOD : state_colour(state ? state : ""), "%s%s", state ? state : "-",
-                 is_self && marks ? " (asked)" : "");
-    put_text(t, member, "address");
-    put_rtt(t, member);
-    put_heard(t, member, is_self);
-    put_lag(t, member);
-}
-
-static int show_status(const struct options *o, struct output *out, const json_t *cluster)
-{
-    static const char *const titles[] = { "NODE", "STATE", "ADDRESS", "RTT", "HEARD", "LAG" };
-    const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
-    const char *replica = ask_text(cluster, "replica");
-    const json_t *members = json_object_get(cluster, "members"), *member = NULL;
-    if (!self || !name || !replica || !json_is_array(members)) return ask_misfit(out, &o->node);
-    buffer_text(&out->text, "node ");
-    output_shown(out, bytes_of_text(self));
-    buffer_text(&out->text, ", cluster ");
-    output_shown(out, bytes_of_text(name));
-    buffer_text(&out->text, ", replica ");
-    output_shown(out, bytes_of_text(replica));
-    buffer_text(&out->text, "\n");
-    struct sheet sheet;
-    sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        member = json_array_get(members, i);
-        put_member(&sheet, member, self, out->table);
-    }
-    sheet_end(&sheet, out);
-    return EXIT_OK;
-}
-
-int verb_status(const struct options *o, struct output *out)
-{
-    bool missing = false;
-    int status = EXIT_FAILED;
-    struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
-    json_t *cluster = ask(out, &q, &missing);
-    if (cluster && o->json && !json_is_object(cluster)) {
-        status = ask_misfit(out, &o->node);
-    } else if (cluster && o->json) {
-        output_json(out, cluster);
-        status = EXIT_OK;
-    } else if (cluster) {
-        status = show_status(o, out, cluster);
-    }
-    json_decref(cluster);
-    return status;
 }

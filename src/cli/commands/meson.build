@@ -10,6 +10,7 @@ cli_sources += files(
   'load.c',
   'restore.c',
   'saving.c',
+  'status.c',
   'top.c',
   'verify.c',
   'watch.c',

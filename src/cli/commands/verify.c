@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The verb verify: asks one node who is there, then each of these for the digest of what it shows. */
 #include "cli/ask.h"
+#include "cli/commands/status.h"
 #include "cli/verbs.h"
 #include "os/text.h"
 
@@ -17,6 +18,7 @@
 struct verify {
     const struct options *o;
     struct output *out;
+    const json_t *cluster; /* as the node of --node reported it */
     struct sheet sheet;
     json_t *members; /* of the answer in JSON */
     char digest[64]; /* the first that came; all others are compared with it */
@@ -64,11 +66,11 @@ static bool show_waiting(void *context, uint32_t waited_s)
 
 static void ask_digest(struct verify *v, const char *node)
 {
-    struct endpoint endpoint;
+    struct endpoint endpoint = v->o->node; /* its advertised address may be unreachable from here */
     bool missing = false;
     int64_t counters = 0;
     json_t *answer = NULL;
-    if (endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK) {
+    if (!ask_text_is(v->cluster, "node", node) && endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK) {
         output_complain(v->out, "a member's name is no address: %s", node);
     } else {
         struct question q = { .node = &endpoint,
@@ -149,7 +151,7 @@ int verb_verify(const struct options *o, struct output *out)
     struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
     json_t *cluster = ask(out, &q, &missing);
     const json_t *members = json_object_get(cluster, "members");
-    struct verify v = { .o = o, .out = out };
+    struct verify v = { .o = o, .out = out, .cluster = cluster };
     if (cluster && (!json_is_array(members) || json_array_size(members) > MEMBERS_COUNT_MAX)) {
         status = ask_misfit(out, &o->node);
     } else if (cluster) {
@@ -157,6 +159,7 @@ int verb_verify(const struct options *o, struct output *out)
         sheet_init(&v.sheet, titles, sizeof titles / sizeof *titles);
         ask_all(&v, members);
         status = show_verdict(&v);
+        if (status_warn(out, cluster) && o->check) status = EXIT_FAILED;
         json_decref(v.members);
     }
     json_decref(cluster);

@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The status subcommand: the members as one node sees them, with the figures that each reports of itself. */
+#include "cli/commands/status.h"
+
+#include "cli/ask.h"
+#include "cli/verbs.h"
+#include "os/clock.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define MEMBER_TIMEOUT_MS 1000u
+#define ALL_MEMBERS_MS 2000u /* no further member is asked after this */
+
+static enum colour state_colour(const char *state)
+{
+    if (strcmp(state, "alive") == 0) return COLOUR_GOOD;
+    return strcmp(state, "down") == 0 || strcmp(state, "left") == 0 ? COLOUR_BAD : COLOUR_WARN;
+}
+
+static void put_text(struct sheet *t, const json_t *member, const char *name)
+{
+    const char *text = ask_text(member, name);
+    sheet_cell(t, bytes_of_text(text ? text : "-"), COLOUR_NONE);
+}
+
+/* Milliseconds may come with a fraction; 0 means that it is not known. */
+static void put_rtt(struct sheet *t, const json_t *member)
+{
+    const json_t *rtt = json_object_get(member, "rtt_ms");
+    double rtt_ms = json_number_value(rtt);
+    if (!json_is_number(rtt) || !(rtt_ms > 0))
+        sheet_printf(t, COLOUR_NONE, "-");
+    else
+        sheet_printf(t, COLOUR_NONE, "%.*f ms", rtt_ms < 10 ? 2 : 0, rtt_ms);
+}
+
+static void put_heard(struct sheet *t, const json_t *member, bool is_self)
+{
+    int64_t heard_ms = 0;
+    if (is_self || json_is_false(json_object_get(member, "ever_heard")) ||
+        !ask_integer(member, "last_heard_ms", &heard_ms))
+        sheet_printf(t, COLOUR_NONE, "-");
+    else if (heard_ms < 10000)
+        sheet_printf(t, COLOUR_NONE, "%" PRId64 " ms ago", heard_ms);
+    else
+        sheet_printf(t, COLOUR_NONE, "%" PRId64 " s ago", heard_ms / 1000);
+}
+
+static void put_lag(struct sheet *t, const json_t *member)
+{
+    int64_t entries = 0, lag_ms = 0;
+    if (!ask_integer(member, "lag_entries", &entries))
+        sheet_printf(t, COLOUR_NONE, "-");
+    else if (!ask_integer(member, "lag_ms", &lag_ms) || entries == 0)
+        sheet_printf(t, COLOUR_NONE, "%" PRId64, entries);
+    else
+        sheet_printf(t, COLOUR_WARN, "%" PRId64 " for %" PRId64 " ms", entries, lag_ms);
+}
+
+/* On a terminal the node that was asked is marked; programs compare it with the line above. */
+static void put_member(struct sheet *t, const json_t *member, const char *self, bool marks)
+{
+    const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
+    bool is_self = node && strcmp(node, self) == 0;
+    sheet_cell(t, bytes_of_text(node ? node : "-"), is_self ? COLOUR_STRONG : COLOUR_NONE);
+    sheet_printf(t, is_self ? COLOUR_GOOD : state_colour(state ? state : ""), "%s%s", state ? state : "-",
+                 is_self && marks ? " (asked)" : "");
+    put_text(t, member, "address");
+    put_rtt(t, member);
+    put_heard(t, member, is_self);
+    put_lag(t, member);
+}
+
+/* report: a member's own /v1/cluster, or NULL. */
+static void put_figures(struct sheet *t, const json_t *report)
+{
+    int64_t number = 0;
+    put_text(t, report, "version");
+    if (ask_integer(report, "counters", &number))
+        sheet_printf(t, COLOUR_NONE, "%" PRId64, number);
+    else
+        sheet_printf(t, COLOUR_NONE, "-");
+    if (ask_integer(report, "memory_bytes", &number))
+        sheet_printf(t, COLOUR_NONE, "%.0f MiB", (double)number / (1 << 20));
+    else
+        sheet_printf(t, COLOUR_NONE, "-");
+}
+
+/* NULL if there is no answer, which is no error: an advertised address need not be reachable from here. */
+static json_t *ask_member(const struct options *o, const json_t *member)
+{
+    const char *node = ask_text(member, "node");
+    struct endpoint endpoint;
+    if (!node || !ask_text_is(member, "state", "alive") || endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK)
+        return NULL;
+    json_t *report = ask_quietly(&endpoint, &o->caller, "/v1/cluster", MEMBER_TIMEOUT_MS);
+    if (ask_text_is(report, "node", node)) return report;
+    json_decref(report);
+    return NULL;
+}
+
+bool status_warn(const struct output *out, const json_t *cluster)
+{
+    const json_t *sync = json_object_get(cluster, "initial_sync"), *contacts = json_object_get(cluster, "contacts");
+    const char *state = ask_text(sync, "state");
+    int64_t percent = 0;
+    bool warned = state && strcmp(state, "idle") != 0 && ask_integer(sync, "percent", &percent);
+    if (warned) output_complain(out, "initial sync is %s: %" PRId64 " %% received", state, percent);
+    for (size_t i = 0; i < json_array_size(contacts); i++) {
+        const json_t *contact = json_array_get(contacts, i);
+        const char *address = ask_text(contact, "address"), *error = ask_text(contact, "error");
+        if (!address || !error || !json_is_true(json_object_get(contact, "unreached"))) continue;
+        output_complain(out, "configured peer %s has not been reached: %s", address, error[0] ? error : "connecting");
+        warned = true;
+    }
+    return warned;
+}
+
+static bool all_are_alive(const json_t *members)
+{
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        if (!ask_text_is(member, "state", "alive") && !ask_text_is(member, "state", "left")) return false;
+    }
+    return true;
+}
+
+static int show_status(const struct options *o, struct output *out, const json_t *cluster)
+{
+    static const char *const titles[] = { "NODE", "STATE",   "ADDRESS",  "RTT",   "HEARD",
+                                          "LAG",  "VERSION", "COUNTERS", "MEMORY" };
+    const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
+    const char *replica = ask_text(cluster, "replica");
+    const json_t *members = json_object_get(cluster, "members"), *member = NULL;
+    if (!self || !name || !replica || !json_is_array(members)) return ask_misfit(out, &o->node);
+    buffer_text(&out->text, "node ");
+    output_shown(out, bytes_of_text(self));
+    buffer_text(&out->text, ", cluster ");
+    output_shown(out, bytes_of_text(name));
+    buffer_text(&out->text, ", replica ");
+    output_shown(out, bytes_of_text(replica));
+    buffer_text(&out->text, "\n");
+    const uint64_t until_ms = clock_ms() + ALL_MEMBERS_MS;
+    struct sheet sheet;
+    sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        member = json_array_get(members, i);
+        put_member(&sheet, member, self, out->table);
+        const bool is_self = ask_text_is(member, "node", self);
+        json_t *report = !is_self && clock_ms() < until_ms ? ask_member(o, member) : NULL;
+        put_figures(&sheet, is_self ? cluster : report);
+        json_decref(report);
+    }
+    sheet_end(&sheet, out);
+    return EXIT_OK;
+}
+
+int verb_status(const struct options *o, struct output *out)
+{
+    bool missing = false;
+    int status = EXIT_FAILED;
+    struct question q = { .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/v1/cluster" };
+    json_t *cluster = ask(out, &q, &missing);
+    if (cluster && o->json && !json_is_object(cluster)) {
+        status = ask_misfit(out, &o->node);
+    } else if (cluster && o->json) {
+        output_json(out, cluster);
+        status = EXIT_OK;
+    } else if (cluster) {
+        status = show_status(o, out, cluster);
+    }
+    const bool warned = status == EXIT_OK && status_warn(out, cluster);
+    if (o->check && (warned || !all_are_alive(json_object_get(cluster, "members")))) status = EXIT_FAILED;
+    json_decref(cluster);
+    return status;
+}
