@@ -18,6 +18,7 @@
 #define LINK_GREETING "QUIPU/1\n"
 #define LINK_GREETING_BYTES 8u
 
+#define LINK_ERROR_BYTES 160
 #define ADDRESS_BYTES_MAX 261 /* host name of 253, brackets or colon, port of 5, NUL */
 
 typedef uint64_t link_id;

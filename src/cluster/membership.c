@@ -103,6 +103,7 @@ enum err membership_contact(struct membership *m, struct bytes address, enum con
         if (c->link == 0 && c->next_ms > now_ms) c->next_ms = now_ms;
         if (kind < c->kind) c->kind = kind;
         c->is_seed |= kind == CONTACT_SEED;
+        c->error[0] = '\0';
         return ERR_OK;
     }
     if (kind == CONTACT_STRANGER && strangers_count(m) >= STRANGERS_MAX) return ERR_TOO_LONG;
@@ -115,6 +116,14 @@ enum err membership_contact(struct membership *m, struct bytes address, enum con
                            .backoff = { m->backoff_ms_min, m->backoff_ms_max, 0 } };
     name_set(c->address, address);
     return ERR_OK;
+}
+
+enum err membership_invite(struct membership *m, struct bytes address, uint64_t now_ms)
+{
+    const enum err err = membership_contact(m, address, CONTACT_STRANGER, now_ms);
+    if (err == ERR_OK) contact_find(m, address)->may_merge = true;
+    m->version++; /* the outcome of an earlier attempt must leave the view at once */
+    return err;
 }
 
 bool membership_is_somebody_away(const struct membership *m)
@@ -140,6 +149,12 @@ bool membership_has_members(const struct membership *m)
         if (member_counts(&m->members[i])) return true;
     }
     return false;
+}
+
+bool membership_is_unreached(const struct membership *m, const struct contact *c)
+{
+    if (c->gone || !c->is_seed || c->reached_self || c->member != MEMBER_NOBODY) return false;
+    return membership_find(m, bytes_of_text(c->address)) == MEMBER_NOBODY;
 }
 
 bool membership_is_alone(const struct membership *m)
@@ -183,6 +198,7 @@ static void member_strike(struct membership *m, uint32_t member)
         if (c->gone || c->member != member) continue;
         c->member = MEMBER_NOBODY;
         c->kind = CONTACT_SEED;
+        c->may_merge = false;
         c->gone = !c->is_seed;
     }
 }
@@ -313,7 +329,7 @@ bool membership_linked(struct membership *m, uint32_t member, link_id link, uint
     REQUIRE(member_counts(who));
     bool risen = who->state != MEMBER_ALIVE;
     who->link = link;
-    who->met = true;
+    who->met = who->ever_heard = true;
     who->asking = false;
     who->heard_ms = now_ms;
     who->state = MEMBER_ALIVE;
@@ -338,6 +354,20 @@ void membership_heard(struct membership *m, uint32_t member, uint64_t now_ms)
     struct member *who = &m->members[member];
     who->heard_ms = now_ms;
     who->asking = false;
+}
+
+void member_track_lag(struct member *who, uint64_t own, uint64_t now_ms)
+{
+    if (!member_counts(who) || who->confirmed >= own)
+        who->lag_since_ms = 0;
+    else if (who->lag_since_ms == 0)
+        who->lag_since_ms = now_ms;
+    else if (who->confirmed < who->lag_mark)
+        return;
+    else if (who->lag_mark_ms > who->lag_since_ms)
+        who->lag_since_ms = who->lag_mark_ms; /* under constant writes a healthy peer never confirms everything */
+    who->lag_mark = own;
+    who->lag_mark_ms = now_ms;
 }
 
 void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms)

@@ -19,7 +19,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/random.h"
-#include "cluster/backoff.h"
+#include "cluster/contact.h"
 #include "cluster/link.h"
 #include "cluster/member_state.h"
 #include "cluster/standing.h"
@@ -50,22 +50,10 @@ struct member {
     bool met;                        /* heard at least once in this process's life */
     uint64_t confirmed;              /* seq up to which it has said to hold this node's entries on its disk */
     uint64_t lag_since_ms;           /* since when that is less than what there is; 0: it is not */
+    uint64_t lag_mark, lag_mark_ms;  /* own entries above that seq are younger than that time */
+    bool ever_heard;                 /* as `met`, but kept when it leaves */
     bool checked;                    /* what it has of this node's replica was compared with what is here */
     uint64_t pledged;                /* of this node's replica, as it says */
-};
-
-enum contact_kind { CONTACT_MEMBER, CONTACT_SEED, CONTACT_STRANGER };
-
-struct contact {
-    char address[ADDRESS_BYTES_MAX];
-    enum contact_kind kind;
-    bool is_seed;     /* also while it is a member's: whoever leaves, seeds are dialled */
-    uint32_t member;  /* MEMBER_NOBODY until it answered */
-    bool is_self;     /* it answered, and was this node */
-    bool gone;        /* given up; the place may be used again */
-    link_id link;     /* dialling or up; 0: none */
-    uint64_t next_ms; /* not dialled before */
-    struct backoff backoff;
 };
 
 struct membership {
@@ -96,6 +84,8 @@ static inline struct standing member_standing(const struct member *who)
 bool membership_has_members(const struct membership *m);             /* others, that did not leave */
 bool membership_is_somebody_away(const struct membership *m);        /* one of those, without a link */
 const struct member *membership_unheard(const struct membership *m); /* ... and not `indirect`; or NULL */
+/* A configured peer that has not answered since the start, and is not the name of a present or former member. */
+bool membership_is_unreached(const struct membership *m, const struct contact *c);
 /* True if there is nobody to dial or to wait for. */
 bool membership_is_alone(const struct membership *m);
 
@@ -114,6 +104,8 @@ bool membership_name_replica(struct membership *m, uint32_t member, const struct
 /* Adds an address to dial at once, or dials a known one at once if nobody is linked behind it. */
 MUST_USE enum err membership_contact(struct membership *m, struct bytes address, enum contact_kind kind,
                                      uint64_t now_ms);
+/* The same for an address from `join` or discovery, which may belong to a separate cluster. */
+MUST_USE enum err membership_invite(struct membership *m, struct bytes address, uint64_t now_ms);
 
 /* The next contact to dial now, or NULL; the caller dials it and calls membership_dialled. */
 struct contact *membership_due(struct membership *m, uint64_t now_ms);
@@ -129,6 +121,8 @@ bool membership_linked(struct membership *m, uint32_t member, link_id link, uint
  * attempt if that begins now, 0 if a wait is under way. */
 uint64_t membership_unlinked(struct membership *m, uint32_t member, uint64_t now_ms);
 void membership_heard(struct membership *m, uint32_t member, uint64_t now_ms);
+/* Updates lag_since_ms, given that this node's entries are durable up to `own`. */
+void member_track_lag(struct member *who, uint64_t own, uint64_t now_ms);
 /* It said that it stops. */
 void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms);
 /* Somebody asked hears it. */

@@ -9,7 +9,7 @@ void hello_write(struct buffer *out, const struct hello *hello)
     buffer_string(out, hello->node);
     buffer_id(out, &hello->replica);
     buffer_u64(out, hello->nonce);
-    buffer_string(out, hello->proof);
+    buffer_string(out, hello->sample);
 }
 
 enum err hello_read(struct bytes body, struct hello *ret_hello)
@@ -23,7 +23,7 @@ enum err hello_read(struct bytes body, struct hello *ret_hello)
     h.node = reader_string(&r, NODE_BYTES_MAX);
     h.replica = reader_id(&r);
     h.nonce = reader_u64(&r);
-    h.proof = reader_string(&r, 255);
+    h.sample = reader_string(&r, 255);
     /* What comes after is a later version's; that version decides whether it can talk to this one. */
     if (r.failed || (h.version == PROTOCOL_VERSION && reader_left(&r) > 0)) return ERR_CORRUPT;
     if (!address_is_valid(h.node) || id128_is_zero(&h.replica) || h.nonce == 0) return ERR_CORRUPT;

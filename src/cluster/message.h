@@ -21,8 +21,8 @@ struct hello {
     uint64_t features; /* bits of what both sides must understand; none yet */
     struct bytes cluster, node;
     struct id128 replica;
-    uint64_t nonce;     /* of this boot */
-    struct bytes proof; /* of the shared secret; empty until secrets exist */
+    uint64_t nonce;      /* of this boot */
+    struct bytes sample; /* of the sender's cluster, or empty: see node/peers/merge_guard.h */
 };
 void hello_write(struct buffer *out, const struct hello *hello);
 MUST_USE enum err hello_read(struct bytes body, struct hello *ret_hello);

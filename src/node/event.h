@@ -60,6 +60,7 @@ struct event {
         struct {
             const char *address;
             bool from_discovery;
+            bool from_dns; /* ... by resolving a configured name */
         } seed;
         struct {
             enum order_kind kind;

@@ -53,7 +53,7 @@ static void write_vector(const struct node *n, struct buffer *out)
         item.print = replicas_known(n->replicas, i)->floor; /* nobody needs that of the entries */
         if (item.known > 0) digest_put(out, &item);         /* else hearsay, from a digest or another's reset */
         const struct digest_item ahead = behind_item(n, i);
-        if (item.print > item.known || ahead.nonce) digest_put(out, &ahead); /* see recover_vector */
+        if (item.print > item.known || ahead.nonce || ahead.firm) digest_put(out, &ahead); /* see recover_vector */
     }
 }
 
@@ -201,6 +201,7 @@ static enum err recover_vector(struct node *n, struct bytes record)
         /* In a snapshot of 0.1.0 that was a fingerprint. */
         if (item.known == 0 || item.print <= item.known) replicas_raise_floor(n->replicas, replica, item.print);
         if (item.known == 0) replicas_note_part(n->replicas, replica, item.nonce != 0); /* behind_item */
+        if (item.known == 0) n->initial_sync.is_unfinished = item.firm != 0;
         /* With a hole in the snapshot it may claim what is not there. */
         if (!n->salvage.is_damaged) replicas_raise_known(n->replicas, replica, item.known, item.nonce);
         if (item.known > 0) n->salvage.own_is_whole = false; /* whatever the snapshot's record of the boot said */
@@ -432,6 +433,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     /* The boot is on disk before a seq is given under its nonce. */
     n->commits.gate = 1;
     commit_begin(n);
+    initial_sync_start(n);
     roster_tick(n);
     skew_judge(n);
     n->actions = NULL;

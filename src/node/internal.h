@@ -27,6 +27,8 @@
 #include "node/deadlines.h"
 #include "node/node.h"
 #include "node/peers/heartbeat.h"
+#include "node/peers/initial_sync.h"
+#include "node/peers/merge_guard.h"
 #include "node/peers/orders.h"
 #include "node/peers/peer_link.h"
 #include "node/peers/roster.h"
@@ -72,6 +74,8 @@ struct node {
     struct orders orders;
     struct acks acks;
     struct skew skew;
+    struct initial_sync initial_sync;
+    struct merge_guard merge_guard;
     uint64_t snapshot_bytes, journal_bytes, journal_snapshot_bytes;
     struct stats *stats;
     struct random random;

@@ -34,6 +34,7 @@ static void take_options(struct node *n, const struct node_options *o)
     n->durability_sync = o->durability_sync;
     n->is_diskless = o->is_diskless;
     n->tidies = o->tidies;
+    n->initial_sync.serves_partial = o->serves_partial;
     n->keeps_id = o->keeps_id;
     n->snapshot_bytes = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
     n->nonce = o->nonce;
@@ -124,14 +125,15 @@ static void notice_pause(struct node *n, uint64_t now_ms)
     node_notice(n, NOTICE_PAUSED, n->name, gap_ms, "");
 }
 
-static void take_seed(struct node *n, const char *address, bool from_discovery)
+static void take_seed(struct node *n, const char *address, bool from_discovery, bool from_dns)
 {
     struct bytes seed = bytes_of_text(address);
     if (!address_is_valid(seed) || bytes_equal(seed, bytes_of_text(n->name)) || n->stopping) return;
     uint32_t member = membership_find(&n->members, seed);
     /* Discovery repeats itself; who is known is dialled at the pace of the waits. */
     if (from_discovery && member != MEMBER_NOBODY && n->members.members[member].met) return; /* met: since it left */
-    enum err err = membership_contact(&n->members, seed, CONTACT_STRANGER, n->now_ms);
+    enum err err = from_dns ? membership_contact(&n->members, seed, CONTACT_STRANGER, n->now_ms)
+                            : membership_invite(&n->members, seed, n->now_ms);
     if (err == ERR_NOMEM) n->failed = true;
 }
 
@@ -190,7 +192,7 @@ static void take_event(struct node *n, const struct event *event)
         take_link_event(n, event);
         break;
     case EVENT_SEED:
-        take_seed(n, event->as.seed.address, event->as.seed.from_discovery);
+        take_seed(n, event->as.seed.address, event->as.seed.from_discovery, event->as.seed.from_dns);
         break;
     case EVENT_ORDER:
         orders_take(n, event);
@@ -291,7 +293,7 @@ static uint64_t next_tick_ms(const struct node *n)
 {
     uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->heartbeat_ms;
     if (n->tidy.hurries) return n->now_ms + TIDY_TICK_MS;
-    if (!n->ready || n->stopping || n->orders.count > 0 || n->tidy.more) return soon;
+    if (!n->ready || initial_sync_blocks(n) || n->stopping || n->orders.count > 0 || n->tidy.more) return soon;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING || l->members_told != n->members.told_as) return soon;
@@ -316,6 +318,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
         n->tick_at_ms = next_tick_ms(n);
     }
     fork_step(n);
+    initial_sync_step(n, timed);
     commit_begin(n);
     if (n->orders.count > 0) orders_judge(n);
     if (!n->caught_up || !n->ready) judge_readiness(n);

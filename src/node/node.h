@@ -34,6 +34,7 @@ struct node_options {
     bool is_diskless;        /* its journal ends with the process */
     bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */
     bool tidies;             /* what resets leave behind goes (tidy.h), where all members do so */
+    bool serves_partial;     /* clients do not wait for the initial sync */
     uint32_t shards;         /* of the keyspace: a power of two */
     uint64_t snapshot_bytes; /* journal size at which a snapshot is asked for; 0: the default */
     /* Entropy from outside. */
@@ -65,6 +66,9 @@ uint64_t node_wake_at_ms(const struct node *n);
 bool node_takes_bytes(const struct node *n);
 /* More than room on the disk depends on the end of a snapshot: a split cannot be made before, or damage is mended. */
 bool node_awaits_snapshot(const struct node *n);
+
+/* Set while clients must wait for the initial sync. Any thread may read it while the node exists. */
+const atomic_bool *node_loading_flag(const struct node *n);
 
 /* Rises whenever the peer list, a member's state, readiness or stopping changed. */
 uint64_t node_view_version(const struct node *n);

@@ -34,9 +34,14 @@
     X(GUESSED, ERROR)     /* ... and of so many replicas nothing says any more which boots wrote what is kept */       \
     X(HELD_BACK, WARN)    /* a replica is not taken in while a member is away (behind.c); detail: its id */            \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
-    X(CLOCK_OFF, ERROR)  /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */      \
-    X(CLOCK_RIGHT, INFO) /* ... and taken again */                                                                     \
-    X(CAUGHT_UP, INFO)   /* holds all that its peers had; number: milliseconds since it began */
+    X(CLOCK_OFF, ERROR)     /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */   \
+    X(CLOCK_RIGHT, INFO)    /* ... and taken again */                                                                  \
+    X(MERGE_REFUSED, ERROR) /* detail: the remedy */                                                                   \
+    X(PEER_UNREACHED, WARN) /* node: a configured address; detail: the last error */                                   \
+    X(SYNC_PROGRESS, INFO)  /* number: percent */                                                                      \
+    X(SYNC_STALLED, WARN)   /* detail: why */                                                                          \
+    X(SYNC_DONE, INFO)      /* number: milliseconds that it took */                                                    \
+    X(CAUGHT_UP, INFO)      /* holds all that its peers had; number: milliseconds since it began */
 
 #define X(name, level) NOTICE_##name,
 enum notice_kind { NOTICE_LIST(X) NOTICE_COUNT };

@@ -18,7 +18,16 @@ void view_drop(const struct view *v)
     if (!mine || atomic_fetch_sub_explicit(&mine->holders, 1, memory_order_acq_rel) != 1) return;
     mem_free(mine->members);
     mem_free(mine->replicas);
+    mem_free(mine->contacts);
     mem_free(mine);
+}
+
+const char *sync_state_text(enum sync_state state)
+{
+    static const char *const texts[] = {
+        [SYNC_IDLE] = "idle", [SYNC_CONNECTING] = "connecting", [SYNC_LOADING] = "loading", [SYNC_STALLED] = "stalled"
+    };
+    return texts[state];
 }
 
 static int by_name(const void *a, const void *b)
@@ -38,7 +47,9 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     shown->state = m->state;
     shown->heard = m->state == MEMBER_ALIVE;
     shown->replica = m->replica;
-    shown->last_heard_ms = now_ms > m->heard_ms ? now_ms - m->heard_ms : 0;
+    shown->ever_heard = m->ever_heard;
+    const uint64_t heard_ms = m->heard_ms > 0 ? m->heard_ms : n->started_ms;
+    shown->last_heard_ms = now_ms > heard_ms ? now_ms - heard_ms : 0;
     if (!member_counts(m)) return; /* it lags behind nothing: nobody waits for it */
     uint64_t own = replicas_known(n->replicas, n->own)->durable;
     shown->lag_entries = own > m->confirmed ? own - m->confirmed : 0;
@@ -54,7 +65,7 @@ static void show_self(const struct node *n, struct view_member *shown)
     memcpy(shown->node, n->name, sizeof shown->node);
     memcpy(shown->address, n->name, sizeof shown->address);
     shown->state = MEMBER_ALIVE;
-    shown->is_self = true;
+    shown->is_self = shown->ever_heard = true;
     shown->replica = *replicas_id(n->replicas, n->own);
 }
 
@@ -69,6 +80,40 @@ static void show_replicas(const struct node *n, struct view *v)
     qsort(v->replicas, v->replicas_count, sizeof *v->replicas, by_id);
 }
 
+static bool is_shown(const struct contact *c)
+{
+    return !c->gone && (c->is_seed || c->may_merge);
+}
+
+static void show_contact(const struct membership *m, const struct contact *c, struct view_contact *shown)
+{
+    memcpy(shown->address, c->address, sizeof shown->address);
+    shown->is_unreached = membership_is_unreached(m, c);
+    if (c->member != MEMBER_NOBODY && m->members[c->member].link != 0) {
+        shown->state = "connected";
+    } else if (c->reached_self) {
+        shown->state = "self";
+    } else if (c->error[0]) {
+        shown->state = c->was_refused ? "refused" : "failed";
+        memcpy(shown->error, c->error, sizeof shown->error);
+    } else {
+        shown->state = "connecting";
+    }
+}
+
+static enum err show_contacts(const struct membership *m, struct view *v)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->contacts_count; i++) count += is_shown(&m->contacts[i]);
+    if (count == 0) return ERR_OK;
+    v->contacts = mem_alloc_zero(count, sizeof *v->contacts);
+    if (!v->contacts) return ERR_NOMEM;
+    for (uint32_t i = 0; i < m->contacts_count; i++) {
+        if (is_shown(&m->contacts[i])) show_contact(m, &m->contacts[i], &v->contacts[v->contacts_count++]);
+    }
+    return ERR_OK;
+}
+
 enum err node_view(const struct node *n, uint64_t now_ms, const struct view **ret_view)
 {
     struct view *v = mem_alloc_zero(1, sizeof *v);
@@ -76,14 +121,16 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     atomic_init(&v->holders, 1);
     v->members = mem_alloc_zero(n->members.members_count + 1, sizeof *v->members);
     v->replicas = mem_alloc_zero(replicas_count(n->replicas), sizeof *v->replicas);
-    if (!v->members || !v->replicas) {
+    if (!v->members || !v->replicas || show_contacts(&n->members, v) != ERR_OK) {
         view_drop(v);
         return ERR_NOMEM;
     }
     memcpy(v->node, n->name, sizeof v->node);
     memcpy(v->cluster, n->cluster, sizeof v->cluster);
     v->replica = *replicas_id(n->replicas, n->own);
-    v->ready = n->ready && !n->stopping && !n->fenced;
+    v->ready = n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n);
+    v->sync_state = n->initial_sync.state;
+    v->sync_percent = initial_sync_percent(n);
     v->stopping = n->stopping;
     v->clock_ahead_ms = skew_ahead_ms(n);
     v->clock_is_off = n->skew.is_off;

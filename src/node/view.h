@@ -17,6 +17,7 @@ struct view_member {
     enum member_state state;
     bool is_self;
     bool heard;             /* on the peer list: heard directly, its state is alive */
+    bool ever_heard;        /* by this process; if not, last_heard_ms counts from when the member became known */
     struct id128 replica;   /* zero while unknown */
     uint64_t rtt_us;        /* 0 while unknown */
     uint64_t last_heard_ms; /* since then; 0 for the node itself */
@@ -34,18 +35,38 @@ struct view_replica {
     uint64_t known, durable;
 };
 
+/* An address from --peers, `join` or discovery. */
+struct view_contact {
+    char address[ADDRESS_BYTES_MAX];
+    char error[LINK_ERROR_BYTES]; /* of the last attempt; empty if it is connected or none has failed */
+    const char *state;            /* "connecting", "connected", "self", "failed" or "refused" */
+    bool is_unreached;            /* a configured peer that has never answered, and so is not among the members */
+};
+
+enum sync_state {
+    SYNC_IDLE,       /* no initial sync is pending */
+    SYNC_CONNECTING, /* the peers have not said yet what they hold */
+    SYNC_LOADING,
+    SYNC_STALLED, /* data is missing and none arrives: the node serves what it has */
+};
+const char *sync_state_text(enum sync_state state);
+
 struct view {
     atomic_uint holders;
     char node[ADDRESS_BYTES_MAX], cluster[256];
     struct id128 replica;
     bool ready; /* recovered, and has met a peer or waited long enough for one */
     bool stopping;
+    enum sync_state sync_state;
+    uint32_t sync_percent;
     int64_t clock_ahead_ms;      /* of what most peers say; 0 when they do not agree on that */
     bool clock_is_off;           /* by so much that no deadlines are taken */
     struct view_member *members; /* by name, the node itself among them */
     uint32_t members_count;
     struct view_replica *replicas; /* by id */
     uint32_t replicas_count;
+    struct view_contact *contacts;
+    uint32_t contacts_count;
 };
 
 const struct view *view_hold(const struct view *v);

@@ -323,7 +323,7 @@ static void on_named(void *context, const char *address)
 {
     struct event event = { .kind = EVENT_SEED };
     event.as.seed.address = address;
-    event.as.seed.from_discovery = true;
+    event.as.seed.from_discovery = event.as.seed.from_dns = true;
     on_event(context, &event);
 }
 

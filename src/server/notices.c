@@ -39,6 +39,11 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_CLOCK_OFF] =
         "this node's clock is %u s %d those of its peers: no counter gets a time to live until it is right",
     [NOTICE_CLOCK_RIGHT] = "this node's clock agrees with those of its peers again",
+    [NOTICE_MERGE_REFUSED] = "link with %n refused: %d",
+    [NOTICE_PEER_UNREACHED] = "configured peer %n has not been reached: %d; values served here may lack its counts",
+    [NOTICE_SYNC_PROGRESS] = "initial sync: %u percent received",
+    [NOTICE_SYNC_STALLED] = "initial sync stalled: %d; serving incomplete values until it resumes",
+    [NOTICE_SYNC_DONE] = "initial sync finished after %u ms",
     [NOTICE_CAUGHT_UP] = "caught up with all peers after %u ms",
 };
 

@@ -27,11 +27,11 @@ struct serving {
 struct peer_link {
     link_id id;
     enum link_stage stage;
-    bool dialled, to_self, to_copy, tell_due, sweep_more, rollback_told;
+    bool dialled, to_self, to_copy, was_refused, tell_due, sweep_more, rollback_told;
     uint32_t member;
     uint32_t replica;               /* the member's, as it was found last: see link_replica */
     char remote[ADDRESS_BYTES_MAX]; /* dialled address, or where it came from */
-    char why[160];                  /* why this side closed it */
+    char why[LINK_ERROR_BYTES];     /* why this side closed it */
     uint64_t nonce;                 /* of the peer's boot */
     uint64_t options;               /* OPTION_* that it understands */
     struct heard_cuts cuts;

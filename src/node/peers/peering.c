@@ -107,13 +107,18 @@ void link_broken(struct node *n, struct peer_link *l, const char *what)
 
 static void send_hello(struct node *n, struct peer_link *l)
 {
-    struct buffer body = { 0 };
+    struct buffer body = { 0 }, sample = { 0 };
+    const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
+    if (contact) merge_guard_sample(n, contact, &sample);
+    body.failed = sample.failed;
     struct hello hello = { .version = PROTOCOL_VERSION,
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
                            .replica = *replicas_id(n->replicas, n->own),
-                           .nonce = n->nonce };
+                           .nonce = n->nonce,
+                           .sample = buffer_view(&sample) };
     hello_write(&body, &hello);
+    buffer_release(&sample);
     node_send_body(n, l, FRAME_HELLO, &body);
 }
 
@@ -136,6 +141,13 @@ void link_up(struct node *n, link_id id, const char *address)
     if (n->stopping) link_close(n, l, "this node is stopping");
 }
 
+static void close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why)
+{
+    node_notice(n, strcmp(why, MERGE_REFUSAL) == 0 ? NOTICE_MERGE_REFUSED : NOTICE_LINK_REFUSED, peer, 0, why);
+    l->was_refused = true;
+    link_close(n, l, why);
+}
+
 static void refuse(struct node *n, struct peer_link *l, const struct hello *hello, const char *why)
 {
     char name[ADDRESS_BYTES_MAX];
@@ -144,8 +156,7 @@ static void refuse(struct node *n, struct peer_link *l, const struct hello *hell
     struct buffer body = { 0 };
     buffer_text(&body, why);
     node_send_body(n, l, FRAME_REFUSE, &body);
-    node_notice(n, NOTICE_LINK_REFUSED, name, 0, why);
-    link_close(n, l, why);
+    close_refused(n, l, name, why);
 }
 
 /* Why two nodes may not talk; the text goes to the other side and to the log. */
@@ -200,6 +211,8 @@ static bool objected(struct node *n, struct peer_link *l, const struct hello *he
         struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
         /* A seed may be a DNS name that stands for this node among others: another attempt may reach those. */
         if (contact) contact->is_self = contact->kind != CONTACT_SEED;
+        if (contact) contact->reached_self = true;
+        if (!l->dialled) send_hello(n, l); /* so that the dialling end finds out too */
         l->to_self = true;
         link_close(n, l, objection_text(objection));
         return true;
@@ -241,6 +254,10 @@ static void begin_to_talk(struct node *n, struct peer_link *l)
 static void hello_taken(struct node *n, struct peer_link *l, const struct hello *hello)
 {
     if (objected(n, l, hello)) return;
+    if (merge_guard_refuses(n, hello)) {
+        refuse(n, l, hello, MERGE_REFUSAL);
+        return;
+    }
     uint32_t member;
     enum err err = roster_admit(n, l, hello, &member);
     if (err == ERR_NOMEM) n->failed = true;
@@ -270,8 +287,7 @@ static void refused(struct node *n, struct peer_link *l, struct bytes why)
     size_t len = why.len < sizeof text ? why.len : sizeof text - 1;
     for (size_t i = 0; i < len; i++) text[i] = why.ptr[i] >= ' ' && why.ptr[i] <= '~' ? (char)why.ptr[i] : '?';
     text[len] = '\0';
-    node_notice(n, NOTICE_LINK_REFUSED, l->remote, 0, text);
-    link_close(n, l, text);
+    close_refused(n, l, l->remote, text);
 }
 
 static void frame_before_talk(struct node *n, struct peer_link *l, const struct frame *frame)
@@ -413,6 +429,10 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason)
         c->link = 0; /* the pair has another link: no failure */
         return;
     }
+    const size_t len = strlen(reason) < sizeof c->error ? strlen(reason) : sizeof c->error - 1;
+    memcpy(c->error, reason, len);
+    c->error[len] = '\0';
+    c->was_refused = l->was_refused;
     uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->talking_ms : 0;
     uint64_t delay = membership_dial_ended(&n->members, c, lived_ms, n->now_ms);
     if (delay > 0 && !n->stopping && !l->to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);

@@ -230,8 +230,23 @@ static void forgive_unread(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = n->now_ms;
 }
 
+/* Not at the first failure: the nodes of a cluster rarely start at the same moment. */
+static void report_unreached(struct node *n)
+{
+    if (n->now_ms - n->started_ms < n->members.peer_timeout_ms) return;
+    for (uint32_t i = 0; i < n->members.contacts_count; i++) {
+        struct contact *c = &n->members.contacts[i];
+        if (c->was_reported || !c->error[0] || c->was_refused || !membership_is_unreached(&n->members, c)) continue;
+        c->was_reported = true;
+        node_notice(n, NOTICE_PEER_UNREACHED, c->address, 0, c->error);
+    }
+}
+
 void roster_tick(struct node *n)
 {
+    const uint64_t own = replicas_known(n->replicas, n->own)->durable;
+    for (uint32_t i = 0; i < n->members.members_count; i++) member_track_lag(&n->members.members[i], own, n->now_ms);
+    report_unreached(n);
     forgive_unread(n);
     for (uint32_t i = 0; i < n->links_count; i++) tend_link(n, n->links[i]);
     for (uint32_t i = 0; i < n->members.members_count; i++) judge(n, i);

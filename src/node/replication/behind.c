@@ -158,7 +158,8 @@ struct digest_item behind_item(const struct node *n, uint32_t replica)
     const struct known *known = replicas_known(n->replicas, replica);
     return (struct digest_item){ .replica = *replicas_id(n->replicas, replica),
                                  .print = known->floor,
-                                 .nonce = known->is_part };
+                                 .nonce = known->is_part,
+                                 .firm = n->initial_sync.is_unfinished };
 }
 
 struct record behind_record(struct node *n)
@@ -167,7 +168,9 @@ struct record behind_record(struct node *n)
     struct record record;
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct digest_item item = behind_item(n, i);
-        if (item.print > 0) digest_put(&out, &item);
+        const bool carries_marker = n->initial_sync.marker_due && i != n->own; /* one item is enough */
+        if (item.print > 0 || carries_marker) digest_put(&out, &item);
+        if (carries_marker) n->initial_sync.marker_due = false;
     }
     n->tidy.floors_due = false;
     record_from(n, RECORD_VECTOR, &out, &record);

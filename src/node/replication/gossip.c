@@ -316,6 +316,7 @@ static bool claims_fit(struct node *n, struct peer_link *l, struct bytes body)
         bool fits = fork_claim_fits(n, l, &item, replica);
         chase_heard(n, replica, item.known);
         if (fits && replica != REPLICA_NONE) behind_claimed(n, l, replica, item.known);
+        if (fits && replica != n->own) initial_sync_claimed(n, l, replica, item.known);
         if (replica != n->own) continue;
         own_fits = fits;
         if (fits) member->pledged = item.pledged;
@@ -345,7 +346,9 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     if (err == ERR_TOO_LONG) link_broken(n, l, "more replicas than fit");
     if (err != ERR_OK) return;
     struct member *member = &n->members.members[l->member];
-    if (!claims_fit(n, l, body)) {
+    const bool fits = claims_fit(n, l, body);
+    if (first) initial_sync_peer_met(n, l);
+    if (!fits) {
         l->cursor =
             UINT64_MAX; /* it gets nothing of this node's own until that is settled: by a split and a new link */
         return;
@@ -355,7 +358,7 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     acks_confirmed(n, l);
     forget_confirmed(n);
     n->acks.due = true;
-    if (mine.durable >= replicas_known(n->replicas, n->own)->durable) member->lag_since_ms = 0;
+    member_track_lag(member, replicas_known(n->replicas, n->own)->durable, n->now_ms);
     if (!first) return;
     member->checked = true;
     lanes_serve(n, l, n->own, mine.known);

@@ -15,6 +15,13 @@
 #define RECENT_OWN_KEPT (1u << 15) /* also when all members have confirmed them */
 #define RECENT_PEER_MAX (1u << 16)
 
+/* How much of a replica a new node needs before it serves: see node/peers/initial_sync.h. */
+struct sync_target {
+    uint64_t target;
+    bool has_ended; /* the sender has confirmed that nothing up to the target was skipped */
+    bool is_final;  /* ... and is the owner, so no other peer can have more */
+};
+
 struct replica_sync {
     uint64_t accepted;               /* as known, with blocks that wait for the journal */
     uint64_t want_ms, want_accepted; /* when this replica was asked for last, and how far it was known then */
@@ -39,6 +46,7 @@ struct replica_sync {
     uint64_t sources_knew; /* so far at least, whoever any of it was taken from; UINT64_MAX: nothing of it is here */
     uint64_t pledge_due, firm_due; /* for the trail, once that is on disk */
     uint64_t pledge_append;        /* by which it is; 0: it is to be written */
+    struct sync_target initial;
     struct recent recent;
 };
 

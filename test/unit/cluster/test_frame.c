@@ -174,13 +174,13 @@ static void test_a_hello_goes_there_and_back(void **state)
     struct hello hello = example_hello(), back;
     struct buffer body = { 0 };
     hello.features = 1ull << 63;
-    hello.proof = bytes_of_text("proof");
+    hello.sample = bytes_of_text("proof");
     hello_write(&body, &hello);
     assert_ok(hello_read(buffer_view(&body), &back));
     assert_int_equal(back.version, 1);
     assert_true(back.features == hello.features && back.nonce == hello.nonce);
     assert_true(bytes_equal(back.cluster, hello.cluster) && bytes_equal(back.node, hello.node));
-    assert_true(bytes_equal(back.proof, hello.proof) && id128_equal(&back.replica, &hello.replica));
+    assert_true(bytes_equal(back.sample, hello.sample) && id128_equal(&back.replica, &hello.replica));
     for (size_t len = 0; len < body.len; len++) assert_err(read_hello(bytes_of(body.ptr, len)), ERR_CORRUPT);
     buffer_release(&body);
 }
@@ -209,7 +209,7 @@ static void test_a_hello_that_cannot_be_is_damage(void **state)
     hello.cluster = bytes_of(filler, CLUSTER_BYTES_MAX + 1);
     assert_err(reread(&hello, ""), ERR_CORRUPT);
     hello = example_hello();
-    hello.proof = bytes_of(filler, 256);
+    hello.sample = bytes_of(filler, 256);
     assert_err(reread(&hello, ""), ERR_CORRUPT);
 }
 

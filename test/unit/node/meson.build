@@ -5,6 +5,7 @@ pair = static_library('pair', 'pair.c', include_directories: root, dependencies:
 unit_tests = {
   'faults': { 'link': [pair, sim], 'threaded': false },
   'heartbeat': { 'link': node, 'threaded': false },
+  'initial_sync': { 'link': sim, 'threaded': false },
   'members_sim': { 'link': sim, 'threaded': false },
   'node': { 'link': sim, 'threaded': false },
   'node_life': { 'link': node, 'threaded': false },

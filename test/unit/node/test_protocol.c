@@ -165,7 +165,7 @@ static void test_a_later_version_may_say_more_in_its_hello(void **state)
     stage_free(s);
 }
 
-static void test_a_link_to_itself_is_closed_without_a_word(void **state)
+static void test_a_link_to_itself_is_answered_and_closed(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
@@ -175,7 +175,7 @@ static void test_a_link_to_itself_is_closed_without_a_word(void **state)
     assert_ok(lone_accept(&s->w, &l));
     assert_ok(lone_say_hello(&s->w, l, &hello));
     assert_true(is_over(l));
-    assert_int_equal(l->len, 0);
+    assert_true(l->len > 0); /* a HELLO, from which the dialling end learns the same */
     assert_int_equal(s->w.notices[NOTICE_CLONE] + s->w.notices[NOTICE_LINK_REFUSED], 0);
     stage_free(s);
 }
@@ -372,7 +372,7 @@ int main(void)
         cmocka_unit_test(test_a_second_hello_ends_the_link),
         cmocka_unit_test(test_who_may_not_talk_hears_why),
         cmocka_unit_test(test_a_later_version_may_say_more_in_its_hello),
-        cmocka_unit_test(test_a_link_to_itself_is_closed_without_a_word),
+        cmocka_unit_test(test_a_link_to_itself_is_answered_and_closed),
         cmocka_unit_test(test_a_digest_that_cannot_be_ends_the_link),
         cmocka_unit_test(test_a_peer_that_knows_more_of_us_than_we_do_is_asked_once_for_its_trail),
         cmocka_unit_test(test_nobody_else_writes_our_entries),

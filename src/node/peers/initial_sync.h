@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* initial_sync: tracks the first transfer of the cluster's data to a new node, so that clients do not act on a part of
+ * it. It only observes replication; its output is node_loading_flag, the view and notices.
+ *
+ *  (1) The targets are what each peer claims in the first digest of a link. Later writes do not move them.
+ *  (2) Reaching a target is not enough: a sender skips entries that are rewritten during the transfer, and those are
+ *      the busiest counters. A replica is complete when its sender claims exactly what has arrived.
+ *  (3) A node waits for data, never for a peer's readiness, so new nodes cannot block each other.
+ *  (4) A node that already serves starts a sync only if a peer offers more new data than the node holds.
+ *  (5) The journal marks a sync as unfinished before its first block, so it resumes after a restart. */
+#ifndef QUIPU_NODE_INITIAL_SYNC_H
+#define QUIPU_NODE_INITIAL_SYNC_H
+
+#include "cluster/message.h"
+#include "node/view.h"
+
+struct initial_sync {
+    enum sync_state state;
+    atomic_bool is_loading; /* initial_sync_blocks, for other threads */
+    bool serves_partial;    /* the setting: clients never wait */
+    bool is_new;            /* it started without peers' data and has not met all peers yet: a sync may still begin */
+    bool is_unfinished;     /* the marker of (5) */
+    bool marker_due;        /* ... has changed and is not in the journal yet */
+    uint64_t connect_by_ms; /* first connection attempts are awaited until then */
+    uint64_t accepted;      /* sum over the incomplete replicas, to detect progress */
+    uint64_t began_ms, progress_ms, source_ms, logged_ms;
+};
+
+struct node;
+struct peer_link;
+void initial_sync_start(struct node *n);
+/* Call for each item of a peer's digest, and initial_sync_peer_met after the first digest of a link. */
+void initial_sync_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known);
+void initial_sync_peer_met(struct node *n, const struct peer_link *l);
+void initial_sync_step(struct node *n, bool timed);
+/* Whether reads, resets and conditional writes must wait. */
+bool initial_sync_blocks(const struct node *n);
+/* By sequence numbers, so an estimate. 100 only if no sync is pending. */
+uint32_t initial_sync_percent(const struct node *n);
+
+#endif

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/merge_guard.h"
+
+#include "node/internal.h"
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#define SAMPLE_HASHES_MAX 31u /* the field holds 255 bytes */
+#define SAMPLE_MEMBERS_MAX 12u
+
+static uint64_t hash_name(const char *name)
+{
+    return XXH3_64bits(name, strlen(name));
+}
+
+static uint64_t hash_replica(const struct node *n, uint32_t replica)
+{
+    const struct id128 *id = replicas_id(n->replicas, replica);
+    return XXH3_64bits(id->bytes, sizeof id->bytes);
+}
+
+static bool is_established(const struct node *n)
+{
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        if (replicas_known(n->replicas, i)->known > 0) return membership_has_members(&n->members);
+    }
+    return false;
+}
+
+void merge_guard_sample(const struct node *n, const struct contact *to, struct buffer *out)
+{
+    if (to->kind == CONTACT_MEMBER || to->may_merge || !is_established(n)) return;
+    uint64_t hashes[SAMPLE_HASHES_MAX] = { hash_name(n->name) };
+    uint32_t count = 1;
+    for (uint32_t i = 0; i < n->members.members_count && count < SAMPLE_MEMBERS_MAX; i++) {
+        if (member_counts(&n->members.members[i])) hashes[count++] = hash_name(n->members.members[i].name);
+    }
+    for (uint32_t i = 0; i < MERGE_REFUSED_MAX; i++) {
+        if (n->merge_guard.refused[i] != 0) hashes[count++] = n->merge_guard.refused[i];
+    }
+    /* Replica IDs identify a cluster whose nodes were all renamed, or have removed each other. */
+    for (uint32_t i = 1; i < replicas_count(n->replicas) && count < SAMPLE_HASHES_MAX; i++) {
+        if (replicas_known(n->replicas, i)->known > 0) hashes[count++] = hash_replica(n, i);
+    }
+    for (uint32_t i = 0; i < count; i++) buffer_u64(out, hashes[i]);
+}
+
+static bool sample_contains(struct bytes sample, uint64_t hash)
+{
+    struct reader r;
+    reader_init(&r, sample);
+    while (reader_left(&r) >= sizeof hash) {
+        if (reader_u64(&r) == hash) return true;
+    }
+    return false;
+}
+
+static bool is_related(const struct node *n, const struct hello *hello)
+{
+    const struct membership *m = &n->members;
+    if (sample_contains(hello->sample, hash_name(n->name))) return true;
+    for (uint32_t i = 0; i < m->contacts_count; i++) { /* current members and listed addresses */
+        if (!m->contacts[i].gone && sample_contains(hello->sample, hash_name(m->contacts[i].address))) return true;
+    }
+    for (uint32_t i = 0; i < m->members_count; i++) {
+        if (id128_equal(&m->members[i].replica, &hello->replica)) return true;
+    }
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        if (sample_contains(hello->sample, hash_replica(n, i))) return true;
+    }
+    return false;
+}
+
+bool merge_guard_refuses(struct node *n, const struct hello *hello)
+{
+    if (hello->sample.len == 0 || !is_established(n) || is_related(n, hello)) return false;
+    struct merge_guard *guard = &n->merge_guard;
+    guard->refused[guard->next++ % MERGE_REFUSED_MAX] = XXH3_64bits(hello->node.ptr, hello->node.len);
+    return true;
+}

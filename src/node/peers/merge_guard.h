@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* merge_guard: keeps a wrong --peers address from merging two clusters, which cannot be undone.
+ *
+ * A node is established if it holds data and has another member. When it dials a configured address, its HELLO carries
+ * a cluster sample: hashes of member names and replica IDs. An established receiver that recognizes none of them
+ * refuses the link before either side records the other. `join`, discovery and releases up to 0.2.0 send no sample. */
+#ifndef QUIPU_NODE_MERGE_GUARD_H
+#define QUIPU_NODE_MERGE_GUARD_H
+
+#include "cluster/contact.h"
+#include "cluster/message.h"
+
+#define MERGE_REFUSAL                                                                                                  \
+    "it would merge two separate clusters; correct --peers, or run `quipu join` to merge them for good"
+#define MERGE_REFUSED_MAX 4u
+
+/* The name hashes of the nodes refused last. They go into this node's samples, so that two nodes that list each other
+ * merge even if the listed addresses are not their names. */
+struct merge_guard {
+    uint64_t refused[MERGE_REFUSED_MAX];
+    uint32_t next;
+};
+
+struct node;
+/* Appends the sample for a HELLO to this contact; nothing if the guard does not apply. */
+void merge_guard_sample(const struct node *n, const struct contact *to, struct buffer *out);
+bool merge_guard_refuses(struct node *n, const struct hello *hello);
+
+#endif
