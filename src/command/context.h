@@ -16,12 +16,13 @@
 struct command_context {
     const struct service *service;
     const struct peer_info *peer;
-    const struct user *user;    /* NULL: not authenticated. Set with command_set_user */
-    const struct user *claimed; /* the user named by the last login attempt; NULL: an unknown name */
-    bool is_unrestricted;       /* the user may read and write every key */
-    bool is_atomic;             /* inside an atomic section (atomic.h) that is not suspended */
-    bool has_atomic_writes;     /* an atomic section with writes has begun and must run to its end */
-    uint64_t wait_commit;       /* 0: the reply need not wait. The session resets it */
+    const struct user *user;     /* NULL: not authenticated. Set with command_set_user */
+    const struct user *claimed;  /* the user named by the last login attempt; NULL: an unknown name */
+    bool is_unrestricted;        /* the user may read and write every key */
+    bool is_atomic;              /* inside an atomic section (atomic.h) that is not suspended */
+    bool has_atomic_writes;      /* an atomic section with writes has begun and must run to its end */
+    uint64_t wait_commit;        /* 0: the reply need not wait. The session resets it */
+    uint64_t loading_timeout_ms; /* when a wait for the initial sync last timed out */
     struct blocked blocked;
 };
 

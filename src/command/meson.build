@@ -8,5 +8,6 @@ command_sources = files(
   'counter.c',
   'glob.c',
   'herald.c',
+  'loading.c',
   'scan.c',
 )

@@ -72,6 +72,9 @@ struct service_ops {
     /* Waits until peers have writes on their disks, as order does; a cancelled one ends. */
     void *(*ack)(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context);
     void (*ack_cancel)(void *handle);
+    /* Calls done as verify does, when the node is no longer loading or the timeout has passed. */
+    void *(*await_loaded)(void *worker, uint32_t timeout_ms, void (*done)(void *context), void *context);
+    void (*await_loaded_cancel)(void *handle);
     /* For long work in slices: calls turn on the caller's own loop again and again, and serves others in between, until
      * turns_end is called with the returned handle. NULL: no memory. */
     void *(*turns)(void *worker, void (*turn)(void *context), void *context);
@@ -102,6 +105,7 @@ struct service {
     const struct service_ops *ops;
     void *server, *worker;
     struct keyspace *keyspace;
+    const atomic_bool *is_loading;  /* node_loading_flag; NULL: never */
     struct herald *values, *events; /* who tells what has changed: the latest value of each counter; each change */
     struct resp_shared *resp;       /* what sessions of the Redis protocol have in common; resp/shared.h */
     const struct site *site;        /* whom HTTP sessions answer; http/site.h */

@@ -36,6 +36,7 @@ struct settings {
     uint32_t workers;
     uint64_t max_memory;             /* 0: no limit */
     bool reclaims;                   /* what deleted counters leave behind goes */
+    bool serves_partial;             /* clients do not wait for the initial sync */
     char cluster[CLUSTER_BYTES_MAX]; /* UTF-8 */
     enum discover discover;
     uint16_t discover_port;

@@ -193,6 +193,14 @@ static enum err parse_reclaim(const struct row *row, struct bytes value, struct 
     return err;
 }
 
+static enum err parse_initial_sync(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    enum err err = choice(row, value, &index);
+    s->serves_partial = index == 1;
+    return err;
+}
+
 static enum err parse_discover(const struct row *row, struct bytes value, struct settings *s)
 {
     unsigned index = 0;
@@ -291,6 +299,9 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "give back what deleted and expired counters take, once all members know of it", parse_reclaim, 0,
                       0 },
+    [ROW_INITIAL_SYNC] = { "--initial-sync", "QUIPU_INITIAL_SYNC", "HOW", "wait", "wait, serve",
+                           "whether a new node waits for the cluster's data or serves incomplete values meanwhile",
+                           parse_initial_sync, 0, 0 },
     [ROW_CLUSTER] = { "--cluster", "QUIPU_CLUSTER", "NAME", "quipu", "1 to 255 bytes of printable UTF-8",
                       "cluster name; nodes of another name never join", parse_cluster, 0, 0 },
     [ROW_DISCOVER] = { "--discover", "QUIPU_DISCOVER", "HOW", NULL, "off, loopback, lan",

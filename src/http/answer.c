@@ -68,7 +68,7 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
     struct bytes text = bytes_of_text(detail ? detail : faults[fault].title);
     buffer_clear(body);
     a->status = faults[fault].status;
-    a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_BACKUP;
+    a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_BACKUP || fault == FAULT_LOADING;
     a->close = fault == FAULT_LENGTH;
     a->is_endless = false;
     a->body_follows = 0;

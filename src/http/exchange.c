@@ -14,6 +14,15 @@ uint32_t process_mark(const struct service *service)
     return atomic_compare_exchange_strong(&mark, &old, drawn) ? drawn : old;
 }
 
+bool exchange_is_loaded(struct exchange *x)
+{
+    if (x->context->is_atomic || !status_is_loading(x->service))
+        return true; /* a section was admitted before it began */
+    x->is_deferred = command_await_loaded(x->context);
+    if (!x->is_deferred) answer_fail(x->answer, FAULT_LOADING, LOADING_TEXT);
+    return false;
+}
+
 bool exchange_succeeded(struct exchange *x, enum err err)
 {
     if (err != ERR_OK) answer_fail(x->answer, fault_of_err(err), NULL);

@@ -4,6 +4,7 @@
 #define QUIPU_HTTP_EXCHANGE_H
 
 #include "command/counter.h"
+#include "command/loading.h"
 #include "command/status.h"
 #include "http/answer.h"
 #include "http/json.h"
@@ -35,6 +36,8 @@ struct exchange {
     struct ack_option *ack;
     handler *finish;        /* set by exchange_block: the answer comes later */
     bool preconditions_met; /* a batch has tested them for all its counters, in its atomic section */
+    bool needs_data;        /* set by the router: the request depends on existing values */
+    bool is_deferred;       /* set by exchange_is_loaded: the handler runs again later */
     bool streams;           /* set by a finish whose answer has a body that comes in parts, by backup_take */
     struct watch *watch;    /* set by the handler whose answer has no end */
 };
@@ -54,6 +57,8 @@ void ack_begin(struct exchange *x);
 /* `started` is the result of a blocking call (command/blocked.h). Answers with its error, or has the session call
  * finish once the result is ready. */
 void exchange_block(struct exchange *x, enum err started, handler *finish);
+/* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
+bool exchange_is_loaded(struct exchange *x);
 /* Answers with the error, if there is one. */
 bool exchange_succeeded(struct exchange *x, enum err err);
 

@@ -430,6 +430,16 @@ enum fault request_keep(struct request *r)
     return request_split_target(r);
 }
 
+enum fault request_keep_whole(struct request *r)
+{
+    if (r->body.len > 0 && r->body_store.len == 0) {
+        buffer_bytes(&r->body_store, r->body);
+        if (r->body_store.failed) return FAULT_MEMORY;
+        r->body = buffer_view(&r->body_store);
+    }
+    return request_keep(r);
+}
+
 size_t request_read_body(struct request *r, struct bytes input, enum fault *ret_fault)
 {
     size_t missing = (size_t)r->length - r->body_store.len;

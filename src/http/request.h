@@ -80,6 +80,8 @@ enum fault request_repeat(struct request *r, const struct request *like);
 enum fault request_read_line(struct request *r, struct bytes line, const struct request *like);
 /* Copies what points into the head: the rest of the request comes in later calls. */
 enum fault request_keep(struct request *r);
+/* The same for a complete request, with its body. */
+enum fault request_keep_whole(struct request *r);
 /* Takes the next part of a body of known length; returns how much of input belongs to it. The body is complete when its
  * length is r->length. */
 size_t request_read_body(struct request *r, struct bytes input, enum fault *ret_fault);

@@ -13,6 +13,7 @@ struct route {
     bool needs_body;   /* a POST; a PUT always does */
     bool has_acks;     /* POST, PUT and DELETE change counters, and take ?ack= */
     const char *query; /* parameters that it takes, as they are listed for a reader; NULL: none */
+    bool needs_data;   /* waits for the initial sync; increments decide by their body */
     bool repeats;      /* they may stand there several times */
     bool any_host;     /* asked by monitoring under whatever name; says nothing of counters */
     bool is_probe;     /* OPTIONS is answered like GET, because HAProxy checks health with it by default */
@@ -23,16 +24,19 @@ struct route {
 static const struct route routes[] = {
     { "/increment", STYLE_ORIGINAL, .post = original_increment, .needs_body = true, .has_acks = true,
       .change = RIGHT_WRITE },
-    { "/count", STYLE_ORIGINAL, .get = original_count, .look = RIGHT_READ },
+    { "/count", STYLE_ORIGINAL, .get = original_count, .needs_data = true, .look = RIGHT_READ },
     { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, .has_acks = true, .change = RIGHT_WRITE },
-    { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .put = route_set, .delete = route_delete, .has_acks = true,
-      .look = RIGHT_READ, .change = RIGHT_WRITE },
+    { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .put = route_set, .delete = route_delete, .needs_data = true,
+      .has_acks = true, .look = RIGHT_READ, .change = RIGHT_WRITE },
     { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .needs_body = true, .has_acks = true,
       .change = RIGHT_WRITE },
-    { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .has_acks = true, .change = RIGHT_WRITE },
-    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .look = RIGHT_READ },
-    { "/v1/counters", STYLE_PROBLEM, .get = route_list, .query = "prefix, limit, cursor", .look = RIGHT_READ },
-    { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .query = "name, prefix", .repeats = true, .look = RIGHT_READ },
+    { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .needs_data = true, .has_acks = true,
+      .change = RIGHT_WRITE },
+    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .needs_data = true, .look = RIGHT_READ },
+    { "/v1/counters", STYLE_PROBLEM, .get = route_list, .needs_data = true, .query = "prefix, limit, cursor",
+      .look = RIGHT_READ },
+    { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .needs_data = true, .query = "name, prefix", .repeats = true,
+      .look = RIGHT_READ },
     { "/ping", STYLE_ORIGINAL, .get = original_ping, .any_host = true, .look = RIGHT_OPEN },
     { "/peers", STYLE_ORIGINAL, .get = original_peers, .look = RIGHT_READ },
     { "/join", STYLE_ORIGINAL, .post = original_join, .needs_body = true, .change = RIGHT_ADMIN },
@@ -40,7 +44,7 @@ static const struct route routes[] = {
     { "/v1/cluster/members/{}", STYLE_PROBLEM, .delete = cluster_forget, .change = RIGHT_ADMIN },
     { "/v1/cluster/leave", STYLE_PROBLEM, .post = cluster_leave, .change = RIGHT_ADMIN },
     { "/v1/verify", STYLE_PROBLEM, .get = verify_get, .look = RIGHT_READ_ALL },
-    { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .look = RIGHT_ADMIN },
+    { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .needs_data = true, .look = RIGHT_ADMIN },
     { "/livez", STYLE_PROBLEM, .get = live_get, .any_host = true, .look = RIGHT_OPEN },
     { "/readyz", STYLE_PROBLEM, .get = ready_get, .is_probe = true, .any_host = true, .look = RIGHT_OPEN },
     { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .look = RIGHT_READ },
@@ -233,6 +237,7 @@ handler *router_find(struct exchange *x)
                                            : refuse(x, FAULT_MALFORMED, NULL);
     }
     if (!route) return refuse(x, FAULT_NOT_FOUND, "no such route");
+    x->needs_data = route->needs_data || (route->has_acks && request_is_conditional(r));
     x->ack->is_given = false;
     if (r->method == METHOD_OPTIONS && route->is_probe && r->origin.len == 0) {
         x->answer->allow = methods_of(route);

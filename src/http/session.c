@@ -25,9 +25,10 @@ enum phase {
     PHASE_BODY,
     PHASE_CHUNKS,
     PHASE_TRAILER,
-    PHASE_WAIT,   /* the request is complete, its answer comes later */
-    PHASE_STREAM, /* the last answer, whose body comes in parts */
-    PHASE_WATCH,  /* the last answer, which has no end */
+    PHASE_DEFERRED, /* the request is complete, and waits for the initial sync */
+    PHASE_WAIT,     /* the request is complete, its answer comes later */
+    PHASE_STREAM,   /* the last answer, whose body comes in parts */
+    PHASE_WATCH,    /* the last answer, which has no end */
     PHASE_CLOSED
 };
 
@@ -176,6 +177,15 @@ static void session_watch(struct http_session *s, struct watch *watch, struct fe
     s->phase = PHASE_WATCH;
 }
 
+static void session_defer(struct http_session *s, struct feeding *f)
+{
+    s->phase = PHASE_DEFERRED;
+    const enum fault fault = request_keep_whole(&s->request);
+    if (fault == FAULT_NONE) return;
+    blocked_cancel(&s->context.blocked);
+    session_refuse(s, fault, f);
+}
+
 /* The request is complete. */
 static void audit(const struct http_session *s)
 {
@@ -189,7 +199,11 @@ static void session_execute(struct http_session *s, struct feeding *f)
     struct exchange x = session_exchange(s);
     handler *handle = router_find(&x);
     if (handle && x.is_admin) audit(s);
-    if (handle) handle(&x);
+    if (handle && (!x.needs_data || exchange_is_loaded(&x))) handle(&x);
+    if (x.is_deferred) {
+        session_defer(s, f);
+        return;
+    }
     if (handle) ack_begin(&x);
     /* An unauthenticated connection has a time limit, which would cut a kept-alive probe off in mid-request. */
     if (handle && http_session_is_stranger(s)) s->answer.close = true;
@@ -368,6 +382,14 @@ static bool step_trailer(struct http_session *s, struct feeding *f)
     return true;
 }
 
+static bool step_deferred(struct http_session *s, struct feeding *f)
+{
+    f->result.wait = !s->context.blocked.is_ready;
+    if (f->result.wait) return false;
+    session_execute(s, f);
+    return true;
+}
+
 static bool step_wait(struct http_session *s, struct feeding *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
@@ -412,6 +434,8 @@ static bool session_step(struct http_session *s, struct feeding *f)
         return step_chunks(s, f);
     case PHASE_TRAILER:
         return step_trailer(s, f);
+    case PHASE_DEFERRED:
+        return step_deferred(s, f);
     case PHASE_WAIT:
         return step_wait(s, f);
     case PHASE_STREAM:
@@ -430,7 +454,8 @@ static bool session_step(struct http_session *s, struct feeding *f)
  * then, and what was sent behind it would be left lying. */
 static bool session_yields(const struct http_session *s, const struct feeding *f, size_t out_bytes)
 {
-    const bool must_say = s->phase == PHASE_LOGIN || s->phase == PHASE_WAIT || s->phase == PHASE_STREAM;
+    const bool must_say =
+        s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_WAIT || s->phase == PHASE_STREAM;
     if (must_say || s->phase == PHASE_WATCH || f->result.consumed == 0) return false;
     return f->result.consumed >= FEED_BYTES_MAX || out_bytes >= FEED_OUT_BYTES;
 }

@@ -46,7 +46,8 @@ struct resp_session {
     const struct command *last;        /* that was executed, */
     uint64_t last_calls, errors_known; /* so many times in a row; errors that were counted by then */
     bool times_all, times_long;        /* for SLOWLOG: all commands are timed, or those that may take long */
-    bool looks_closer;                 /* at each command: all are timed, or the user is restricted */
+    bool is_loading;                   /* the node was, when this input arrived */
+    bool looks_closer;                 /* at each command: timing, a restricted user, or loading */
     bool close;                        /* nothing is read or executed any more */
     struct pause pause;
     struct chore chore;

@@ -4,6 +4,7 @@ resp_sources = files(
   'call.c',
   'chore.c',
   'clients.c',
+  'loading.c',
   'parser.c',
   'reply.c',
   'session.c',

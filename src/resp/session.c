@@ -11,6 +11,7 @@
 #include "resp/commands/ears.h"
 #include "resp/commands/login.h"
 #include "resp/handler.h"
+#include "resp/loading.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
@@ -153,6 +154,8 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         return NULL;
     else if (c->flags & COMMAND_NO_MULTI && transaction_length(s) >= 0)
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
+    else if (s->is_loading && loading_forbids(s, q, c))
+        reply_error(&s->reply, "LOADING " LOADING_TEXT);
     else if (!s->ears || !is_deaf_to(s, parent, c))
         return c;
     return NULL;
@@ -278,7 +281,9 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
     uint32_t i = 0;
     while (i < p->count && !s->close && !s->pause.waits && !out->failed && out->len < out_len_max) {
         struct request *q = &p->requests[i];
-        q->spans = s->parser.spans + p->first[i++];
+        q->spans = s->parser.spans + p->first[i];
+        if (__builtin_expect(s->is_loading, 0) && loading_defers(s, q)) break;
+        i++;
         s->commands++;
         if (__builtin_expect(s->mode == REPLY_ON, 1)) {
             command_run(s, q);
@@ -355,7 +360,8 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->context.blocked.is_awake = true;
     s->times_all = slowlog_wants(&s->service->resp->slowlog, 0);
     s->times_long = slowlog_wants(&s->service->resp->slowlog, UINT64_MAX);
-    s->looks_closer = s->times_all || !s->context.is_unrestricted;
+    s->is_loading = status_is_loading(s->service);
+    s->looks_closer = s->times_all || s->is_loading || !s->context.is_unrestricted;
     if (s->ears) ears_take(s);
     const bool is_sampled = s->service->tally->batches++ % TALLY_SAMPLE == 0;
     const uint64_t start_us = is_sampled ? session_now_us(s) : 0;

@@ -67,6 +67,7 @@ enum command_trait {
     TRAIT_TTL_OPTION = 1 << 4,       /* sets one if given EX, PX, EXAT or PXAT */
     TRAIT_CREDENTIALS = 1 << 5,      /* all arguments are secret */
     TRAIT_AUTH_OPTION = 1 << 6,      /* the two arguments after AUTH are secret */
+    TRAIT_INCREMENTS = 1 << 7,       /* without bounds or conditions, it does not depend on the current value */
     TRAIT_NOT_AUDITED = 1 << 7,      /* needs an admin, but only reads, and monitoring tools poll it */
     TRAIT_AUDIT_NO_VALUES = 1 << 8,  /* only its first argument is logged; the others may be passwords */
 };

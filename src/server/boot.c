@@ -79,6 +79,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .durability_sync = s->durability_sync,
         .is_diskless = s->data_dir_none,
         .tidies = s->reclaims,
+        .serves_partial = s->serves_partial,
         .shards = shards_for(s->workers),
         .hash_seed = entropy_u64(),
         .random_seed = entropy_u64(),

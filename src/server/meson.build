@@ -3,6 +3,7 @@ server_sources = files(
   'backup.c',
   'boot.c',
   'errand.c',
+  'loading_wait.c',
   'node_thread.c',
   'notices.c',
   'serve.c',

@@ -370,6 +370,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
 {
     struct server *server = &s->server;
     server->keyspace = node_keyspace(s->boot.node);
+    server->is_loading = node_loading_flag(s->boot.node);
     server->files = s->boot.files;
     struct node_thread_options node_thread = {
         .node = s->boot.node,
@@ -421,6 +422,7 @@ static enum err make_worker(struct serve *s, uint32_t number)
         .ops = &server_service_ops,
         .server = server,
         .keyspace = node_keyspace(s->boot.node),
+        .is_loading = server->is_loading,
         .resp = server->resp,
         .site = &server->site,
         .serving = server->serving,

@@ -5,6 +5,7 @@
 #include "os/loop.h"
 #include "server/backup.h"
 #include "server/errand.h"
+#include "server/loading_wait.h"
 #include "server/worker/turns.h"
 #include "server/worker/verifier.h"
 
@@ -133,6 +134,11 @@ static void service_turns_end(void *handle)
     turns_leave(handle);
 }
 
+static void *service_await_loaded(void *worker, uint32_t timeout_ms, void (*done)(void *context), void *context)
+{
+    return loading_wait_start(worker_loop(worker), worker_server(worker)->is_loading, timeout_ms, done, context);
+}
+
 static void *service_backup(void *worker, backup_told *told, void *context)
 {
     struct worker *w = worker;
@@ -198,6 +204,8 @@ const struct service_ops server_service_ops = {
     .order_cancel = service_errand_cancel,
     .ack = service_ack,
     .ack_cancel = service_errand_cancel,
+    .await_loaded = service_await_loaded,
+    .await_loaded_cancel = loading_wait_cancel,
     .turns = service_turns,
     .turns_end = service_turns_end,
     .backup = service_backup,

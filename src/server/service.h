@@ -17,6 +17,7 @@
 struct server {
     const struct settings *settings;
     struct keyspace *keyspace;
+    const atomic_bool *is_loading;
     struct node_thread *node_thread;
     struct writer *writer;
     const struct files *files; /* the data directory; NULL without one */

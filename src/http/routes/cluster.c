@@ -24,7 +24,35 @@ static void write_member(struct buffer *out, const struct view_member *member)
     json_write_text(out, bytes_of_text(member->address));
     buffer_printf(out, ",\"rtt_ms\":%" PRIu64 ".%03" PRIu64, member->rtt_us / 1000, member->rtt_us % 1000);
     buffer_printf(out, ",\"last_heard_ms\":%" PRIu64, member->last_heard_ms);
+    buffer_printf(out, ",\"ever_heard\":%s", member->ever_heard ? "true" : "false");
     buffer_printf(out, ",\"lag_entries\":%" PRIu64 ",\"lag_ms\":%" PRIu64 "}", member->lag_entries, member->lag_ms);
+}
+
+static void write_contacts(struct buffer *out, const struct view *view)
+{
+    buffer_text(out, ",\"contacts\":[");
+    for (uint32_t i = 0; i < view->contacts_count; i++) {
+        const struct view_contact *contact = &view->contacts[i];
+        buffer_text(out, i > 0 ? ",{\"address\":" : "{\"address\":");
+        json_write_text(out, bytes_of_text(contact->address));
+        buffer_printf(out, ",\"state\":\"%s\",\"unreached\":%s,\"error\":", contact->state,
+                      contact->is_unreached ? "true" : "false");
+        json_write_text(out, bytes_of_text(contact->error));
+        buffer_u8(out, '}');
+    }
+    buffer_u8(out, ']');
+}
+
+static void write_figures(struct buffer *out, const struct service *service, const struct view *view)
+{
+    struct service_info info = { 0 };
+    service->ops->info(service->server, &info);
+    buffer_text(out, ",\"version\":");
+    json_write_text(out, bytes_of_text(info.version));
+    buffer_printf(out, ",\"counters\":%" PRIu64 ",\"memory_bytes\":%" PRIu64, status_key_count(service),
+                  info.memory_bytes);
+    buffer_printf(out, ",\"initial_sync\":{\"state\":\"%s\",\"percent\":%" PRIu32 "}",
+                  sync_state_text(view->sync_state), view->sync_percent);
 }
 
 void cluster_get(struct exchange *x)
@@ -43,7 +71,10 @@ void cluster_get(struct exchange *x)
         if (i > 0) buffer_u8(body, ',');
         write_member(body, &view->members[i]);
     }
-    buffer_text(body, "]}");
+    buffer_u8(body, ']');
+    write_contacts(body, view);
+    write_figures(body, x->service, view);
+    buffer_u8(body, '}');
     view_drop(view);
 }
 
@@ -128,6 +159,7 @@ void ready_get(struct exchange *x)
     enum err refused = status_writes_refused(x->service);
     const char *reason = "ok";
     if (!view->ready) reason = "not ready: recovering, or no peer met yet";
+    if (!view->ready && view->sync_state == SYNC_LOADING) reason = "not ready: initial sync in progress";
     if (refused != ERR_OK) reason = "not ready: writes are refused";
     if (view->stopping) reason = "not ready: shutting down";
     x->answer->status = view->ready && !view->stopping && refused == ERR_OK ? 200 : 503;

@@ -108,6 +108,11 @@ static bool is_out_of_range(const struct wish *wish, int64_t value)
     return __builtin_add_overflow(value, wish->delta, &sum) && !(wish->given & bound);
 }
 
+static bool has_condition(const struct wish *wish)
+{
+    return wish->given & (MEMBER_LOWER | MEMBER_UPPER) || wish->only_new;
+}
+
 /* Writes the counter, unless there is an error. */
 static enum fault increment(struct exchange *x, const struct wish *wish, struct bytes name)
 {
@@ -135,6 +140,7 @@ void route_increment(struct exchange *x)
     struct name name;
     struct wish wish;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_INCREMENT, &wish)) return;
+    if (has_condition(&wish) && !exchange_is_loaded(x)) return;
     enum fault fault = increment(x, &wish, bytes_of(name.ptr, name.len));
     if (fault != FAULT_NONE) refuse(x, fault);
 }
@@ -160,6 +166,7 @@ static bool batch_check(struct exchange *x, json_t *items)
         struct wish wish;
         if (item_read(json_array_get(items, at), &wish)) {
             if (!exchange_permits(x, bytes_of(wish.name.ptr, wish.name.len))) return false;
+            if (has_condition(&wish) && !exchange_is_loaded(x)) return false;
             continue;
         }
         char detail[sizeof wish.wrong + 64];

@@ -112,7 +112,7 @@ static struct fraction read_heard(const struct view_member *m)
 static const struct peer_metric peer_metrics[] = {
     { "quipu_peer_up", "Whether the peer is heard directly.", read_up },
     { "quipu_replication_lag_entries", "Own entries that the peer has not confirmed on its disk.", read_lag_entries },
-    { "quipu_replication_lag_seconds", "For how long there have been entries that the peer lacks.", read_lag },
+    { "quipu_replication_lag_seconds", "Age of the oldest entry that the peer has not confirmed.", read_lag },
     { "quipu_peer_round_trip_seconds", "Last measured round trip to the peer, 0 while unknown.", read_rtt },
     { "quipu_peer_silence_seconds", "Time since the peer was heard.", read_heard },
 };
@@ -136,6 +136,14 @@ static void write_peer_metric(struct buffer *out, const struct view *view, const
             write_fraction(out, value);
         }
     }
+    for (uint32_t i = 0; metric->read == read_up && i < view->contacts_count; i++) {
+        if (!view->contacts[i].is_unreached) continue;
+        if (!begun) write_head(out, metric->name, "gauge", metric->help);
+        begun = true;
+        buffer_printf(out, "%s{peer=", metric->name);
+        write_label(out, view->contacts[i].address);
+        buffer_text(out, "} 0\n");
+    }
 }
 
 static void write_cluster(struct buffer *out, const struct service *service)
@@ -146,6 +154,10 @@ static void write_cluster(struct buffer *out, const struct service *service)
     bool accepts = status_writes_refused(service) == ERR_OK;
     write_gauge(out, "quipu_ready", view->ready && !view->stopping && accepts, "Whether /readyz would say 200.");
     write_gauge(out, "quipu_writes_refused", !accepts, "Whether writes are refused: disk full or shutting down.");
+    write_gauge(out, "quipu_loading", status_is_loading(service), "Whether reads wait for the initial sync.");
+    write_head(out, "quipu_initial_sync_ratio", "gauge", "Progress of the initial sync, 1 if none is pending.");
+    buffer_text(out, "quipu_initial_sync_ratio");
+    write_fraction(out, (struct fraction){ (uint64_t)view->sync_percent * 10, 1000 });
     write_gauge(out, "quipu_clock_off", view->clock_is_off, "Whether deadlines are refused, as this clock is wrong.");
     write_head(out, "quipu_clock_ahead_seconds", "gauge", "How far this clock is ahead of what most peers say.");
     buffer_printf(out, "quipu_clock_ahead_seconds %" PRId64 "\n", view->clock_ahead_ms / 1000);

@@ -272,6 +272,7 @@ static enum err connections_open(struct worker *w)
                      .server = o->server,
                      .worker = w,
                      .keyspace = o->keyspace,
+                     .is_loading = o->is_loading,
                      .values = w->values,
                      .events = w->events,
                      .resp = o->resp,

@@ -21,6 +21,7 @@ struct worker_options {
     const struct service_ops *ops;
     struct server *server;
     struct keyspace *keyspace;
+    const atomic_bool *is_loading; /* node_loading_flag; NULL: never */
     struct resp_shared *resp;
     const struct site *site;
     struct serving *serving;

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/loading.h"
+
+#include "resp/commands/counter.h"
+#include "resp/transaction.h"
+
+static bool has_condition(const struct request *q)
+{
+    for (uint32_t i = 2; i < q->argc; i++) {
+        const struct bytes arg = request_arg(q, i);
+        if (arg_is(arg, "lbound") || arg_is(arg, "ubound") || arg_is(arg, "enx")) return true;
+    }
+    return false;
+}
+
+/* Clients send EXPIRE once, after the INCR that created the counter. That INCR was accepted, so rejecting the EXPIRE
+ * would leave a rate limit that never resets. A transaction is rejected whole, which has no such effect. */
+static bool may_set_ttl(struct resp_session *s, const struct request *q)
+{
+    struct seen seen;
+    int64_t ttl;
+    if (transaction_length(s) >= 0 || bytes_to_int64(request_arg(q, 2), &ttl) != ERR_OK || ttl <= 0) return false;
+    return command_snapshot_key(&s->context, command_key(&s->context, request_arg(q, 1)), &seen) == ERR_OK &&
+           seen.exists;
+}
+
+bool loading_forbids(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (c->traits & TRAIT_INCREMENTS) return has_condition(q);
+    if (c->traits & TRAIT_SETS_TTL && !(c->flags & COMMAND_DENYOOM)) return !may_set_ttl(s, q); /* not SETEX */
+    return c->flags & (COMMAND_WRITE | COMMAND_READONLY) || c->key_first > 0;
+}
+
+static void reply_nothing(struct resp_session *s)
+{
+    (void)s;
+}
+
+bool loading_defers(struct resp_session *s, const struct request *q)
+{
+    const struct command *c = q->command;
+    if (c && c->children && q->argc > 1) c = command_find_child(c, request_arg(q, 1));
+    if (!c || !s->context.user || !command_takes(c, q->argc) || !loading_forbids(s, q, c)) return false;
+    if (!command_await_loaded(&s->context)) return false;
+    session_block(s, ERR_OK, reply_nothing);
+    return true;
+}

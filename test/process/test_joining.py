@@ -1,0 +1,181 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What clients and operators see when a node joins: the initial sync, the merge guard, `join` and `status`."""
+import select
+import socket
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import QUIPU, clean_environment, free_port, wait_counts
+from raw_resp import Raw
+from waiting import eventually
+
+COUNTERS = 20000
+LAST = "last"
+PATIENT = ("--peer-timeout-ms", 60000)
+
+
+def quipu(node, *words):
+    return subprocess.run([QUIPU, *words, "--node", f"127.0.0.1:{node.port}"], capture_output=True, text=True,
+                          env=clean_environment(), timeout=30, check=False)
+
+
+class Valve:
+    """A proxy to a node that passes the first 40 kB of each connection's replies, and the rest once it is opened."""
+
+    def __init__(self, port):
+        self.port, self.is_open, self.ends = port, False, False
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.id = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.thread = threading.Thread(target=self.run)
+        self.thread.start()
+
+    def run(self):
+        while not self.ends:
+            if select.select([self.listener], [], [], 0.01)[0]:
+                with self.listener.accept()[0] as near, socket.create_connection(("127.0.0.1", self.port)) as far:
+                    self.forward(near, far)
+        self.listener.close()
+
+    def forward(self, near, far):
+        passed = 0
+        while not self.ends:
+            for source in select.select([near, far] if self.is_open or passed < 40000 else [near], [], [], 0.01)[0]:
+                try:
+                    data = source.recv(4096)
+                    (far if source is near else near).sendall(data)
+                except ConnectionError:
+                    return
+                if not data:
+                    return
+                passed += len(data) if source is far else 0
+
+
+def hidden_node(cluster, *flags, **options):
+    """A node that cannot be reached at its advertised address."""
+    node = cluster.new(*flags, **options)
+    node.flags += ["--node-id", f"127.0.0.1:{free_port()}", "--listen", f"127.0.0.1:{node.port}"]
+    return node
+
+
+@pytest.fixture
+def valve(cluster):
+    source = hidden_node(cluster, *PATIENT).start()
+    source.redis().mset({f"counter:{i}": 100 for i in range(COUNTERS)})
+    source.increment(100, LAST)
+    made = Valve(source.port)
+    yield made
+    made.ends = True
+    made.thread.join()
+
+
+def half_filled(cluster, valve, *flags):
+    node = hidden_node(cluster, *PATIENT, *flags, peers=[valve]).start()
+    eventually(lambda: 0 < node.metric("quipu_initial_sync_ratio") < 1, 10)
+    return node
+
+
+def test_new_node_takes_only_increments_until_it_has_all_data(cluster, valve):
+    node = half_filled(cluster, valve)
+    raw, http, path = Raw(node.host, node.port), node.http, f"/v1/counters/{LAST}"
+    for command in ("GET last", "MGET last", "SET last 5", "SETEX last 9 5", "DEL last", "INCREX last UBOUND 100",
+                    "EXPIRE last 9", "WATCH last", "SCAN 0", "DBSIZE", "FLUSHALL", "MEMORY USAGE last"):
+        assert raw.ask(*command.split()).startswith(b"-LOADING "), command
+    replies = [raw.ask(*command.split()) for command in ("MULTI", "INCR last", "GET last", "EXEC")]
+    assert replies[-1].startswith(b"-EXECABORT")
+    assert raw.ask("INCR", "window") == raw.ask("EXPIRE", "window", "900") == raw.ask("INCR", LAST) == b":1\r\n"
+    assert b"\nloading:1" in raw.ask("INFO") and raw.ask("PING") == b"+PONG\r\n"
+    for answer in (http.get("/readyz"), http.get(path), http.get("/count"), http.get("/v1/counters"),
+                   http.get("/v1/backup"), http("DELETE", path), http.post(path + "/increment", {"upper": 100}),
+                   http.post("/v1/increments", [{"name": LAST}, {"name": LAST, "upper": 100}])):
+        assert answer.status == 503, answer
+    assert http.post(path + "/increment", {}).status == 200
+    status = quipu(node, "status")
+    assert status.returncode == 0 and "initial sync is loading" in status.stderr
+
+    node.kill()
+    node.start()
+    eventually(lambda: node.http.get("/v1/cluster").json["initial_sync"]["state"] == "loading", 10)
+    with node.connect() as pipeline:  # would time out if each command waited
+        pipeline.sendall(b"GET last\r\n" * 1000)
+        lines = pipeline.makefile("rb")
+        assert all(lines.readline().startswith(b"-LOADING ") for _ in range(1000))
+    valve.is_open = True
+    node.wait_ready()
+    assert node.count(LAST) == 102 and node.redis().dbsize() == COUNTERS + 2
+    assert node.metric("quipu_loading") == 0 and node.metric("quipu_initial_sync_ratio") == 1
+    eventually(lambda: node.log_lines("initial sync finished"))
+
+
+def test_serve_setting_shows_incomplete_values(cluster, valve):
+    assert half_filled(cluster, valve, "--initial-sync", "serve").redis().get(LAST) is None
+
+
+def test_silent_peer_delays_requests_briefly_and_is_reported(cluster):
+    with socket.create_server(("127.0.0.1", 0)) as silent, ThreadPoolExecutor() as pool:
+        address = f"127.0.0.1:{silent.getsockname()[1]}"
+        node = cluster.new(*cluster.QUICK)
+        node.start("--peers", f"{address},127.0.0.1:{node.port}")  # the second is the node itself
+        bounded = pool.submit(node.http.post, "/v1/counters/a/increment", {"delta": 3, "upper": 5})
+        assert node.redis().pipeline(transaction=False).incr("b").get("b").incr("b").execute() == [1, b"1", 2]
+        assert bounded.result().json["value"] == 3
+        eventually(lambda: node.log_lines(f"configured peer {address} has not been reached"))
+        assert node.metric(f'quipu_peer_up{{peer="{address}"}}') == 0
+        for verb in ("status", "verify"):
+            run = quipu(node, verb)
+            assert run.returncode == 0 and address in run.stderr and len(run.stderr.splitlines()) == 1
+            assert quipu(node, verb, "--check").returncode == 1
+
+
+@pytest.mark.parametrize("remedy", ["join", "list each other"])
+def test_wrong_peer_does_not_merge_clusters(cluster, remedy):
+    ours, theirs = cluster.start(2), cluster.start(2)
+    for nodes, count in ((ours, 1000), (theirs, 7)):
+        nodes[0].increment(count)
+        wait_counts(nodes, count)
+    alias = f"127.0.0.1:{theirs[0].port}"
+    ours[0].stop()
+    ours[0].start("--peers", alias)
+    for node in (ours[0], theirs[0]):
+        assert eventually(lambda: node.log_lines("quipu join"))[0].level == "error"
+    assert [(len(node.members()), node.count()) for node in ours + theirs] == [(2, 1000)] * 2 + [(2, 7)] * 2
+    if remedy == "join":
+        run = quipu(ours[0], "join", alias)
+        assert run.returncode == 0 and theirs[0].id in run.stdout, run
+    else:
+        theirs[0].stop()
+        theirs[0].start("--peers", f"127.0.0.1:{ours[0].port}")
+    wait_counts(ours + theirs, 1007, within=15)
+
+
+def test_join_reports_its_outcome(cluster):
+    node, other, dead = cluster.new().start(), cluster.new("--cluster", "other").start(), f"127.0.0.1:{free_port()}"
+    run = quipu(node, "join", other.id)
+    assert run.returncode == 1 and "another cluster" in run.stderr
+    run = quipu(node, "join", dead)
+    assert run.returncode == 0 and "not joined yet" in run.stderr
+    assert quipu(node, "join", dead, "--check").returncode == 1
+    assert quipu(node, "join", node.id, "--check").returncode == 0
+
+
+def test_status_shows_figures_and_leaves_out_what_is_unknown(cluster):
+    first, second = cluster.start(2)
+    first.increment()
+    wait_counts([second], 1)
+
+    def row():
+        return next(line for line in quipu(first, "status").stdout.splitlines() if line.startswith(second.id))
+    version = second.http.get("/v1/cluster").json["version"]
+    eventually(lambda: row().split("\t")[6:8] == [version, "1"])
+    assert quipu(first, "status", "--check").returncode == 0
+    second.stop()
+    first.stop()
+    first.start()
+    assert [quipu(first, "status", *flags).returncode for flags in ([], ["--check"])] == [0, 1]
+    assert row().split("\t")[4] == "-" and row().endswith("\t-\t-\t-")
+
+
+def test_verify_asks_the_given_address(cluster):
+    assert quipu(hidden_node(cluster).start(), "verify").returncode == 0
