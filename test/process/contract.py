@@ -103,6 +103,9 @@ class Contract:
             if method == "HEAD" or answer.json["type"].endswith("loading"):  # any route can say this
                 self.check_loading(method, path, answer)
                 return
+        if (method, path, answer.status) == ("GET", "/count", 503):  # the initial sync, in this route's error format
+            assert "still receiving" in answer.json["error"]
+            return
         if (method, path, answer.status) == ("OPTIONS", "/readyz", 503):
             return
         if path is None:
