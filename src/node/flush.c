@@ -11,7 +11,8 @@ struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role
     case FLUSH_WRITER:
         if (can_sync && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
         if (can_rotate) return (struct flush_plan){ FLUSH_ROTATE, 0 };
-        if (s->is_full && (!can_write || now_us >= s->retry_us)) return (struct flush_plan){ FLUSH_RETRY, s->retry_us };
+        if ((s->is_full || s->polls_space) && (!can_write || now_us >= s->retry_us))
+            return (struct flush_plan){ FLUSH_RETRY, s->retry_us };
         if (can_write) return (struct flush_plan){ FLUSH_WRITE, 0 };
         break;
     case FLUSH_SNAPSHOTTER:
@@ -32,6 +33,7 @@ struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role
 void flush_init(struct flusher *f, const struct flush_options *options)
 {
     *f = (struct flusher){ .options = *options, .state.durability_sync = options->durability_sync };
+    f->state.polls_space = options->is_space_low != NULL;
     f->append.kind = ACTION_APPEND;
     f->snapshot_action.kind = ACTION_SNAPSHOT;
 }
@@ -102,7 +104,7 @@ uint32_t flush_events(struct flusher *f, struct event ret_events[FLUSH_EVENTS_MA
 /* Under the lock. */
 static void update_status(struct flusher *f)
 {
-    const bool is_full = f->state.is_stuck || journal_is_full(f->options.journal);
+    const bool is_full = f->state.is_stuck || f->state.is_space_low || journal_is_full(f->options.journal);
     f->has_status |= is_full != f->state.is_full;
     f->state.is_full = is_full;
     f->state.bytes = journal_bytes(f->options.journal);
@@ -154,7 +156,9 @@ static enum err retry(struct flusher *f, bool is_stuck)
     const enum err err = journal_reserve(f->options.journal);
     if (err != ERR_OK && err != ERR_FULL) return err;
     if (is_stuck) return write_append(f, true);
+    const bool is_space_low = f->options.is_space_low && f->options.is_space_low(f->options.storage.disk);
     spinlock_take(&f->lock);
+    f->state.is_space_low = is_space_low;
     update_status(f);
     spinlock_give(&f->lock);
     return ERR_OK;
@@ -205,7 +209,7 @@ enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, en
     const struct flush_plan plan = flush_policy(s, role, now_us);
     const enum flush_task task = plan.due_us <= now_us ? plan.task : FLUSH_NOTHING;
     const bool is_stuck = s->is_stuck;
-    if (task == FLUSH_RETRY || !s->is_full) s->retry_us = now_us + FLUSH_RETRY_US;
+    if (task == FLUSH_RETRY || !(s->is_full || s->polls_space)) s->retry_us = now_us + FLUSH_RETRY_US;
     if (task == FLUSH_SNAPSHOT) s->wants_snapshot = false;
     spinlock_give(&f->lock);
     *ret_task = task;

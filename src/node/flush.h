@@ -10,7 +10,9 @@
  *      FLUSH_SYNC_PERIOD_US apart.
  *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk.
  *  (4) On a full disk the records are kept, and the write is retried every FLUSH_RETRY_US. Any error that these
- *      functions return is fatal: the process must exit without acknowledging anything more. */
+ *      functions return is fatal: the process must exit without acknowledging anything more.
+ *  (5) Where reserved space is not guaranteed, free space is polled at that same period, and the disk counts as full
+ *      while it is low. The node then refuses writes while those that it has accepted still fit. */
 #ifndef QUIPU_NODE_FLUSH_H
 #define QUIPU_NODE_FLUSH_H
 
@@ -35,7 +37,8 @@ struct flush_state {
     uint64_t rotate_after; /* the last append of the old segment */
     bool needs_segment;    /* the unwritten append does not fit the active segment */
     bool is_stuck;         /* the disk had no room for it */
-    bool is_full;          /* stuck, or no next segment could be reserved */
+    bool is_full;          /* stuck, low on space, or no next segment could be reserved */
+    bool polls_space, is_space_low;
     bool is_syncing;
     uint64_t sync_began_us, retry_us;
     uint64_t bytes, snapshot_bytes; /* journal_bytes, journal_snapshot_bytes */
@@ -58,7 +61,8 @@ static inline uint64_t flush_acknowledged(const struct flush_state *s)
 struct flush_options {
     struct journal *journal;
     struct storage storage;
-    struct keyspace *keyspace; /* these two are for snapshots */
+    bool (*is_space_low)(void *disk); /* (5); NULL where reserved space can always be written */
+    struct keyspace *keyspace;        /* these two are for snapshots */
     const struct replicas *replicas;
     struct stats *stats;
     bool durability_sync;

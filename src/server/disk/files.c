@@ -21,6 +21,9 @@
 #define DIRECTORY_MODE 0700
 #define FILE_MODE 0600
 #define WRITE_BYTES_MAX (64u << 20) /* in one call, well below what the kernel cuts off */
+#define FREE_BYTES_MIN (64u << 20)
+#define MAGIC_ZFS 0x2fc12fc1u
+#define MAGIC_BCACHEFS 0xca451a4eu
 
 struct files {
     int directory, lock; /* lock: -1 if there is none to take, which only who looks finds so */
@@ -152,6 +155,21 @@ int files_directory(const struct files *f)
 int files_last_error(const struct files *f)
 {
     return atomic_load_explicit(&f->last_error, memory_order_relaxed);
+}
+
+bool files_are_copy_on_write(const struct files *f)
+{
+    struct statfs system;
+    const uint32_t type = fstatfs(f->directory, &system) == 0 ? (uint32_t)system.f_type : 0;
+    return type == BTRFS_SUPER_MAGIC || type == MAGIC_ZFS || type == MAGIC_BCACHEFS;
+}
+
+/* If the file system cannot say, writes go on, and report the fault themselves. */
+bool files_space_is_low(void *disk)
+{
+    const struct files *f = disk;
+    struct statfs system;
+    return fstatfs(f->directory, &system) == 0 && system.f_bavail * (uint64_t)system.f_frsize < FREE_BYTES_MIN;
 }
 
 /* Errors */

@@ -30,6 +30,10 @@ struct storage files_storage(struct files *f);
 struct storage files_storage_to_look(struct files *f);
 /* Any thread: a descriptor to read a file with, and its length. Below 0: an error of libuv. */
 int files_descriptor(const struct files *f, const char *name, uint64_t *ret_bytes);
+/* True on btrfs, ZFS and bcachefs, where overwriting reserved space can need new blocks. */
+bool files_are_copy_on_write(const struct files *f);
+/* Less than 64 MiB is free. disk is that of files_storage. */
+bool files_space_is_low(void *disk);
 /* The descriptor of the directory, which stays its own. */
 int files_directory(const struct files *f);
 /* errno of the operation that failed last, on any thread; 0 if none did. */

@@ -145,6 +145,7 @@ enum err writer_new(const struct writer_options *options, struct writer **ret_wr
     if (!w) return ERR_NOMEM;
     *w = (struct writer){ .options = *options, .snapshotter = { .flush = &w->flush, .files = options->files } };
     w->options.flush.stats = &w->stats;
+    if (options->files && files_are_copy_on_write(options->files)) w->options.flush.is_space_low = files_space_is_low;
     flush_init(&w->flush, &w->options.flush);
     /* On Linux, initializing a mutex or a condition variable cannot fail. */
     REQUIRE(uv_mutex_init(&w->journal_lock) == 0 && uv_mutex_init(&w->sleep_lock) == 0);
