@@ -35,7 +35,7 @@ class Canary:
             self.wrong.append(repr(error))
 
     def __enter__(self) -> "Canary":
-        self.http.get("/ping")
+        self.http.get("/peers")  # logs in, so that the connection stays open
         self.redis.ping()
         self.descriptors, self.memory = self.node.file_descriptors(), self.node.memory_bytes()
         self.pid = self.node.pid
