@@ -157,6 +157,7 @@ static int serve(const struct settings *settings, const struct output *out)
     struct tls_door *tls = NULL;
     char file_error[USERS_FILE_ERROR_BYTES], tls_error[TLS_KEYS_ERROR_BYTES];
     int status = EXIT_USAGE;
+    log_setup(settings->log_format, settings->log_level);
     if (users_file_read(settings, &users, file_error) != ERR_OK ||
         secrets_file_read(settings, &secrets, file_error) != ERR_OK)
         output_complain(out, "%s", file_error);

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 server_sources = files(
+  'audit_log.c',
   'backup.c',
   'boot.c',
   'errand.c',
   'loading_wait.c',
   'node_thread.c',
   'notices.c',
+  'reload.c',
   'serve.c',
   'service.c',
   'startup.c',

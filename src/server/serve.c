@@ -21,6 +21,7 @@
 #include "os/loop.h"
 #include "resp/shared.h"
 #include "server/boot.h"
+#include "server/reload.h"
 #include "server/service.h"
 #include "server/startup.h"
 
@@ -50,6 +51,7 @@ enum serve_phase { SERVE_RUNNING, SERVE_FINISHING, SERVE_STOPPING, SERVE_ENDING,
 
 struct serve {
     struct server server;
+    const struct guards *guards;
     struct boot boot;
     struct listener *listener;
     struct discovery *discovery;
@@ -264,14 +266,9 @@ static void remind(const struct serve *s)
 static void on_sighup(uv_signal_t *signal, int number)
 {
     (void)number;
-    const struct serve *s = signal->data;
-    char error[TLS_KEYS_ERROR_BYTES];
-    if (!s->server.tls)
-        log_line(LOG_WARN, "SIGHUP: nothing is read again, as there is no TLS; restart the node for new settings");
-    else if (tls_door_renew(s->server.tls, error) == ERR_OK)
-        log_line(LOG_INFO, "SIGHUP: new connections get the certificates that the files have now");
-    else
-        log_line(LOG_ERROR, "SIGHUP: the old certificates are kept: %s", error);
+    struct serve *s = signal->data;
+    if (s->phase != SERVE_RUNNING) return;
+    if (reload_files(s->server.settings, s->guards)) server_service_ops.end_killed(&s->server);
     remind(s);
 }
 
@@ -291,10 +288,10 @@ static void on_early_signal(int signal_number)
 }
 
 /* A service that is told to reload must not end of it: nobody would start it again, as that is no failure to systemd.
- * Who closes the terminal of a node without certificates means to end it. */
-static bool sighup_is_heeded(const struct tls_door *tls)
+ * Closing the terminal still ends a node that has no files to reload. */
+static bool sighup_is_heeded(const struct guards *guards)
 {
-    const int terminal = tls ? -1 : open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC);
+    const int terminal = reload_has_files(guards) ? -1 : open("/dev/tty", O_RDONLY | O_NOCTTY | O_CLOEXEC);
     if (terminal >= 0) (void)close(terminal);
     return terminal < 0;
 }
@@ -495,6 +492,16 @@ static void start_discovery(struct serve *s)
         log_line(LOG_WARN, "this node neither finds others nor is found by them, except by its list of peers");
 }
 
+static void log_started(const struct settings *settings)
+{
+    const char *durability = settings->durability_sync ? "sync" : "async";
+    log_event(LOG_INFO, "started", log_text("version", QUIPU_VERSION), log_text("node", settings->node.text),
+              log_text("cluster", settings->cluster),
+              log_text("durability", settings->data_dir_none ? "none" : durability),
+              log_number("workers", settings->workers),
+              log_text("data_dir", settings->data_dir_none ? "none" : settings->data_dir));
+}
+
 static enum err start(struct serve *s)
 {
     REQUIRE(uv_signal_start(&s->sigterm, on_signal, SIGTERM) == 0);
@@ -509,6 +516,7 @@ static enum err start(struct serve *s)
     if (err != ERR_OK) return err;
     start_discovery(s);
     listener_log_addresses(s->listener, &s->server.settings->listen, &s->server.settings->node);
+    log_started(s->server.settings);
     log_line(LOG_INFO, "listening on %s", s->server.settings->listen.text);
     return ERR_OK;
 }
@@ -554,14 +562,15 @@ int serve_run(const struct settings *settings, const struct guards *guards)
                                    .access = server_access(guards->users),
                                    .tls = guards->tls,
                                    .secrets = guards->secrets },
+                       .guards = guards,
                        .status = 1 };
     s.server.started_ms = clock_ms();
     s.server.started_at_s = clock_wall_us() / 1000000;
-    log_setup(settings->log_format, settings->log_level);
+    settings_warn_overridden(settings);
     doubt_variables();
     process_setup();
     limit_clients(&s.server, raise_descriptors());
-    s.heeds_sighup = sighup_is_heeded(guards->tls);
+    s.heeds_sighup = sighup_is_heeded(guards);
     if (s.heeds_sighup) sighup_hold(true);
     char error[BOOT_ERROR_BYTES];
     /* The port first: who does not get it must not touch the data of the process that has it. */

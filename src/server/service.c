@@ -3,6 +3,7 @@
 
 #include "os/clock.h"
 #include "os/loop.h"
+#include "server/audit_log.h"
 #include "server/backup.h"
 #include "server/errand.h"
 #include "server/loading_wait.h"
@@ -211,6 +212,7 @@ const struct service_ops server_service_ops = {
     .backup = service_backup,
     .backup_next = service_backup_next,
     .backup_end = service_backup_end,
+    .audit = audit_log,
     .alone = service_alone,
     .stop = service_stop,
     .end_killed = service_end_killed,

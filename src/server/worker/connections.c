@@ -324,9 +324,17 @@ static bool has_lingered(const struct connection *c, uint64_t now_ms)
     return c->is_dismissed ? unacknowledged(c) <= 1 : now_ms - c->since_ms >= LINGER_MS;
 }
 
+static bool is_revoked(const struct connection *c)
+{
+    if (c->phase != PHASE_OPEN || c->protocol == PROTOCOL_UNKNOWN) return false;
+    return c->protocol == PROTOCOL_RESP ? resp_session_is_revoked(c->session.resp)
+                                        : http_session_is_revoked(c->session.http);
+}
+
 static const char *patience_ends(struct connection *c, uint64_t now_ms)
 {
     if (c->phase == PHASE_LINGERING) return has_lingered(c, now_ms) ? "lingering" : NULL;
+    if (is_revoked(c)) return "logged in while its user was being removed or changed";
     if (is_stalled(c, now_ms)) return "did not read its replies";
     if (is_late_to_log_in(c, now_ms)) return "did not log in";
     if (is_gone(c, now_ms)) return "ended while it waited for an answer";
@@ -392,6 +400,6 @@ void connections_end_killed(struct connections *set)
     for (struct connection *c = set->all; c; c = c->next) {
         const bool is_killed =
             c->phase != PHASE_CLOSED && c->protocol == PROTOCOL_RESP && resp_session_is_killed(c->session.resp);
-        if (is_killed && c->phase == PHASE_OPEN) connection_close(c);
+        if ((is_killed && c->phase == PHASE_OPEN) || is_revoked(c)) connection_close(c);
     }
 }

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/audit_log.h"
+
+#include "os/log.h"
+
+static struct audit_channel {
+    enum log_level level;
+    const char *message;
+    struct log_site limit;
+} channels[AUDIT_KIND_COUNT] = {
+    [AUDIT_LOGIN_FAILED] = { LOG_WARN, "login failed", { .place = "failed logins" } },
+    [AUDIT_ADMIN_COMMAND] = { LOG_INFO, "admin command", { .place = "admin commands" } },
+    [AUDIT_OUT_OF_MEMORY] = { LOG_WARN,
+                              "write refused: out of memory; raise --max-memory or delete counters",
+                              { .place = "refused writes" } },
+};
+
+void audit_log(const struct audit_event *event)
+{
+    struct audit_channel *channel = &channels[event->kind];
+    const struct log_field fields[] = { log_text("user", event->user), log_text("address", event->address),
+                                        log_bytes("command", event->command) };
+    log_event_at(&channel->limit, channel->level, channel->message, fields, event->command.len > 0 ? 3 : 2);
+}

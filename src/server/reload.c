@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/reload.h"
+
+#include "config/users_file.h"
+#include "net/tls_door.h"
+#include "os/log.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
+/* Reading a pipe or terminal a second time could block the main thread forever. */
+static bool is_rereadable(const char *path, char ret_error[USERS_FILE_ERROR_BYTES])
+{
+    struct stat status;
+    if (stat(path, &status) != 0 || S_ISREG(status.st_mode)) return true; /* the read reports a missing file */
+    (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "%s is not a regular file", path);
+    return false;
+}
+
+static bool reload_users(const struct settings *settings, struct users *users)
+{
+    char error[USERS_FILE_ERROR_BYTES];
+    struct users *fresh = NULL;
+    if (!is_rereadable(settings->users_file, error) || users_file_read(settings, &fresh, error) != ERR_OK) {
+        log_line(LOG_ERROR, "SIGHUP: the old users are kept: %s", error);
+        return false;
+    }
+    const uint32_t revoked = users_replace(users, fresh);
+    log_event(LOG_INFO, "SIGHUP: users reloaded", log_number("removed_or_changed", revoked));
+    return revoked > 0;
+}
+
+static void reload_secrets(const struct settings *settings, struct secrets *secrets)
+{
+    char error[USERS_FILE_ERROR_BYTES];
+    struct secrets *fresh = NULL;
+    if (!is_rereadable(settings->peer_secret_file, error) || secrets_file_read(settings, &fresh, error) != ERR_OK) {
+        log_line(LOG_ERROR, "SIGHUP: the old peer secrets are kept: %s", error);
+        return;
+    }
+    secrets_replace(secrets, fresh);
+    log_line(LOG_INFO, "SIGHUP: peer secrets reloaded");
+}
+
+static void reload_certificates(struct tls_door *tls)
+{
+    char error[TLS_KEYS_ERROR_BYTES];
+    if (tls_door_renew(tls, error) == ERR_OK)
+        log_line(LOG_INFO, "SIGHUP: new connections get the certificates that the files have now");
+    else
+        log_line(LOG_ERROR, "SIGHUP: the old certificates are kept: %s", error);
+}
+
+bool reload_has_files(const struct guards *guards)
+{
+    return guards->users || guards->secrets || guards->tls;
+}
+
+bool reload_files(const struct settings *settings, const struct guards *guards)
+{
+    if (!reload_has_files(guards))
+        log_line(LOG_WARN, "SIGHUP: nothing is read again, as the node has no users, secrets or certificates; restart "
+                           "it to change settings");
+    if (guards->tls) reload_certificates(guards->tls);
+    if (guards->secrets) reload_secrets(settings, guards->secrets);
+    return guards->users && reload_users(settings, guards->users);
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reload: what SIGHUP does. Each file is reloaded independently; after an error its previous contents stay in force. */
+#ifndef QUIPU_SERVER_RELOAD_H
+#define QUIPU_SERVER_RELOAD_H
+
+#include "server/serve.h"
+
+#include <stdbool.h>
+
+/* Whether the node has any file to reload. */
+bool reload_has_files(const struct guards *guards);
+/* Main thread. Logs each result. True if users were revoked: the caller closes their connections. */
+bool reload_files(const struct settings *settings, const struct guards *guards);
+
+#endif

@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the log records about the start, failed logins, administrative commands and refused writes."""
+import json
+import re
+
+import pytest
+
+from http_client import Http
+from raw_resp import Raw
+from test_cli import out
+from test_users import WRONGPASS, password, users_text  # noqa: F401
+
+
+@pytest.fixture
+def node(cluster, tmp_path, users_text):  # noqa: F811
+    (tmp_path / "users").write_text(users_text)
+    made = cluster.new("--users-file", tmp_path / "users", "--log-format", "json")
+    made.login = ("eve", password("eve"))
+    made.http = made.new_http()
+    return made
+
+
+def events(node, message):
+    return [event for event in map(json.loads, node.log_text().splitlines()) if message in event["message"]]
+
+
+def admin_connection(node):
+    client = Raw(node.host, node.port)
+    assert client.ask("AUTH", *node.login) == b"+OK\r\n"
+    return client
+
+
+def test_start_line_and_warnings(node, tmp_path):
+    (tmp_path / "secret").write_text("#0123456789abcdef\nfedcba9876543210\n")
+    node.start("--durability", "async", "--peers", node.id, "--workers", 2, "--peer-secret-file", tmp_path / "secret")
+    node.stop()
+    [started] = [event for event in events(node, "started") if "version" in event]
+    assert out("--version") == f"quipu {started['version']}\n"
+    assert (started["cluster"], started["durability"]) == (node.cluster.name, "async")
+    assert [event["message"].split()[0] for event in events(node, "more than once")] == ["--peers"]
+    assert events(node, "ignored as a comment")
+
+
+def test_failed_logins(node):
+    client = Raw(node.start().host, node.port)
+    assert client.ask("AUTH", "ann", "hunter2") == client.ask("HELLO", 3, "AUTH", "hunter2", "ann") == WRONGPASS
+    answer = Http(node.host, node.port, login=("rob", "hunter2")).get("/peers")
+    assert answer.status == 401 and b"password is wrong" in answer.body
+    failed = events(node, "login failed")
+    assert [event["user"] for event in failed] == ["ann", "(unknown)", "rob"]
+    assert all(re.fullmatch(r"127\.0\.0\.1:\d+", event["address"]) for event in failed)
+    assert node.metric("quipu_login_failures_total") == 3 and "hunter2" not in node.log_text()
+
+
+def test_administrative_commands(node):
+    admin_connection(node.start()).ask_all([
+        ["INCR", "a"], ["CONFIG", "GET", "save"], ["CLIENT", "LIST"], ["FLUSHALL"], ["MULTI"], ["FLUSHDB"], ["EXEC"],
+        ["CONFIG", "SET", "requirepass", "hunter2"], ["QUIPU.FORGET", "x" * 1000]])
+    assert node.http.post("/join", {"id": node.id}).status == 200
+    assert node.http.get("/v1/backup").status == 200
+    logged = events(node, "admin command")
+    assert [event["command"] for event in logged] == [
+        "FLUSHALL", "FLUSHDB", "CONFIG SET requirepass", "QUIPU.FORGET ".ljust(256, "x"),
+        f'/join {{"id": "{node.id}"}}', "/v1/backup"]
+    assert {event["user"] for event in logged} == {"eve"}
+
+
+def test_refused_writes_are_counted_and_do_not_flood_the_log(node):
+    client = admin_connection(node.start("--max-memory", 1))
+    replies = client.ask_all([["INCR", "a"], ["SET", "a", 1], ["MSET", "a", 1, "b", 1], ["MULTI"], ["INCR", "a"],
+                              ["EXEC"]] * 250 + [["FLUSHALL"]])
+    assert sum(b"OOM" in reply for reply in replies) == 1000
+    answer = node.http.post("/v1/counters/a/increment")
+    assert answer.status == 507 and b"--max-memory" in answer.body
+    assert node.metric("quipu_memory_refusals_total") == 1001
+    assert 20 <= len(events(node, "raise --max-memory")) < 500
+    assert len(events(node, "admin command")) == 1
