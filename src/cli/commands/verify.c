@@ -10,6 +10,7 @@
 #include <time.h>
 
 #define DIGEST_TIMEOUT_MS 60000 /* a node walks all its counters for it */
+#define PROBE_TIMEOUT_MS 1000
 #define MEMBERS_COUNT_MAX 1024
 #define PROGRESS_AFTER_S 1
 #define PROGRESS_BYTES 160
@@ -64,15 +65,27 @@ static bool show_waiting(void *context, uint32_t waited_s)
     return true;
 }
 
+/* For the node behind --node, if its advertised address does not lead to it from here. The advertised one comes first
+ * because --node may be a load balancer, which would pass the next request to another member. */
+static bool needs_given_address(const struct verify *v, const char *node, const struct endpoint *advertised)
+{
+    if (!ask_text_is(v->cluster, "node", node) || strcmp(advertised->text, v->o->node.text) == 0) return false;
+    json_t *report = ask_quietly(advertised, &v->o->caller, "/v1/cluster", PROBE_TIMEOUT_MS);
+    const bool misses = !report || (ask_text(report, "node") && !ask_text_is(report, "node", node));
+    json_decref(report);
+    return misses;
+}
+
 static void ask_digest(struct verify *v, const char *node)
 {
-    struct endpoint endpoint = v->o->node; /* its advertised address may be unreachable from here */
+    struct endpoint endpoint;
     bool missing = false;
     int64_t counters = 0;
     json_t *answer = NULL;
-    if (!ask_text_is(v->cluster, "node", node) && endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK) {
+    if (endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK) {
         output_complain(v->out, "a member's name is no address: %s", node);
     } else {
+        if (needs_given_address(v, node, &endpoint)) endpoint = v->o->node;
         struct question q = { .node = &endpoint,
                               .caller = &v->o->caller,
                               .method = "GET",
