@@ -131,6 +131,20 @@ def kill_all(nodes: list[Node]) -> None:
         node.kill()
 
 
+def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster, earlier):
+    old = cluster.new()
+    run_on([earlier], [old])
+    count_each(old, [f"many-{number}" for number in range(20000)])
+    old.increment()
+    new = cluster.new(peers=[old]).start()
+    eventually(lambda: old.increment() and new.http.get("/readyz").status == 200, 20)
+    assert new.count("many-19999") == 1
+    new.stop()
+    old.stop()
+    run_on([earlier], [new])  # the journal holds the markers of the sync
+    assert new.count("many-19999") == 1
+
+
 def test_both_versions_form_a_cluster_and_open_each_others_directories(cluster, earlier):
     nodes = [cluster.new(*Cluster.QUICK) for _ in range(4)]
     for number, node in enumerate(nodes):

@@ -7,6 +7,8 @@ import os
 import time
 from typing import Callable, TypeVar
 
+from redis import BusyLoadingError
+
 T = TypeVar("T")
 SLOW = float(os.environ.get("QUIPU_TEST_SLOW", "1"))
 PERIOD_S = 0.01
@@ -23,7 +25,7 @@ def eventually(check: Callable[[], T], within: float = 5.0, what: str = "") -> T
             if found:
                 return found
             last = f"last seen: {found!r}"
-        except (AssertionError, OSError) as error:
+        except (AssertionError, OSError, BusyLoadingError) as error:  # the last is a node's -LOADING
             last = error
         if time.monotonic() >= end:
             raise AssertionError(f"{what or 'the condition'} did not come true within {within * SLOW:g} s: {last}")

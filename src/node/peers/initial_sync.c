@@ -74,11 +74,8 @@ uint32_t initial_sync_percent(const struct node *n)
 void initial_sync_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known)
 {
     struct replica_sync *sync = n->initial_sync.is_new ? sync_of(n, replica) : NULL;
-    if (!sync || sync->initial.is_final) return;
+    if (!sync || sync->initial.is_final || known != sync->accepted) return;
     const bool is_owner = link_replica(n, l) == replica;
-    const bool is_past_target = sync->initial.target > 0 && sync->accepted >= sync->initial.target;
-    /* Release 0.1.0 does not mark the end of a transfer. */
-    if (known != sync->accepted && (l->options & OPTION_ENDS || !is_past_target)) return;
     if (!is_owner && (sync->initial.has_ended || sync->accepted < sync->initial.target || link_of_owner(n, replica)))
         return;
     sync->initial = (struct sync_target){ .target = sync->accepted, .has_ended = true, .is_final = is_owner };
@@ -160,6 +157,12 @@ static void stall(struct node *n, const char *why)
     node_notice(n, NOTICE_SYNC_STALLED, n->name, 0, why);
 }
 
+/* Release 0.1.0 does not mark the end of a transfer. A peer's options precede its digest. */
+static bool marks_ends(const struct peer_link *l)
+{
+    return !l->digest.heard_whole || l->options & OPTION_ENDS;
+}
+
 void initial_sync_peer_met(struct node *n, const struct peer_link *l)
 {
     const struct initial_sync *s = &n->initial_sync;
@@ -170,7 +173,11 @@ void initial_sync_peer_met(struct node *n, const struct peer_link *l)
         struct replica_sync *sync = &n->syncs[i];
         const struct claim claim = digest_claim(&l->digest, i);
         if (i == n->own || claim.gone || sync->initial.is_final || claim.known <= sync->accepted) continue;
-        if (claim.known > sync->initial.target) sync->initial = (struct sync_target){ .target = claim.known };
+        if (claim.known > sync->initial.target) {
+            const struct peer_link *owner = link_of_owner(n, i);
+            sync->initial = (struct sync_target){ .target = claim.known, .has_ended = owner && !marks_ends(owner) };
+        }
+        if (!marks_ends(l)) sync->initial.has_ended = true;
         if (sync->accepted == 0) unseen += claim.known;
         offers_more = true;
     }
@@ -211,8 +218,9 @@ void initial_sync_step(struct node *n, bool timed)
         return;
     }
     const struct missing missing = find_missing(n);
-    if (s->is_unfinished && !membership_has_members(&n->members)) {
-        finish(n); /* the operator has removed every member that had the rest */
+    if (s->state == SYNC_STALLED && !missing.has_source && !membership_is_somebody_away(&n->members) &&
+        !awaits_digest(n, true)) {
+        finish(n); /* every member that had the rest was removed, or has lost it */
     } else if (missing.any) {
         watch_transfer(n, &missing);
     } else if (n->now_ms >= s->connect_by_ms || !awaits_digest(n, true)) {

@@ -106,6 +106,22 @@ static void test_node_serves_while_its_only_source_is_dead(void **state)
     sim_free(s);
 }
 
+static void test_sync_ends_when_the_source_has_lost_the_rest(void **state)
+{
+    (void)state;
+    struct sim *s = filled(2, 0);
+    start_and_load_part(s, 1);
+    sim_kill(s, 0);
+    sim_break_links(s, 0, 1);
+    sim_lose_disk(s, 0);
+    sim_start(s, 0);
+    sim_run_ms(s, 20000);
+    assert_true(is_ready(s, 0) && is_ready(s, 1));
+    assert_int_equal(sim_notices(s, 1, NOTICE_SYNC_STALLED), 1);
+    assert_int_equal(initial_sync_percent(sim_node(s, 1)), 100);
+    sim_free(s);
+}
+
 static void test_another_peer_takes_over_from_a_dead_source(void **state)
 {
     (void)state;
@@ -243,6 +259,7 @@ int main(void)
         cmocka_unit_test(test_node_waits_for_counters_that_are_rewritten_during_the_transfer),
         cmocka_unit_test(test_restart_resumes_only_an_unfinished_sync),
         cmocka_unit_test(test_node_serves_while_its_only_source_is_dead),
+        cmocka_unit_test(test_sync_ends_when_the_source_has_lost_the_rest),
         cmocka_unit_test(test_another_peer_takes_over_from_a_dead_source),
         cmocka_unit_test(test_new_nodes_that_meet_each_other_first_still_wait_for_the_data),
         cmocka_unit_test(test_empty_nodes_that_start_together_do_not_block_each_other),
