@@ -356,13 +356,15 @@ static void test_cluster_lists_members_with_their_state(void **state)
         "200 {\"node\":\"localhost:8000\",\"replica\":\"01000000000000000000000000000000\",\"cluster\":\"quipu\","
         "\"clock_ahead_ms\":0,\"clock\":\"ok\","
         "\"members\":[{\"node\":\"localhost:8000\",\"state\":\"alive\",\"address\":\"127.0.0.1:8000\","
-        "\"rtt_ms\":0.000,\"last_heard_ms\":0,\"lag_entries\":0,\"lag_ms\":0},"
+        "\"rtt_ms\":0.000,\"last_heard_ms\":0,\"ever_heard\":false,\"lag_entries\":0,\"lag_ms\":0},"
         "{\"node\":\"localhost:8001\",\"state\":\"alive\",\"address\":\"127.0.0.1:8001\","
-        "\"rtt_ms\":1.234,\"last_heard_ms\":250,\"lag_entries\":3,\"lag_ms\":40},"
+        "\"rtt_ms\":1.234,\"last_heard_ms\":250,\"ever_heard\":false,\"lag_entries\":3,\"lag_ms\":40},"
         "{\"node\":\"localhost:8002\",\"state\":\"down\",\"address\":\"127.0.0.1:8002\","
-        "\"rtt_ms\":0.000,\"last_heard_ms\":9000,\"lag_entries\":0,\"lag_ms\":0},"
+        "\"rtt_ms\":0.000,\"last_heard_ms\":9000,\"ever_heard\":false,\"lag_entries\":0,\"lag_ms\":0},"
         "{\"node\":\"localhost:8003\",\"state\":\"alive\",\"address\":\"127.0.0.1:8003\","
-        "\"rtt_ms\":0.000,\"last_heard_ms\":0,\"lag_entries\":0,\"lag_ms\":0}]}\n");
+        "\"rtt_ms\":0.000,\"last_heard_ms\":0,\"ever_heard\":false,\"lag_entries\":0,\"lag_ms\":0}],\"contacts\":[],"
+        "\"version\":\"0.1.0\",\"counters\":0,"
+        "\"memory_bytes\":4096,\"initial_sync\":{\"state\":\"idle\",\"percent\":0}}\n");
 }
 
 static const char verify_answer[] = "200 {\"digest\":\"0000000000000abc0000000000000def\",\"counters\":7,"
