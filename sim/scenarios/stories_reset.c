@@ -4,6 +4,7 @@
 
 #include "crdt/replicas.h"
 #include "keyspace/keyspace_change.h"
+#include "node/rotation.h"
 #include "sim/cell.h"
 #include "sim/run.h"
 #include "sim/world/world.h"
@@ -537,7 +538,8 @@ void story_crash_after_word_on_resets(uint64_t seed, struct tally *tally)
         sim_run_ms(s, 100);
         if (sim_is_up(s, other)) sim_power_cut(s, other);
         sim_start(s, other);
-        sim_run_ms(s, 300);
+        /* Time to finalize, or the node would take a new id, and the entries of a former id are not collected. */
+        sim_run_ms(s, i % ROTATION_PROVISIONAL_MAX == 0 ? 60000 : 300);
     }
     story_settle(s, RUN_AGREE_MS);
     await_nothing_left(s, 0, ROUNDS, "nothing is left of what was deleted");
