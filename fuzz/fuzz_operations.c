@@ -9,6 +9,7 @@
  * The fuzzer plays all other owners. As in life an entry comes in any order and any number of times, with the older
  * versions that its sender's loose boots asked for; and a boot may have been split off elsewhere before it is here. */
 #include "base/alloc.h"
+#include "base/invariant.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
@@ -223,6 +224,7 @@ static void check_all(struct world *w)
         is_dirty = is_dirty || w->counters[i].dirty;
     }
     REQUIRE(keyspace_count(w->keyspace) == existing);
+    CHECK_INVARIANTS(keyspace_check(w->keyspace));
     REQUIRE(keyspace_is_dirty(w->keyspace) || !is_dirty);
     for (uint32_t i = 1; i < w->count; i++) check_replica(w, i);
 }

@@ -80,6 +80,15 @@ PROTOCOLS = {"resp", "http"}
 COMMAND_LAYER_ONLY = re.compile(
     r"\b(?:keyspace(?:_\w+)?|user_may|user_has_name|ops\s*->\s*(?:ack|alone|join|order|stop|verify))\b")
 
+# --- Only the store knows how counters are encoded.
+
+STORE = "src/keyspace/store/"
+ENCODING_HEADER = re.compile(r"keyspace/store/keyspace_(cell|form|full|packed|slab)\.h")
+ENCODING_NAME = (r"\b(?:full|packed|slab)_\w+(?=\s*\()|\bstruct (?:full|packed\w*|unpacked|plain_share|weight)\b"
+                 r"|\b(?:cell_is_(?:full|packed|compact)|cell_packed|cell_has_shares_outside|net_durable"
+                 r"|shard_(?:changed|resized|open_full)|CELL_(?:FULL|PACKED|INSIDE))\b|(?:->|\.)full->")
+ENCODING_FIELD = r"->(?:full|net|seq|replica|outside)\b"  # of a cell
+
 # --- Sizes.
 
 FUNCTION_LINES_MAX = 70
@@ -258,6 +267,22 @@ def check_command_layer(source: Source) -> Iterator[tuple[int, str, str]]:
                f"{match.group()} in {source.folder}; call a function of src/command instead")
 
 
+def check_encodings(source: Source) -> Iterator[tuple[int, str, str]]:
+    if not source.path.startswith("src/") or not source.is_c:
+        return
+    if source.path.startswith(STORE):
+        for match in re.finditer(r'#include "keyspace/merge/', source.text):
+            yield source.line_of(match.start()), "layers", "the store does not include keyspace/merge"
+        return
+    found = list(ENCODING_HEADER.finditer(source.text))
+    if source.folder == "keyspace" or '"keyspace/store/' in source.text:
+        variables = re.findall(r"\bstruct cell \*(\w+)", source.code)
+        holders = "|".join([r"(?:shard_cell|cell_ref_cell)\([^()]*\)", *variables])
+        found += re.finditer(rf"{ENCODING_NAME}|\b(?:{holders})(?:\[\w+\])?{ENCODING_FIELD}", source.code)
+    for match in found:
+        yield source.line_of(match.start()), "encodings", f"'{match.group()}' is private; use {STORE}counter.h"
+
+
 def check_must_use(source: Source) -> Iterator[tuple[int, str, str]]:
     if source.suffix != ".h" or source.folder == "test":
         return
@@ -275,7 +300,8 @@ def check_sleeps(source: Source) -> Iterator[tuple[int, str, str]]:
 
 
 RULES = (check_text, check_prose_width, check_file_length, check_layers, check_core_headers, check_calls,
-         check_command_layer, check_must_use, check_sleeps)
+         check_command_layer, check_must_use, check_sleeps,
+         check_encodings)
 
 
 # --- Rules that need the whole tree.

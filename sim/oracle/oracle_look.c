@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Looking into a node: its cells by the walk over the keyspace, its vector, and what a restart brought back. */
+#include "base/invariant.h"
 #include "sim/cell.h"
 #include "sim/world/world.h"
 
@@ -213,6 +214,7 @@ void oracle_audit(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     deeds_audit(s, node);
+    if (m->up) CHECK_INVARIANTS(keyspace_check(node_keyspace(m->node)));
     if (!m->up || s->options.unchecked) return;
     struct looking x = { .s = s, .node = node };
     struct walk walk = { 0 };

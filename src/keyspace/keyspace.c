@@ -4,6 +4,7 @@
 #include "keyspace/merge/keyspace_replica.h"
 
 #include "base/alloc.h"
+#include "base/invariant.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
@@ -64,6 +65,7 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
 void keyspace_free(struct keyspace *k)
 {
     if (!k) return;
+    CHECK_INVARIANTS(keyspace_check(k));
     for (uint32_t i = 0; i < k->count; i++) shard_release(k, &k->shards[i]);
     mem_free(k->drained.shards);
     feed_release(k->feed);

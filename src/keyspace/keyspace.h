@@ -114,4 +114,8 @@ MUST_USE bool keyspace_visit_any(struct keyspace *k, struct walk *walk, uint32_t
  * stay where they are. Returns how many. */
 uint32_t visit_older(const struct visit *visit, const struct share *share, struct entry ret_older[BLOCK_OLDER_MAX]);
 
+/* NULL, or the first shard invariant that does not hold (base/invariant.h). Visits every counter, and must not run
+ * concurrently with keyspace_take. */
+const char *keyspace_check(const struct keyspace *k);
+
 #endif

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
+  'check.c',
   'counter.c',
   'gc_queue.c',
   'increment.c',

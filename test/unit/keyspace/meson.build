@@ -8,6 +8,7 @@ unit_tests = {
   'deadlines': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'keyspace_change': { 'link': keyspace, 'threaded': false },
+  'keyspace_check': { 'link': keyspace, 'threaded': false },
   'keyspace_drop': { 'link': keyspace, 'threaded': false },
   'keyspace_forms': { 'link': [keyspace_cluster, sim], 'threaded': false },
   'keyspace_explain': { 'link': keyspace, 'threaded': false },

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* check: recomputes a shard's indexes, lists and totals from its cells (base/invariant.h). It changes nothing. */
+#include "crdt/replicas.h"
+#include "keyspace/store/counter.h"
+#include "keyspace/store/keyspace_table.h"
+
+/* What the cells add up to. */
+struct totals {
+    uint64_t existing, heap_bytes;
+    uint32_t free, packed, expiring, queued;
+    uint32_t dirty, listed[2]; /* listed: by parity of the commit number */
+};
+
+static bool is_cell(const struct shard *s, uint32_t number)
+{
+    return number > 0 && number <= s->cells.used;
+}
+
+static bool is_record(const struct shard *s, uint32_t number)
+{
+    return number % POOL_CHUNK_PLACES > 0 && number / POOL_CHUNK_PLACES < s->opens.held;
+}
+
+static const char *check_shares(const struct keyspace *k, const struct share *shares, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (shares[i].replica == REPLICA_NONE || shares[i].replica >= replicas_count(k->replicas))
+            return "a share names an unknown replica";
+        for (uint32_t j = 0; j < i; j++) {
+            if (shares[j].replica == shares[i].replica) return "a replica has two shares of one counter";
+        }
+    }
+    return NULL;
+}
+
+static const char *check_full(const struct keyspace *k, const struct shard *s, uint32_t number)
+{
+    const struct cell *c = shard_cell(s, number);
+    const struct full *f = c->full;
+    const struct ends *heap = keyspace_ends(k, s);
+    if (cell_is_packed(c) || f->count > f->cap) return "a counter's encoding is malformed";
+    if (f->open != (c->open > 0) || (f->open && f->own >= f->count))
+        return "a counter and its cell disagree on pending writes";
+    if ((f->end > 0) != (f->until_ms < DEADLINE_NEVER) || f->end > heap->count)
+        return "a counter's place in the expiry heap is wrong";
+    if (f->end > 0 && (heap->items[f->end - 1].cell != number || heap->items[f->end - 1].at_ms != f->until_ms))
+        return "an item of the expiry heap differs from its counter";
+    const char *violation = check_shares(k, f->shares, f->count);
+    if (violation) return violation;
+    /* A commit may set a baseline aside without re-evaluating the counter (base_list_doubt). */
+    for (uint32_t i = 0; i < f->count; i++) {
+        if (f->shares[i].entry.extras && f->shares[i].entry.extras->bases.has_parts) return NULL;
+    }
+    return f->shown == shares_value(k->replicas, f->shares, f->count) ? NULL : "a cached value differs from the shares";
+}
+
+static const char *check_packed(const struct keyspace *k, const struct cell *c)
+{
+    struct unpacked all;
+    if (!c->open && c->net != packed_value(cell_packed(c))) return "a cached value differs from the shares";
+    packed_read(cell_packed(c), true, &all);
+    return check_shares(k, all.shares, all.count);
+}
+
+static const char *check_pending(const struct shard *s, uint32_t number)
+{
+    const struct cell *c = shard_cell(s, number);
+    for (uint64_t commit = 0; commit < 2; commit++) {
+        if (c->kind & dirty_bit(commit) && !(c->kind & listed_bit(commit)))
+            return "a dirty counter is on no dirty list";
+    }
+    if (!c->open) return c->kind & CELL_LISTED ? "a listed counter has no pending-write record" : NULL;
+    if (!is_record(s, c->open) || shard_open_record(s, c->open)->cell != number)
+        return "a pending-write record belongs to another counter";
+    const bool is_needed = c->kind & CELL_LISTED || shard_open_record(s, c->open)->in_flight > 0;
+    return is_needed ? NULL : "a pending-write record has leaked";
+}
+
+static const char *check_cell(const struct keyspace *k, const struct shard *s, uint32_t number)
+{
+    const struct cell *c = shard_cell(s, number);
+    if (cell_is_free(c)) return c->kind || c->open ? "a free cell is in use" : NULL;
+    const uint64_t hash = keyspace_hash(k, cell_name(c));
+    if (keyspace_shard(k, hash) != s || table_find(s, hash, cell_name(c)) != number)
+        return "a counter cannot be found by its name";
+    const char *violation = check_pending(s, number);
+    if (violation) return violation;
+    if (cell_is_full(c)) return check_full(k, s, number);
+    if (cell_is_packed(c)) return check_packed(k, c);
+    return check_shares(k, &(struct share){ .replica = c->replica }, 1);
+}
+
+static void totals_add(struct totals *t, const struct shard *s, const struct cell *c)
+{
+    t->free += cell_is_free(c);
+    t->packed += cell_is_packed(c);
+    t->existing += cell_is_full(c) ? c->full->exists : !cell_is_free(c);
+    t->expiring += cell_is_full(c) && c->full->end > 0;
+    t->queued += cell_is_full(c) && c->full->is_untidy;
+    t->heap_bytes += cell_heap_bytes(c);
+    t->dirty += (c->kind & dirty_bit(s->number)) != 0;
+    for (uint64_t commit = 0; commit < 2; commit++) t->listed[commit] += (c->kind & listed_bit(commit)) != 0;
+}
+
+/* Each walk below is bounded by the expected length, so a cycle is reported too. */
+
+static bool dirty_list_is_valid(const struct shard *s, uint32_t open, uint64_t commit, const struct totals *t)
+{
+    for (uint32_t left = t->listed[commit % 2]; left > 0; left--) {
+        if (!is_record(s, open)) return false;
+        const struct open_record *record = shard_open_record(s, open);
+        if (!is_cell(s, record->cell) || !(shard_cell(s, record->cell)->kind & listed_bit(commit))) return false;
+        open = record->next[commit % 2];
+    }
+    return open == 0;
+}
+
+static bool free_list_is_valid(const struct shard *s, uint32_t left)
+{
+    uint32_t number = s->cells_free;
+    for (; left > 0; left--) {
+        if (!is_cell(s, number) || !cell_is_free(shard_cell(s, number))) return false;
+        number = (uint32_t)shard_cell(s, number)->net;
+    }
+    return number == 0;
+}
+
+static bool gc_queue_is_valid(const struct shard *s, const struct untidy_cells *u, uint32_t left)
+{
+    const uint32_t heads[] = { u->changed, u->now, u->waiting };
+    for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
+        for (uint32_t number = heads[i]; number > 0; left--) {
+            if (left == 0 || !is_cell(s, number)) return false;
+            const struct cell *c = shard_cell(s, number);
+            if (!cell_is_full(c) || !c->full->is_untidy) return false;
+            number = c->full->untidy_next;
+        }
+    }
+    return left == 0;
+}
+
+static bool expiry_heap_is_valid(const struct ends *heap, uint32_t count)
+{
+    for (uint32_t i = 1; i < heap->count; i++) {
+        if (heap->items[(i - 1) / 2].at_ms > heap->items[i].at_ms) return false;
+    }
+    return heap->count == count;
+}
+
+static const char *shard_check(const struct keyspace *k, const struct shard *s)
+{
+    struct totals t = { 0 };
+    for (uint32_t number = 1; number <= s->cells.used; number++) {
+        const char *violation = check_cell(k, s, number);
+        if (violation) return violation;
+        totals_add(&t, s, shard_cell(s, number));
+    }
+    const size_t at = (size_t)(s - k->shards);
+    if (t.existing != s->existing) return "the number of counters is wrong";
+    if (t.heap_bytes != s->heap_bytes || (s->cells.list && t.packed != s->cells.list->packed))
+        return "the memory accounting is wrong";
+    if (t.dirty != s->dirty_count || !dirty_list_is_valid(s, s->dirty, s->number, &t) ||
+        !dirty_list_is_valid(s, s->taken, s->number - 1, &t))
+        return "a dirty list is broken";
+    if (s->dirty > 0 && !(atomic_load(&k->marks[at / 64]) >> at % 64 & 1))
+        return "the next commit would skip a dirty shard";
+    if (t.free != shard_untidy(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
+    if (!gc_queue_is_valid(s, shard_untidy(k, s), t.queued)) return "the GC queue is broken";
+    return expiry_heap_is_valid(keyspace_ends(k, s), t.expiring) ? NULL : "the expiry heap is broken";
+}
+
+const char *keyspace_check(const struct keyspace *k)
+{
+    const char *violation = NULL;
+    for (uint32_t i = 0; i < k->count && !violation; i++) {
+        spinlock_take(&k->shards[i].lock);
+        violation = shard_check(k, &k->shards[i]);
+        spinlock_give(&k->shards[i].lock);
+    }
+    return violation;
+}
