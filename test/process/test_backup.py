@@ -6,6 +6,7 @@ import io
 import json
 import os
 import pty
+import re
 import resource
 import shutil
 import signal
@@ -57,6 +58,24 @@ def archive(cluster):
 
 
 # --- what it is for
+
+@pytest.mark.parametrize("restarts", [0, 7])  # after 7, the next start is due for a new replica id anyway
+def test_a_restored_node_logs_no_error_and_leaves_the_original_its_counts(cluster, archive, restarts):
+    original, peer = cluster.start(2, *Cluster.QUICK)
+    original.increment(1)
+    peer.kill()
+    for _ in range(restarts):
+        original.kill()
+        original.start().increment(1)
+    done("backup", archive, node=original)
+    original.kill()
+    restored = restore(cluster.new(*Cluster.QUICK), archive).start()
+    if restarts == 0:
+        eventually(lambda: "restored from a backup" in restored.log_text())
+    assert restored.redis().execute_command("QUIPU.DRAIN", "default")[3] == 0
+    assert restored.count() == 1 + restarts
+    assert not re.search(r"\berror\b", restored.log_text())
+
 
 def test_all_nodes_are_lost_and_one_is_restored(cluster, archive):
     nodes = cluster.start(3, *Cluster.QUICK)

@@ -13,7 +13,7 @@ from typing import Optional
 import pytest
 
 from books import Books, count_each
-from cluster import QUIPU, ROOT, Cluster, Node, wait_digests, wait_mesh
+from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from power import read_directory
 from waiting import eventually
 
@@ -206,3 +206,19 @@ def test_an_empty_node_of_one_version_is_filled_by_the_other(cluster, earlier):
         wait_digests([full, empty])
         full.stop()
         empty.stop()
+
+
+def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster, earlier):
+    node = cluster.new(*Cluster.QUICK)
+    for program in [earlier] * 10 + [QUIPU] * 2:
+        node.program = program
+        node.start().increment(1)
+        node.kill()
+    node.start()
+    assert len(set(re.findall(r"as replica (\w+)", node.log_text()))) == 2
+    peer = cluster.new(*Cluster.QUICK, peers=[node])
+    peer.program = earlier
+    peer.start().increment(100)
+    wait_counts([node, peer], 112)
+    assert node.redis().execute_command("QUIPU.DRAIN", "default")[3] == 12
+    wait_counts([node, peer], 100)
