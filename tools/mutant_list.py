@@ -182,7 +182,7 @@ MUTANTS = (
     Mutant(
         "flush_passes_over_zero",
         "FLUSHALL deletes each counter that exists, whatever its value",
-        "src/keyspace/keyspace_reset.c",
+        "src/keyspace/bulk_reset.c",
         "        err = seen.exists ? shard_reset",
         "        err = seen.value != 0 ? shard_reset"),
 
@@ -203,7 +203,7 @@ MUTANTS = (
     Mutant(
         "msetnx_looks_at_one",
         "MSETNX sets all or nothing",
-        "src/keyspace/keyspace_reset.c",
+        "src/keyspace/bulk_reset.c",
         "        if (existing > 0 && if_absent) return ERR_OK;\n",
         "        if (existing > 0 && if_absent && i == 0) return ERR_OK;\n"),
 

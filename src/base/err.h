@@ -22,6 +22,9 @@
     X(LOCKED, "in use by another process")                                                                             \
     X(NEWER, "written by a newer version")                                                                             \
     X(STALE, "nothing new")                                                                                            \
+    X(WRONG_TYPE, "the key holds another type")                                                                        \
+    X(OLD_MEMBER, "hashes and databases above 0 cannot be used yet: a member runs 0.2.0 or older, or has not "         \
+                  "connected to this node since it started; upgrade, start or forget that member")                     \
     X(CLOSED, "closed")                                                                                                \
     X(FENCED, "this node's data directory is an old state or a copy; its writes would not count")                      \
     X(SKEWED, "this node's clock is off, or it cannot tell yet whether it is right: it sets no deadlines")

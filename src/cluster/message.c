@@ -9,7 +9,10 @@ void hello_write(struct buffer *out, const struct hello *hello)
     buffer_string(out, hello->node);
     buffer_id(out, &hello->replica);
     buffer_u64(out, hello->nonce);
-    buffer_string(out, hello->sample);
+    /* Older releases reject any further field, but ignore this one, so a byte after the sample's hashes has to do. */
+    buffer_varint(out, hello->sample.len + hello->reads_scoped);
+    buffer_bytes(out, hello->sample);
+    if (hello->reads_scoped) buffer_u8(out, FEATURE_SCOPED_NAMES);
 }
 
 enum err hello_read(struct bytes body, struct hello *ret_hello)
@@ -24,6 +27,8 @@ enum err hello_read(struct bytes body, struct hello *ret_hello)
     h.replica = reader_id(&r);
     h.nonce = reader_u64(&r);
     h.sample = reader_string(&r, 255);
+    h.reads_scoped = h.sample.len % sizeof(uint64_t) == 1 && h.sample.ptr[h.sample.len - 1] == FEATURE_SCOPED_NAMES;
+    h.sample.len -= h.reads_scoped;
     /* What comes after is a later version's; that version decides whether it can talk to this one. */
     if (r.failed || (h.version == PROTOCOL_VERSION && reader_left(&r) > 0)) return ERR_CORRUPT;
     if (!address_is_valid(h.node) || id128_is_zero(&h.replica) || h.nonce == 0) return ERR_CORRUPT;

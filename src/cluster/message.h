@@ -16,13 +16,16 @@
 #define CLUSTER_BYTES_MAX 255u
 #define NODE_BYTES_MAX (ADDRESS_BYTES_MAX - 1)
 
+#define FEATURE_SCOPED_NAMES 1u
+
 struct hello {
     uint16_t version;
-    uint64_t features; /* bits of what both sides must understand; none yet */
+    uint64_t features; /* bits of what both sides must understand */
     struct bytes cluster, node;
     struct id128 replica;
     uint64_t nonce;      /* of this boot */
     struct bytes sample; /* of the sender's cluster, or empty: see node/peers/merge_guard.h */
+    bool reads_scoped;   /* the sender supports FEATURE_SCOPED_NAMES, whether or not it needs it */
 };
 void hello_write(struct buffer *out, const struct hello *hello);
 MUST_USE enum err hello_read(struct bytes body, struct hello *ret_hello);

@@ -21,6 +21,7 @@ struct command_context {
     bool is_unrestricted;        /* the user may read and write every key */
     bool is_atomic;              /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;      /* an atomic section with writes has begun and must run to its end */
+    uint32_t db;                 /* the selected database */
     uint64_t wait_commit;        /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms; /* when a wait for the initial sync last timed out */
     struct blocked blocked;

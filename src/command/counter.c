@@ -1,18 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/counter.h"
 
+#include "base/alloc.h"
+
 enum err command_apply(struct command_context *c, struct key key, const struct change *change,
                        struct changed *ret_changed)
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
+    struct name_buffer room;
+    key = command_stored_key(c, key, &room);
     err = keyspace_change(c->service->keyspace, key.hash, key.name, change, ret_changed);
     if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (ret_changed->done && change->kind == CHANGE_ADD) stats_add(c->service->stats, STAT_increments, 1);
-    if (err != ERR_OK && err != ERR_RANGE) return err;
+    if (!result_reveals_key(err)) return err;
     command_depend_on(c, ret_changed->before.commit);
     command_depend_on(c, ret_changed->after.commit);
     return err;
+}
+
+/* A copy with stored names, in one allocation; NULL without memory. */
+static struct named_amount *with_stored_names(uint32_t db, const struct named_amount *items, uint32_t count)
+{
+    size_t bytes = count * sizeof *items;
+    for (uint32_t i = 0; i < count; i++) bytes += items[i].name.len + NAME_OVERHEAD_MAX;
+    struct named_amount *stored = mem_alloc(bytes);
+    if (!stored) return NULL;
+    uint8_t *room = (uint8_t *)(stored + count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct name_parts parts = { .db = db, .key = items[i].name };
+        stored[i] = (struct named_amount){ name_encode(&parts, room), items[i].amount };
+        room += stored[i].name.len;
+    }
+    return stored;
 }
 
 enum err command_set_all(struct command_context *c, const struct named_amount *items, uint32_t count, bool if_absent,
@@ -21,7 +41,25 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     enum err err = ERR_OK;
     uint64_t commit = 0;
     for (uint32_t i = 0; err == ERR_OK && i < count; i++) err = command_check_key(c, RIGHT_WRITE, items[i].name);
-    if (err == ERR_OK) err = keyspace_set_all(c->service->keyspace, items, count, if_absent, ret_done, &commit);
+    if (err != ERR_OK) return err;
+    struct named_amount *stored = with_stored_names(c->db, items, count);
+    err = stored ? keyspace_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit) : ERR_NOMEM;
+    mem_free(stored);
+    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    command_depend_on(c, commit);
+    return err;
+}
+
+enum err command_copy(struct command_context *c, const struct copy_request *request)
+{
+    const struct key_copy copy = { .from = command_key_ref(c, request->from),
+                                   .to = key_in_db(request->to.name, request->to.hash, request->to_db),
+                                   .replaces = request->replaces,
+                                   .moves = request->moves };
+    uint64_t commit = 0;
+    enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
+    if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
+    if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit);
     if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     command_depend_on(c, commit);
     return err;
@@ -30,7 +68,10 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
 enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation)
 {
     enum err err = command_check_key(c, RIGHT_READ, key.name);
-    if (err == ERR_OK) err = keyspace_explain(c->service->keyspace, key.hash, key.name, ret_explanation);
+    if (err != ERR_OK) return err;
+    struct name_buffer room;
+    key = command_stored_key(c, key, &room);
+    err = keyspace_explain(c->service->keyspace, key.hash, key.name, ret_explanation);
     if (err == ERR_OK) command_depend_on(c, ret_explanation->seen.commit);
     return err;
 }
@@ -38,14 +79,16 @@ enum err command_explain(struct command_context *c, struct key key, struct expla
 enum err command_snapshot_key(const struct command_context *c, struct key key, struct seen *ret_snapshot)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
-    if (err == ERR_OK) keyspace_get(c->service->keyspace, key.hash, key.name, ret_snapshot);
+    const struct key_ref ref = command_key_ref(c, key);
+    if (err == ERR_OK) keyspace_fingerprint(c->service->keyspace, &ref, ret_snapshot);
     return err;
 }
 
-bool command_key_has_changed(struct command_context *c, struct key key, const struct seen *snapshot)
+bool command_key_has_changed(struct command_context *c, struct key key, uint32_t db, const struct seen *snapshot)
 {
     struct seen now;
-    keyspace_get(c->service->keyspace, key.hash, key.name, &now);
+    const struct key_ref ref = key_in_db(key.name, key.hash, db);
+    keyspace_fingerprint(c->service->keyspace, &ref, &now);
     if (now.exists == snapshot->exists && now.value == snapshot->value && now.expires_ms == snapshot->expires_ms)
         return false;
     command_depend_on(c, now.commit);

@@ -7,7 +7,8 @@
 #include "command/audit.h"
 #include "command/context.h"
 
-/* The hash is computed apart from the operation, so that a pipeline can prefetch its keys. */
+/* The hash is computed apart from the operation, so that a pipeline can prefetch its keys. It is the same
+ * in every database. */
 struct key {
     struct bytes name;
     uint64_t hash;
@@ -16,7 +17,7 @@ struct key {
 /* Seeded per process: clients cannot choose names that collide. */
 static inline uint64_t command_hash(const struct command_context *c, struct bytes name)
 {
-    return keyspace_hash(c->service->keyspace, name);
+    return keyspace_hash_key(c->service->keyspace, name);
 }
 
 static inline struct key command_key(const struct command_context *c, struct bytes name)
@@ -24,10 +25,26 @@ static inline struct key command_key(const struct command_context *c, struct byt
     return (struct key){ name, command_hash(c, name) };
 }
 
+/* The key in the selected database. */
+static inline struct key_ref command_key_ref(const struct command_context *c, struct key key)
+{
+    return key_in_db(key.name, key.hash, c->db);
+}
+
+/* The key as the keyspace stores it. The name is valid. */
+static inline struct key command_stored_key(const struct command_context *c, struct key key, struct name_buffer *room)
+{
+    if (c->db == 0 && key.name.ptr[key.name.len - 1] != NAME_SUFFIX) return key;
+    const struct key_ref ref = command_key_ref(c, key);
+    return (struct key){ key_stored_name(&ref, room), ref.hash };
+}
+
 /* count is at most PREFETCH_COUNT_MAX. */
 static inline void command_prefetch(const struct command_context *c, const uint64_t *hashes, uint32_t count)
 {
-    if (count > 1) keyspace_prefetch(c->service->keyspace, hashes, count, NULL);
+    uint64_t in_db[PREFETCH_COUNT_MAX];
+    for (uint32_t i = 0; c->db > 0 && i < count; i++) in_db[i] = key_hash_in_db(hashes[i], c->db);
+    if (count > 1) keyspace_prefetch(c->service->keyspace, c->db > 0 ? in_db : hashes, count, NULL);
 }
 
 /* Rules (2) and (3) for a value that is shown to the client. Also for values from a notification or a scan. */
@@ -37,13 +54,28 @@ static inline void command_record_read(struct command_context *c, const struct s
     stats_add(c->service->stats, STAT_reads, 1);
 }
 
-MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct seen *ret_seen)
+/* Reads a key of either type. */
+MUST_USE static inline enum err command_stat(struct command_context *c, struct key key, struct seen *ret_seen)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
+    struct name_buffer room;
+    key = command_stored_key(c, key, &room);
     keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
     command_record_read(c, ret_seen);
     return ERR_OK;
+}
+
+MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct seen *ret_seen)
+{
+    const enum err err = command_stat(c, key, ret_seen);
+    return err == ERR_OK && ret_seen->is_hash ? ERR_WRONG_TYPE : err;
+}
+
+/* Whether a write with this result tells the client something about the key. */
+static inline bool result_reveals_key(enum err err)
+{
+    return err == ERR_OK || err == ERR_RANGE || err == ERR_WRONG_TYPE;
 }
 
 /* The fast path of command_apply, for an increment without bounds, conditions or a TTL. */
@@ -52,10 +84,12 @@ MUST_USE static inline enum err command_add(struct command_context *c, struct ke
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
+    struct name_buffer room;
+    key = command_stored_key(c, key, &room);
     err = keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
     if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, 1);
-    if (err == ERR_OK || err == ERR_RANGE) command_depend_on(c, ret_seen->commit); /* overflow reveals the value */
+    if (result_reveals_key(err)) command_depend_on(c, ret_seen->commit);
     return err;
 }
 
@@ -64,12 +98,19 @@ MUST_USE enum err command_apply(struct command_context *c, struct key key, const
 /* Sets all the counters at one instant; with if_absent, only if none of them exists. */
 MUST_USE enum err command_set_all(struct command_context *c, const struct named_amount *items, uint32_t count,
                                   bool if_absent, bool *ret_done);
+/* RENAME and COPY; see keyspace_copy. */
+struct copy_request {
+    struct key from, to;
+    uint32_t to_db;
+    bool replaces, moves;
+};
+MUST_USE enum err command_copy(struct command_context *c, const struct copy_request *request);
 /* Release the result with explanation_release. */
 MUST_USE enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation);
 
 /* Optimistic locking. The first records a counter's state, which is not for showing to the client. The second says
  * whether its value, TTL or existence differs now. */
 MUST_USE enum err command_snapshot_key(const struct command_context *c, struct key key, struct seen *ret_snapshot);
-bool command_key_has_changed(struct command_context *c, struct key key, const struct seen *snapshot);
+bool command_key_has_changed(struct command_context *c, struct key key, uint32_t db, const struct seen *snapshot);
 
 #endif

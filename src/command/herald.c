@@ -117,7 +117,7 @@ enum err herald_add(struct herald *h, struct interest *i)
 {
     enum err err = h->interests_count < h->interests_cap ? ERR_OK : interests_grow(h);
     if (err != ERR_OK) return err;
-    i->hash = (uint32_t)keyspace_hash(h->options.keyspace, i->name);
+    i->hash = (uint32_t)key_hash_in_db(keyspace_hash_key(h->options.keyspace, i->name), i->db);
     struct interest **home = interest_home(h, i->hash);
     i->next = *home;
     *home = i;
@@ -165,7 +165,12 @@ static void look_by_name(struct herald *h, const struct interest *i)
     struct keyspace *k = h->options.keyspace;
     h->counter.name_len = i->name.len <= sizeof h->counter.name ? i->name.len : 0; /* no counter's name is longer */
     memcpy(h->counter.name, i->name.ptr, h->counter.name_len);
-    keyspace_get(k, keyspace_hash(k, i->name), i->name, &h->counter.seen);
+    if (h->counter.name_len == 0) return;
+    struct name_buffer room;
+    const struct key_ref key = key_in_db(i->name, keyspace_hash_key(k, i->name), i->db);
+    keyspace_get(k, key.hash, key_stored_name(&key, &room), &h->counter.seen);
+    h->counter.db = i->db;
+    h->counter.is_hash = h->counter.seen.is_hash;
 }
 
 static void tell_change(struct herald *h, const struct news *news)

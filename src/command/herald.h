@@ -37,6 +37,7 @@ struct told {
 struct interest {
     struct bytes name;
     struct listener *listener;
+    uint32_t db;
     /* The herald's. */
     struct interest *next;
     uint32_t hash;

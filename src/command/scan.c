@@ -1,47 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/scan.h"
 
-#define BATCH_CELLS 16u
 #define RANDOM_KEY_CELLS 256u
 
-/* Counters are copied under the shard's lock and visited outside it, because matching and formatting can be slow. */
-struct batch {
-    struct bytes prefix;
-    uint32_t count;
-    struct listed counters[BATCH_CELLS];
-};
-
-static void copy_counter(void *context, const struct visit *visit)
-{
-    struct listed *copy = context;
-    copy->at = walk_at(visit->cell);
-    copy->seen = (struct seen){
-        .value = visit->value, .exists = visit->exists, .expires_ms = visit->expires_ms, .commit = visit->commit
-    };
-    copy->name_len = visit->name.len;
-    memcpy(copy->name, visit->name.ptr, visit->name.len);
-}
-
-static void batch_add(void *context, const struct visit *visit)
-{
-    struct batch *batch = context;
-    const struct bytes prefix = batch->prefix;
-    if (visit->name.len >= prefix.len && bytes_equal(bytes_of(visit->name.ptr, prefix.len), prefix))
-        copy_counter(&batch->counters[batch->count++], visit);
-}
-
+/* Keys are copied under the shard's lock and visited outside it, because matching and formatting can be slow. */
 bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor *visitor, void *context)
 {
-    struct batch batch;
+    struct key_list batch;
+    batch.db = c->db;
     batch.prefix = scan->prefix;
     bool has_more = true;
     while (has_more && scan->cells_left > 0) {
-        const uint32_t cells = scan->cells_left < BATCH_CELLS ? scan->cells_left : BATCH_CELLS;
+        const uint32_t cells = scan->cells_left < LIST_KEYS_MAX ? scan->cells_left : LIST_KEYS_MAX;
         scan->cells_left -= cells;
-        batch.count = 0;
-        has_more = keyspace_walk(c->service->keyspace, &scan->cursor, cells, batch_add, &batch);
+        has_more = keyspace_list(c->service->keyspace, &scan->cursor, cells, &batch);
         for (uint32_t i = 0; i < batch.count; i++) {
-            const struct listed *counter = &batch.counters[i];
+            const struct listed *counter = &batch.keys[i];
             const struct bytes name = bytes_of(counter->name, counter->name_len);
             if (!command_authorize_key(c, name)) continue;
             if (counter->seen.exists && !visitor(context, name, &counter->seen)) {
@@ -54,12 +28,27 @@ bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor 
     return has_more;
 }
 
+/* A field stands for its hash. Leaves the name empty for any other part of a hash. */
+static void copy_key(void *context, const struct visit *visit)
+{
+    struct listed *copy = context;
+    const struct name_parts parts = name_decode(visit->name);
+    copy->db = parts.db;
+    copy->seen = (struct seen){ .exists = true, .commit = visit->commit };
+    copy->name_len = parts.kind == NAME_HASH_TTL ? 0 : parts.key.len;
+    memcpy(copy->name, parts.key.ptr, copy->name_len);
+}
+
 enum err command_random_key(struct command_context *c, struct walk *cursor, struct listed *ret_counter)
 {
     struct keyspace *keyspace = c->service->keyspace;
     if (!command_authorize(c, RIGHT_READ_ALL)) return ERR_DENIED;
-    if (!keyspace_visit_any(keyspace, cursor, RANDOM_KEY_CELLS, copy_counter, ret_counter))
-        return keyspace_count(keyspace) > 0 ? ERR_PARTIAL : ERR_NOT_FOUND;
-    command_depend_on(c, ret_counter->seen.commit);
-    return ERR_OK;
+    for (uint32_t i = 0; i < RANDOM_KEY_CELLS; i++) {
+        if (!keyspace_visit_any(keyspace, cursor, 1, copy_key, ret_counter)) continue;
+        if (ret_counter->db != c->db || ret_counter->name_len == 0) continue;
+        command_depend_on(c, ret_counter->seen.commit);
+        return ERR_OK;
+    }
+    uint64_t volatile_keys;
+    return keyspace_count_keys(keyspace, c->db, &volatile_keys) > 0 ? ERR_PARTIAL : ERR_NOT_FOUND;
 }

@@ -22,6 +22,11 @@ static inline uint64_t status_key_count(const struct service *service)
     return keyspace_count(service->keyspace);
 }
 
+static inline uint64_t status_db_size(const struct service *service, uint32_t db, uint64_t *ret_volatile)
+{
+    return keyspace_count_keys(service->keyspace, db, ret_volatile);
+}
+
 /* Counters with a TTL, and how many have expired since the process started. */
 static inline uint64_t status_volatile_count(const struct service *service, uint64_t *ret_expired)
 {

@@ -22,7 +22,7 @@
 #define BASE_BYTES_MIN 18 /* id, seq, net */
 #define NUMBER_BYTES_MAX 19
 
-enum { FLAG_EXTRAS = 1, FLAG_OLDER = 2 };
+enum { FLAG_EXTRAS = 1, FLAG_OLDER = 2, FLAG_SCOPED = 4 };
 
 enum part {
     PART_ADD_SEQ = 1 << 0,
@@ -248,7 +248,7 @@ static void require_version_sound(const struct entry *entry)
 static inline void require_place_sound(const struct block_writer *w, struct bytes name, uint64_t seq)
 {
     REQUIRE(name.len > 0);
-    REQUIRE(name.len <= NAME_BYTES_MAX);
+    REQUIRE(name.len <= STORED_NAME_BYTES_MAX);
     REQUIRE(w->count < UINT32_MAX);
     REQUIRE(seq > (w->head.kind == BLOCK_DELTA ? w->seq_last : w->head.from));
 }
@@ -296,8 +296,13 @@ void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, in
     uint8_t *const room = buffer_reserve(w->out, name.len + 3 * VARINT_BYTES_MAX);
     if (!room) return;
     uint8_t *to = varint_put(room, zigzag((int64_t)(seq - w->seq_last)));
+    uint8_t flags = 0;
+    if (name_is_encoded(name)) {
+        flags = name_is_scoped(name) ? FLAG_SCOPED : 0;
+        name = name_in_block(name);
+    }
     to = short_copy(varint_put(to, name.len), name.ptr, name.len);
-    *to++ = 0; /* flags */
+    *to++ = flags;
     w->out->len += (size_t)(varint_put(to, zigzag(net)) - room);
     count_put(w, seq);
 }
@@ -310,8 +315,8 @@ static void put_any(struct block_writer *w, const struct replicas *replicas, str
     for (uint32_t i = 0; i < count; i++) bytes += block_older_bytes(&older[i]);
     if (!buffer_reserve(w->out, bytes)) return;
     buffer_signed(w->out, (int128)entry->seq - w->seq_last);
-    buffer_string(w->out, name);
-    put_version(w, replicas, entry, count > 0 ? FLAG_OLDER : 0);
+    buffer_string(w->out, name_in_block(name));
+    put_version(w, replicas, entry, (uint8_t)((count > 0 ? FLAG_OLDER : 0) | (name_is_scoped(name) ? FLAG_SCOPED : 0)));
     if (count > 0) buffer_u8(w->out, (uint8_t)count);
     for (uint32_t i = 0; i < count; i++) {
         buffer_varint(w->out, (i > 0 ? older[i - 1].seq : entry->seq) - older[i].seq);
@@ -497,13 +502,21 @@ static struct parsed_list parse_versions(struct reader *in, const struct id128 *
     return list;
 }
 
+/* Turns a name in a block into the stored name. False if it is not valid. */
+static inline bool name_from_block(struct bytes *name, uint8_t flags)
+{
+    if (flags & FLAG_SCOPED) return name_is_scoped(*name) && name_is_well_formed(*name);
+    if (name->len == 0 || name->len > NAME_BYTES_MAX) return false;
+    if (name_is_encoded(*name)) *name = bytes_of(name->ptr - 1, name->len + 1); /* with its escape: see name.h */
+    return true;
+}
+
 static enum err parse_entry(struct reader *in, const struct block_head *head, uint64_t seq_last, struct parsed *p)
 {
     p->entry = (struct entry){ .seq = parse_seq(in, head, seq_last) };
-    p->name = reader_string(in, NAME_BYTES_MAX);
-    reader_expect(in, p->name.len > 0);
+    p->name = reader_string(in, STORED_NAME_BYTES_MAX);
     uint8_t flags = reader_u8(in);
-    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_OLDER)) == 0);
+    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_OLDER | FLAG_SCOPED)) == 0 && name_from_block(&p->name, flags));
     parse_version(in, &head->replica, flags, p);
     p->older = (struct parsed_list){ .count = 0 };
     if (!in->failed && flags & FLAG_OLDER) {
@@ -535,6 +548,7 @@ enum err block_open(struct block_reader *r, struct bytes block)
     reader_init(&r->rest, bytes_of(in.ptr, reader_left(&in))); /* a copy of `in` defeats store forwarding */
     r->seq_last = head->from;
     r->left = head->count;
+    r->has_scoped = false;
     r->older_count = 0;
     return ERR_OK;
 }
@@ -545,8 +559,10 @@ static inline bool read_plain(struct block_reader *r, struct bytes *ret_name, st
     const uint8_t *at = r->rest.ptr, *const end = r->rest.end;
     uint64_t step, len, net, seq;
     if (r->left == 0 || r->rest.failed || !varint_get(&at, end, &step) || !varint_get(&at, end, &len)) return false;
-    if (len == 0 || len > NAME_BYTES_MAX || len >= (size_t)(end - at) || at[len] != 0) return false;
-    const struct bytes name = bytes_of(at, len);
+    if (len >= (size_t)(end - at) || at[len] & ~FLAG_SCOPED) return false;
+    struct bytes name = bytes_of(at, len);
+    if (!name_from_block(&name, at[len])) return false;
+    if (at[len] & FLAG_SCOPED) r->has_scoped = true;
     at += len + 1;
     if (!varint_get(&at, end, &net) || __builtin_add_overflow(r->seq_last, unzigzag(step), &seq)) return false;
     if (seq <= (r->head.kind == BLOCK_DELTA ? r->seq_last : r->head.from) || seq > r->head.to) return false;
@@ -641,6 +657,7 @@ static enum err read_any(struct block_reader *r, struct replicas *replicas, stru
     if (err != ERR_OK) return err;
     r->older = p.older.items;
     r->older_count = p.older.count;
+    r->has_scoped |= name_is_scoped(p.name);
     *ret_name = p.name;
     *ret_entry = p.entry;
     return ERR_OK;

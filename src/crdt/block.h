@@ -23,10 +23,10 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "crdt/entry.h"
+#include "crdt/name.h"
 
 #include <stdint.h>
 
-#define NAME_BYTES_MAX 1024
 #define BLOCK_HEAD_BYTES (1 + 16 + 6 * 8 + 4)
 #define BLOCK_OLDER_MAX 32u /* as many boots can be loose */
 
@@ -75,6 +75,7 @@ struct block_reader {
     uint32_t left;
     struct reader older; /* versions of the entry handed out last, still as bytes */
     uint32_t older_count;
+    bool has_scoped; /* an entry read so far has a scoped name */
 };
 
 MUST_USE enum err block_open(struct block_reader *r, struct bytes block);

@@ -30,11 +30,14 @@ enum feed_event {
     FEED_PERSIST = 16,
     FEED_DEL = 32,
     FEED_EXPIRED = 64,
+    FEED_HSET = 128,
+    FEED_HINCRBY = 256,
+    FEED_HDEL = 512,
 };
 
 struct feed_record {
     uint64_t cell;   /* a cell_ref */
-    uint32_t hash;   /* the low half of the name's */
+    uint32_t hash;   /* the low half of the key's */
     uint32_t events; /* 0: the value alone is another */
 };
 

@@ -8,6 +8,7 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
+#include "keyspace/hash/hash.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
@@ -23,11 +24,13 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     struct older *olders = mem_alloc_zero(options->shards, sizeof *olders);
     struct ends *ends = mem_alloc_zero(options->shards, sizeof *ends);
     struct untidy_cells *untidy = mem_alloc_zero(options->shards, sizeof *untidy);
+    struct key_index *indexes = mem_alloc_zero(options->shards, sizeof *indexes);
     struct held *held = held_new(options);
     struct feed *feed = mem_alloc_zero(1, sizeof *feed);
     _Atomic(uint64_t) *marks = mem_alloc_zero(marks_words(options->shards), sizeof *marks);
     uint32_t *drained = mem_alloc(options->shards * sizeof *drained);
-    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks || !drained) {
+    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks || !drained || !indexes) {
+        mem_free(indexes);
         mem_free(drained);
         mem_free(marks);
         mem_free(feed);
@@ -44,6 +47,7 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     k->memory = memory;
     k->olders = olders;
     k->ends = ends;
+    k->indexes = indexes;
     k->held = held;
     k->feed = feed;
     k->marks = marks;
@@ -74,6 +78,7 @@ void keyspace_free(struct keyspace *k)
     mem_free(k->held);
     mem_free(k->untidy);
     mem_free(k->ends);
+    mem_free(k->indexes);
     mem_free(k->olders);
     mem_free(k->memory);
     mem_free(k);
@@ -116,16 +121,78 @@ bool keyspace_is_dirty(const struct keyspace *k)
     return atomic_load_explicit(&k->dirty, memory_order_relaxed);
 }
 
+void keyspace_allow_scoped(struct keyspace *k, bool is_allowed)
+{
+    if (keyspace_allows_scoped(k) != is_allowed) atomic_store(&k->refuses_scoped, !is_allowed);
+}
+
+bool keyspace_has_scoped(const struct keyspace *k)
+{
+    return atomic_load(&k->has_scoped);
+}
+
+/* What the counter with this cell number, or 0, shows; or else the hash of the same key. */
+static void shard_see_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                          struct seen *ret_seen)
+{
+    const struct reader_view by = keyspace_view(k);
+    *ret_seen = (struct seen){ 0 };
+    if (number > 0) shard_see(k, s, number, by, ret_seen);
+    if (ret_seen->exists) return;
+    struct open_hash o = { .k = k, .s = s, .by = by };
+    if (hash_open_beside(&o, hash, name)) hash_see(&o, ret_seen);
+}
+
+static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                        struct seen *ret_seen)
+{
+    if (number == 0 && !name_is_well_formed(name)) return ERR_INVALID;
+    if (number == 0 && name_is_scoped(name) && !keyspace_allows_scoped(k)) return ERR_OLD_MEMBER;
+    if (shard_index(k, s)->count == 0) return ERR_OK;
+    shard_see_key(k, s, number, hash, name, ret_seen);
+    return ret_seen->is_hash ? ERR_WRONG_TYPE : ERR_OK;
+}
+
+enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)
+{
+    struct shard *s = keyspace_shard(k, hash);
+    void *retired = NULL;
+    spinlock_take(&s->lock);
+    const uint32_t number = table_find(s, hash, name);
+    enum err err = ERR_OK;
+    if (number == 0 || !shard_add_plain(k, s, number, delta, ret_seen)) {
+        err = may_add(k, s, number, hash, name, ret_seen);
+        if (err == ERR_OK) err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k), ret_seen, &retired);
+    }
+    spinlock_give(&s->lock);
+    if (retired) mem_free(retired);
+    return err;
+}
+
 /* Reading */
 
 void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen)
 {
-    *ret_seen = (struct seen){ 0 };
     struct shard *s = keyspace_shard(k, hash);
     spinlock_take(&s->lock);
-    uint32_t number = table_find(s, hash, name);
-    if (number > 0) shard_see(k, s, number, keyspace_view(k), ret_seen);
+    shard_see_key(k, s, table_find(s, hash, name), hash, name, ret_seen);
     spinlock_give(&s->lock);
+}
+
+uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_volatile)
+{
+    uint64_t count = 0;
+    *ret_volatile = 0;
+    for (uint32_t i = 0; i < k->count; i++) {
+        struct shard *s = &k->shards[i];
+        spinlock_take(&s->lock);
+        (void)shard_end_due(k, s, SLICE_ITEMS);
+        (void)hash_maintain_due(k, s, UINT32_MAX);
+        count += shard_index(k, s)->keys[db];
+        *ret_volatile += shard_index(k, s)->volatile_keys[db];
+        spinlock_give(&s->lock);
+    }
+    return count;
 }
 
 uint64_t keyspace_count_mortal(const struct keyspace *k, uint64_t *ret_ended)

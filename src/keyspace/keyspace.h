@@ -21,6 +21,7 @@
 #include "base/err.h"
 #include "crdt/block.h"
 #include "crdt/entry.h"
+#include "keyspace/key.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -38,13 +39,12 @@ struct keyspace_options {
 MUST_USE enum err keyspace_new(const struct keyspace_options *options, struct keyspace **ret_keyspace);
 void keyspace_free(struct keyspace *k);
 
-uint64_t keyspace_hash(const struct keyspace *k, struct bytes name);
-
 /* What an operation saw. commit: the reply must not leave before this commit was written or synced; 0 if it need not
  * wait. */
 struct seen {
     int64_t value;
     bool exists;
+    bool is_hash;        /* then value is the number of its fields */
     uint64_t expires_ms; /* Unix time at which the counter ends; 0: it does not */
     uint64_t commit;
 };
@@ -52,11 +52,14 @@ struct seen {
 /* Adds delta to this node's own share and shows the value after it; makes the counter if there is none, also with a
  * delta of 0.
  * ERR_RANGE: the value shown would leave 64 bits; nothing changes, ret_seen holds the value as it is.
- * ERR_FULL, ERR_FENCED, ERR_CLOSED: writes are refused. ERR_NOMEM. ERR_INVALID: name empty or over NAME_BYTES_MAX. */
+ * ERR_FULL, ERR_FENCED, ERR_CLOSED: writes are refused. ERR_NOMEM. ERR_INVALID: not a stored name.
+ * ERR_WRONG_TYPE: the key is a hash. ERR_OLD_MEMBER: see keyspace_allow_scoped. */
 MUST_USE enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta,
                                struct seen *ret_seen);
 void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen);
-/* Counters that exist. */
+/* The keys of a database, with each hash as one; and how many of them have a TTL. */
+uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_volatile);
+/* Counters that exist, including those that make up hashes. */
 uint64_t keyspace_count(const struct keyspace *k);
 /* Counters that are to end, and how many have since the start. */
 uint64_t keyspace_count_mortal(const struct keyspace *k, uint64_t *ret_ended);
@@ -69,6 +72,10 @@ void keyspace_limit_bytes(struct keyspace *k, uint64_t bytes_max);
 /* From now on writes end with this error, and none is under way; ERR_OK takes them again. */
 void keyspace_refuse_writes(struct keyspace *k, enum err reason);
 MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
+/* While scoped names are not allowed, clients' writes to them fail with ERR_OLD_MEMBER. */
+void keyspace_allow_scoped(struct keyspace *k, bool is_allowed);
+/* Whether a scoped name was ever stored. */
+bool keyspace_has_scoped(const struct keyspace *k);
 /* What has changed, for those who want to be told; as long as the keyspace. */
 struct feed *keyspace_feed(const struct keyspace *k);
 /* True if some dirty list may not be empty. */

@@ -5,6 +5,7 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 #include "crdt/window.h"
+#include "keyspace/hash/hash.h"
 #include "keyspace/keyspace_reset.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
@@ -79,9 +80,10 @@ struct changing {
     const struct change *change;
     struct changed *changed;
     struct reader_view by;
-    int64_t amount; /* that ADD adds */
-    bool sets_life; /* the deadline is to be another */
-    uint64_t at_ms; /* which; DEADLINE_NEVER: none */
+    struct open_hash *same_key; /* the hash with the counter's key, or NULL */
+    int64_t amount;             /* that ADD adds */
+    bool sets_life;             /* the deadline is to be another */
+    uint64_t at_ms;             /* which; DEADLINE_NEVER: none */
 };
 
 /* ADD, DRAIN and LIFE: whatever can fail comes before what readers see. */
@@ -143,8 +145,9 @@ static enum err change_reset(struct changing *ch, bool has_value)
     if (has_value) to.value = ch->change->amount;
     if (has_value) to.at_ms = ch->sets_life ? ch->at_ms : before_ms;
     if (to.at_ms == DEADLINE_NEVER) to.at_ms = 0;
-    enum err err = ERR_OK;
-    if (!ch->changed->before.exists && !has_value) return ERR_OK;
+    enum err err = ch->same_key ? hash_delete(ch->same_key) : ERR_OK;
+    const bool has_counter = ch->changed->before.exists && !ch->changed->before.is_hash;
+    if (err != ERR_OK || (!has_counter && !has_value)) return err;
     if (ch->number == 0) err = shard_create_empty(ch->k, ch->s, ch->hash, ch->name, &ch->number, ch->retired);
     return err == ERR_OK ? shard_reset(ch->k, ch->s, ch->number, ch->by, &to) : err;
 }
@@ -195,6 +198,11 @@ static enum err change_do(struct changing *ch)
         return ERR_SKEWED;
     if (change->kind == CHANGE_DELETE || ends_now) return change_reset(ch, false);
     if (change->kind == CHANGE_SET) return change_reset(ch, true);
+    if (ch->same_key && ch->changed->before.is_hash) {
+        REQUIRE(change->kind == CHANGE_LIFE);
+        ch->same_key->is_writing = true;
+        return hash_set_ttl(ch->same_key, ch->at_ms);
+    }
     if (change->kind == CHANGE_ADD && !ch->sets_life) {
         struct seen seen;
         return shard_add_any(ch->k, ch->s, ch->hash, ch->name, ch->amount, ch->by, &seen, ch->retired);
@@ -204,42 +212,54 @@ static enum err change_do(struct changing *ch)
     return err == ERR_OK ? shard_change_own(ch) : err;
 }
 
-static enum err shard_change(struct changing *ch)
+static void change_see(struct changing *ch, struct seen *ret_seen)
+{
+    *ret_seen = (struct seen){ 0 };
+    if (ch->number == 0) ch->number = table_find(ch->s, ch->hash, ch->name);
+    if (ch->number > 0) shard_see(ch->k, ch->s, ch->number, ch->by, ret_seen);
+    if (ch->same_key) hash_see(ch->same_key, ret_seen);
+}
+
+static enum err shard_change(struct changing *ch, struct open_hash *room)
 {
     struct changed *changed = ch->changed;
     ch->by = keyspace_view(ch->k);
     ch->at_ms = change_ends_ms(ch->change, ch->by);
-    ch->number = table_find(ch->s, ch->hash, ch->name);
-    if (ch->number > 0) shard_see(ch->k, ch->s, ch->number, ch->by, &changed->before);
+    *room = (struct open_hash){ .k = ch->k, .s = ch->s, .by = ch->by };
+    if (hash_open_beside(room, ch->hash, ch->name)) ch->same_key = room;
+    change_see(ch, &changed->before);
     changed->after = changed->before;
+    if (changed->before.is_hash && !ch->change->any_type) return ERR_WRONG_TYPE;
+    if (changed->before.exists && !changed->before.is_hash && ch->change->hash_only) return ERR_WRONG_TYPE;
     if (!conditions_hold(ch->change->conditions, &changed->before, ch->at_ms)) return ERR_OK;
     if (ch->change->kind == CHANGE_NOTHING) {
         changed->done = true;
         return ERR_OK;
     }
     enum err err = keyspace_may_write(ch->k);
+    if (err == ERR_OK && !keyspace_allows_scoped(ch->k) && name_is_scoped(ch->name)) err = ERR_OLD_MEMBER;
     if (err == ERR_OK) err = change_decide(ch);
     const bool makes = ch->change->kind == CHANGE_ADD || ch->change->kind == CHANGE_SET;
     if (err == ERR_OK && changed->done && makes && !changed->before.exists && held_is_full(ch->k)) err = ERR_NOMEM;
     if (err == ERR_OK && changed->done) err = change_do(ch);
     if (err != ERR_OK || !changed->done) return err;
-    ch->number = table_find(ch->s, ch->hash, ch->name);
-    if (ch->number > 0) shard_see(ch->k, ch->s, ch->number, ch->by, &changed->after);
+    change_see(ch, &changed->after);
     return ERR_OK;
 }
 
 enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
                          struct changed *ret_changed)
 {
-    if (name.len == 0 || name.len > NAME_BYTES_MAX) return ERR_INVALID;
+    if (!name_is_well_formed(name)) return ERR_INVALID;
     *ret_changed = (struct changed){ 0 };
     struct changing ch = { .k = k, .s = keyspace_shard(k, hash), .hash = hash, .name = name };
     void *retired = NULL;
+    struct open_hash room;
     ch.retired = &retired;
     ch.change = change;
     ch.changed = ret_changed;
     spinlock_take(&ch.s->lock);
-    enum err err = shard_change(&ch);
+    enum err err = shard_change(&ch, &room);
     spinlock_give(&ch.s->lock);
     if (retired) mem_free(retired);
     if (err != ERR_OK) ret_changed->done = false;

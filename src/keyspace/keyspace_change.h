@@ -46,6 +46,8 @@ struct change {
     uint64_t at_ms;           /* of LIFE_ENDS: Unix time; of LIFE_LASTS: how long */
     uint32_t conditions;      /* else nothing changes */
     uint32_t life_conditions; /* else the deadline stays as it is, and the rest happens */
+    bool any_type;            /* SET, DELETE and LIFE also apply to a hash; otherwise that is ERR_WRONG_TYPE */
+    bool hash_only;           /* with any_type: a counter is ERR_WRONG_TYPE */
 };
 
 struct changed {
@@ -75,6 +77,7 @@ MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount
  * stay. Zero-initialised is the beginning; call it until it has ended. What is refused is refused by the first call,
  * and that may be one for no cells. */
 struct flush {
+    uint32_t spared_dbs; /* one bit for each database that is to stay */
     uint32_t shard, cell, end;
     bool is_under_way, has_ended;
     uint64_t commit; /* what the reply waits for */

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
+#include "keyspace/hash/hash.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
 
@@ -45,6 +46,15 @@ static enum err shard_explain(const struct keyspace *k, struct shard *s, uint32_
     return cell_read_current(k, s, c, explain_shares, &(struct explaining){ k, s, c, e });
 }
 
+/* A hash has a size, but no parts. */
+static void explain_hash(struct open_hash *o, struct explanation *e)
+{
+    hash_see(o, &e->seen);
+    e->bytes = sizeof *o->hash + (o->hash->ttl_cell > 0 ? shard_counter_bytes(o->s, o->hash->ttl_cell) : 0);
+    for (uint32_t number = 0; (number = cell_set_next(&o->hash->fields, number)) > 0;)
+        e->bytes += sizeof number + shard_counter_bytes(o->s, number);
+}
+
 enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name, struct explanation *ret_explanation)
 {
     struct explanation e = { 0 };
@@ -52,6 +62,8 @@ enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name, 
     spinlock_take(&s->lock);
     const uint32_t number = table_find(s, hash, name);
     enum err err = number > 0 ? shard_explain(k, s, number, &e) : ERR_OK;
+    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k) };
+    if (!e.seen.exists && hash_open_beside(&o, hash, name)) explain_hash(&o, &e);
     spinlock_give(&s->lock);
     if (err == ERR_OK) *ret_explanation = e;
     return err;

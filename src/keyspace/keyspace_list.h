@@ -1,23 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* list: a copy of one counter, for scans and notifications that use it after the shard's lock is released. */
+/* list: a copy of one key, for scans and notifications that use it after the shard's lock is released. */
 #ifndef QUIPU_COUNT_KEYSPACE_LIST_H
 #define QUIPU_COUNT_KEYSPACE_LIST_H
 
 #include "keyspace/keyspace.h"
 
-/* A counter on a list. */
+/* A counter or a hash. */
 struct listed {
     struct walk at; /* a list that goes on from here begins with this one */
     struct seen seen;
+    bool is_hash; /* also if it has ceased to exist */
+    uint32_t db;
     size_t name_len;
     uint8_t name[NAME_BYTES_MAX];
 };
 
-/* The position from which keyspace_walk visits this cell first. */
-static inline struct walk walk_at(cell_ref cell)
-{
-    return (struct walk){ .shard = (uint32_t)(cell >> 32), .cell = (uint32_t)cell - 1 };
-}
+#define LIST_KEYS_MAX 16u
+
+struct key_list {
+    uint32_t db;
+    struct bytes prefix;
+    uint32_t count;
+    struct listed keys[LIST_KEYS_MAX]; /* including deleted ones */
+};
+
+/* Replaces the list's keys with those among the next cells_max positions, at most LIST_KEYS_MAX, that match its
+ * database and prefix. Counters come first, then hashes. Otherwise as keyspace_walk. */
+MUST_USE bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cells_max, struct key_list *list);
 
 /* The counter that a record of the feed is about; it may not exist any more. False: it was dropped since (tidy.h), and
  * its place may be another's. */

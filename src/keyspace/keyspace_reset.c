@@ -1,16 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Observed resets in the keyspace: of one counter, of several at once (MSET, MSETNX), of all (FLUSHALL). */
 #include "keyspace/keyspace_reset.h"
-#include "base/alloc.h"
-#include "crdt/replicas.h"
+
 #include "crdt/reset.h"
 #include "crdt/window.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_table.h"
-
-#include <stdlib.h>
 
 /* Later than all that is known of the counter. So a peer whose clock is years ahead spoils the order for those counters
  * that it touched, and for no others. */
@@ -24,9 +16,8 @@ struct stamp shard_stamp(const struct keyspace *k, const struct own_change *chan
     return stamp;
 }
 
-/* The own entry, or a copy of it, becomes what the reset makes of it. ERR_NOMEM changes nothing. */
-static enum err own_reset(const struct keyspace *k, const struct own_change *change, struct entry *own,
-                          const struct reset_to *to)
+enum err own_reset(const struct keyspace *k, const struct own_change *change, struct entry *own,
+                   const struct reset_to *to)
 {
     const struct deadline known =
         window_judge(change->by.replicas, change->shares, change->count, view_ms(change->by)).known;
@@ -48,209 +39,5 @@ enum err shard_reset(struct keyspace *k, struct shard *s, uint32_t number, struc
     err = own_reset(k, &own, own.entry, to);
     own.has_changed = err == ERR_OK;
     shard_end_own(k, s, number, &own);
-    return err;
-}
-
-/* Where a deadline still runs with nothing to end, it goes as by a DEL: else the counter would take memory until then.
- * For a cell that was just seen not to exist (shard_see). ERR_NOMEM: nothing has changed. */
-static enum err shard_end_life(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
-{
-    static const struct reset_to nothing = { 0 };
-    const struct counter_view view = shard_view(s, number);
-    const struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
-    return w.runs && w.last.at_ms < DEADLINE_NEVER ? shard_reset(k, s, number, by, &nothing) : ERR_OK;
-}
-
-/* FLUSHALL */
-
-static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *flush, uint32_t cells_max)
-{
-    static const struct reset_to nothing = { 0 };
-    const struct reader_view by = keyspace_view(k);
-    enum err err = ERR_OK;
-    if (flush->cell == 0) flush->end = s->cells.used;
-    if (flush->end > s->cells.used) flush->end = s->cells.used; /* the shard may have been emptied */
-    for (; err == ERR_OK && flush->cell < flush->end && cells_max > 0; cells_max--) {
-        const uint32_t number = flush->cell + 1;
-        struct seen seen;
-        shard_see(k, s, number, by, &seen);
-        err = seen.exists ? shard_reset(k, s, number, by, &nothing) : shard_end_life(k, s, number, by);
-        if (err != ERR_OK) break;
-        shard_see(k, s, number, by, &seen);
-        if (seen.commit > flush->commit) flush->commit = seen.commit;
-        flush->cell++;
-    }
-    return err;
-}
-
-void keyspace_flush_end(struct keyspace *k, struct flush *flush)
-{
-    if (flush->is_under_way) keyspace_end_work(k);
-    flush->is_under_way = false;
-}
-
-static enum err flush_begin(struct keyspace *k, struct flush *flush)
-{
-    keyspace_begin_work(k);
-    flush->is_under_way = true;
-    return keyspace_may_write(k);
-}
-
-static enum err flush_on(struct keyspace *k, struct flush *flush, uint32_t cells_max)
-{
-    while (cells_max > 0 && flush->shard < k->count) {
-        struct shard *s = &k->shards[flush->shard];
-        const uint32_t slice = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
-        spinlock_take(&s->lock);
-        enum err err = shard_flush(k, s, flush, slice);
-        spinlock_give(&s->lock);
-        if (err != ERR_OK) return err;
-        cells_max -= slice; /* also for a shard with fewer: many may be empty, and a call is to be short */
-        if (flush->cell < flush->end) continue;
-        flush->shard++;
-        flush->cell = 0;
-    }
-    flush->has_ended = flush->shard == k->count;
-    return ERR_OK;
-}
-
-enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max)
-{
-    enum err err = flush->is_under_way ? ERR_OK : flush_begin(k, flush);
-    if (err == ERR_OK) err = flush_on(k, flush, cells_max);
-    if (err != ERR_OK || flush->has_ended) keyspace_flush_end(k, flush);
-    return err;
-}
-
-/* MSET, MSETNX */
-
-/* One of several counters that are set together, while their shards are locked. */
-struct setting {
-    const struct named_amount *item;
-    struct shard *shard;
-    uint64_t hash;
-    uint32_t number;
-    void *retired;         /* to be freed without the lock */
-    struct own_change own; /* entry is NULL: not begun */
-    struct entry entry;    /* as the own one is to be */
-};
-
-/* By shard, and then by name: all take the locks in this order, and a name that is there twice stands together. */
-static int setting_compare(const void *a, const void *b)
-{
-    const struct setting *x = a, *y = b;
-    const struct bytes p = x->item->name, q = y->item->name;
-    if (x->shard != y->shard) return x->shard > y->shard ? 1 : -1;
-    if (p.len != q.len) return p.len > q.len ? 1 : -1;
-    const int order = memcmp(p.ptr, q.ptr, p.len);
-    return order != 0 ? order : (x->item > y->item) - (x->item < y->item);
-}
-
-/* Of two for one name the later stays. Returns how many do. */
-static uint32_t settings_sort(struct setting *settings, uint32_t count)
-{
-    uint32_t kept = 0;
-    qsort(settings, count, sizeof *settings, setting_compare);
-    for (uint32_t i = 0; i < count; i++) {
-        const bool is_same = kept > 0 && bytes_equal(settings[kept - 1].item->name, settings[i].item->name);
-        settings[is_same ? kept - 1 : kept++] = settings[i];
-    }
-    return kept;
-}
-
-/* What a read of it has to wait for is added to *commit. */
-static bool setting_exists(const struct keyspace *k, struct setting *one, struct reader_view by, uint64_t *commit)
-{
-    struct seen seen = { 0 };
-    one->number = table_find(one->shard, one->hash, one->item->name);
-    if (one->number > 0) shard_see(k, one->shard, one->number, by, &seen);
-    if (seen.commit > *commit) *commit = seen.commit;
-    return seen.exists;
-}
-
-/* Everything that can fail. */
-static enum err setting_begin(struct keyspace *k, struct setting *one, struct reader_view by)
-{
-    struct shard *s = one->shard;
-    enum err err = ERR_OK;
-    if (one->number == 0) err = shard_create_empty(k, s, one->hash, one->item->name, &one->number, &one->retired);
-    if (err == ERR_OK) err = shard_begin_own(k, s, one->number, by, &one->own);
-    if (err != ERR_OK) return err;
-    const struct entry *own = one->own.entry;
-    one->entry = (struct entry){ .seq = own->seq, .net = own->net };
-    err = extras_copy(own->extras, &one->entry.extras);
-    const struct reset_to to = { .has_value = true, .value = one->item->amount };
-    return err == ERR_OK ? own_reset(k, &one->own, &one->entry, &to) : err;
-}
-
-static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
-{
-    if (one->own.entry && is_set) {
-        struct entry *own = one->own.entry;
-        const struct entry before = *own;
-        *own = one->entry;
-        one->entry = before;
-        one->own.has_changed = true;
-    }
-    extras_free(one->entry.extras);
-    if (one->own.entry) shard_end_own(k, one->shard, one->number, &one->own);
-}
-
-/* What the missing ones take at least: with half of them made there would be room for nobody's, and nothing set. */
-static uint64_t settings_bytes(const struct setting *settings, uint32_t count)
-{
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        if (settings[i].number == 0) bytes += assigned_counter_bytes(settings[i].item->name.len);
-    }
-    return bytes;
-}
-
-static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t count, bool if_absent, bool *ret_done,
-                        uint64_t *ret_commit)
-{
-    const struct reader_view by = keyspace_view(k);
-    uint32_t existing = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        existing += setting_exists(k, &settings[i], by, ret_commit);
-        if (existing > 0 && if_absent) return ERR_OK;
-    }
-    enum err err = keyspace_may_write(k);
-    if (err == ERR_OK && existing < count && !held_has_room(k, settings_bytes(settings, count))) err = ERR_NOMEM;
-    for (uint32_t i = 0; i < count && err == ERR_OK; i++) err = setting_begin(k, &settings[i], by);
-    *ret_done = err == ERR_OK;
-    for (uint32_t i = 0; i < count; i++) {
-        setting_end(k, &settings[i], *ret_done);
-        if (*ret_done && settings[i].shard->number > *ret_commit) *ret_commit = settings[i].shard->number;
-    }
-    return err;
-}
-
-enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
-                          bool *ret_done, uint64_t *ret_commit)
-{
-    struct setting *settings = mem_alloc_zero(count, sizeof *settings);
-    if (!settings) return ERR_NOMEM;
-    for (uint32_t i = 0; i < count; i++) {
-        const uint64_t hash = keyspace_hash(k, items[i].name);
-        settings[i] = (struct setting){ .item = &items[i], .shard = keyspace_shard(k, hash), .hash = hash };
-        if (items[i].name.len > 0 && items[i].name.len <= NAME_BYTES_MAX) continue;
-        mem_free(settings);
-        return ERR_INVALID;
-    }
-    count = settings_sort(settings, count);
-    uint64_t commit = 0;
-    bool done = false;
-    for (uint32_t i = 0; i < count; i++) {
-        if (i == 0 || settings[i].shard != settings[i - 1].shard) spinlock_take(&settings[i].shard->lock);
-    }
-    enum err err = set_all(k, settings, count, if_absent, &done, &commit);
-    for (uint32_t i = 0; i < count; i++) {
-        if (i + 1 == count || settings[i].shard != settings[i + 1].shard) spinlock_give(&settings[i].shard->lock);
-    }
-    for (uint32_t i = 0; i < count; i++) mem_free(settings[i].retired);
-    mem_free(settings);
-    *ret_done = done;
-    *ret_commit = commit;
     return err;
 }

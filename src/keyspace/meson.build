@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources = files(
+  'bulk_reset.c',
   'collector.c',
   'feed.c',
   'keyspace.c',
@@ -9,5 +10,6 @@ keyspace_sources = files(
   'keyspace_prefetch.c',
   'keyspace_reset.c',
 )
+subdir('hash')
 subdir('merge')
 subdir('store')

@@ -251,6 +251,7 @@ void commit_begin(struct node *n)
     c->count++;
     n->incoming = (struct incoming_list){ 0 };
     node_fail(n, commit_take(n, next));
+    if (keyspace_has_scoped(n->keyspace)) format_upgrade(n);
     if (!n->failed) tidy_commit_taken(n, next);
     if (!n->failed) commit_emit(n, next);
 }

@@ -6,6 +6,7 @@
 
 #include "crdt/block.h" /* NAME_BYTES_MAX */
 #include "keyspace/feed.h"
+#include "keyspace/hash/fields.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/keyspace_change.h"
 #include "keyspace/keyspace_explain.h"

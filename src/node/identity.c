@@ -9,6 +9,7 @@
 #include "node/replication/gossip.h"
 #include "node/rotation.h"
 
+#define IDENTITY_VERSION_SCOPED 2u
 #define IDENTITY_VERSION 1u
 
 void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record)
@@ -21,7 +22,7 @@ void record_from(struct node *n, uint8_t kind, struct buffer *body, struct recor
 
 static void write_identity(const struct node *n, struct buffer *out)
 {
-    buffer_u8(out, IDENTITY_VERSION);
+    buffer_u8(out, n->has_scoped_names ? IDENTITY_VERSION_SCOPED : IDENTITY_VERSION);
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_string(out, bytes_of_text(n->cluster));
 }
@@ -138,10 +139,10 @@ static enum err recover_identity(struct node *n, struct bytes record)
     struct reader r;
     reader_init(&r, record);
     uint8_t version = reader_u8(&r);
-    if (!r.failed && version > IDENTITY_VERSION) return ERR_NEWER;
+    if (!r.failed && version > IDENTITY_VERSION_SCOPED) return ERR_NEWER;
     struct id128 id = reader_id(&r);
     struct bytes cluster = reader_string(&r, CLUSTER_BYTES_MAX);
-    if (reader_end(&r) != ERR_OK || version != IDENTITY_VERSION || id128_is_zero(&id)) return ERR_CORRUPT;
+    if (reader_end(&r) != ERR_OK || version < IDENTITY_VERSION || id128_is_zero(&id)) return ERR_CORRUPT;
     if (!bytes_equal(cluster, bytes_of_text(n->cluster))) return ERR_INVALID;
     /* Each boot says it again. Another identity is a new one: nothing was ever written or heard of it. */
     uint32_t met = replicas_find(n->replicas, &id);
@@ -152,6 +153,7 @@ static enum err recover_identity(struct node *n, struct bytes record)
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     keyspace_set_own(n->keyspace, n->own);
     n->identity_recovered = true;
+    n->has_scoped_names |= version == IDENTITY_VERSION_SCOPED;
     return salvage_note_own(n, n->own);
 }
 
@@ -434,6 +436,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->commits.gate = 1;
     commit_begin(n);
     initial_sync_start(n);
+    format_update_gate(n);
     roster_tick(n);
     skew_judge(n);
     n->actions = NULL;

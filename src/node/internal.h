@@ -26,6 +26,7 @@
 #include "node/commit.h"
 #include "node/deadlines.h"
 #include "node/node.h"
+#include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/initial_sync.h"
 #include "node/peers/merge_guard.h"
@@ -71,6 +72,7 @@ struct node {
     bool trails_changed;                    /* a boot began or is firm: what resets saw may read otherwise, */
     uint64_t steps_at_ms;                   /* ... which is looked at from then on */
     bool identity_changed, members_changed; /* to be written to the journal */
+    bool has_scoped_names;                  /* format version 2: see format.h */
     struct orders orders;
     struct acks acks;
     struct skew skew;

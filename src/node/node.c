@@ -63,6 +63,7 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
                                          .hash_seed = options->hash_seed,
                                          .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keyspace, &n->keyspace);
+    if (err == ERR_OK) keyspace_allow_scoped(n->keyspace, false);
     for (uint32_t i = 0; err == ERR_OK && i < options->seeds_count; i++) {
         struct bytes seed = bytes_of_text(options->seeds[i]);
         if (!bytes_equal(seed, bytes_of_text(n->name))) err = membership_contact(&n->members, seed, CONTACT_SEED, 0);
@@ -222,6 +223,7 @@ static void judge_readiness(struct node *n)
     bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS;
     if (n->ready || n->commits.synced < 1 || !(alone || n->caught_up || waited)) return;
     n->ready = true;
+    format_update_gate(n);
     n->view_version++;
 }
 
@@ -328,6 +330,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     judge_stop(n);
     if (timed || n->members.version != n->member_wake_version) {
         n->member_wake_version = n->members.version;
+        format_update_gate(n);
         n->member_wake_ms = membership_wake_at_ms(&n->members, n->now_ms);
     }
 }

@@ -33,6 +33,7 @@
     X(DAMAGED, ERROR)     /* the journal had holes; number: how many; detail: the first, and what the replica is */    \
     X(GUESSED, ERROR)     /* ... and of so many replicas nothing says any more which boots wrote what is kept */       \
     X(HELD_BACK, WARN)    /* a replica is not taken in while a member is away (behind.c); detail: its id */            \
+    X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
     X(CLOCK_OFF, ERROR)     /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */   \
     X(CLOCK_RIGHT, INFO)    /* ... and taken again */                                                                  \

@@ -14,6 +14,7 @@ struct kept {
 struct watched {
     struct span name; /* in names */
     uint64_t hash;
+    uint32_t db;
     struct seen seen;
 };
 
@@ -161,11 +162,11 @@ static struct bytes watched_name(const struct transaction *t, const struct watch
 }
 
 /* Another WATCH of the same counter changes nothing: what was seen first has to last. */
-static bool is_watched(const struct transaction *t, uint64_t hash, struct bytes name)
+static bool is_watched(const struct transaction *t, uint32_t db, uint64_t hash, struct bytes name)
 {
     for (uint32_t i = 0; i < t->watched_count; i++) {
         const struct watched *w = &t->watched[i];
-        if (w->hash == hash && bytes_equal(watched_name(t, w), name)) return true;
+        if (w->hash == hash && w->db == db && bytes_equal(watched_name(t, w), name)) return true;
     }
     return false;
 }
@@ -174,9 +175,10 @@ static bool is_watched(const struct transaction *t, uint64_t hash, struct bytes 
 static bool watch(struct resp_session *s, struct bytes name)
 {
     struct transaction *t = s->transaction;
-    struct watched w = { .hash = command_hash(&s->context, name),
+    struct watched w = { .db = s->context.db,
+                         .hash = command_hash(&s->context, name),
                          .name = { (uint32_t)t->names.len, (uint32_t)name.len } };
-    if (is_watched(t, w.hash, name)) return true;
+    if (is_watched(t, w.db, w.hash, name)) return true;
     if (t->watched_count == WATCHED_MAX) {
         reply_errorf(&s->reply, "ERR a connection watches at most %u counters", WATCHED_MAX);
         return false;
@@ -221,7 +223,8 @@ static bool watched_has_changed(struct resp_session *s)
     const struct transaction *t = s->transaction;
     for (uint32_t i = 0; i < t->watched_count; i++) {
         const struct watched *w = &t->watched[i];
-        if (command_key_has_changed(&s->context, (struct key){ watched_name(t, w), w->hash }, &w->seen)) return true;
+        if (command_key_has_changed(&s->context, (struct key){ watched_name(t, w), w->hash }, w->db, &w->seen))
+            return true;
     }
     return false;
 }

@@ -35,6 +35,8 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_HELD_BACK] =
         ("counts of replica %d may differ from other nodes' until member %n returns or is forgotten: no "
          "peer can tell which of them were deleted"),
+    [NOTICE_FORMAT_UPGRADED] =
+        "first hash or key in a database above 0: 0.2.0 and older can no longer read this data or join this cluster",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] =
         "this node's clock is %u s %d those of its peers: no counter gets a time to live until it is right",

@@ -2,6 +2,7 @@
 /* Deadlines, the replica thread's side: counters that end by the clock alone, and own shares that go under what others
  * have set. */
 #include "crdt/window.h"
+#include "keyspace/hash/hash.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
@@ -14,6 +15,7 @@ bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
         do {
             spinlock_take(&s->lock);
             ended = shard_end_due(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
+            cells_max -= hash_maintain_due(k, s, cells_max - ended);
             held_weigh(k, s);
             spinlock_give(&s->lock);
             cells_max -= ended;
@@ -27,6 +29,7 @@ static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t numbe
     const uint32_t replica = atomic_load_explicit(&k->own, memory_order_relaxed);
     const struct reader_view by = keyspace_view(k);
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK; /* a split may be near; keyspace_follow_all comes later */
+    if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
     if (!view_find(shard_view(s, number), replica)) return ERR_OK;
     struct seen seen;
     shard_see(k, s, number, by, &seen); /* should a deadline have passed: whoever listens is told */

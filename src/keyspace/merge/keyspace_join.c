@@ -113,7 +113,7 @@ static enum err shard_join_versions(struct keyspace *k, struct shard *s, uint32_
 enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                              struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell)
 {
-    REQUIRE(name.len > 0 && name.len <= NAME_BYTES_MAX);
+    REQUIRE(name.len > 0 && name.len <= STORED_NAME_BYTES_MAX);
     REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
     REQUIRE(entry->seq > 0 && older_count <= BLOCK_OLDER_MAX);
     struct shard *s = keyspace_shard(k, hash);

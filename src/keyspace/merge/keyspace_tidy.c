@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
+#include "keyspace/hash/hash.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/store/counter.h"
@@ -126,7 +127,8 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     const struct reader_view by = keyspace_view(k);
     struct seen seen;
     *ret_outcome = OUTCOME_WAITS;
-    if (c->open) return ERR_OK;
+    const enum err unrenewed = hash_maintain(k, s, number, by);
+    if (unrenewed != ERR_OK || c->open) return unrenewed == ERR_NOMEM ? ERR_NOMEM : ERR_OK;
     shard_see(k, s, number, by, &seen); /* as it is now, should a deadline have passed */
     struct counter_view view = shard_view(s, number);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/replicas.h"
+#include "keyspace/hash/key_index.h"
 #include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_table.h"
 
@@ -145,7 +146,7 @@ enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t ha
     if (err != ERR_OK) return err;
     if (!is_compact) return shard_join_full(k, s, *ret_number, replica, by, entry); /* for which there is room */
     cell_set_compact(shard_cell(s, *ret_number), replica, entry);
-    s->existing++;
+    index_counter_changed(k, s, *ret_number, (struct counter_transition){ .exists = true });
     return ERR_OK;
 }
 
@@ -224,6 +225,7 @@ void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t numb
 {
     struct cell *c = shard_cell(s, number);
     REQUIRE(!c->open && !c->full->exists && c->full->end == 0);
+    index_remove_cell(k, s, number);
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };
     s->cells_free = number;
@@ -241,6 +243,7 @@ void shard_release_empty(const struct keyspace *k, struct shard *s)
     slab_release(&s->cells);
     pool_release(&s->opens, &s->opens_free);
     table_release(s);
+    index_release(shard_index(k, s));
     ends_release(keyspace_ends(k, s));
     older_release(keyspace_older(k, s));
     s->cells_free = shard_untidy(k, s)->free_count = 0;

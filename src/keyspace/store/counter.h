@@ -43,6 +43,11 @@ int128 cell_exact_value(const struct cell *c);
 /* keyspace_add under the lock, see there; *ret_retired as in shard_create. */
 MUST_USE enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
                                 struct reader_view by, struct seen *ret_seen, void **ret_retired);
+/* The same with the result of table_find. ret_retired is used only if that is 0. */
+MUST_USE enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                               int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired);
+/* Fast path for a counter that exists. False if it does not apply; then nothing was done. */
+bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen);
 
 /* Any other write goes between shard_begin_own and shard_end_own, and uses crdt/reset.h and crdt/window.h. */
 struct own_change {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* increment: keyspace_add, with a fast path for each encoding. Whatever can fail comes before the first change. */
+/* increment: adding to a counter, with a fast path for each encoding. Whatever can fail comes before the first change.
+ */
 #include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/replicas.h"
+#include "keyspace/hash/key_index.h"
 #include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
@@ -25,7 +27,7 @@ static enum err shard_add_first(struct keyspace *k, struct shard *s, uint64_t ha
     if (packed) slab_adopt(&s->cells, number, packed);
     shard_open(s, number, c);
     c->net = delta;
-    s->existing++;
+    index_counter_changed(k, s, number, (struct counter_transition){ .exists = true });
     shard_mark_dirty(k, s, c);
     shard_see(k, s, number, by, ret_seen);
     return ERR_OK;
@@ -60,7 +62,8 @@ static enum err shard_add_plainly(struct keyspace *k, struct shard *s, uint32_t 
     const bool existed = f->exists;
     f->is_quiet = false;
     err = full_add(f, shard_seq_open(k, c, &f->shares[f->own].entry), delta);
-    s->existing += (uint64_t)f->exists - existed;
+    if (f->exists && !existed)
+        index_counter_changed(k, s, number, (struct counter_transition){ .exists = true, .expires_ms = f->expires_ms });
     if (err == ERR_OK)
         shard_mark_dirty(k, s, c);
     else
@@ -102,8 +105,8 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
 
 /* Whether writes are refused, and whose they are, is read under the lock: once every shard's list was drained after a
  * refusal, nothing is pending any more. */
-static enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
-                             int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
+enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                      int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
 {
     enum err err = keyspace_may_write(k);
     if (err != ERR_OK) return err;
@@ -119,9 +122,7 @@ enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struc
     return shard_add_at(k, s, table_find(s, hash, name), hash, name, delta, by, ret_seen, ret_retired);
 }
 
-/* As shard_add, without all that it may have to make or ask first. False: there is some, and nothing was done. */
-static inline bool cell_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
-                                  struct seen *ret_seen)
+bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen)
 {
     struct cell *c = shard_cell(s, number);
     int64_t net;
@@ -133,19 +134,4 @@ static inline bool cell_add_plain(struct keyspace *k, struct shard *s, uint32_t 
     if (s->dirty == 0 || !(c->kind & dirty_bit(s->number))) shard_mark_dirty(k, s, c);
     *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
     return true;
-}
-
-enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)
-{
-    if (name.len == 0 || name.len > NAME_BYTES_MAX) return ERR_INVALID;
-    struct shard *s = keyspace_shard(k, hash);
-    void *retired = NULL;
-    spinlock_take(&s->lock);
-    const uint32_t number = table_find(s, hash, name);
-    enum err err = ERR_OK;
-    if (number == 0 || !cell_add_plain(k, s, number, delta, ret_seen))
-        err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k), ret_seen, &retired);
-    spinlock_give(&s->lock);
-    if (retired) mem_free(retired);
-    return err;
 }

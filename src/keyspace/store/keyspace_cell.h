@@ -95,6 +95,12 @@ static inline bool cell_is_free(const struct cell *c)
     return c->name_len == 0;
 }
 
+/* As of its last evaluation. */
+static inline bool cell_exists(const struct cell *c)
+{
+    return cell_is_full(c) ? c->full->exists : !cell_is_free(c);
+}
+
 static inline bool cell_is_compact(const struct cell *c)
 {
     return !(c->kind & (CELL_FULL | CELL_PACKED)) && !cell_is_free(c);

@@ -2,6 +2,7 @@
 #include "keyspace/store/keyspace_held.h"
 
 #include "base/alloc.h"
+#include "keyspace/hash/key_index.h"
 #include "keyspace/store/keyspace_table.h"
 
 struct held *held_new(const struct keyspace_options *options)
@@ -21,7 +22,8 @@ void held_weigh(const struct keyspace *k, const struct shard *s)
     const uint64_t vacant = k->untidy[s - k->shards].free_count;
     const uint64_t spare = vacant > 0 ? vacant * (slab_cells_bytes(&s->cells) / s->cells.used + sizeof(uint32_t)) : 0;
     const uint64_t bytes = slab_bytes(&s->cells) + pool_bytes(&s->opens) + table_bytes(s) + s->heap_bytes +
-                           older_bytes(keyspace_older(k, s)) + ends_bytes(keyspace_ends(k, s)) - spare;
+                           older_bytes(keyspace_older(k, s)) + ends_bytes(keyspace_ends(k, s)) +
+                           index_bytes(shard_index(k, s)) - spare;
     if (bytes == *weighed) return;
     atomic_fetch_add_explicit(&k->held->bytes, bytes - *weighed, memory_order_relaxed);
     *weighed = bytes;

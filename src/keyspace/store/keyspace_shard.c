@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/short.h"
 #include "crdt/block.h"
+#include "keyspace/hash/key_index.h"
 #include "keyspace/keyspace_change.h"
 #include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_held.h"
@@ -45,13 +46,7 @@ uint32_t entry_events(const struct entry *before, const struct entry *after, uin
 
 static void shard_note(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t events)
 {
-    if (!feed_is_on(k->feed)) return;
-    const struct feed_record record = {
-        .cell = cell_ref_of(k, s, number),
-        .hash = (uint32_t)keyspace_hash(k, cell_name(shard_cell(s, number))),
-        .events = events,
-    };
-    feed_note(k->feed, &record);
+    if (feed_is_on(k->feed)) index_notify(k, s, number, events);
 }
 
 void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry)
@@ -128,7 +123,9 @@ static void shard_pass(const struct keyspace *k, struct shard *s, uint32_t numbe
         return;
     }
     shard_changed(k, s, number, by, before);
-    if (before.exists && !shard_cell(s, number)->full->exists) keyspace_ends(k, s)->passed++;
+    const struct cell *c = shard_cell(s, number);
+    if (before.exists && !c->full->exists && name_decode(cell_name(c)).kind != NAME_FIELD)
+        keyspace_ends(k, s)->passed++;
     shard_tell_passed(k, s, number, before.exists);
 }
 
@@ -188,6 +185,11 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
     if (err == ERR_OK && s->cells_free == 0) err = slab_reserve(&s->cells);
     struct cell cell = { 0 };
     if (err == ERR_OK) err = cell_set_name(&cell, hash, name);
+    if (err == ERR_OK && name_is_scoped(name)) {
+        if (!atomic_load(&k->has_scoped)) atomic_store((atomic_bool *)&k->has_scoped, true);
+        err = index_add_cell(k, s, shard_next_cell(s), name);
+        if (err != ERR_OK && cell_has_long_name(&cell)) mem_free(cell.name_long.bytes);
+    }
     if (err != ERR_OK) return err;
     if (cell_has_long_name(&cell)) s->heap_bytes += name.len;
     *ret_number = shard_take_cell(k, s);
@@ -208,8 +210,10 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
     struct full *f = shard_cell(s, number)->full;
     full_refresh(f, by);
     shard_resized(s, f, before);
-    s->existing += (uint64_t)f->exists - before.exists;
+    const bool was_volatile = f->end > 0;
     ends_update(keyspace_ends(k, s), s, number);
+    index_counter_changed(
+        k, s, number, (struct counter_transition){ before.exists, f->exists, was_volatile, f->end > 0, f->expires_ms });
     shard_list_untidy(k, s, number);
 }
 

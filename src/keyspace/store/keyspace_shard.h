@@ -79,6 +79,7 @@ struct keyspace {
     void *memory;                /* shards before alignment */
     struct older *olders;        /* by shard */
     struct ends *ends;           /* by shard */
+    struct key_index *indexes;   /* by shard */
     struct untidy_cells *untidy; /* by shard */
     uint32_t untidy_shard;       /* where keyspace_tidy goes on */
     atomic_bool has_untidy;      /* some list may not be empty */
@@ -96,6 +97,7 @@ struct keyspace {
     _Atomic(int64_t) clock_offset_us;
     _Atomic(uint64_t) clock_later_ms, clock_told_us;
     atomic_bool deadlines_refused;
+    atomic_bool refuses_scoped, has_scoped;
     uint8_t apart[LINE_BYTES];
     /* These change with every commit, unlike what is above. */
     atomic_bool dirty;        /* some dirty list may not be empty */

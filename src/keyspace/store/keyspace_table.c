@@ -236,7 +236,20 @@ bool table_erase(const struct keyspace *k, struct shard *s, uint64_t hash, uint3
     return true;
 }
 
+uint64_t keyspace_hash_key(const struct keyspace *k, struct bytes key)
+{
+    return XXH3_64bits_withSeed(key.ptr, key.len, k->hash_seed);
+}
+
+uint64_t keyspace_hash_member(uint64_t key_hash, enum name_kind kind, struct bytes field)
+{
+    return key_hash ^ (XXH3_64bits_withSeed(field.ptr, field.len, key_hash + kind) & HASH_BITS_IN_SHARD);
+}
+
 uint64_t keyspace_hash(const struct keyspace *k, struct bytes name)
 {
-    return XXH3_64bits_withSeed(name.ptr, name.len, k->hash_seed);
+    struct name_parts parts;
+    if (!name_is_encoded(name) || !name_parse(name, &parts)) return keyspace_hash_key(k, name);
+    const uint64_t hash = key_hash_in_db(keyspace_hash_key(k, parts.key), parts.db);
+    return parts.kind == NAME_COUNTER ? hash : keyspace_hash_member(hash, parts.kind, parts.field);
 }

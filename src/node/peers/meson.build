@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources += files(
+  'format.c',
   'heartbeat.c',
   'initial_sync.c',
   'merge_guard.c',

@@ -112,6 +112,8 @@ static void send_hello(struct node *n, struct peer_link *l)
     if (contact) merge_guard_sample(n, contact, &sample);
     body.failed = sample.failed;
     struct hello hello = { .version = PROTOCOL_VERSION,
+                           .features = n->has_scoped_names ? FEATURE_SCOPED_NAMES : 0,
+                           .reads_scoped = true,
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
                            .replica = *replicas_id(n->replicas, n->own),
@@ -166,6 +168,7 @@ static void refuse(struct node *n, struct peer_link *l, const struct hello *hell
     X(CLUSTER, "it belongs to another cluster")                                                                        \
     X(VERSION, "it speaks another version of the protocol")                                                            \
     X(FEATURES, "it needs features that this version does not have")                                                   \
+    X(FORMAT, FORMAT_REFUSAL)                                                                                          \
     X(NAME, "another process runs under the same node id")                                                             \
     X(COPY, "another process runs on a copy of the same data directory")
 
@@ -186,7 +189,8 @@ static enum objection hello_objection(const struct node *n, const struct hello *
     bool same_name = bytes_equal(hello->node, bytes_of_text(n->name));
     if (!bytes_equal(hello->cluster, bytes_of_text(n->cluster))) return OBJECTION_CLUSTER;
     if (hello->version != PROTOCOL_VERSION) return OBJECTION_VERSION;
-    if (hello->features != 0) return OBJECTION_FEATURES;
+    if (hello->features & ~(uint64_t)FEATURE_SCOPED_NAMES) return OBJECTION_FEATURES;
+    if (n->has_scoped_names && !hello->reads_scoped) return OBJECTION_FORMAT;
     if (hello->nonce == n->nonce && same_name) return OBJECTION_SELF;
     if (same_name) return OBJECTION_NAME;
     if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return OBJECTION_COPY;
@@ -268,6 +272,8 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     if (contact) contact->member = member;
     l->member = member;
     l->nonce = hello->nonce;
+    n->members.members[member].reads_scoped = hello->reads_scoped;
+    format_update_gate(n);
     if (!l->dialled) send_hello(n, l);
     struct peer_link *old = link_find(n, n->members.members[member].link);
     if (old && old != l) {

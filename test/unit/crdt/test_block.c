@@ -87,9 +87,22 @@ static struct extras *random_extras(struct sample *s, uint64_t seq, uint32_t own
 
 static struct bytes random_name(struct sample *s, uint8_t *room)
 {
+    uint8_t text[NAME_BYTES_MAX];
     size_t len = 1 + (size_t)number_up_to(s, NAME_BYTES_MAX - 1);
-    for (size_t i = 0; i < len; i++) room[i] = (uint8_t)random_u64(&s->random);
-    return bytes_of(room, len);
+    for (size_t i = 0; i < len; i++) text[i] = (uint8_t)random_u64(&s->random);
+    if (random_below(&s->random, 4) == 0) text[len - 1] = NAME_SUFFIX;
+    struct name_parts parts = { .key = bytes_of(text, len) };
+    if (random_below(&s->random, 2) == 0) {
+        parts.kind = (enum name_kind)random_below(&s->random, NAME_HASH_TTL + 1);
+        parts.db = (uint32_t)random_below(&s->random, DATABASES);
+    }
+    if (parts.kind == NAME_FIELD) parts.field = bytes_of(text, (size_t)number_up_to(s, len));
+    const struct bytes name = name_encode(&parts, room);
+    const struct name_parts back = name_decode(name);
+    assert_true(back.kind == parts.kind && back.db == parts.db);
+    assert_true(bytes_equal(back.key, parts.key) && bytes_equal(back.field, parts.field));
+    memmove(room, name.ptr, name.len);
+    return bytes_of(room, name.len);
 }
 
 static struct entry random_entry(struct sample *s, uint64_t seq, uint32_t own)
@@ -126,7 +139,7 @@ struct block_made {
     struct block_head head;
     struct entry entries[ENTRIES_MAX];
     struct versions versions[ENTRIES_MAX];
-    uint8_t names[ENTRIES_MAX][NAME_BYTES_MAX];
+    uint8_t names[ENTRIES_MAX][STORED_NAME_BYTES_MAX];
     size_t name_bytes[ENTRIES_MAX];
 };
 
@@ -374,7 +387,7 @@ static void test_room_reserved_is_room_enough(void **state)
     sample_init(&s, 11);
     struct block_head head = head_of(BLOCK_SNAPSHOT, 0, 0);
     uint32_t own = intern(s.replicas, head.replica);
-    uint8_t room[NAME_BYTES_MAX];
+    uint8_t room[STORED_NAME_BYTES_MAX];
     for (int i = 0; i < 3000; i++) {
         struct entry entry = random_entry(&s, 1 + number_up_to(&s, UINT64_MAX - 1), own);
         struct bytes name = random_name(&s, room);
@@ -547,7 +560,7 @@ static void test_writer_is_not_given_nonsense(void **state)
     MISUSE(head.kind, BLOCK_SNAPSHOT); /* one that speaks of boots */
     MISUSE(head.replica.bytes[0], 0);
     MISUSE(name.len, 0);
-    MISUSE(name.len, NAME_BYTES_MAX + 1);
+    MISUSE(name.len, STORED_NAME_BYTES_MAX + 1);
     MISUSE(first.seq, 10);
     MISUSE(second.seq, 11);
     MISUSE(second.net, NET_MAX + 1);
