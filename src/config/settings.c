@@ -291,10 +291,10 @@ void settings_warn_overridden(const struct settings *s)
     _Static_assert(ROW_COUNT <= 64, "one bit per row");
     for (unsigned i = 0; i < ROW_COUNT; i++) {
         const struct row *row = &settings_rows[i];
-        if (!(s->overridden >> i & 1)) continue;
         const bool is_list = row->value_name && strchr(row->value_name, ',');
-        log_line(LOG_WARN, "%s was given more than once and only the last value is used%s", row->flag,
-                 is_list ? "; separate several values with commas" : "");
+        if (!is_list || !(s->overridden >> i & 1)) continue; /* overriding a single value is usually intended */
+        log_line(LOG_WARN, "%s was given more than once and only the last is used; separate values with commas",
+                 row->flag);
     }
 }
 
