@@ -25,6 +25,7 @@ lz4 = dependency('liblz4')
 jansson = dependency('jansson')
 libuv = dependency('libuv')
 gnutls = dependency('gnutls')
+lua = [dependency('lua5.1', include_type: 'system'), dependency('lua5.1-cjson'), dependency('lua5.1-bitop')]
 
 # Without a system llhttp (Debian 12), compile the sources that ./dev setup unpacked, with their warnings off.
 llhttp = dependency('libllhttp', required: false)
@@ -72,7 +73,7 @@ dashboard = custom_target('dashboard', input: ['../tools/embed_page.py', 'http/r
     '@OUTPUT@'], depend_files: '../tools/embed.py')
 http = static_library('http', http_sources, openapi, dashboard, include_directories: root,
   dependencies: [jansson, llhttp], link_with: command)
-resp = static_library('resp', resp_sources, include_directories: root, link_with: command)
+resp = static_library('resp', resp_sources, include_directories: root, dependencies: [lua, gnutls], link_with: command)
 shell_args = ['-D_GNU_SOURCE', '-DQUIPU_VERSION="@0@"'.format(meson.project_version())]
 os = static_library('os', os_sources, include_directories: root, c_args: shell_args, dependencies: libuv,
   link_with: node)

@@ -28,6 +28,16 @@ static enum err begin_writes(struct command_context *c, write_preflight *preflig
     return limits.refuses_ttls || limits.refuses_new_keys ? preflight(context, limits) : ERR_OK;
 }
 
+enum err command_atomic_begin_writes(struct command_context *c, write_preflight *preflight, void *context)
+{
+    if (c->has_atomic_writes) return ERR_OK;
+    const enum err err = begin_writes(c, preflight, context);
+    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err != ERR_OK) keyspace_end_work(c->service->keyspace);
+    c->has_atomic_writes = err == ERR_OK;
+    return err;
+}
+
 enum err command_atomic_begin(struct command_context *c, write_preflight *preflight, void *context)
 {
     exclude_others(c, true);

@@ -24,6 +24,8 @@ bool command_would_create(const struct command_context *c, struct bytes name);
 
 /* preflight is NULL for a read-only section. Fails with the reason why writes are refused; no section is open then. */
 MUST_USE enum err command_atomic_begin(struct command_context *c, write_preflight *preflight, void *context);
+/* Turns a read-only section into one that writes; does nothing if it is one already. A failure leaves it open. */
+MUST_USE enum err command_atomic_begin_writes(struct command_context *c, write_preflight *preflight, void *context);
 /* Lets other clients and the clock run while the section is blocked. Shutdown still waits for its end. */
 void command_atomic_suspend(struct command_context *c);
 void command_atomic_resume(struct command_context *c);

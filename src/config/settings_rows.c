@@ -193,6 +193,14 @@ static enum err parse_reclaim(const struct row *row, struct bytes value, struct 
     return err;
 }
 
+static enum err parse_scripts(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    enum err err = choice(row, value, &index);
+    s->runs_scripts = index == 1;
+    return err;
+}
+
 static enum err parse_initial_sync(const struct row *row, struct bytes value, struct settings *s)
 {
     unsigned index = 0;
@@ -268,6 +276,7 @@ static enum err number(const struct row *row, struct bytes value, int64_t *ret_n
 NUMBER_PARSER(workers, uint32_t)
 NUMBER_PARSER(max_memory, uint64_t)
 NUMBER_PARSER(discover_port, uint16_t)
+NUMBER_PARSER(script_timeout_ms, uint32_t)
 NUMBER_PARSER(heartbeat_ms, uint32_t)
 NUMBER_PARSER(peer_timeout_ms, uint32_t)
 NUMBER_PARSER(backoff_ms_min, uint32_t)
@@ -302,6 +311,10 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_INITIAL_SYNC] = { "--initial-sync", "QUIPU_INITIAL_SYNC", "HOW", "wait", "wait, serve",
                            "whether a new node waits for the cluster's data or serves incomplete values meanwhile",
                            parse_initial_sync, 0, 0 },
+    [ROW_SCRIPTS] = { "--scripts", "QUIPU_SCRIPTS", "HOW", "on", "off, on", "whether clients may run Lua scripts",
+                      parse_scripts, 0, 0 },
+    [ROW_SCRIPT_TIMEOUT] = { "--script-timeout-ms", "QUIPU_SCRIPT_TIMEOUT_MS", "MS", "5000", "20 to 600000",
+                             "CPU time after which a Lua script is aborted", parse_script_timeout_ms, 20, 600000 },
     [ROW_CLUSTER] = { "--cluster", "QUIPU_CLUSTER", "NAME", "quipu", "1 to 255 bytes of printable UTF-8",
                       "cluster name; nodes of another name never join", parse_cluster, 0, 0 },
     [ROW_DISCOVER] = { "--discover", "QUIPU_DISCOVER", "HOW", NULL, "off, loopback, lan",

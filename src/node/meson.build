@@ -11,3 +11,4 @@ node_sources = files(
 )
 subdir('peers')
 subdir('replication')
+subdir('scripts')

@@ -18,6 +18,7 @@
 
 /* What clients that look at a version are told; INFO has Quipu's own beside it. */
 #define REDIS_VERSION "7.2.4"
+#define REDIS_VERSION_NUMBER 0x070204
 
 /* CLIENT REPLY. */
 enum reply_mode { REPLY_ON, REPLY_SKIP_NEXT, REPLY_SKIP, REPLY_OFF };

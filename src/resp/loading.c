@@ -28,7 +28,7 @@ bool loading_forbids(struct resp_session *s, const struct request *q, const stru
 {
     if (c->traits & TRAIT_INCREMENTS) return has_condition(q);
     if (c->traits & TRAIT_SETS_TTL && !(c->flags & COMMAND_DENYOOM)) return !may_set_ttl(s, q); /* not SETEX */
-    return c->flags & (COMMAND_WRITE | COMMAND_READONLY) || c->key_first > 0;
+    return command_scope(c) != SCOPE_NONE;
 }
 
 static void reply_nothing(struct resp_session *s)

@@ -5,6 +5,7 @@ resp_sources = files(
   'chore.c',
   'clients.c',
   'loading.c',
+  'locking.c',
   'parser.c',
   'reply.c',
   'session.c',
@@ -15,3 +16,4 @@ resp_sources = files(
   'transaction.c',
 )
 subdir('commands')
+subdir('script')

@@ -11,7 +11,10 @@
 #define REPLY_NUMBER_BYTES_MAX 24u /* type, sign, 19 digits, CR LF */
 
 /* The words that errors begin with. */
-#define REPLY_ERRORS(X) X(ERR) X(EXECABORT) X(LOADING) X(MISCONF) X(NOAUTH) X(NOPERM) X(NOPROTO) X(OOM) X(WRONGPASS)
+#define REPLY_ERRORS(X)                                                                                                \
+    X(ERR)                                                                                                             \
+    X(EXECABORT)                                                                                                       \
+    X(LOADING) X(MISCONF) X(NOAUTH) X(NOPERM) X(NOPROTO) X(NOSCRIPT) X(NOTBUSY) X(OOM) X(UNKILLABLE) X(WRONGPASS)
 #define X(name) REPLY_##name,
 enum reply_error { REPLY_ERRORS(X) REPLY_ERROR_COUNT };
 #undef X

@@ -12,6 +12,7 @@ enum err resp_shared_new(struct resp_shared **ret_shared)
         mem_free(s);
         return err;
     }
+    s->scripting.timeout_ms = SCRIPT_TIMEOUT_MS_DEFAULT;
     slowlog_init(&s->slowlog);
     *ret_shared = s;
     return ERR_OK;
@@ -21,6 +22,7 @@ void resp_shared_free(struct resp_shared *s)
 {
     if (!s) return;
     REQUIRE(!s->clients.first);
+    scripting_release(&s->scripting);
     slowlog_release(&s->slowlog);
     tallies_release(&s->tallies);
     audience_free(s->audience);

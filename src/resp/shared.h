@@ -7,12 +7,14 @@
 #include "resp/audience.h"
 #include "resp/clients.h"
 #include "resp/commands/slowlog.h"
+#include "resp/script/engine.h"
 #include "resp/tally.h"
 
 struct resp_shared {
     const struct access *access; /* NULL: there are no users; does not change while there are sessions */
     struct audience *audience;
     struct clients clients;
+    struct scripting scripting;
     struct slowlog slowlog;
     struct tallies tallies;
     atomic_uint_fast64_t stats_since[STAT_COUNT]; /* at the last CONFIG RESETSTAT */

@@ -4,6 +4,7 @@
 #include "resp/table.h"
 
 #include "resp/handler.h"
+#include "resp/script/commands.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,6 +16,8 @@
 #define LISTENING (COMMAND_PUBSUB | COMMAND_LOADING | COMMAND_STALE)
 #define TRANSACTION (COMMAND_NOSCRIPT | COMMAND_LOADING | COMMAND_STALE | COMMAND_FAST | COMMAND_ALLOW_BUSY)
 #define CHANGE (COMMAND_WRITE | COMMAND_DENYOOM | COMMAND_FAST)
+#define EVALUATES                                                                                                      \
+    (COMMAND_NOSCRIPT | COMMAND_STALE | COMMAND_SKIP_MONITOR | COMMAND_NO_MANDATORY_KEYS | COMMAND_MOVABLEKEYS)
 #define LOOK (COMMAND_READONLY | COMMAND_FAST)
 
 #define NAME(text) .name = (text), .name_len = sizeof(text) - 1
@@ -114,6 +117,21 @@ static const struct command pubsub_children[] = {
       ABOUT("2.8.0", "pubsub", "Shows how many listen to each of the channels.") },
 };
 
+static const struct command script_children[] = {
+    { NAME("exists"), NEEDS(READ), .arity = -3, .flags = COMMAND_NOSCRIPT, .categories = CATEGORY_SCRIPTING,
+      .handler = script_exists, ABOUT("2.6.0", "scripting", "Shows which scripts are cached.") },
+    { NAME("flush"), NEEDS(ADMIN), .arity = -2, .flags = COMMAND_NOSCRIPT, .categories = CATEGORY_SCRIPTING,
+      .handler = script_flush, ABOUT("2.6.0", "scripting", "Empties the script cache.") },
+    { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .categories = CATEGORY_SCRIPTING,
+      .handler = command_help, ABOUT("5.0.0", "scripting", "Lists the subcommands.") },
+    { NAME("kill"), NEEDS(ADMIN), .arity = 2, .flags = COMMAND_NOSCRIPT | COMMAND_ALLOW_BUSY,
+      .categories = CATEGORY_SCRIPTING, .handler = script_kill,
+      ABOUT("2.6.0", "scripting", "Aborts the running scripts that have not written.") },
+    { NAME("load"), NEEDS(READ), .arity = 3, .flags = COMMAND_NOSCRIPT | COMMAND_STALE,
+      .categories = CATEGORY_SCRIPTING, .handler = script_load,
+      ABOUT("2.6.0", "scripting", "Caches a script and returns its SHA-1.") },
+};
+
 static const struct command slowlog_children[] = {
     { NAME("get"), NEEDS(ADMIN), .arity = -2, .flags = ADMINISTRATIVE & ~COMMAND_NOSCRIPT, .traits = TRAIT_NOT_AUDITED,
       .handler = slowlog_get, ABOUT("2.2.12", "server", "Shows the latest commands that took long.") },
@@ -154,6 +172,17 @@ static const struct command commands[] = {
       ABOUT("2.0.0", "transactions", "Forgets the commands since MULTI, and what is watched.") },
     { NAME("echo"), NEEDS(READ), .arity = 2, .flags = CONNECTION, .categories = CATEGORY_CONNECTION,
       .handler = command_echo, ABOUT("1.0.0", "connection", "Answers its argument.") },
+    { NAME("eval"), NEEDS(READ), .arity = -3, .flags = EVALUATES, .categories = CATEGORY_SCRIPTING,
+      .traits = TRAIT_RUNS_SCRIPT, .handler = script_eval,
+      ABOUT("2.6.0", "scripting", "Runs a Lua script, atomically on this node.") },
+    { NAME("eval_ro"), NEEDS(READ), .arity = -3, .flags = EVALUATES | COMMAND_READONLY,
+      .categories = CATEGORY_SCRIPTING, .traits = TRAIT_RUNS_SCRIPT, .handler = script_eval,
+      ABOUT("7.0.0", "scripting", "Runs a Lua script that may only read.") },
+    { NAME("evalsha"), NEEDS(READ), .arity = -3, .flags = EVALUATES, .categories = CATEGORY_SCRIPTING,
+      .traits = TRAIT_RUNS_SCRIPT, .handler = script_evalsha, ABOUT("2.6.0", "scripting", "Runs a cached script.") },
+    { NAME("evalsha_ro"), NEEDS(READ), .arity = -3, .flags = EVALUATES | COMMAND_READONLY,
+      .categories = CATEGORY_SCRIPTING, .traits = TRAIT_RUNS_SCRIPT, .handler = script_evalsha,
+      ABOUT("7.0.0", "scripting", "Runs a cached script that may only read.") },
     { NAME("exec"), NEEDS(READ), .arity = 1,
       .flags = COMMAND_NOSCRIPT | COMMAND_LOADING | COMMAND_STALE | COMMAND_SKIP_SLOWLOG,
       .categories = CATEGORY_TRANSACTION, .traits = TRAIT_NOT_QUEUED | TRAIT_RUNS_QUEUE, .handler = command_exec,
@@ -269,7 +298,7 @@ static const struct command commands[] = {
       ABOUT("0.1.0", "server", "Makes this node leave the cluster and stop, once its peers have all of it.") },
     { NAME("quipu.peers"), NEEDS(READ), .arity = 1, .flags = ANYTIME, .handler = quipu_peers,
       ABOUT("0.1.0", "server", "Shows the peers that this node hears directly.") },
-    { NAME("quipu.verify"), NEEDS(READ_ALL), .arity = 1, .flags = ANYTIME, .handler = quipu_verify,
+    { NAME("quipu.verify"), NEEDS(READ_ALL), .arity = 1, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = quipu_verify,
       ABOUT("0.2.0", "server", "Shows a digest of all counters, which is equal on nodes that agree.") },
     { NAME("quit"), NEEDS(OPEN), .arity = -1, .flags = GREETING, .categories = CATEGORY_CONNECTION,
       .traits = TRAIT_NOT_QUEUED | TRAIT_WHILE_SUBSCRIBED, .handler = command_quit,
@@ -287,6 +316,8 @@ static const struct command commands[] = {
       .handler = server_save, ABOUT("1.0.0", "server", "Waits until everything written so far is on the disk.") },
     { NAME("scan"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY, .categories = CATEGORY_KEYSPACE,
       .handler = scan_scan, ABOUT("2.8.0", "generic", "Shows some counters, and where to go on.") },
+    { NAME("script"), .arity = -2, CHILDREN(script_children),
+      ABOUT("2.6.0", "scripting", "Holds the commands about scripts.") },
     { NAME("select"), NEEDS(READ), .arity = 2, .flags = CONNECTION, .categories = CATEGORY_CONNECTION,
       .handler = command_select, ABOUT("1.0.0", "connection", "Takes 0, the one database there is.") },
     { NAME("set"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_DENYOOM, .categories = CATEGORY_STRING,

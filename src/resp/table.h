@@ -26,9 +26,12 @@ typedef void command_handler(struct resp_session *s, const struct request *q);
     X(LOADING, "loading")                                                                                              \
     X(STALE, "stale")                                                                                                  \
     X(NO_MULTI, "no_multi")                                                                                            \
+    X(SKIP_MONITOR, "skip_monitor")                                                                                    \
     X(SKIP_SLOWLOG, "skip_slowlog")                                                                                    \
     X(FAST, "fast")                                                                                                    \
     X(NO_AUTH, "no_auth")                                                                                              \
+    X(NO_MANDATORY_KEYS, "no_mandatory_keys")                                                                          \
+    X(MOVABLEKEYS, "movablekeys")                                                                                      \
     X(ALLOW_BUSY, "allow_busy")
 
 /* Access control categories, in the order in which COMMAND shows them. */
@@ -43,7 +46,8 @@ typedef void command_handler(struct resp_session *s, const struct request *q);
     X(SLOW, "slow")                                                                                                    \
     X(DANGEROUS, "dangerous")                                                                                          \
     X(CONNECTION, "connection")                                                                                        \
-    X(TRANSACTION, "transaction")
+    X(TRANSACTION, "transaction")                                                                                      \
+    X(SCRIPTING, "scripting")
 
 #define X(name, text) COMMAND_##name##_BIT,
 enum command_flag_bit { COMMAND_FLAGS(X) COMMAND_FLAG_COUNT };
@@ -68,8 +72,9 @@ enum command_trait {
     TRAIT_CREDENTIALS = 1 << 5,      /* all arguments are secret */
     TRAIT_AUTH_OPTION = 1 << 6,      /* the two arguments after AUTH are secret */
     TRAIT_INCREMENTS = 1 << 7,       /* without bounds or conditions, it does not depend on the current value */
-    TRAIT_NOT_AUDITED = 1 << 7,      /* needs an admin, but only reads, and monitoring tools poll it */
-    TRAIT_AUDIT_NO_VALUES = 1 << 8,  /* only its first argument is logged; the others may be passwords */
+    TRAIT_NOT_AUDITED = 1 << 8,      /* needs an admin, but only reads, and monitoring tools poll it */
+    TRAIT_AUDIT_NO_VALUES = 1 << 9,  /* only its first argument is logged; the others may be passwords */
+    TRAIT_RUNS_SCRIPT = 1 << 10,     /* its keys follow a count, and it may read or write anything */
 };
 
 struct command {
@@ -104,6 +109,15 @@ static inline bool command_takes(const struct command *c, uint32_t argc)
 {
     return c->arity >= 0 ? argc == (uint32_t)c->arity : argc >= (uint32_t)-c->arity;
 }
+
+/* The data that a command can touch. */
+enum command_scope { SCOPE_NONE, SCOPE_KEYS, SCOPE_ALL };
+static inline enum command_scope command_scope(const struct command *c)
+{
+    if (c->key_first > 0) return SCOPE_KEYS;
+    return c->flags & (COMMAND_WRITE | COMMAND_READONLY) || c->traits & TRAIT_RUNS_SCRIPT ? SCOPE_ALL : SCOPE_NONE;
+}
+
 uint32_t command_categories(const struct command *c);
 /* "get", "client|id"; parent is NULL for what is no child. The result fits COMMAND_FULL_NAME_BYTES_MAX with its NUL. */
 #define COMMAND_FULL_NAME_BYTES_MAX (2 * COMMAND_NAME_BYTES_MAX + 2)

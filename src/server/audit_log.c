@@ -13,6 +13,10 @@ static struct audit_channel {
     [AUDIT_OUT_OF_MEMORY] = { LOG_WARN,
                               "write refused: out of memory; raise --max-memory or delete counters",
                               { .place = "refused writes" } },
+    [AUDIT_SCRIPT_ABORTED] = { LOG_WARN, "script aborted by a limit or SCRIPT KILL", { .place = "aborted scripts" } },
+    [AUDIT_SCRIPT_DEBUG] = { LOG_DEBUG, "redis.log", { .place = "script debug messages" } },
+    [AUDIT_SCRIPT_NOTICE] = { LOG_INFO, "redis.log", { .place = "script notices" } },
+    [AUDIT_SCRIPT_WARNING] = { LOG_WARN, "redis.log", { .place = "script warnings" } },
 };
 
 void audit_log(const struct audit_event *event)

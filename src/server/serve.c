@@ -450,7 +450,11 @@ static enum err make_threads(struct serve *s)
     const struct access *access = users ? &server->access : NULL;
     server->site = site_of(server->settings, access);
     enum err err = resp_shared_new(&server->resp);
-    if (err == ERR_OK) server->resp->access = access;
+    if (err == ERR_OK) {
+        server->resp->access = access;
+        server->resp->scripting.is_disabled = !server->settings->runs_scripts;
+        server->resp->scripting.timeout_ms = server->settings->script_timeout_ms;
+    }
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
     if (err == ERR_OK) err = serving_new(wanted, &server->serving);
     if (err == ERR_OK) err = make_node_thread_and_writer(s);

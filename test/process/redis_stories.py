@@ -6,6 +6,8 @@
 import itertools
 from collections import Counter, defaultdict
 
+from script_stories import SCRIPT_STORIES
+
 NOT_A_NUMBER = b"-ERR value is not an integer or out of range\r\n"
 BAD_NAME = b"-ERR name of a counter must be 1 to 1024 bytes long\r\n"
 TIMES = {"TTL": 30, "EXPIRETIME": 30, "PTTL": 30000, "PEXPIRETIME": 30000}
@@ -564,6 +566,7 @@ for name, when in (("EXPIRE", "100"), ("PEXPIRE", "100000"), ("PEXPIREAT", f"{LA
         (name, "a", when), [("NX",), ("xx",), ("GT",), ("LT",)], [GONE, HERE, MORTAL], 2)
 STORIES["arity"] = [(name, *["1"] * count) for name in COMMANDS for count in range(6)
                     if name not in ("KEYS", "SCAN", "RANDOMKEY") or count != 1] + [("FLUSHALL",)]
+STORIES.update(SCRIPT_STORIES)
 
 # Commands that are not sent to both, or only to be refused, and what shows instead that they are right.
 NOT_COMPARED = {
@@ -596,7 +599,7 @@ ELSEWHERE = {
 
 def command_of(words: tuple) -> str:
     """`client kill` for a subcommand."""
-    containers = ("ACL", "CLIENT", "COMMAND", "CONFIG", "MEMORY", "OBJECT", "PUBSUB", "SLOWLOG")
+    containers = ("ACL", "CLIENT", "COMMAND", "CONFIG", "MEMORY", "OBJECT", "PUBSUB", "SCRIPT", "SLOWLOG")
     return " ".join(words[:2 if words[0].upper() in containers else 1]).lower()
 
 

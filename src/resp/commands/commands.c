@@ -2,6 +2,7 @@
 /* COMMAND and HELP: the table, shown to clients. */
 #include "command/glob.h"
 #include "resp/handler.h"
+#include "resp/locking.h"
 
 /* A container's child has a parent; everything else has none. */
 struct entry_shown {
@@ -273,14 +274,15 @@ void command_getkeys(struct resp_session *s, const struct request *q)
     if (c && c->children && argc > 1) c = command_find_child(c, request_arg(q, 3));
     if (!c) {
         reply_error(&s->reply, "ERR Invalid command specified");
-    } else if (c->key_first == 0) {
+    } else if (c->key_first == 0 && !(c->traits & TRAIT_RUNS_SCRIPT)) {
         reply_error(&s->reply, "ERR The command has no key arguments");
     } else if (!command_takes(c, argc)) {
         reply_error(&s->reply, "ERR Invalid number of arguments specified for command");
     } else {
-        uint32_t first = (uint32_t)c->key_first, last = c->key_last < 0 ? argc - 1 : (uint32_t)c->key_last;
-        reply_array(&s->reply, (last - first) / c->key_step + 1);
-        for (uint32_t i = first; i <= last; i += c->key_step) reply_bulk(&s->reply, request_arg(q, 2 + i));
+        const struct request inner = { .base = q->base, .spans = q->spans + 2, .argc = argc };
+        const struct key_range keys = request_keys(&inner, c);
+        reply_array(&s->reply, (keys.end - keys.first + keys.step - 1) / keys.step);
+        for (uint32_t i = keys.first; i < keys.end; i += keys.step) reply_bulk(&s->reply, request_arg(&inner, i));
     }
 }
 

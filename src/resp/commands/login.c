@@ -5,6 +5,7 @@
 #include "access/password.h"
 #include "command/audit.h"
 #include "resp/commands/counter.h"
+#include "resp/locking.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
@@ -43,11 +44,11 @@ static bool is_login(const struct request *q)
     return index < q->argc;
 }
 
-static bool keys_are_authorized(const struct resp_session *s, const struct request *q, const struct command *c)
+bool login_permits_keys(const struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (c->key_first == 0 || s->context.is_unrestricted) return true;
-    const uint32_t last = c->key_last < 0 ? q->argc - 1 : (uint32_t)c->key_last;
-    for (uint32_t i = (uint32_t)c->key_first; i <= last; i += c->key_step) {
+    if (s->context.is_unrestricted) return true;
+    const struct key_range keys = request_keys(q, c);
+    for (uint32_t i = keys.first; i < keys.end; i += keys.step) {
         if (!command_authorize_key(&s->context, request_arg(q, i))) return false;
     }
     return true;
@@ -66,7 +67,7 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
     } else if (!command_authorize(&s->context, (enum right)c->right)) {
         command_full_name(parent, c, name);
         reply_errorf(&s->reply, "NOPERM this user has no permissions to run the '%s' command", name);
-    } else if (!keys_are_authorized(s, q, c)) {
+    } else if (!login_permits_keys(s, q, c)) {
         reply_refused(s, ERR_DENIED);
     } else {
         return true;

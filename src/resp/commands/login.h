@@ -12,4 +12,7 @@ void login_begin(struct resp_session *s);
 bool login_permits(struct resp_session *s, const struct request *q, const struct command *parent,
                    const struct command *c);
 
+/* Whether the user's prefixes cover the request's keys. Writes no reply. */
+bool login_permits_keys(const struct resp_session *s, const struct request *q, const struct command *c);
+
 #endif

@@ -1,0 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
+node_sources += files(
+  'cache.c',
+)

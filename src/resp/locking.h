@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* locking: which keys a request names, for permissions, preflight checks and locks. Private to resp. */
+#ifndef QUIPU_RESP_LOCKING_H
+#define QUIPU_RESP_LOCKING_H
+
+#include "resp/handler.h"
+
+#define SCRIPT_FIRST_KEY 3u /* EVAL script count key... */
+
+/* The arguments first, first + step and so on, below end. */
+struct key_range {
+    uint32_t first, end, step;
+};
+
+/* c is the request's command or subcommand, and its arity has been checked. An invalid key count gives no keys. */
+struct key_range request_keys(const struct request *q, const struct command *c);
+bool request_has_missing_key(const struct resp_session *s, const struct request *q);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* analysis: what a script can do, judged from its tokens before it runs.
+ *
+ * Writes cannot be rolled back. Two scripts that had both written and then needed each other's keys could neither wait
+ * nor restart, so a script must take all its locks first. It is confined to its declared keys if:
+ *
+ *  (1) It reaches commands only as redis.call or redis.pcall with a literal command name.
+ *  (2) Every key argument is KEYS[i], or an alias declared as `local name = KEYS[i]`.
+ *  (3) KEYS and the aliases appear nowhere else, #KEYS apart, so they cannot be changed or shadowed.
+ *
+ * Any other script is still correct: it locks the whole node. */
+#ifndef QUIPU_RESP_SCRIPT_ANALYSIS_H
+#define QUIPU_RESP_SCRIPT_ANALYSIS_H
+
+#include "base/bytes.h"
+
+struct script_analysis {
+    bool is_confined, may_set_ttl;
+};
+
+/* The result is meaningful for source that compiles. Allocates nothing. */
+struct script_analysis script_analyze(struct bytes source);
+
+#endif

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/script/commands.h"
+
+#include "resp/commands/counter.h"
+#include "resp/locking.h"
+#include "resp/script/source.h"
+#include "resp/shared.h"
+
+static const char no_script[] = "NOSCRIPT No matching script. Please use EVAL.";
+
+static struct script_cache *cache_of(const struct resp_session *s)
+{
+    return &s->service->resp->scripting.cache;
+}
+
+/* These three return false after an error reply. */
+
+static bool check_enabled(struct resp_session *s)
+{
+    if (!s->service->resp->scripting.is_disabled) return true;
+    reply_error(&s->reply, "ERR scripting is disabled on this node (--scripts off)");
+    return false;
+}
+
+static bool check_size(struct resp_session *s, struct bytes source)
+{
+    if (source.len <= SCRIPT_BYTES_MAX) return true;
+    reply_errorf(&s->reply, "ERR script of %zu bytes exceeds the limit of %u MiB", source.len, SCRIPT_BYTES_MAX >> 20);
+    return false;
+}
+
+static bool check_key_count(struct resp_session *s, const struct request *q)
+{
+    int64_t count;
+    if (!read_integer(s, request_arg(q, SCRIPT_FIRST_KEY - 1), &count)) return false;
+    if (count >= 0 && count <= q->argc - SCRIPT_FIRST_KEY) return true;
+    reply_errorf(&s->reply, "ERR Number of keys can't be %s", count < 0 ? "negative" : "greater than number of args");
+    return false;
+}
+
+void script_eval(struct resp_session *s, const struct request *q)
+{
+    const struct bytes source = request_arg(q, 1);
+    if (!check_enabled(s) || !check_key_count(s, q) || !check_size(s, source)) return;
+    const struct script_id id = script_id_of(source);
+    REQUIRE(engine_run(s, q, &id, &source));
+}
+
+void script_evalsha(struct resp_session *s, const struct request *q)
+{
+    struct script_id id;
+    if (!check_enabled(s)) return;
+    if (!script_id_parse(request_arg(q, 1), &id) || (check_key_count(s, q) && !engine_run(s, q, &id, NULL)))
+        reply_error(&s->reply, no_script);
+}
+
+void script_load(struct resp_session *s, const struct request *q)
+{
+    const struct bytes source = request_arg(q, 2);
+    if (!check_enabled(s) || !check_size(s, source)) return;
+    const struct script_id id = script_id_of(source);
+    if (!engine_compile(s, &id, source)) return;
+    const enum err err = script_cache_put(cache_of(s), &id, source, true);
+    if (err == ERR_EXISTS || succeeded(s, err)) reply_bulk(&s->reply, bytes_of(id.hex, sizeof id.hex));
+}
+
+void script_exists(struct resp_session *s, const struct request *q)
+{
+    if (!check_enabled(s)) return;
+    reply_array(&s->reply, q->argc - 2);
+    for (uint32_t i = 2; i < q->argc; i++) {
+        struct script_id id;
+        reply_integer(&s->reply, script_id_parse(request_arg(q, i), &id) && script_cache_get(cache_of(s), &id, NULL));
+    }
+}
+
+void script_flush(struct resp_session *s, const struct request *q)
+{
+    if (!check_enabled(s)) return;
+    if (q->argc > 3 || (q->argc == 3 && !arg_is(request_arg(q, 2), "sync") && !arg_is(request_arg(q, 2), "async"))) {
+        reply_error(&s->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        return;
+    }
+    script_cache_flush(cache_of(s));
+    reply_ok(&s->reply);
+}
+
+void script_kill(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    const enum err err = scripting_kill(&s->service->resp->scripting);
+    if (err == ERR_OK)
+        reply_ok(&s->reply);
+    else if (err == ERR_LOCKED)
+        reply_error(&s->reply,
+                    "UNKILLABLE The script has already written. It ends at the time limit (--script-timeout-ms).");
+    else
+        reply_error(&s->reply, "NOTBUSY No scripts in execution right now.");
+}

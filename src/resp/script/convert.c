@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/script/convert.h"
+
+#include "resp/script/sandbox.h"
+
+#include <stdio.h>
+
+#define SLOTS_PER_LEVEL 6 /* of the Lua stack */
+#define FORMAT_BYTES 3u   /* "txt", before the colon of a verbatim string */
+
+/* --- RESP to Lua --- */
+
+static const uint8_t *push_reply(lua_State *lua, const uint8_t *at);
+
+static const uint8_t *push_aggregate(lua_State *lua, uint8_t type, int count, const uint8_t *at)
+{
+    REQUIRE(lua_checkstack(lua, SLOTS_PER_LEVEL));
+    lua_createtable(lua, type == '*' ? count : 0, 0);
+    for (int i = 1; i <= count; i++) {
+        if (type == '*') lua_pushinteger(lua, i);
+        at = push_reply(lua, at);
+        if (type == '%') at = push_reply(lua, at);
+        if (type == '~') lua_pushboolean(lua, true);
+        lua_rawset(lua, -3);
+    }
+    if (type != '*') stack_box(lua, type == '%' ? "map" : "set");
+    return at;
+}
+
+static void push_verbatim(lua_State *lua, struct bytes text)
+{
+    stack_push_bytes(lua, bytes_of(text.ptr, FORMAT_BYTES));
+    stack_box(lua, "format");
+    stack_push_bytes(lua, bytes_of(text.ptr + FORMAT_BYTES + 1, text.len - FORMAT_BYTES - 1));
+    lua_setfield(lua, -2, "string");
+    stack_box(lua, "verbatim_string");
+}
+
+/* Returns the end of the value. */
+static const uint8_t *push_reply(lua_State *lua, const uint8_t *at)
+{
+    const uint8_t type = *at++;
+    struct bytes line = bytes_of(at, 0);
+    while (at[line.len] != '\r') line.len++;
+    at += line.len + 2;
+    int64_t number = 0;
+    if (type == '+' || type == '-') {
+        stack_push_bytes(lua, line);
+        stack_box(lua, type == '+' ? "ok" : "err");
+    } else if (bytes_to_int64(line, &number) != ERR_OK) {
+        REQUIRE(type == '_');
+        lua_pushnil(lua);
+    } else if (type == ':') {
+        lua_pushnumber(lua, (lua_Number)number);
+    } else if (number < 0) {
+        lua_pushboolean(lua, false);
+    } else if (type == '$' || type == '=') {
+        (type == '$' ? stack_push_bytes : push_verbatim)(lua, bytes_of(at, (size_t)number));
+        at += number + 2;
+    } else {
+        REQUIRE(type == '*' || type == '%' || type == '~');
+        at = push_aggregate(lua, type, (int)number, at);
+    }
+    return at;
+}
+
+void convert_to_lua(lua_State *lua, struct bytes reply)
+{
+    REQUIRE(reply.len > 0 && push_reply(lua, reply.ptr) == reply.ptr + reply.len);
+}
+
+/* --- Lua to RESP. Each function writes the value on top of the stack; put_value cleans the stack up. --- */
+
+struct output {
+    struct reply *reply;
+    size_t len_max;
+    uint32_t depth;
+    bool has_booleans;
+};
+
+static void put_value(lua_State *lua, struct output *o);
+
+/* A one-line type. Line breaks become spaces, so that a script cannot forge a second reply. */
+static void put_line(struct reply *r, uint8_t type, struct bytes text)
+{
+    if (type == '+' || r->version >= 3)
+        buffer_u8(r->out, type);
+    else
+        buffer_printf(r->out, "$%zu\r\n", text.len);
+    for (size_t i = 0; i < text.len; i++)
+        buffer_u8(r->out, text.ptr[i] == '\r' || text.ptr[i] == '\n' ? ' ' : text.ptr[i]);
+    reply_literal(r, "\r\n");
+}
+
+static bool put_verbatim(lua_State *lua, struct reply *r)
+{
+    const int top = lua_gettop(lua);
+    const char *format = NULL;
+    if (stack_push_field(lua, "verbatim_string", LUA_TTABLE) && stack_push_field(lua, "format", LUA_TSTRING)) {
+        format = lua_tostring(lua, -1);
+        lua_insert(lua, -2);
+    }
+    if (!format || !stack_push_field(lua, "string", LUA_TSTRING)) {
+        lua_settop(lua, top);
+        return false;
+    }
+    const struct bytes text = stack_bytes(lua, -1);
+    if (r->version < 3) {
+        reply_bulk(r, text);
+        return true;
+    }
+    buffer_printf(r->out, "=%zu\r\n%-3.3s:", text.len + FORMAT_BYTES + 1, format);
+    buffer_bytes(r->out, text);
+    reply_literal(r, "\r\n");
+    return true;
+}
+
+/* The collector may empty a weak table between the count and the elements; nulls then keep the reply well-formed. */
+static void put_members(lua_State *lua, struct output *o, bool is_map)
+{
+    uint64_t count = 0;
+    for (lua_pushnil(lua); lua_next(lua, -2); lua_pop(lua, 1)) count++;
+    (is_map ? reply_map : reply_set)(o->reply, count);
+    for (lua_pushnil(lua); !vm_abort_is_pending() && lua_next(lua, -2); count--) {
+        lua_pushvalue(lua, -2);
+        put_value(lua, o);
+        if (is_map)
+            put_value(lua, o);
+        else
+            lua_pop(lua, 1);
+    }
+    for (count *= is_map ? 2 : 1; count > 0; count--) reply_null(o->reply);
+}
+
+static void put_array(lua_State *lua, struct output *o)
+{
+    int count = 0;
+    for (;; count++) {
+        lua_rawgeti(lua, -1, count + 1);
+        const bool is_end = lua_isnil(lua, -1);
+        lua_pop(lua, 1);
+        if (is_end) break;
+    }
+    reply_array(o->reply, (uint64_t)count);
+    for (int i = 1; i <= count && !vm_abort_is_pending(); i++) {
+        lua_rawgeti(lua, -1, i);
+        put_value(lua, o);
+    }
+}
+
+/* False if the table has none of the fields that select a RESP type. */
+static bool put_typed(lua_State *lua, struct output *o)
+{
+    if (stack_push_field(lua, "err", LUA_TSTRING)) {
+        reply_error(o->reply, lua_tostring(lua, -1));
+    } else if (stack_push_field(lua, "ok", LUA_TSTRING)) {
+        put_line(o->reply, '+', bytes_of_text(lua_tostring(lua, -1)));
+    } else if (stack_push_field(lua, "double", LUA_TNUMBER)) {
+        char text[LUAI_MAXNUMBER2STR];
+        REQUIRE(snprintf(text, sizeof text, "%.17g", lua_tonumber(lua, -1)) > 0);
+        put_line(o->reply, ',', bytes_of_text(text));
+    } else if (stack_push_field(lua, "big_number", LUA_TSTRING)) {
+        put_line(o->reply, '(', stack_bytes(lua, -1));
+    } else if (stack_push_field(lua, "map", LUA_TTABLE)) {
+        put_members(lua, o, true);
+    } else if (stack_push_field(lua, "set", LUA_TTABLE)) {
+        put_members(lua, o, false);
+    } else {
+        return put_verbatim(lua, o->reply);
+    }
+    return true;
+}
+
+static void put_boolean(struct output *o, bool value)
+{
+    if (o->has_booleans && o->reply->version >= 3)
+        put_line(o->reply, '#', bytes_of_text(value ? "t" : "f"));
+    else if (o->has_booleans || value)
+        reply_integer(o->reply, value);
+    else
+        reply_null(o->reply);
+}
+
+static void put_value(lua_State *lua, struct output *o)
+{
+    const int top = lua_gettop(lua);
+    switch (lua_type(lua, top)) {
+    case LUA_TNUMBER: { /* out of range, Redis on x86 gives INT64_MIN */
+        const lua_Number number = lua_tonumber(lua, top);
+        reply_integer(o->reply, number >= -0x1p63 && number < 0x1p63 ? (int64_t)number : INT64_MIN);
+        break;
+    }
+    case LUA_TSTRING:
+        reply_bulk(o->reply, stack_bytes(lua, top));
+        break;
+    case LUA_TBOOLEAN:
+        put_boolean(o, lua_toboolean(lua, top));
+        break;
+    case LUA_TTABLE:
+        if (++o->depth > SCRIPT_REPLY_DEPTH_MAX || !lua_checkstack(lua, SLOTS_PER_LEVEL)) vm_abort(VM_REPLY_TOO_LARGE);
+        if (!put_typed(lua, o)) put_array(lua, o);
+        o->depth--;
+        break;
+    default:
+        reply_null(o->reply);
+    }
+    if (o->reply->out->len > o->len_max || o->reply->out->failed) vm_abort(VM_REPLY_TOO_LARGE);
+    lua_settop(lua, top - 1);
+}
+
+void convert_to_reply(lua_State *lua, struct reply *reply, uint8_t script_version)
+{
+    struct output o = { reply, reply->out->len + SCRIPT_REPLY_BYTES_MAX, 0, script_version >= 3 };
+    vm_defer_aborts();
+    put_value(lua, &o);
+    vm_allow_aborts();
+}

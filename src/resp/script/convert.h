@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* convert: between RESP replies and Lua values, by Redis's rules. Both directions run under vm_run, ignore metatables
+ * and raise no Lua error. */
+#ifndef QUIPU_RESP_SCRIPT_CONVERT_H
+#define QUIPU_RESP_SCRIPT_CONVERT_H
+
+#include "resp/reply.h"
+#include "resp/script/vm.h"
+
+#define SCRIPT_REPLY_DEPTH_MAX 128u
+#define SCRIPT_REPLY_BYTES_MAX (64u << 20)
+
+/* Pushes the value of one complete reply that a command handler wrote. */
+void convert_to_lua(lua_State *lua, struct bytes reply);
+/* Pops a value and writes it; aborts the run beyond the limits. script_version is that of redis.setresp. */
+void convert_to_reply(lua_State *lua, struct reply *reply, uint8_t script_version);
+
+#endif

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The checks between redis.call and a command's handler. */
+#include "command/atomic.h"
+#include "resp/call.h"
+#include "resp/commands/counter.h"
+#include "resp/commands/login.h"
+#include "resp/locking.h"
+#include "resp/script/run.h"
+
+struct first_write {
+    const struct script_run *run;
+    const struct request *request;
+};
+
+/* Later writes cannot be refused without leaving the script half done, such as a counter without its TTL. So the
+ * first one answers for all that the script may go on to do. */
+static enum err preflight(void *context, struct write_limits limits)
+{
+    const struct first_write *write = context;
+    const struct script_run *run = write->run;
+    if (limits.refuses_ttls && run->analysis.may_set_ttl) return ERR_SKEWED;
+    if (!limits.refuses_new_keys || run->shebang.allow_oom) return ERR_OK;
+    if (!(write->request->command->flags & COMMAND_DENYOOM)) return ERR_OK;
+    const bool creates =
+        request_has_missing_key(run->session, write->request) || request_has_missing_key(run->session, run->request);
+    return creates ? ERR_NOMEM : ERR_OK;
+}
+
+/* False after an error reply, or if the script has been killed. */
+static bool begin_writes(struct script_run *run, const struct request *q)
+{
+    struct resp_session *s = run->session;
+    struct first_write write = { run, q };
+    run->has_written = succeeded(s, command_atomic_begin_writes(&s->context, preflight, &write)) && vm_begin_writes();
+    return run->has_written;
+}
+
+const struct command *script_resolve(const struct request *q)
+{
+    const struct command *c = q->command;
+    return c && c->children && q->argc > 1 ? command_find_child(c, request_arg(q, 1)) : c;
+}
+
+static const char *refusal(const struct script_run *run, const struct request *q, const struct command *c)
+{
+    const struct resp_session *s = run->session;
+    if (!c) return "ERR Unknown Redis command called from script";
+    if (!command_takes(c, q->argc)) return "ERR Wrong number of args calling Redis command from script";
+    if (c->flags & COMMAND_NOSCRIPT) return "ERR This Redis command is not allowed from script";
+    if (!command_authorize(&s->context, (enum right)c->right))
+        return "ERR The user executing the script can't run this command or subcommand";
+    if (!login_permits_keys(s, q, c))
+        return "ERR The user executing the script can't access at least one of the keys mentioned in the command "
+               "arguments";
+    if (c->flags & COMMAND_WRITE && run->is_read_only)
+        return "ERR Write commands are not allowed from read-only scripts.";
+    return NULL;
+}
+
+/* A script cannot yield, so KEYS and FLUSHALL run all their slices now. Commands that block are NOSCRIPT. */
+static void finish_slices(struct resp_session *s)
+{
+    REQUIRE(s->chore.slice);
+    while (!chore_go_on(s) && !vm_abort_is_pending()) {
+    }
+    chore_release(s);
+    s->pause.waits = false;
+}
+
+void script_dispatch(struct script_run *run, const struct request *q)
+{
+    struct resp_session *s = run->session;
+    struct buffer *const client_out = s->reply.out;
+    const uint8_t client_version = s->reply.version;
+    buffer_clear(&run->reply);
+    s->reply.out = &run->reply;
+    s->reply.version = run->version;
+    const struct command *c = script_resolve(q);
+    const char *error = refusal(run, q, c);
+    if (error) {
+        reply_error(&s->reply, error);
+    } else if (!(c->flags & COMMAND_WRITE) || run->has_written || begin_writes(run, q)) {
+        s->commands++;
+        command_call(s, q, c);
+        if (s->pause.waits) finish_slices(s);
+    }
+    s->reply.out = client_out;
+    s->reply.version = client_version;
+}

@@ -1,0 +1,13 @@
+# SPDX-License-Identifier: Apache-2.0
+resp_sources += files(
+  'analysis.c',
+  'api.c',
+  'commands.c',
+  'convert.c',
+  'dispatch.c',
+  'engine.c',
+  'guards.c',
+  'sandbox.c',
+  'source.c',
+  'vm.c',
+)

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* run: one execution of a script, as the engine, the `redis` table (api.c) and the dispatcher (dispatch.c) share it. */
+#ifndef QUIPU_RESP_SCRIPT_RUN_H
+#define QUIPU_RESP_SCRIPT_RUN_H
+
+#include "base/random.h"
+#include "resp/handler.h"
+#include "resp/script/analysis.h"
+#include "resp/script/source.h"
+#include "resp/script/vm.h"
+
+struct script_run {
+    struct resp_session *session;
+    const struct request *request; /* EVAL or one of its variants */
+    struct script_id id;
+    struct shebang shebang;
+    struct script_analysis analysis;
+    struct random random;
+    uint8_t version; /* of RESP, for the replies that the script sees */
+    bool is_read_only, has_written;
+    struct buffer arguments, spans, reply; /* of the current redis.call; the memory is reused */
+};
+
+/* Defines the global `redis`. Its functions act on *run, which outlives the state. */
+void script_api_install(lua_State *lua, struct script_run *run);
+
+/* Call these with aborts deferred. */
+/* The request's command or subcommand; NULL if there is none. */
+const struct command *script_resolve(const struct request *q);
+/* Executes a command to its end, or refuses it. Either way the reply is in run->reply. */
+void script_dispatch(struct script_run *run, const struct request *q);
+
+#endif

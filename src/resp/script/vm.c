@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/script/vm.h"
+
+#include "base/alloc.h"
+
+#include <setjmp.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#define TICK_MS 20
+#define TICK_SIGNAL SIGVTALRM
+
+#ifndef sigev_notify_thread_id /* documented in sigevent(7), but missing from older glibc headers */
+#define sigev_notify_thread_id _sigev_un._tid
+#endif
+
+struct allocation {
+    struct allocation *previous, *next;
+};
+
+struct vm {
+    lua_State *lua;
+    void (*setup)(lua_State *lua, void *context);
+    void *context;
+    struct allocation allocations; /* the head of a ring */
+    size_t bytes;
+    timer_t timer; /* always armed, which saves two system calls per run; an idle thread gets no ticks */
+    sigjmp_buf exit;
+    volatile sig_atomic_t ticks_left, deferrals, outcome;
+    atomic_int activity;
+};
+
+static _Thread_local struct vm *volatile running;
+
+void vm_abort(enum vm_outcome outcome)
+{
+    struct vm *vm = running;
+    running = NULL;
+    vm->outcome = (sig_atomic_t)outcome;
+    siglongjmp(vm->exit, 1);
+}
+
+void vm_defer_aborts(void)
+{
+    running->deferrals++;
+    atomic_signal_fence(memory_order_seq_cst);
+}
+
+void vm_allow_aborts(void)
+{
+    struct vm *vm = running;
+    atomic_signal_fence(memory_order_seq_cst);
+    if (--vm->deferrals == 0 && vm->outcome != VM_OK) vm_abort((enum vm_outcome)vm->outcome);
+}
+
+bool vm_abort_is_pending(void)
+{
+    return running->outcome != VM_OK;
+}
+
+static void on_tick(int number)
+{
+    (void)number;
+    struct vm *vm = running;
+    if (!vm) return;
+    vm_defer_aborts();
+    if (--vm->ticks_left < 0) vm->outcome = VM_TIMED_OUT;
+    if (atomic_load(&vm->activity) == VM_DYING) vm->outcome = VM_KILLED;
+    vm_allow_aborts();
+}
+
+static enum vm_activity stop_reading(struct vm *vm, enum vm_activity next)
+{
+    int before = VM_READING;
+    atomic_compare_exchange_strong(&vm->activity, &before, (int)next);
+    return (enum vm_activity)before;
+}
+
+enum vm_activity vm_kill(struct vm *vm)
+{
+    return stop_reading(vm, VM_DYING);
+}
+
+bool vm_begin_writes(void)
+{
+    if (stop_reading(running, VM_WRITING) != VM_DYING) return true;
+    running->outcome = VM_KILLED;
+    return false;
+}
+
+static void *allocate(void *context, void *memory, size_t old_size, size_t size)
+{
+    struct vm *vm = context;
+    if (!memory && size == 0) return NULL;
+    if (size > VM_BYTES_MAX) vm_abort(VM_OUT_OF_MEMORY);
+    vm_defer_aborts();
+    struct allocation *a = memory ? (struct allocation *)memory - 1 : NULL;
+    const struct allocation links = a ? *a : (struct allocation){ &vm->allocations, vm->allocations.next };
+    if (a) vm->bytes -= sizeof *a + old_size;
+    if (size == 0) {
+        links.previous->next = links.next;
+        links.next->previous = links.previous;
+        mem_free(a);
+        a = NULL;
+    } else {
+        a = a ? mem_resize(a, sizeof *a + size) : mem_alloc(sizeof *a + size);
+        if (!a) vm_abort(VM_OUT_OF_MEMORY);
+        *a = links;
+        links.previous->next = links.next->previous = a;
+        vm->bytes += sizeof *a + size;
+        if (vm->bytes > VM_BYTES_MAX) vm->outcome = VM_OUT_OF_MEMORY;
+    }
+    vm_allow_aborts();
+    return a ? a + 1 : NULL;
+}
+
+static bool start_timer(struct vm *vm)
+{
+    /* SA_NODEFER: the handler may not return, and must not leave the signal blocked. */
+    const struct sigaction action = { .sa_handler = on_tick, .sa_flags = SA_RESTART | SA_NODEFER };
+    sigset_t tick;
+    REQUIRE(sigemptyset(&tick) == 0 && sigaddset(&tick, TICK_SIGNAL) == 0);
+    REQUIRE(sigaction(TICK_SIGNAL, &action, NULL) == 0 && pthread_sigmask(SIG_UNBLOCK, &tick, NULL) == 0);
+    struct sigevent event = { .sigev_notify = SIGEV_THREAD_ID, .sigev_signo = TICK_SIGNAL };
+    event.sigev_notify_thread_id = (pid_t)syscall(SYS_gettid);
+    if (timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &vm->timer) != 0) return false;
+    const struct timespec period = { .tv_nsec = TICK_MS * 1000000L };
+    REQUIRE(timer_settime(vm->timer, 0, &(struct itimerspec){ period, period }, NULL) == 0);
+    return true;
+}
+
+struct vm *vm_new(void (*setup)(lua_State *lua, void *context), void *context)
+{
+    struct vm *vm = mem_alloc_zero(1, sizeof *vm);
+    if (!vm || !start_timer(vm)) {
+        mem_free(vm);
+        return NULL;
+    }
+    vm->setup = setup;
+    vm->context = context;
+    vm->allocations.previous = vm->allocations.next = &vm->allocations;
+    return vm;
+}
+
+void vm_reset(struct vm *vm)
+{
+    for (struct allocation *a = vm->allocations.next, *next; a != &vm->allocations; a = next) {
+        next = a->next;
+        mem_free(a);
+    }
+    vm->allocations.previous = vm->allocations.next = &vm->allocations;
+    vm->bytes = 0;
+    vm->lua = NULL;
+}
+
+void vm_free(struct vm *vm)
+{
+    vm_reset(vm);
+    REQUIRE(timer_delete(vm->timer) == 0);
+    mem_free(vm);
+}
+
+size_t vm_bytes(const struct vm *vm)
+{
+    return vm->bytes;
+}
+
+enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_State *lua, void *context))
+{
+    REQUIRE(!running);
+    vm->ticks_left = (sig_atomic_t)((timeout_ms + TICK_MS - 1) / TICK_MS);
+    vm->deferrals = 0;
+    vm->outcome = VM_OK;
+    atomic_store_explicit(&vm->activity, VM_READING, memory_order_relaxed);
+    if (sigsetjmp(vm->exit, 0) == 0) {
+        running = vm;
+        if (!vm->lua) {
+            vm_defer_aborts();
+            vm->lua = lua_newstate(allocate, vm);
+            vm->setup(vm->lua, vm->context);
+            vm_allow_aborts();
+        }
+        lua_settop(vm->lua, 0);
+        body(vm->lua, vm->context);
+        running = NULL;
+    }
+    atomic_store_explicit(&vm->activity, VM_IDLE, memory_order_relaxed);
+    if (vm->outcome != VM_OK) vm_reset(vm);
+    return (enum vm_outcome)vm->outcome;
+}
