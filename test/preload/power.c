@@ -26,6 +26,7 @@
 /* Both names of each call, open and open64, are made here, so the headers must not turn one into the other. */
 #undef _FILE_OFFSET_BITS
 
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -68,6 +69,7 @@ struct record {
 static struct {
     int (*openat)(int, const char *, int, ...);
     int (*close)(int);
+    int (*closedir)(DIR *);
     ssize_t (*pwrite)(int, const void *, size_t, off_t);
     ssize_t (*write)(int, const void *, size_t);
     ssize_t (*pwritev)(int, const struct iovec *, int, off_t);
@@ -108,6 +110,7 @@ static void setup(void)
 {
     FIND(openat, "openat");
     FIND(close, "close");
+    FIND(closedir, "closedir");
     FIND(pwrite, "pwrite");
     FIND(write, "write");
     FIND(pwritev, "pwritev");
@@ -284,6 +287,15 @@ EXPORT int close(int fd)
     ready();
     if (fd >= 0 && fd < FDS_MAX) atomic_store(&inodes[fd], 0);
     return real.close(fd);
+}
+
+/* libc closes the descriptor without calling close, and a socket may get its number next. */
+EXPORT int closedir(DIR *directory)
+{
+    ready();
+    const int fd = dirfd(directory);
+    if (fd >= 0 && fd < FDS_MAX) atomic_store(&inodes[fd], 0);
+    return real.closedir(directory);
 }
 
 EXPORT int renameat(int from_directory, const char *from, int to_directory, const char *to)
