@@ -251,6 +251,8 @@ def check_calls(source: Source) -> Iterator[tuple[int, str, str]]:
     if not source.is_c:
         return
     banned = dict(BANNED)
+    if source.path != "src/os/loop.c":
+        banned.update(uv_async_send="loop_wake", uv_strerror="loop_strerror")
     if source.in_core and source.path not in SYSTEM_IN_CORE:
         banned.update(BANNED_IN_CORE)
     for match in CALL.finditer(source.code):

@@ -3,6 +3,7 @@
 
 #include "os/entropy.h"
 #include "os/log.h"
+#include "os/loop.h"
 #include "server/disk/inspect.h"
 
 #include <errno.h>
@@ -28,7 +29,7 @@ static enum err open_directory(const struct settings *s, struct boot *b, char re
         b->storage = files_storage(b->files);
         return ERR_OK;
     }
-    const char *cause = errno != 0 ? uv_strerror(-errno) : err_text(err);
+    const char *cause = errno != 0 ? loop_strerror(-errno) : err_text(err);
     if (err == ERR_LOCKED) cause = err_text(err);
     if (err == ERR_INVALID) cause = "not a directory";
     (void)snprintf(ret_error, BOOT_ERROR_BYTES, "data directory %s: %s", s->data_dir, cause);
