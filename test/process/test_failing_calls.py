@@ -285,7 +285,6 @@ def test_who_only_reads_does_not_wait_for_a_disk_that_hangs(cluster):
 
 
 def test_a_node_that_is_to_stop_while_a_sync_hangs_answers_what_it_took_and_ends_well(cluster):
-    """The sync is the worker's own if the disk was quick, and the end then finds the stand-in at its loop."""
     powered = PoweredNode(cluster, "--workers", "1")
     node = powered.node.start()
     writer = node.redis()
