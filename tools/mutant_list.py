@@ -142,7 +142,7 @@ MUTANTS = (
         "a drain takes this node's own increments and nobody else's",
         "src/crdt/reset.c",
         "        if (!share_is_former(replicas, &shares[i])) continue;\n",
-        ""),
+        "        (void)replicas;\n"),
     Mutant(
         "drain_skips_former_ids",
         "a drain also takes what the node counted under its former replica ids",

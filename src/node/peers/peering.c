@@ -251,7 +251,7 @@ static void begin_to_talk(struct node *n, struct peer_link *l)
         node_notice(n, NOTICE_PEER_UP, member->name, 0, "");
     heartbeat_send(n, l);      /* before the digest: who is ready knows whether its clock is right */
     tidy_tell_options(n, l);   /* before the digest, which is answered with entries */
-    roster_tell_members(n, l); /* before the digest: who has heard both knows whom else to ask (fork_verify) */
+    roster_tell_members(n, l); /* before the digest: who has heard both knows whom else to ask (finalize.h) */
     gossip_tell(n, l, REPLICA_NONE);
 }
 
