@@ -11,8 +11,11 @@
 #define STATS_LIST(X)                                                                                                  \
     X(connections, "Connections accepted.")                                                                            \
     X(connections_refused, "Connections closed at once because there were too many.")                                  \
+    X(clients_evicted, "Connections closed because of --max-client-memory.")                                           \
     X(resp_commands, "Redis protocol commands executed.")                                                              \
     X(resp_errors, "Redis protocol commands answered with an error.")                                                  \
+    X(unsupported_commands, "Redis protocol commands refused because Quipu does not have them.")                       \
+    X(non_integer_values, "Redis protocol writes refused because the value is not a 64-bit integer.")                  \
     X(http_requests, "HTTP requests answered.")                                                                        \
     X(http_errors, "HTTP requests answered with a status of 400 or more.")                                             \
     X(protocol_errors, "Connections closed because of broken framing.")                                                \
@@ -20,6 +23,8 @@
     X(memory_refusals, "Writes refused because of --max-memory or a failed allocation.")                               \
     X(increments, "Increments accepted from clients.")                                                                 \
     X(reads, "Counter values read by clients.")                                                                        \
+    X(keyspace_hits, "Reads of a key that exists.")                                                                    \
+    X(keyspace_misses, "Reads of a key that does not exist.")                                                          \
     X(bytes_in, "Bytes received from clients.")                                                                        \
     X(bytes_out, "Bytes sent to clients.")                                                                             \
     X(commits, "Commits written to the journal.")                                                                      \

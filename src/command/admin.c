@@ -37,6 +37,11 @@ enum err command_verify(struct command_context *c)
     return blocked_on(&c->blocked, ops->verify(c->service->worker, on_verified, &c->blocked), ops->verify_cancel);
 }
 
+void command_set_max_memory(struct command_context *c, uint64_t bytes)
+{
+    keyspace_limit_bytes(c->service->keyspace, bytes);
+}
+
 void command_shutdown(struct command_context *c)
 {
     c->service->ops->stop(c->service->server);

@@ -13,6 +13,8 @@ MUST_USE enum err command_change_membership(struct command_context *c, enum orde
 /* Blocks until the digest of all counters is in blocked.result.verify. ERR_NOMEM. */
 MUST_USE enum err command_verify(struct command_context *c);
 void command_shutdown(struct command_context *c);
+/* Replaces --max-memory on this node until it restarts. 0: no limit. */
+void command_set_max_memory(struct command_context *c, uint64_t bytes);
 
 /* Deletes all counters: begin with a zeroed struct, step until flush->has_ended, and always end. */
 MUST_USE enum err command_flush_begin(struct command_context *c, struct flush *flush);

@@ -47,6 +47,11 @@ static inline void command_prefetch(const struct command_context *c, const uint6
     if (count > 1) keyspace_prefetch(c->service->keyspace, c->db > 0 ? in_db : hashes, count, NULL);
 }
 
+static inline void command_record_lookup(const struct command_context *c, bool exists)
+{
+    stats_add(c->service->stats, exists ? STAT_keyspace_hits : STAT_keyspace_misses, 1);
+}
+
 /* Rules (2) and (3) for a value that is shown to the client. Also for values from a notification or a scan. */
 static inline void command_record_read(struct command_context *c, const struct seen *seen)
 {
@@ -63,6 +68,7 @@ MUST_USE static inline enum err command_stat(struct command_context *c, struct k
     key = command_stored_key(c, key, &room);
     keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
     command_record_read(c, ret_seen);
+    command_record_lookup(c, ret_seen->exists);
     return ERR_OK;
 }
 

@@ -25,6 +25,7 @@ struct service_info {
     uint64_t clients_max;  /* ... and at most */
     uint64_t memory_bytes; /* resident */
     uint64_t max_memory;   /* for counters, in bytes; 0: no limit */
+    uint64_t client_bytes, client_bytes_max;
     uint64_t cpu_user_us, cpu_system_us;
     uint64_t journal_bytes, snapshot_bytes;
     bool durability_sync, data_dir_none;
@@ -85,9 +86,13 @@ struct service_ops {
     void *(*backup)(void *worker, backup_told *told, void *context);
     void (*backup_next)(void *handle);
     void (*backup_end)(void *handle);
+    /* After waker_wake from any thread, `call` runs on the caller's own loop. NULL: no memory. */
+    void *(*waker_new)(void *worker, void (*call)(void *context), void *context);
+    void (*waker_wake)(void *handle);
+    void (*waker_free)(void *handle);
     /* Ends the process in good order, as SIGTERM does. */
     void (*stop)(void *server);
-    /* Each worker ends the connections whose sessions were killed (resp_session_is_killed). */
+    /* Each worker ends the connections whose sessions were killed (resp_session_is_killed) or are to be evicted. */
     void (*end_killed)(void *server);
     /* From true to false, which is in the same call of the session, no other worker serves clients. */
     void (*alone)(void *worker, bool is_alone);
@@ -124,14 +129,15 @@ struct peer_info {
 
 /* What a session did with its input. */
 struct session_result {
-    size_t consumed; /* bytes of input that are done with; the rest is shown again with more behind it */
-    uint64_t gate;   /* highest commit that the replies appended to `out` in this call must wait for; 0: none */
-    bool close;      /* send what is in `out`, then close; input is not looked at any more */
-    bool wait;       /* an answer is under way elsewhere: no more input until the session calls its wake function */
-    bool listens;    /* it may call that at any time, to tell what has changed */
-    bool works;      /* what it waits for is work of its own, done in slices, which ends */
-    bool streams;    /* an answer comes in parts: no more input; call again when all that is in `out` has left. Once
-                      * nobody is served any more it is cut off */
+    size_t consumed;   /* bytes of input that are done with; the rest is shown again with more behind it */
+    size_t held_bytes; /* memory that the session keeps until the next call */
+    uint64_t gate;     /* highest commit that the replies appended to `out` in this call must wait for; 0: none */
+    bool close;        /* send what is in `out`, then close; input is not looked at any more */
+    bool wait;         /* an answer is under way elsewhere: no more input until the session calls its wake function */
+    bool listens;      /* it may call that at any time, to tell what has changed */
+    bool works;        /* what it waits for is work of its own, done in slices, which ends */
+    bool streams;      /* an answer comes in parts: no more input; call again when all that is in `out` has left. Once
+                        * nobody is served any more it is cut off */
 };
 
 #endif

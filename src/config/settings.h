@@ -35,6 +35,7 @@ struct settings {
     bool durability_sync;
     uint32_t workers;
     uint64_t max_memory;             /* 0: no limit */
+    uint64_t max_client_memory;      /* for the buffers of all clients together */
     bool reclaims;                   /* what deleted counters leave behind goes */
     bool serves_partial;             /* clients do not wait for the initial sync */
     char cluster[CLUSTER_BYTES_MAX]; /* UTF-8 */

@@ -275,6 +275,7 @@ static enum err number(const struct row *row, struct bytes value, int64_t *ret_n
     }
 NUMBER_PARSER(workers, uint32_t)
 NUMBER_PARSER(max_memory, uint64_t)
+NUMBER_PARSER(max_client_memory, uint64_t)
 NUMBER_PARSER(discover_port, uint16_t)
 NUMBER_PARSER(script_timeout_ms, uint32_t)
 NUMBER_PARSER(heartbeat_ms, uint32_t)
@@ -305,6 +306,10 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_MAX_MEMORY] = { "--max-memory", "QUIPU_MAX_MEMORY", "BYTES", "0", "a number of bytes, 0 for no limit",
                          "memory held for counters at which a new one is refused; those that exist go on",
                          parse_max_memory, 0, INT64_MAX },
+    [ROW_MAX_CLIENT_MEMORY] = { "--max-client-memory", "QUIPU_MAX_CLIENT_MEMORY", "BYTES", "1073741824",
+                                "a number of bytes, at least 67108864 (64 MiB)",
+                                "memory for all client buffers together; above it the largest clients are disconnected",
+                                parse_max_client_memory, 64 << 20, INT64_MAX },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "give back what deleted and expired counters take, once all members know of it", parse_reclaim, 0,
                       0 },

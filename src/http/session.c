@@ -473,4 +473,5 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     }
     s->context.blocked.is_awake = false;
     *ret_result = f.result;
+    ret_result->held_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
 }

@@ -69,6 +69,7 @@ uint64_t keyspace_bytes(const struct keyspace *k);
 uint64_t keyspace_bytes_lately(const struct keyspace *k);
 /* With so many held, a write that would make a counter ends with ERR_NOMEM; 0 is no limit. */
 void keyspace_limit_bytes(struct keyspace *k, uint64_t bytes_max);
+uint64_t keyspace_bytes_limit(const struct keyspace *k);
 /* From now on writes end with this error, and none is under way; ERR_OK takes them again. */
 void keyspace_refuse_writes(struct keyspace *k, enum err reason);
 MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);

@@ -45,9 +45,16 @@ static void audit(const struct resp_session *s, const struct request *q, const s
     command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, count);
 }
 
+void command_record_latency(const struct resp_session *s, uint64_t us)
+{
+    struct latency *latency = &s->service->resp->latency;
+    if (latency_is_spike(latency, us)) latency_record(latency, LATENCY_COMMAND, session_now_us(s), us);
+}
+
 void command_call(struct resp_session *s, const struct request *q, const struct command *c)
 {
     tally_note(s, c);
+    if (s->is_monitored && !(c->traits & TRAIT_RUNS_QUEUE)) monitor_publish(s, q, c);
     if (c->right == RIGHT_ADMIN && !(c->traits & TRAIT_NOT_AUDITED)) audit(s, q, c);
     const bool is_timed =
         !(c->flags & COMMAND_SKIP_SLOWLOG) && (s->times_all || (s->times_long && q->hash == 0 && q->argc > 1));
@@ -58,6 +65,7 @@ void command_call(struct resp_session *s, const struct request *q, const struct 
     const uint64_t start_us = session_now_us(s);
     c->handler(s, q);
     const uint64_t us = session_us_since(s, start_us);
+    command_record_latency(s, us);
     if (s->chore.slice) { /* whose slices are timed, too */
         s->chore.slow = slow_new(s, q);
         s->chore.us = us;

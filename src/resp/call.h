@@ -10,6 +10,9 @@
 /* c is the request's command, or its subcommand. */
 void command_call(struct resp_session *s, const struct request *q, const struct command *c);
 
+/* Records the duration of a command for LATENCY. */
+void command_record_latency(const struct resp_session *s, uint64_t us);
+
 /* Consecutive calls of one command are counted together: tally_note adds a call, tally_take publishes the run. */
 void tally_take(struct resp_session *s);
 static inline void tally_note(struct resp_session *s, const struct command *c)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/admin.h"
+#include "resp/call.h"
 #include "resp/commands/counter.h"
 #include "resp/shared.h"
 
@@ -45,6 +46,7 @@ bool chore_go_on(struct resp_session *s)
         slowlog_add(&s->service->resp->slowlog, c->slow, c->us);
         c->slow = NULL;
     }
+    if (is_over) command_record_latency(s, c->us);
     if (is_over) chore_release(s);
     return is_over;
 }

@@ -30,6 +30,7 @@ struct client {
     atomic_uint channels, patterns, version;
     _Atomic(const struct user *) user; /* NULL: nobody has logged in yet */
     atomic_bool is_killed;             /* its worker ends the connection as soon as it looks */
+    atomic_bool is_monitor;            /* it has sent MONITOR */
     bool is_blocked;                   /* in WAIT or the like; for its own session alone, and counted below */
 };
 

@@ -48,11 +48,14 @@ struct resp_session {
     uint64_t last_calls, errors_known; /* so many times in a row; errors that were counted by then */
     bool times_all, times_long;        /* for SLOWLOG: all commands are timed, or those that may take long */
     bool is_loading;                   /* the node was, when this input arrived */
-    bool looks_closer;                 /* at each command: timing, a restricted user, or loading */
+    bool is_script_call;               /* the running command comes from redis.call */
+    bool is_monitored;                 /* a monitor existed when this input arrived */
+    bool looks_closer;                 /* at each command: timing, a monitor, a restricted user, or loading */
     bool close;                        /* nothing is read or executed any more */
     struct pause pause;
     struct chore chore;
     struct ears *ears;               /* NULL: it never listened to a channel */
+    struct monitor *monitor;         /* NULL: it has not sent MONITOR */
     struct transaction *transaction; /* NULL: there is neither a MULTI nor a WATCH */
 };
 
@@ -166,7 +169,8 @@ command_handler expiry_expire, expiry_pexpire, expiry_expireat, expiry_pexpireat
     expiry_pttl, expiry_expiretime, expiry_pexpiretime;
 command_handler keys_del, keys_type, keys_strlen, keys_encoding, keys_flush;
 command_handler command_wait, command_waitaof;
-command_handler slowlog_get, slowlog_len, slowlog_reset;
+command_handler slowlog_get, slowlog_len, slowlog_reset, latency_latest, latency_history, latency_reset,
+    command_monitor;
 command_handler command_multi, command_exec, command_discard, command_watch, command_unwatch;
 command_handler listen_subscribe, listen_psubscribe, listen_unsubscribe, listen_punsubscribe, listen_publish;
 command_handler pubsub_channels, pubsub_numsub, pubsub_numpat;

@@ -16,4 +16,5 @@ resp_sources = files(
   'transaction.c',
 )
 subdir('commands')
+subdir('diagnostics')
 subdir('script')

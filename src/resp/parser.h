@@ -18,12 +18,12 @@
 
 #define LINE_BYTES_MAX (64u * 1024)
 #define ARGUMENT_BYTES_MAX (1024u * 1024)
-#define ARGUMENTS_MAX 65536u
+#define ARGUMENTS_MAX (1024u * 1024)
 /* Of an array from who has not logged in. */
 #define STRANGER_ARGUMENT_BYTES_MAX (16u * 1024)
 #define STRANGER_ARGUMENTS_MAX 10u
-/* A whole command: as many names of full length as there may be arguments, with what frames them. */
-#define COMMAND_BYTES_MAX (ARGUMENTS_MAX * (1024u + 16))
+/* A whole command: over 100,000 names of full length, with their framing. */
+#define COMMAND_BYTES_MAX (128u << 20)
 
 /* Where an argument lies, counted from the base of its command. */
 struct span {

@@ -10,6 +10,7 @@
 #include "resp/call.h"
 #include "resp/commands/ears.h"
 #include "resp/commands/login.h"
+#include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/loading.h"
 #include "resp/shared.h"
@@ -64,6 +65,7 @@ void resp_session_free(struct resp_session *s)
     blocked_cancel(&s->context.blocked);
     chore_release(s);
     ears_release(s);
+    monitor_stop(s);
     transaction_discard(s);
     clients_remove(&s->service->resp->clients, &s->client);
     parser_release(&s->parser);
@@ -92,6 +94,7 @@ static void reply_unknown(struct resp_session *s, const struct request *q)
     }
     args[len] = 0;
     struct bytes name = request_arg(q, 0);
+    report_unsupported_command(s, name);
     reply_errorf(&s->reply, "ERR unknown command '%.*s', with args beginning with: %s", reply_shown(name, 128),
                  (const char *)name.ptr, args);
 }
@@ -359,9 +362,11 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->input_bytes = input.len;
     s->context.blocked.is_awake = true;
     s->times_all = slowlog_wants(&s->service->resp->slowlog, 0);
-    s->times_long = slowlog_wants(&s->service->resp->slowlog, UINT64_MAX);
+    s->times_long = slowlog_wants(&s->service->resp->slowlog, UINT64_MAX) ||
+                    latency_is_spike(&s->service->resp->latency, UINT64_MAX);
+    s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->is_loading = status_is_loading(s->service);
-    s->looks_closer = s->times_all || s->is_loading || !s->context.is_unrestricted;
+    s->looks_closer = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
     if (s->ears) ears_take(s);
     const bool is_sampled = s->service->tally->batches++ % TALLY_SAMPLE == 0;
     const uint64_t start_us = is_sampled ? session_now_us(s) : 0;
@@ -378,6 +383,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         used += bytes;
         goes_on = pause_is_over(s);
     }
+    if (s->monitor) monitor_deliver(s);
     s->context.blocked.is_awake = false;
     gate_keep(s);
     if (is_sampled && s->last_calls > 0 && s->last_calls == s->commands) /* all of one command */
@@ -388,10 +394,11 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     if (out->failed) s->close = true;
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
+        .held_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed),
         .gate = out->len > out_start ? s->context.wait_commit : 0,
         .close = s->close && !resp_session_has_begun(s),
         .wait = s->pause.waits,
-        .listens = ears_are_open(s),
+        .listens = ears_are_open(s) || s->monitor,
         .works = s->chore.slice != NULL || transaction_is_running(s),
     };
 }

@@ -14,6 +14,7 @@ enum err resp_shared_new(struct resp_shared **ret_shared)
     }
     s->scripting.timeout_ms = SCRIPT_TIMEOUT_MS_DEFAULT;
     slowlog_init(&s->slowlog);
+    atomic_init(&s->latency.threshold_ms, LATENCY_THRESHOLD_MS_DEFAULT);
     *ret_shared = s;
     return ERR_OK;
 }

@@ -7,6 +7,8 @@
 #include "resp/audience.h"
 #include "resp/clients.h"
 #include "resp/commands/slowlog.h"
+#include "resp/diagnostics/latency.h"
+#include "resp/diagnostics/monitor.h"
 #include "resp/script/engine.h"
 #include "resp/tally.h"
 
@@ -16,8 +18,10 @@ struct resp_shared {
     struct clients clients;
     struct scripting scripting;
     struct slowlog slowlog;
+    struct latency latency;
+    struct monitors monitors;
     struct tallies tallies;
-    atomic_uint_fast64_t stats_since[STAT_COUNT]; /* at the last CONFIG RESETSTAT */
+    atomic_uint_fast64_t stats_since[STAT_COUNT], expired_since; /* at the last CONFIG RESETSTAT */
 };
 
 MUST_USE enum err resp_shared_new(struct resp_shared **ret_shared);

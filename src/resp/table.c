@@ -44,7 +44,7 @@ static const struct command client_children[] = {
       .traits = TRAIT_NOT_AUDITED, .handler = client_list,
       ABOUT("2.4.0", "connection", "Shows what is known of all connections, one a line.") },
     { NAME("no-evict"), NEEDS(ADMIN), .arity = 3, .flags = ADMINISTRATIVE, .categories = CATEGORY_CONNECTION,
-      .handler = client_switch, ABOUT("7.0.0", "connection", "Accepted: no connection is ever evicted.") },
+      .handler = client_switch, ABOUT("7.0.0", "connection", "Accepted, but exempts no connection from eviction.") },
     { NAME("no-touch"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .categories = CATEGORY_CONNECTION,
       .handler = client_switch, ABOUT("7.2.0", "connection", "Accepted: reading leaves no trace on a counter.") },
     { NAME("reply"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .categories = CATEGORY_CONNECTION,
@@ -80,8 +80,7 @@ static const struct command config_children[] = {
     { NAME("rewrite"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .handler = config_rewrite,
       ABOUT("2.8.0", "server", "Refused: there is no file of settings.") },
     { NAME("set"), NEEDS(ADMIN), .arity = -4, .flags = ADMINISTRATIVE, .traits = TRAIT_AUDIT_NO_VALUES,
-      .handler = config_set,
-      ABOUT("2.0.0", "server", "Changes notify-keyspace-events; the others are given at the start.") },
+      .handler = config_set, ABOUT("2.0.0", "server", "Changes settings on this node until it restarts.") },
 };
 
 static const struct command acl_children[] = {
@@ -89,6 +88,18 @@ static const struct command acl_children[] = {
       ABOUT("6.0.0", "server", "Lists what there is.") },
     { NAME("whoami"), NEEDS(READ), .arity = 2, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = acl_whoami,
       ABOUT("6.0.0", "server", "Shows the name of this connection's user.") },
+};
+
+static const struct command latency_children[] = {
+    { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
+      ABOUT("2.8.13", "server", "Lists the subcommands.") },
+    { NAME("history"), NEEDS(ADMIN), .arity = 3, .flags = ADMINISTRATIVE, .traits = TRAIT_NOT_AUDITED,
+      .handler = latency_history, ABOUT("2.8.13", "server", "Shows the recent latency spikes of one event.") },
+    { NAME("latest"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .traits = TRAIT_NOT_AUDITED,
+      .handler = latency_latest,
+      ABOUT("2.8.13", "server", "Shows the last and the worst latency spike of each event.") },
+    { NAME("reset"), NEEDS(ADMIN), .arity = -2, .flags = ADMINISTRATIVE, .handler = latency_reset,
+      ABOUT("2.8.13", "server", "Discards the recorded spikes.") },
 };
 
 static const struct command memory_children[] = {
@@ -236,10 +247,14 @@ static const struct command commands[] = {
     { NAME("lastsave"), NEEDS(ADMIN), .arity = 1, .flags = CONNECTION,
       .categories = CATEGORY_ADMIN | CATEGORY_DANGEROUS, .traits = TRAIT_NOT_AUDITED, .handler = server_lastsave,
       ABOUT("1.0.0", "server", "Shows the time: everything is saved at any time.") },
+    { NAME("latency"), .arity = -2, CHILDREN(latency_children),
+      ABOUT("2.8.13", "server", "Holds the commands about latency spikes.") },
     { NAME("memory"), .arity = -2, CHILDREN(memory_children),
       ABOUT("4.0.0", "server", "Holds the commands about memory.") },
     { NAME("mget"), NEEDS(READ), .arity = -2, .flags = LOOK, .categories = CATEGORY_STRING, ALL_KEYS,
       .handler = counter_mget, ABOUT("1.0.0", "string", "Shows the values of several counters.") },
+    { NAME("monitor"), NEEDS(ADMIN), .arity = 1, .flags = ADMINISTRATIVE, .handler = command_monitor,
+      ABOUT("1.0.0", "server", "Streams the commands that this node executes.") },
     { NAME("mset"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_DENYOOM, .categories = CATEGORY_STRING,
       PAIRS, .handler = assign_mset, ABOUT("1.0.1", "string", "Sets several counters.") },
     { NAME("msetnx"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_DENYOOM,

@@ -5,6 +5,7 @@
 #include "command/atomic.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
+#include "resp/diagnostics/monitor.h"
 
 struct kept {
     const struct command *command, *run; /* as in a request; and what to call, which may be a subcommand */
@@ -28,7 +29,8 @@ struct transaction {
     struct kept *kept;
     struct watched *watched;
     uint32_t spans_count, spans_cap, kept_count, kept_cap, watched_count, watched_cap;
-    uint32_t next; /* to be executed */
+    size_t out_len_max; /* earlier replies of the pipeline do not count against this one */
+    uint32_t next;      /* to be executed */
 };
 
 /* --- Life --- */
@@ -101,11 +103,16 @@ static bool keep(struct transaction *t, const struct request *q, const struct co
     return true;
 }
 
+uint64_t transaction_bytes(const struct transaction *t)
+{
+    return t->text.len + t->kept_count * sizeof *t->kept + t->spans_count * sizeof *t->spans + t->names.cap +
+           t->watched_cap * sizeof *t->watched;
+}
+
 /* What it takes with one more; an empty argument has its place in memory, too. */
 static uint64_t bytes_with(const struct transaction *t, const struct request *q)
 {
-    uint64_t bytes = t->text.len + (t->kept_count + 1) * sizeof *t->kept;
-    bytes += ((uint64_t)t->spans_count + q->argc) * sizeof *t->spans;
+    uint64_t bytes = transaction_bytes(t) + sizeof *t->kept + q->argc * sizeof *t->spans;
     for (uint32_t i = 0; i < q->argc; i++) bytes += request_arg(q, i).len;
     return bytes;
 }
@@ -277,7 +284,7 @@ static enum err preflight(void *context, struct write_limits limits)
  * always executed. */
 static bool is_too_long(struct resp_session *s, const struct command *c)
 {
-    if (c->flags & COMMAND_WRITE || s->reply.out->len < TRANSACTION_REPLY_BYTES_MAX) return false;
+    if (c->flags & COMMAND_WRITE || s->reply.out->len < s->transaction->out_len_max) return false;
     reply_errorf(&s->reply, "ERR the replies to a transaction have at most %u MiB", TRANSACTION_REPLY_BYTES_MAX >> 20);
     return true;
 }
@@ -307,6 +314,7 @@ static void end(struct resp_session *s)
         return;
     }
     transaction_discard(s);
+    if (s->is_monitored) monitor_publish_exec(s);
     if (atomic_load(&s->client.is_killed)) s->close = true;
 }
 
@@ -327,6 +335,7 @@ void command_exec(struct resp_session *s, const struct request *q)
         return;
     }
     if (t->is_spoilt) {
+        if (s->is_monitored) monitor_publish_exec(s);
         transaction_discard(s);
         reply_error(&s->reply, "EXECABORT Transaction discarded because of previous errors.");
         return;
@@ -337,6 +346,7 @@ void command_exec(struct resp_session *s, const struct request *q)
     } else if (watched_has_changed(s)) {
         reply_null_array(&s->reply);
     } else {
+        t->out_len_max = s->reply.out->len + TRANSACTION_REPLY_BYTES_MAX;
         reply_array(&s->reply, t->kept_count);
         run(s);
     }

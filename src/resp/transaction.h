@@ -18,7 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define TRANSACTION_BYTES_MAX (64u << 20)       /* of memory for what is kept: about a million increments */
+#define TRANSACTION_BYTES_MAX (256u << 20)      /* of the queue: 2.5 million increments with 50-byte keys */
 #define TRANSACTION_REPLY_BYTES_MAX (64u << 20) /* beyond it only writes are executed */
 #define WATCHED_MAX 4096u
 
@@ -34,6 +34,7 @@ bool transaction_keeps(struct resp_session *s, const struct request *q, const st
 void transaction_spoil(struct resp_session *s);
 /* Goes on with EXEC, if it is under way, until it has ended or a command waits. */
 void transaction_go_on(struct resp_session *s);
+uint64_t transaction_bytes(const struct transaction *t); /* of its queue and its watched keys */
 
 /* These for all. */
 void transaction_discard(struct resp_session *s);          /* what is watched is forgotten as well */

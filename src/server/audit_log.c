@@ -10,6 +10,12 @@ static struct audit_channel {
 } channels[AUDIT_KIND_COUNT] = {
     [AUDIT_LOGIN_FAILED] = { LOG_WARN, "login failed", { .place = "failed logins" } },
     [AUDIT_ADMIN_COMMAND] = { LOG_INFO, "admin command", { .place = "admin commands" } },
+    [AUDIT_UNSUPPORTED_COMMAND] = { LOG_WARN,
+                                    "unsupported command refused; the client's library may hide this error",
+                                    { .place = "unsupported commands" } },
+    [AUDIT_NON_INTEGER] = { LOG_WARN,
+                            "write refused: the value is not an integer; keep other data in another store",
+                            { .place = "non-integer values" } },
     [AUDIT_OUT_OF_MEMORY] = { LOG_WARN,
                               "write refused: out of memory; raise --max-memory or delete counters",
                               { .place = "refused writes" } },

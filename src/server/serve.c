@@ -340,6 +340,7 @@ static void limit_clients(struct server *server, uint64_t descriptors)
     const uint64_t part = descriptors / DESCRIPTORS_OF_PEERS_PART;
     const uint64_t kept = DESCRIPTORS_OWN + DESCRIPTORS_OF_WORKER * server->settings->workers +
                           (part < DESCRIPTORS_OF_PEERS ? part : DESCRIPTORS_OF_PEERS);
+    server->traffic.memory.bytes_max = server->settings->max_client_memory;
     traffic_limit(&server->traffic, descriptors > kept + CONNECTIONS_MIN ? descriptors - kept : CONNECTIONS_MIN);
     if (server->traffic.clients_max == CLIENTS_MAX) return;
     log_line(LOG_WARN, "this process may have %" PRIu64 " files open, which is enough for %u clients and not for %u",
@@ -390,6 +391,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
                    .replicas = node_replicas(s->boot.node),
                    .durability_sync = server->settings->durability_sync },
         .files = s->boot.files,
+        .latency = &server->resp->latency,
         .directory = s->boot.files ? server->settings->data_dir : NULL,
         .gate = &server->gate,
         .progress = node_thread_note_progress,

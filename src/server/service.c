@@ -9,6 +9,7 @@
 #include "server/loading_wait.h"
 #include "server/worker/turns.h"
 #include "server/worker/verifier.h"
+#include "server/worker/waker.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -64,7 +65,9 @@ static void service_info(void *server, struct service_info *ret_info)
         .clients = atomic_load(&s->traffic.clients),
         .clients_max = s->traffic.clients_max,
         .memory_bytes = resident_bytes(),
-        .max_memory = s->settings->max_memory,
+        .max_memory = keyspace_bytes_limit(s->keyspace),
+        .client_bytes = atomic_load(&s->traffic.memory.bytes),
+        .client_bytes_max = s->traffic.memory.bytes_max,
         .cpu_user_us = timeval_us(usage.ru_utime),
         .cpu_system_us = timeval_us(usage.ru_stime),
         .durability_sync = s->settings->durability_sync,
@@ -213,6 +216,9 @@ const struct service_ops server_service_ops = {
     .backup_next = service_backup_next,
     .backup_end = service_backup_end,
     .audit = audit_log,
+    .waker_new = waker_new,
+    .waker_wake = waker_wake,
+    .waker_free = waker_free,
     .alone = service_alone,
     .stop = service_stop,
     .end_killed = service_end_killed,

@@ -362,6 +362,32 @@ STORIES = {
         SHUTDOWN
         EXEC
     """),
+    "maxmemory": [command for size in "500000000 500000000b 500000k 500000KB 500m 500Mb 2g 2gb 1tb 1.5gb -1 x 0".split()
+                  for command in (("CONFIG", "SET", "maxmemory", size), ("CONFIG", "GET", "maxmemory"))] + lines("""
+        CONFIG SET maxmemory 1 slowlog-max-len x
+        INCR a
+        CONFIG SET maxmemory 1
+        INCR b
+        GET a
+        CONFIG SET maxmemory 0
+        INCR b
+    """),
+    "diagnostics": lines("""
+        CONFIG SET latency-monitor-threshold -1
+        CONFIG SET latency-monitor-threshold 0
+        CONFIG GET latency-monitor-threshold
+        LATENCY
+        LATENCY LATEST a
+        LATENCY HISTORY
+        LATENCY HISTORY nothing
+        LATENCY HISTORY a b
+        LATENCY RESET nothing
+        LATENCY NONSENSE
+        MONITOR a
+        MULTI
+        MONITOR
+        EXEC
+    """),
     "the node": lines("""
         SLOWLOG
         SLOWLOG LEN 1
@@ -599,7 +625,7 @@ ELSEWHERE = {
 
 def command_of(words: tuple) -> str:
     """`client kill` for a subcommand."""
-    containers = ("ACL", "CLIENT", "COMMAND", "CONFIG", "MEMORY", "OBJECT", "PUBSUB", "SCRIPT", "SLOWLOG")
+    containers = ("ACL", "CLIENT", "COMMAND", "CONFIG", "LATENCY", "MEMORY", "OBJECT", "PUBSUB", "SCRIPT", "SLOWLOG")
     return " ".join(words[:2 if words[0].upper() in containers else 1]).lower()
 
 

@@ -23,7 +23,7 @@ BODY_S = 30
 
 @pytest.fixture
 def node(cluster):
-    made = cluster.new().start()
+    made = cluster.new("--max-client-memory", 128 << 20).start()
     made.wait_ready()
     return made
 
@@ -78,7 +78,7 @@ def test_tls_is_turned_away(node, canary):
     (b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\nfooz\r\n", b"-ERR Protocol error: expected '$', got 'f'\r\n"),
     (b"*1\r\n$-10\r\n", b"-ERR Protocol error: invalid bulk length\r\n"),
     (b"*1\r\n$4\r\nPINGxx\r\n", b"-ERR Protocol error"),
-    (b"*65537\r\n", b"-ERR Protocol error: invalid multibulk length\r\n"),
+    (b"*1048577\r\n", b"-ERR Protocol error: invalid multibulk length\r\n"),
     (b"*2147483648\r\n", b"-ERR Protocol error: invalid multibulk length\r\n"),
     (b"*2\r\n$4\r\nINCR\r\n$1048577\r\n", b"-ERR Protocol error: invalid bulk length\r\n"),
     (b"\"unbalanced\r\n", b"-ERR Protocol error: unbalanced quotes in request\r\n"),
@@ -141,13 +141,12 @@ def closed_after(connection: socket.socket, began: float) -> float:
 
 
 def test_slow_clients_are_closed_after_ten_seconds(node, canary):
-    """Heads that come byte by byte, first bytes that decide nothing, and nothing at all; an idle client that has said
-    what it speaks stays. A body has 30 seconds, and counts nothing without its end."""
+    """Heads that come byte by byte, and first bytes that decide nothing; an idle client stays, even before its first
+    command. A body has 30 seconds, and counts nothing without its end."""
     began = time.monotonic()
-    starts = {"head": b"GET /count HTTP/1.1\r\nHost: localhost\r\nX-", "undecided": b"QUIPU", "nothing": b"",
-              "method": b"POS"}
+    starts = {"head": b"GET /count HTTP/1.1\r\nHost: localhost\r\nX-", "undecided": b"QUIPU", "method": b"POS"}
     slow = {name: node.connect() for name in starts}
-    idle, body = node.connect(), node.connect()
+    idle, body, pooled = node.connect(), node.connect(), node.connect()
     for name, connection in slow.items():
         connection.sendall(starts[name])
     idle.sendall(b"PING\r\n")
@@ -178,7 +177,9 @@ def test_slow_clients_are_closed_after_ten_seconds(node, canary):
     assert BODY_S - 0.5 <= after <= BODY_S * SLOW + 2.5 and node.count() == 1
     idle.sendall(b"PING\r\n")
     assert idle.recv(100) == b"+PONG\r\n"
-    for connection in (idle, body, endless):
+    pooled.sendall(b"PING\r\n")
+    assert pooled.recv(100) == b"+PONG\r\n"
+    for connection in (idle, body, pooled, endless):
         connection.close()
 
 

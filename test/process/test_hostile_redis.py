@@ -72,11 +72,11 @@ def test_sums_beyond_64_bits(cluster):
 
 
 def test_too_many_arguments(node, canary):
-    """65,536 are taken, one more ends the connection, and what its command was to do is not done."""
+    """1,048,576 are taken, one more ends the connection, and what its command was to do is not done."""
     client = Raw(node.host, node.port)
-    names = [f"n:{number}" for number in range(65535)]
+    names = [f"n:{number}" for number in range(1048575)]
     assert client.ask("DEL", *names) == b":0\r\n"
-    client.socket.sendall(b"*65537\r\n$4\r\nMSET\r\n$1\r\na\r\n$1\r\n1\r\n")
+    client.socket.sendall(b"*1048577\r\n$4\r\nMSET\r\n$1\r\na\r\n$1\r\n1\r\n")
     assert read_reply(client.stream) == b"-ERR Protocol error: invalid multibulk length\r\n"
     assert client.stream.read() == b""
     client.close()
@@ -170,9 +170,9 @@ def test_a_transaction_without_an_end(node, canary):
     """What is kept for it is limited, and the connection lives."""
     client = Raw(node.host, node.port)
     assert client.ask("MULTI") == b"+OK\r\n"
-    replies = client.ask_all([("ECHO", "x" * 1000000)] * 100, batch=5)
+    replies = client.ask_all([("ECHO", "x" * 1000000)] * 300, batch=5)
     assert replies[0] == b"+QUEUED\r\n" and replies[-1].startswith(b"-ERR a transaction has at most")
-    assert node.memory_bytes() - canary.memory < (96 << 20) * SLOW
+    assert node.memory_bytes() - canary.memory < (288 << 20) * SLOW
     assert client.ask("EXEC").startswith(b"-EXECABORT") and client.ask("PING") == b"+PONG\r\n"
     client.close()
 

@@ -26,6 +26,7 @@ def serve(cluster, *flags, environment={}, folder=None):
     ("--data-dir", "QUIPU_DATA_DIR", ["a\nb", "d" * 5000]),
     ("--durability", "QUIPU_DURABILITY", ["always", "SYNC", "sync ", "1"]),
     ("--workers", "QUIPU_WORKERS", ["0", "-1", "65", "1.5", "two", "0x2", " 2", "99999999999999999999"]),
+    ("--max-client-memory", "QUIPU_MAX_CLIENT_MEMORY", ["1G", "0", "1024"]),
     ("--max-memory", "QUIPU_MAX_MEMORY", ["1G", "-1", "1e9"]),
     ("--cluster", "QUIPU_CLUSTER", ["c" * 256, "a\x1bb"]),
     ("--discover", "QUIPU_DISCOVER", ["on", "multicast", "lans"]),

@@ -46,7 +46,7 @@ def flags_of(pair, authority=None, *more) -> list:
 @pytest.fixture
 def node(cluster, authority):
     """Its clients speak TLS unless a test says otherwise."""
-    made = cluster.new(*flags_of(authority.vouch("node")))
+    made = cluster.new(*flags_of(authority.vouch("node")), "--max-client-memory", 8 * UNREAD_BYTES)
     made.visitor = Visitor(authority)
     made.http = made.new_http()
     made.start()
@@ -194,13 +194,13 @@ def test_garbage_in_and_after_the_handshake(node, authority, canary):
 
 
 def test_half_handshakes_are_closed_after_ten_seconds(node, authority, canary):
-    """Silent, a byte a second, or silent once the handshake is over; and one that takes no reply."""
+    """Silent, or a byte a second; and one that takes no reply. After the handshake a client may stay silent."""
     hello = client_hello(authority)
     silent, slow, shaken, deaf = node.connect(), node.connect(), wrapped(node), wrapped(node)
     silent.sendall(hello[:100])
     deaf.setblocking(False)
     request, began, sent = encode(("MGET", *["canary"] * 10000)), time.monotonic(), 0
-    open_ones = {silent, slow, shaken}
+    open_ones = {silent, slow}
     closed_after = {}
     while open_ones and time.monotonic() - began < 2 * PATIENCE_S * SLOW:
         if slow in open_ones and time.monotonic() - began > sent:
@@ -221,6 +221,7 @@ def test_half_handshakes_are_closed_after_ten_seconds(node, authority, canary):
     assert not open_ones
     assert all(PATIENCE_S - 1 < seconds < (PATIENCE_S + 3) * SLOW for seconds in closed_after.values()), closed_after
     eventually(lambda: node.log_lines("did not read its replies"), 2 * PATIENCE_S)
+    assert not is_closed(shaken)
     for stream in (silent, slow, shaken, deaf):
         stream.close()
 

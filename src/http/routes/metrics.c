@@ -65,6 +65,9 @@ static void write_service(struct buffer *out, const struct service *service)
     write_label(out, info.version);
     buffer_text(out, "} 1\n");
     write_gauge(out, "quipu_connected_clients", info.clients, "Clients that are connected now.");
+    write_gauge(out, "quipu_clients_memory_bytes", info.client_bytes, "Memory held for client buffers.");
+    write_gauge(out, "quipu_clients_memory_limit_bytes", info.client_bytes_max,
+                "Memory at which the largest clients are disconnected.");
     write_gauge(out, "quipu_workers", info.workers, "Worker threads.");
     write_gauge(out, "quipu_counters", status_key_count(service), "Counters that exist.");
     write_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory held for counters.");

@@ -34,6 +34,11 @@ void keyspace_limit_bytes(struct keyspace *k, uint64_t bytes_max)
     atomic_store_explicit(&k->held->bytes_max, bytes_max, memory_order_relaxed);
 }
 
+uint64_t keyspace_bytes_limit(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->held->bytes_max, memory_order_relaxed);
+}
+
 uint64_t keyspace_bytes_lately(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->held->bytes, memory_order_relaxed);

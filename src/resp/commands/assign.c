@@ -15,8 +15,9 @@ static void set(struct resp_session *s, const struct request *q, struct bytes va
 {
     struct changed changed;
     change->kind = CHANGE_SET;
-    if (!read_integer(s, value, &change->amount) || !counter_change(s, q, change, &changed)) return;
+    if (!read_value(s, q, 1, value, &change->amount) || !counter_change(s, q, change, &changed)) return;
     if (answer == ANSWER_BEFORE) {
+        command_record_lookup(&s->context, changed.before.exists);
         reply_value(s, &changed.before);
     } else if (answer == ANSWER_WHETHER) {
         reply_integer(&s->reply, changed.done);
@@ -83,7 +84,9 @@ void assign_getdel(struct resp_session *s, const struct request *q)
 {
     const struct change change = { .kind = CHANGE_DELETE };
     struct changed changed;
-    if (counter_change(s, q, &change, &changed)) reply_value(s, &changed.before);
+    if (!counter_change(s, q, &change, &changed)) return;
+    command_record_lookup(&s->context, changed.before.exists);
+    reply_value(s, &changed.before);
 }
 
 /* As in Redis, nobody looks at the time if there is no counter. */
@@ -125,7 +128,7 @@ static bool items_read(struct resp_session *s, const struct request *q, struct n
     }
     for (uint32_t i = 0; i < q->argc / 2; i++) {
         items[i].name = request_arg(q, 2 * i + 1);
-        if (read_integer(s, request_arg(q, 2 * i + 2), &items[i].amount)) continue;
+        if (read_value(s, q, 2 * i + 1, request_arg(q, 2 * i + 2), &items[i].amount)) continue;
         mem_free(items);
         return false;
     }

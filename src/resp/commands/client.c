@@ -79,7 +79,11 @@ bool resp_session_is_killed(const struct resp_session *s)
 void client_note(struct resp_session *s, const struct command *c)
 {
     struct client *card = &s->client;
-    const size_t memory = sizeof *s + s->parser.cap * sizeof *s->parser.spans + s->parser.inline_text.cap;
+    size_t memory =
+        sizeof *s + s->parser.cap * sizeof *s->parser.spans + s->parser.inline_text.cap + s->chore.sieve.found.len;
+    memory += card->introduction.name.cap + card->introduction.library.cap + card->introduction.library_version.cap;
+    if (s->transaction) memory += transaction_bytes(s->transaction);
+    if (s->ears) memory += ears_bytes(s->ears);
     atomic_store_explicit(&card->command, c, memory_order_relaxed);
     atomic_store_explicit(&card->active_ms, status_clock_ms(s->service), memory_order_relaxed);
     atomic_store_explicit(&card->input_bytes, s->input_bytes, memory_order_relaxed);
@@ -101,6 +105,12 @@ static void put_pair(struct buffer *line, const char *name, const struct buffer 
 static bool is_listener(struct client *c)
 {
     return atomic_load(&c->channels) + atomic_load(&c->patterns) > 0;
+}
+
+static char flag_of(struct client *c)
+{
+    if (atomic_load(&c->is_monitor)) return 'O';
+    return is_listener(c) ? 'P' : 'N';
 }
 
 static uint64_t seconds_since(uint64_t then_ms, uint64_t now_ms)
@@ -126,8 +136,7 @@ static void put_client(struct buffer *out, struct client *c, uint64_t now_ms)
     put_pair(out, " name=", &c->introduction.name);
     buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=%c db=0 sub=%u psub=%u ssub=0 multi=%" PRId64,
                   seconds_since(peer->connected_ms, now_ms), seconds_since(atomic_load(&c->active_ms), now_ms),
-                  is_listener(c) ? 'P' : 'N', atomic_load(&c->channels), atomic_load(&c->patterns),
-                  (int64_t)atomic_load(&c->multi));
+                  flag_of(c), atomic_load(&c->channels), atomic_load(&c->patterns), (int64_t)atomic_load(&c->multi));
     buffer_printf(out,
                   " qbuf=%" PRIu64 " qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=%" PRIu64
                   " oll=0 omem=0 tot-mem=%" PRIu64 " events=r cmd=%s user=%s redir=-1 resp=%u",

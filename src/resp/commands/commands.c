@@ -126,8 +126,18 @@ void command_count(struct resp_session *s, const struct request *q)
     reply_integer(&s->reply, command_table_count());
 }
 
+/* Each name can add kilobytes to the reply. False after an error reply. */
+static bool name_count_is_valid(struct resp_session *s, const struct request *q)
+{
+    const uint32_t names_max = 65536;
+    if (q->argc - 2 <= names_max) return true;
+    reply_errorf(&s->reply, "ERR too many command names: %u, the limit is %u", q->argc - 2, names_max);
+    return false;
+}
+
 void command_info(struct resp_session *s, const struct request *q)
 {
+    if (!name_count_is_valid(s, q)) return;
     if (q->argc == 2) {
         command_all(s, q);
         return;
@@ -154,6 +164,7 @@ static void docs_all(struct resp_session *s)
 
 void command_docs(struct resp_session *s, const struct request *q)
 {
+    if (!name_count_is_valid(s, q)) return;
     if (q->argc == 2) {
         docs_all(s);
         return;

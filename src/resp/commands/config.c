@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* CONFIG: the settings that tools of Redis look for, and the few that change while the process runs. */
+#include "command/admin.h"
 #include "command/glob.h"
 #include "resp/call.h"
 #include "resp/commands/notify.h"
@@ -34,6 +35,11 @@ static uint64_t number_max_memory(const struct service_info *i)
     return i->max_memory;
 }
 
+static uint64_t number_client_bytes_max(const struct service_info *i)
+{
+    return i->client_bytes_max;
+}
+
 static uint64_t number_clients_max(const struct service_info *i)
 {
     return i->clients_max;
@@ -47,6 +53,8 @@ static uint64_t number_workers(const struct service_info *i)
 _Static_assert(ARGUMENT_BYTES_MAX == 1048576, "proto-max-bulk-len below says so");
 
 /* Those that can be set. */
+#define LATENCY_SETTING "latency-monitor-threshold"
+#define MAX_MEMORY_SETTING "maxmemory"
 #define NOTIFY_SETTING "notify-keyspace-events"
 #define SLOWER_SETTING "slowlog-log-slower-than"
 #define SLOWLOG_LEN_SETTING "slowlog-max-len"
@@ -57,8 +65,10 @@ static const struct setting settings[] = {
     { .name = "cluster-enabled", .text = "no" },
     { .name = "databases", .text = "1" },
     { .name = "io-threads", .number = number_workers },
+    { .name = LATENCY_SETTING },
     { .name = "maxclients", .number = number_clients_max },
-    { .name = "maxmemory", .number = number_max_memory },
+    { .name = MAX_MEMORY_SETTING, .number = number_max_memory },
+    { .name = "maxmemory-clients", .number = number_client_bytes_max },
     { .name = "maxmemory-policy", .text = "noeviction" },
     { .name = NOTIFY_SETTING },
     { .name = "port", .number = number_port },
@@ -82,6 +92,8 @@ static void put_setting(struct resp_session *s, const struct setting *setting, c
         reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.slower_us));
     } else if (strcmp(setting->name, SLOWLOG_LEN_SETTING) == 0) {
         reply_bulk_integer(r, atomic_load(&s->service->resp->slowlog.len_max));
+    } else if (strcmp(setting->name, LATENCY_SETTING) == 0) {
+        reply_bulk_integer(r, atomic_load(&s->service->resp->latency.threshold_ms));
     } else if (setting->number) {
         reply_bulk_integer(r, (int64_t)setting->number(info));
     } else {
@@ -136,7 +148,8 @@ static void reply_unset(struct resp_session *s, struct bytes name, const char *w
 /* What CONFIG SET asks for; taken over once all of it is sound. */
 struct wanted {
     uint32_t notify, slowlog_len;
-    int64_t slower_us;
+    int64_t slower_us, latency_ms;
+    int64_t max_memory; /* -1: unchanged */
 };
 
 static const char *read_number(struct bytes text, int64_t lower, int64_t upper, const char *range, int64_t *ret_value)
@@ -148,6 +161,27 @@ static const char *read_number(struct bytes text, int64_t lower, int64_t upper, 
     return NULL;
 }
 
+/* A number of bytes with an optional unit, as in redis.conf. */
+static const char *read_memory(struct bytes text, int64_t *ret_bytes)
+{
+    static const struct {
+        const char *name;
+        int64_t bytes;
+    } units[] = { { "", 1 },        { "b", 1 },        { "k", 1000 },       { "kb", 1 << 10 },
+                  { "m", 1000000 }, { "mb", 1 << 20 }, { "g", 1000000000 }, { "gb", 1 << 30 } };
+    size_t digits = 0;
+    int64_t count = 0;
+    while (digits < text.len && text.ptr[digits] >= '0' && text.ptr[digits] <= '9') digits++;
+    const bool has_count = bytes_to_int64(bytes_of(text.ptr, digits), &count) == ERR_OK;
+    for (size_t i = 0; has_count && i < sizeof units / sizeof units[0]; i++) {
+        if (!arg_is(bytes_of(text.ptr + digits, text.len - digits), units[i].name)) continue;
+        if (count > INT64_MAX / units[i].bytes) break;
+        *ret_bytes = count * units[i].bytes;
+        return NULL;
+    }
+    return "argument must be a memory value";
+}
+
 /* NULL, or what is wrong with it. */
 static const char *read_setting(struct bytes name, struct bytes value, struct wanted *w)
 {
@@ -155,6 +189,10 @@ static const char *read_setting(struct bytes name, struct bytes value, struct wa
         const bool is_good = notify_read(value, &w->notify) == ERR_OK;
         return is_good ? NULL : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
     }
+    if (arg_is(name, MAX_MEMORY_SETTING)) return read_memory(value, &w->max_memory);
+    if (arg_is(name, LATENCY_SETTING))
+        return read_number(value, 0, INT64_MAX, "argument must be between 0 and 9223372036854775807 inclusive",
+                           &w->latency_ms);
     if (arg_is(name, SLOWER_SETTING))
         return read_number(value, -1, INT64_MAX, "argument must be between -1 and 9223372036854775807 inclusive",
                            &w->slower_us);
@@ -180,6 +218,7 @@ static bool is_repeated(const struct request *q, uint32_t index)
 void config_set(struct resp_session *s, const struct request *q)
 {
     struct slowlog *slowlog = &s->service->resp->slowlog;
+    struct latency *latency = &s->service->resp->latency;
     atomic_uint *notify = status_notify_classes(s->service);
     if (q->argc % 2 != 0) {
         reply_syntax_error(s);
@@ -192,7 +231,8 @@ void config_set(struct resp_session *s, const struct request *q)
                      reply_shown(name, 128), (const char *)name.ptr);
         return;
     }
-    struct wanted wanted = { atomic_load(notify), atomic_load(&slowlog->len_max), atomic_load(&slowlog->slower_us) };
+    struct wanted wanted = { atomic_load(notify), atomic_load(&slowlog->len_max), atomic_load(&slowlog->slower_us),
+                             atomic_load(&latency->threshold_ms), -1 };
     for (uint32_t i = 2; i < q->argc; i += 2) {
         const char *wrong =
             is_repeated(q, i) ? "duplicate parameter" : read_setting(request_arg(q, i), request_arg(q, i + 1), &wanted);
@@ -200,6 +240,8 @@ void config_set(struct resp_session *s, const struct request *q)
         reply_unset(s, request_arg(q, i), wrong);
         return;
     }
+    if (wanted.max_memory >= 0) command_set_max_memory(&s->context, (uint64_t)wanted.max_memory);
+    atomic_store(&latency->threshold_ms, wanted.latency_ms);
     atomic_store(notify, wanted.notify);
     atomic_store(&slowlog->len_max, wanted.slowlog_len);
     atomic_store(&slowlog->slower_us, wanted.slower_us);
@@ -215,6 +257,9 @@ void config_resetstat(struct resp_session *s, const struct request *q)
         const uint64_t now = s->service->ops->stat(s->service->server, (enum stats_item)i);
         atomic_store(&s->service->resp->stats_since[i], now);
     }
+    uint64_t expired;
+    (void)status_volatile_count(s->service, &expired);
+    atomic_store(&s->service->resp->expired_since, expired);
     tallies_reset(&s->service->resp->tallies);
     reply_ok(&s->reply);
 }

@@ -64,6 +64,7 @@ void command_reset(struct resp_session *s, const struct request *q)
 {
     (void)q;
     ears_close(s);
+    monitor_stop(s);
     transaction_discard(s);
     login_begin(s);
     s->reply.version = 2;

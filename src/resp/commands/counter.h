@@ -3,6 +3,7 @@
 #ifndef QUIPU_RESP_COUNTER_H
 #define QUIPU_RESP_COUNTER_H
 
+#include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 
 /* A write that was not done. */
@@ -26,6 +27,14 @@ bool session_has_disk(const struct resp_session *s); /* its node, that is */
  * and so on. */
 bool names_are_sound(struct resp_session *s, const struct request *q, uint32_t first, uint32_t step);
 bool read_integer(struct resp_session *s, struct bytes text, int64_t *ret_value);
+/* read_integer for a value to store in, or add to, the key at key_index. */
+static inline bool read_value(struct resp_session *s, const struct request *q, uint32_t key_index, struct bytes text,
+                              int64_t *ret_value)
+{
+    if (read_integer(s, text, ret_value)) return true;
+    report_non_integer(s, q, request_arg(q, key_index));
+    return false;
+}
 /* The first argument's counter. */
 bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen);
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,

@@ -93,13 +93,13 @@ void counter_decr(struct resp_session *s, const struct request *q)
 void counter_incrby(struct resp_session *s, const struct request *q)
 {
     int64_t delta;
-    if (read_integer(s, request_arg(q, 2), &delta)) counter_add(s, q, delta);
+    if (read_value(s, q, 1, request_arg(q, 2), &delta)) counter_add(s, q, delta);
 }
 
 void counter_decrby(struct resp_session *s, const struct request *q)
 {
     int64_t delta;
-    if (!read_integer(s, request_arg(q, 2), &delta)) return;
+    if (!read_value(s, q, 1, request_arg(q, 2), &delta)) return;
     if (delta == INT64_MIN) {
         reply_error(&s->reply, "ERR decrement would overflow");
         return;

@@ -53,6 +53,11 @@ uint32_t ears_patterns(const struct resp_session *s)
     return s->ears ? s->ears->sets[AUDIENCE_PATTERN].count : 0;
 }
 
+size_t ears_bytes(const struct ears *ears)
+{
+    return ears->channels_bytes + ears->patterns_bytes + ears->out.cap;
+}
+
 static struct bytes ear_name(const struct ear *e)
 {
     return bytes_of(e->name, e->len);

@@ -13,6 +13,7 @@ static inline bool ears_are_open(const struct resp_session *s)
 {
     return s->ears && ears_channels(s) + ears_patterns(s) > 0;
 }
+size_t ears_bytes(const struct ears *ears);
 /* Appends what was heard to the session's output; while an EXEC is under way, that waits for its end. */
 void ears_take(struct resp_session *s);
 /* Listens to nothing any more. */

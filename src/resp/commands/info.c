@@ -88,6 +88,7 @@ static void put_memory(struct buffer *out, const struct sources *from)
     put_number(out, "maxmemory", from->info.max_memory); /* what used_memory_dataset is held against */
     put_human(out, "maxmemory_human", from->info.max_memory);
     put_text(out, "maxmemory_policy", "noeviction");
+    put_number(out, "mem_clients_normal", from->info.client_bytes);
     put_text(out, "mem_allocator", "libc");
 }
 
@@ -119,16 +120,22 @@ static void put_stats(struct buffer *out, const struct sources *from)
     put_stat(out, "total_net_output_bytes", from, STAT_bytes_out);
     put_stat(out, "rejected_connections", from, STAT_connections_refused);
     put_stat(out, "total_error_replies", from, STAT_resp_errors);
+    const uint64_t expired_since = atomic_load(&from->session->service->resp->expired_since);
     uint64_t ended;
     (void)status_volatile_count(from->session->service, &ended);
-    put_number(out, "expired_keys", ended);
+    put_number(out, "expired_keys", ended - expired_since);
     put_number(out, "evicted_keys", 0);
+    put_stat(out, "evicted_clients", from, STAT_clients_evicted);
+    put_stat(out, "keyspace_hits", from, STAT_keyspace_hits);
+    put_stat(out, "keyspace_misses", from, STAT_keyspace_misses);
     put_number(out, "pubsub_channels", audience_size(from->session->service->resp->audience, AUDIENCE_CHANNEL));
     put_number(out, "pubsub_patterns", audience_size(from->session->service->resp->audience, AUDIENCE_PATTERN));
     put_stat(out, "quipu_increments", from, STAT_increments);
     put_stat(out, "quipu_reads", from, STAT_reads);
     put_stat(out, "quipu_http_requests", from, STAT_http_requests);
     put_stat(out, "quipu_protocol_errors", from, STAT_protocol_errors);
+    put_stat(out, "quipu_unsupported_commands", from, STAT_unsupported_commands);
+    put_stat(out, "quipu_non_integer_values", from, STAT_non_integer_values);
     put_stat(out, "quipu_commits", from, STAT_commits);
     put_stat(out, "quipu_journal_syncs", from, STAT_journal_syncs);
 }

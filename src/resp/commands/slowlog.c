@@ -36,6 +36,7 @@ struct slow *slow_new(const struct resp_session *s, const struct request *q)
     char more[64];
     if (!slow) return NULL;
     atomic_init(&slow->holders, 1);
+    slow->at_s = session_now_us(s) / 1000000;
     const uint32_t shown = q->argc > ARGUMENTS_SHOWN ? ARGUMENTS_SHOWN - 1 : q->argc;
     for (uint32_t i = 0; i < shown; i++) {
         const struct bytes arg = request_arg_is_secret(q, i) ? bytes_of_text("(redacted)") : request_arg(q, i);

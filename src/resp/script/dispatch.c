@@ -78,10 +78,13 @@ void script_dispatch(struct script_run *run, const struct request *q)
     const struct command *c = script_resolve(q);
     const char *error = refusal(run, q, c);
     if (error) {
+        if (!q->command) report_unsupported_command(s, request_arg(q, 0));
         reply_error(&s->reply, error);
     } else if (!(c->flags & COMMAND_WRITE) || run->has_written || begin_writes(run, q)) {
         s->commands++;
+        s->is_script_call = true;
         command_call(s, q, c);
+        s->is_script_call = false;
         if (s->pause.waits) finish_slices(s);
     }
     s->reply.out = client_out;

@@ -5,6 +5,7 @@
 #include "os/histogram.h"
 #include "os/log.h"
 #include "os/loop.h"
+#include "resp/diagnostics/latency.h"
 #include "server/disk/files.h"
 #include "server/disk/snapshotter.h"
 
@@ -55,6 +56,8 @@ static void complete_sync(struct writer *w)
     if (is_async) uv_mutex_lock(&w->journal_lock);
     flush_sync_end(&w->flush);
     histogram_add(&w->sync_times, us);
+    if (w->options.latency && latency_is_spike(w->options.latency, us))
+        latency_record(w->options.latency, is_async ? LATENCY_BACKGROUND_FSYNC : LATENCY_FSYNC, clock_wall_us(), us);
     if (!is_async) atomic_store_explicit(&w->options.gate->is_quick, us < GATE_STAND_US, memory_order_relaxed);
 }
 

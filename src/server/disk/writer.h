@@ -11,6 +11,7 @@
 #include "server/disk/gate.h"
 
 struct files;
+struct latency;
 struct writer;
 
 struct writer_options {
@@ -18,6 +19,7 @@ struct writer_options {
     const struct files *files;  /* both NULL without a data directory */
     const char *directory;
     struct gate *gate;
+    struct latency *latency; /* records slow syncs; may be NULL */
     /* flush_events may have something. Called on the thread of that role, with no lock held. */
     void (*progress)(void *context, enum flush_role role);
     void *context;

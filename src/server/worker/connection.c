@@ -45,6 +45,7 @@ static void session_free(struct connection *c)
     if (c->protocol == PROTOCOL_HTTP) http_session_free(c->session.http);
     if (c->protocol != PROTOCOL_UNKNOWN) atomic_fetch_sub(&c->set->options.traffic->clients, 1);
     c->protocol = PROTOCOL_UNKNOWN;
+    c->session_bytes = 0;
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -64,6 +65,7 @@ void connection_close(struct connection *c)
 {
     if (c->phase == PHASE_CLOSED) return;
     c->phase = PHASE_CLOSED;
+    client_memory_charge(c, 0);
     connections_unwait(c);
     connections_unsilence(c);
     if (has_begun(c))
@@ -201,6 +203,22 @@ static bool choose_protocol(struct connection *c, struct bytes first)
 
 /* Feeding */
 
+/* False: the connection was evicted. */
+static inline bool charge_memory(struct connection *c)
+{
+    const size_t bytes = c->in.cap + c->out.bytes.cap + c->writing.cap + c->session_bytes;
+    if (bytes != c->charged_bytes) client_memory_charge(c, bytes);
+    return c->phase != PHASE_CLOSED;
+}
+
+/* Above this, no more input is read. Many Redis libraries send a whole pipeline before they read any reply, so for
+ * them backpressure is a deadlock. */
+static size_t unread_bytes_max(const struct connection *c)
+{
+    if (c->protocol != PROTOCOL_RESP || c->listens) return UNREAD_BYTES_MAX;
+    return c->set->options.traffic->memory.bytes_max / PIPELINE_MEMORY_DIVISOR;
+}
+
 /* Since when a part of a request has been coming. */
 static void note_since(const struct connection *c, bool is_so, bool is_another, uint64_t *since_ms)
 {
@@ -268,10 +286,11 @@ static size_t feed(struct connection *c, struct bytes input)
         c->is_working = result.works;
         c->listens = result.listens;
         c->streams = result.streams;
-        c->is_paused = connection_unread_bytes(c) > UNREAD_BYTES_MAX;
+        c->session_bytes = result.held_bytes;
+        c->is_paused = connection_unread_bytes(c) > unread_bytes_max(c);
         if (result.close) connection_end_session(c);
         const bool waits = result.wait || result.streams || c->is_paused;
-        if (result.consumed == 0 || at == input.len || result.close || waits) return at;
+        if (result.consumed == 0 || at == input.len || result.close || waits || !charge_memory(c)) return at;
     }
 }
 
@@ -436,7 +455,7 @@ static bool resumes(const struct connection *c)
 {
     const size_t unread = connection_unread_bytes(c);
     if (c->phase != PHASE_OPEN) return false;
-    return c->streams ? !c->is_held && unread == 0 : c->is_paused && unread < UNREAD_BYTES_RESUME;
+    return c->streams ? !c->is_held && unread == 0 : c->is_paused && unread < unread_bytes_max(c) / 2;
 }
 
 void connection_go_on(struct connection *c)
@@ -453,5 +472,5 @@ void connection_go_on(struct connection *c)
     if (ends && !connection_say_end(c)) return;
     if (ends) connection_linger(c);
     if (has_said_all && c->has_ended && !c->is_paused) connection_close(c);
-    if (c->phase != PHASE_CLOSED) set_reading(c);
+    if (c->phase != PHASE_CLOSED && charge_memory(c)) set_reading(c);
 }

@@ -16,6 +16,7 @@
 #include "net/tls_door.h"
 #include "resp/session.h"
 #include "server/disk/gate.h"
+#include "server/worker/client_memory.h"
 #include "server/worker/moderation.h"
 #include "server/worker/outbox.h"
 #include "server/worker/serving.h"
@@ -27,10 +28,10 @@
 #define CONNECTIONS_LATE 512  /* past that: for each that comes one goes that has not said which protocol */
 #define CONNECTIONS_MIN 8     /* of all kinds: without them a node is of no use */
 #define READ_BYTES (64u << 10)
-#define INPUT_BYTES_MAX (72u << 20) /* one command: 65,536 arguments that are names */
-#define UNREAD_BYTES_MAX (8u << 20) /* of replies: no more is read from the client */
-#define UNREAD_BYTES_RESUME (4u << 20)
-#define PATIENCE_MS 10000 /* for the first bytes, a request head, a client that reads nothing */
+#define INPUT_BYTES_MAX (136u << 20) /* above the parser's COMMAND_BYTES_MAX */
+#define UNREAD_BYTES_MAX (8u << 20)  /* of replies to an HTTP client, a subscriber or a monitor */
+#define PIPELINE_MEMORY_DIVISOR 8u   /* other Redis clients may leave this fraction of --max-client-memory unread */
+#define PATIENCE_MS 10000            /* for the first bytes, a request head, a client that reads nothing */
 #define LINGER_MS 2000
 #define FED_BYTES_MUCH (32u << 10) /* a thousand commands, whose counters fit into the cache of a core */
 
@@ -42,6 +43,7 @@ struct traffic {
     atomic_uint open;     /* accepted and not closed, peers not among them */
     atomic_uint clients;  /* those that speak HTTP or RESP */
     atomic_uint_fast64_t id_last;
+    struct client_memory memory;
 };
 
 /* How many there may be in a process that has so many descriptors for them. */
@@ -87,6 +89,7 @@ struct connections {
     bool answered;      /* and got a reply that need not wait for the gate */
     struct moderation moderation;
     uint64_t swept_ms;
+    int64_t unpublished_bytes; /* not yet added to traffic->memory */
 };
 
 MUST_USE enum err connections_init(struct connections *set, const struct connections_options *options);

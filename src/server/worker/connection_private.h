@@ -41,6 +41,7 @@ struct connection {
     bool is_shut;      /* its handle is closed */
     struct buffer in;  /* what the session left, from in_at on */
     size_t in_at;
+    size_t session_bytes, charged_bytes; /* held by the session; and with the buffers, as last counted */
     struct outbox out;
     struct buffer writing;                                   /* while is_writing: owned by libuv */
     size_t writing_bytes;                                    /* of that, at first */

@@ -331,6 +331,14 @@ static bool is_revoked(const struct connection *c)
                                         : http_session_is_revoked(c->session.http);
 }
 
+/* Pools open connections long before they use them. That is allowed where the client has nothing left to prove;
+ * make_room still closes these first when descriptors run short. */
+static bool may_stay_silent(const struct connection *c)
+{
+    if (c->set->options.has_users || c->in.len > 0) return false;
+    return c->tls ? tls_is_ready(c->tls) : tls_door_lets_client(c->set->options.tls, NULL);
+}
+
 static const char *patience_ends(struct connection *c, uint64_t now_ms)
 {
     if (c->phase == PHASE_LINGERING) return has_lingered(c, now_ms) ? "lingering" : NULL;
@@ -339,6 +347,7 @@ static const char *patience_ends(struct connection *c, uint64_t now_ms)
     if (is_late_to_log_in(c, now_ms)) return "did not log in";
     if (is_gone(c, now_ms)) return "ended while it waited for an answer";
     if (c->phase != PHASE_OPEN || c->is_paused) return NULL;
+    if (c->protocol == PROTOCOL_UNKNOWN && may_stay_silent(c)) c->since_ms = now_ms;
     if (c->protocol == PROTOCOL_UNKNOWN && now_ms - c->since_ms >= PATIENCE_MS) return "did not say which protocol";
     if (c->head_since_ms > 0 && now_ms - c->head_since_ms >= PATIENCE_MS) return "did not complete its request head";
     if (c->body_since_ms > 0 && now_ms - c->body_since_ms >= BODY_MS) return "did not complete its request body";
@@ -361,6 +370,7 @@ void connections_sweep(struct connections *set)
     uint64_t now_ms = uv_now(set->options.loop);
     const bool stood_still = now_ms - set->swept_ms >= STANDSTILL_MS;
     set->swept_ms = now_ms;
+    client_memory_evict(set);
     for (struct connection *c = set->all; c; c = c->next) {
         if (c->phase == PHASE_CLOSED) continue;
         if (stood_still) patience_renew(c, now_ms);
@@ -397,6 +407,7 @@ void connections_close_all(struct connections *set)
 
 void connections_end_killed(struct connections *set)
 {
+    client_memory_evict(set);
     for (struct connection *c = set->all; c; c = c->next) {
         const bool is_killed =
             c->phase != PHASE_CLOSED && c->protocol == PROTOCOL_RESP && resp_session_is_killed(c->session.resp);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 server_sources += files(
+  'client_memory.c',
   'connection.c',
   'connection_output.c',
   'connection_tls.c',
@@ -9,5 +10,6 @@ server_sources += files(
   'serving.c',
   'turns.c',
   'verifier.c',
+  'waker.c',
   'worker.c',
 )

@@ -88,10 +88,24 @@ static inline void played_end_killed(void *server)
     (void)server;
 }
 
+/* Never calls back: the test feeds the session when it wants the output. */
+static inline void *played_waker_new(void *worker, void (*call)(void *context), void *context)
+{
+    (void)call;
+    (void)context;
+    return worker;
+}
+
+static inline void played_waker_ignore(void *handle)
+{
+    (void)handle;
+}
+
 /* In a table of service_ops. */
 #define PLAYED_ORDERS                                                                                                  \
     .order = played_order, .order_cancel = played_order_cancel, .ack = played_ack, .ack_cancel = played_order_cancel,  \
     .turns = played_turns, .turns_end = played_turns_end, .alone = played_alone, .end_killed = played_end_killed,      \
-    .stop = played_stop
+    .stop = played_stop, .waker_new = played_waker_new, .waker_wake = played_waker_ignore,                             \
+    .waker_free = played_waker_ignore
 
 #endif

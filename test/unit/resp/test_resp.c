@@ -25,7 +25,7 @@ static const struct conversation framing[] = {
     { "no length", SAYS("*1\r\n$\r\nPING\r\n"), BROKEN("invalid bulk length") },
     { "length of 20 digits", SAYS("*1\r\n$18446744073709551620\r\nPING\r\n"), BROKEN("invalid bulk length") },
     { "count of 20 digits", SAYS("*18446744073709551617\r\n$4\r\nPING\r\n"), BROKEN("invalid multibulk length") },
-    { "too many arguments", SAYS("*65537\r\n"), BROKEN("invalid multibulk length") },
+    { "too many arguments", SAYS("*1048577\r\n"), BROKEN("invalid multibulk length") },
     { "count that is no number", SAYS("*a\r\n"), BROKEN("invalid multibulk length") },
     { "no count", SAYS("*\r\n"), BROKEN("invalid multibulk length") },
     { "minus zero", SAYS("*-0\r\n"), BROKEN("invalid multibulk length") },
@@ -344,7 +344,7 @@ static void test_a_command_longer_than_all_names_is_refused_before_it_is_there(v
     struct talk *t = talk_new();
     struct buffer input = { 0 };
     buffer_text(&input, "*65536\r\n");
-    for (int i = 0; i < 65; i++) put_argument(&input, 'x', 1u << 20);
+    for (int i = 0; i < 128; i++) put_argument(&input, 'x', 1u << 20);
     struct session_result result;
     resp_session_feed(t->s, buffer_view(&input), &t->o.out, &result);
     assert_true(result.close);

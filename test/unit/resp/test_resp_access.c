@@ -156,7 +156,7 @@ static void test_limits_before_the_login(void **state)
         { "*11\r\n", "-ERR Protocol error: unauthenticated multibulk length\r\n" },
         { "*2\r\n$4\r\nECHO\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length\r\n" },
         { "*10\r\n$16384\r\n", "" },
-        { "*65537\r\n", "-ERR Protocol error: invalid multibulk length\r\n" },
+        { "*1048577\r\n", "-ERR Protocol error: invalid multibulk length\r\n" },
         { "*1\r\n$1048577\r\n", "-ERR Protocol error: invalid bulk length\r\n" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

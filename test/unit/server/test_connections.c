@@ -34,6 +34,7 @@ static struct stage *stage_new(void)
     assert_int_equal(uv_loop_init(&g->loop), 0);
     atomic_store(&g->waiter.wanted, GATE_NOTHING);
     traffic_limit(&g->traffic, UINT64_MAX);
+    g->traffic.memory.bytes_max = 1u << 30;
     atomic_store(&g->traffic.open, 1);
     assert_ok(serving_new(1, &g->serving));
     const struct connections_options options = { .serving = g->serving,

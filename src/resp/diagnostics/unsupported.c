@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/diagnostics/unsupported.h"
+
+#define LOGGED_NAME_BYTES_MAX 24u
+
+/* Other text may be a password that was pasted at a prompt. */
+static bool looks_like_command(struct bytes name)
+{
+    if (name.len == 0 || name.len > LOGGED_NAME_BYTES_MAX) return false;
+    for (size_t i = 0; i < name.len; i++) {
+        const uint8_t byte = name.ptr[i], lower = byte | 0x20;
+        if ((lower < 'a' || lower > 'z') && byte != '.' && byte != '_') return false;
+    }
+    return true;
+}
+
+void report_unsupported_command(const struct resp_session *s, struct bytes name)
+{
+    if (!s->context.user) return; /* a port scan must not raise the alert */
+    if (!looks_like_command(name)) name = bytes_of_text("(redacted)");
+    stats_add(s->service->stats, STAT_unsupported_commands, 1);
+    command_audit(&s->context, AUDIT_UNSUPPORTED_COMMAND, &name, 1);
+}
+
+void report_non_integer(const struct resp_session *s, const struct request *q, struct bytes key)
+{
+    const struct bytes words[] = { request_arg(q, 0), key };
+    stats_add(s->service->stats, STAT_non_integer_values, 1);
+    command_audit(&s->context, AUDIT_NON_INTEGER, words, 2);
+}

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* unsupported: logs and counts requests that need more than a counter store offers. Many libraries swallow the error
+ * reply, so the operator would not learn of it otherwise. Values are never logged. */
+#ifndef QUIPU_RESP_UNSUPPORTED_H
+#define QUIPU_RESP_UNSUPPORTED_H
+
+#include "resp/handler.h"
+
+void report_unsupported_command(const struct resp_session *s, struct bytes name);
+void report_non_integer(const struct resp_session *s, const struct request *q, struct bytes key) __attribute__((cold));
+
+#endif

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/worker/client_memory.h"
+
+#include "os/log.h"
+#include "server/worker/connection_private.h"
+
+#include <inttypes.h>
+
+static uint32_t size_class(uint64_t bytes)
+{
+    const uint64_t steps = bytes / CLIENT_MEMORY_STEP;
+    return steps == 0 ? 0 : 64 - (uint32_t)__builtin_clzll(steps);
+}
+
+static uint32_t largest_class(const struct client_memory *m)
+{
+    uint32_t largest = CLIENT_SIZE_CLASSES - 1;
+    while (largest > 0 && atomic_load(&m->class_counts[largest]) == 0) largest--;
+    return largest;
+}
+
+static uint64_t excess_bytes(const struct client_memory *m)
+{
+    const uint64_t bytes = atomic_load(&m->bytes);
+    return bytes > m->bytes_max ? bytes - m->bytes_max : 0;
+}
+
+static void evict(struct connection *c)
+{
+    log_line(LOG_WARN,
+             "connection from %s closed: all clients together exceed --max-client-memory (%" PRIu64
+             " bytes) and this one holds %zu; send shorter pipelines or raise the limit",
+             c->peer.address, c->set->options.traffic->memory.bytes_max, c->charged_bytes);
+    stats_add(c->set->options.service.stats, STAT_clients_evicted, 1);
+    connection_close(c);
+}
+
+/* Makes every worker call client_memory_evict. */
+static void wake_workers(const struct connections *set)
+{
+    const struct service *service = &set->options.service;
+    if (excess_bytes(&set->options.traffic->memory) > 0) service->ops->end_killed(service->server);
+}
+
+void client_memory_charge(struct connection *c, size_t bytes)
+{
+    struct connections *set = c->set;
+    struct client_memory *m = &set->options.traffic->memory;
+    const uint32_t old_class = size_class(c->charged_bytes), new_class = size_class(bytes);
+    if (new_class != old_class && new_class > 0) atomic_fetch_add(&m->class_counts[new_class], 1);
+    set->unpublished_bytes += (int64_t)bytes - (int64_t)c->charged_bytes;
+    c->charged_bytes = bytes;
+    const int64_t change = set->unpublished_bytes, step = CLIENT_MEMORY_STEP;
+    if (change >= step || change <= -step) {
+        atomic_fetch_add(&m->bytes, (uint64_t)change);
+        set->unpublished_bytes = 0;
+    }
+    /* After the sum, or another worker could evict a smaller client for memory that is already free. */
+    if (new_class != old_class && old_class > 0) atomic_fetch_sub(&m->class_counts[old_class], 1);
+    const uint64_t excess = change >= step ? excess_bytes(m) : 0;
+    if (excess == 0) return;
+    if (new_class > 0 && (new_class >= largest_class(m) || excess > m->bytes_max / 4)) evict(c);
+    wake_workers(set);
+}
+
+void client_memory_evict(struct connections *set)
+{
+    const struct client_memory *m = &set->options.traffic->memory;
+    bool has_evicted = false;
+    for (uint32_t top = largest_class(m); excess_bytes(m) > 0; top = largest_class(m)) {
+        struct connection *largest = set->all;
+        for (struct connection *c = set->all; c; c = c->next) {
+            if (c->charged_bytes > largest->charged_bytes) largest = c;
+        }
+        /* Within class 0, clients below the mean stay: the larger ones belong to another worker. */
+        const uint64_t mean = m->bytes_max / (atomic_load(&set->options.traffic->open) + 1);
+        if (!largest || size_class(largest->charged_bytes) < top || largest->charged_bytes <= mean) break;
+        evict(largest);
+        has_evicted = true;
+    }
+    if (has_evicted) wake_workers(set);
+}

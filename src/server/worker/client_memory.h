@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client_memory: the limit on the buffers of all clients together (--max-client-memory). Above it, the largest clients
+ * are disconnected, whichever worker serves them.
+ *
+ *  (1) A worker publishes its sum only when that has changed by CLIENT_MEMORY_STEP, so ordinary requests write to no
+ *      shared memory.
+ *  (2) Clients are ranked by size class: 0 below CLIENT_MEMORY_STEP, then one class per power of two. A worker evicts a
+ *      client only if no worker has one in a higher class.
+ *  (3) Until a busy worker has evicted its largest client, the others' clients may grow by a quarter of the limit.
+ *      Beyond that, any client above class 0 that grows is evicted. */
+#ifndef QUIPU_SERVER_CLIENT_MEMORY_H
+#define QUIPU_SERVER_CLIENT_MEMORY_H
+
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define CLIENT_MEMORY_STEP (512u << 10)
+#define CLIENT_SIZE_CLASSES 64u
+
+struct connection;
+struct connections;
+
+/* Shared by all workers. */
+struct client_memory {
+    uint64_t bytes_max;
+    atomic_uint_fast64_t bytes;
+    atomic_uint class_counts[CLIENT_SIZE_CLASSES]; /* class 0 is not counted */
+};
+
+/* Records the connection's new size. May close this connection, but no other. */
+void client_memory_charge(struct connection *c, size_t bytes);
+/* Closes this worker's largest connections while the limit is exceeded. Not from inside a session. */
+void client_memory_evict(struct connections *set);
+
+#endif
