@@ -155,9 +155,47 @@ static void test_what_a_counter_takes(void **state)
     talk_free(t);
 }
 
+static void test_latency_keeps_the_worst_spike_of_each_recent_second(void **state)
+{
+    (void)state;
+    struct talk *t = talk_new();
+    for (uint64_t second = 1; second <= 200; second++) {
+        const uint64_t spikes_ms[] = { 10, 500 - second, 20 };
+        for (int i = 0; i < 3; i++)
+            latency_record(&t->f.service.resp->latency, LATENCY_FSYNC, second * 1000000, spikes_ms[i] * 1000);
+    }
+    assert_answer(t, "LATENCY LATEST\r\n", "*1\r\n*4\r\n$16\r\naof-fsync-always\r\n:200\r\n:300\r\n:499\r\n");
+    static const char oldest[] = "*160\r\n*2\r\n:41\r\n:459\r\n";
+    assert_memory_equal(ask(t, bytes_of_text("LATENCY HISTORY aof-fsync-always\r\n")).ptr, oldest, sizeof oldest - 1);
+    talk_free(t);
+}
+
+static void test_a_monitor_whose_queue_overflows_is_told_and_closed(void **state)
+{
+    (void)state;
+    struct talk *t = talk_new();
+    struct resp_session *other = resp_session_new(&t->f.service, &t->f.peer);
+    struct outcome o = { 0 };
+    struct buffer echo = { 0 };
+    struct session_result result;
+    assert_answer(t, "MONITOR\r\n", "+OK\r\n");
+    buffer_printf(&echo, "ECHO %060000d\r\n", 0);
+    for (int i = 0; i < 150; i++) resp_feed_all(other, buffer_view(&echo), &o);
+    buffer_clear(&o.out);
+    resp_session_feed(t->s, bytes_of(NULL, 0), &o.out, &result);
+    assert_true(result.close);
+    assert_true(bytes_equal(buffer_view(&o.out), bytes_of_text("-ERR MONITOR fell more than 8 MiB behind\r\n")));
+    resp_session_free(other);
+    buffer_release(&echo);
+    buffer_release(&o.out);
+    talk_free(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_latency_keeps_the_worst_spike_of_each_recent_second),
+        cmocka_unit_test(test_a_monitor_whose_queue_overflows_is_told_and_closed),
         cmocka_unit_test(test_settings),
         cmocka_unit_test(test_every_command_is_logged_if_asked_for),
         cmocka_unit_test(test_the_log_shows_a_part_of_long_commands),

@@ -395,6 +395,7 @@ static enum err looking_story(void *context)
     if (!s) return ERR_NOMEM;
     struct outcome o = { 0 };
     atomic_store(&f->service.resp->slowlog.slower_us, -1); /* without room in the log a command is done all the same */
+    atomic_store(&f->service.resp->latency.threshold_ms, 0);
     resp_feed_all(
         s, bytes_of_text("MSET a 1 b 2\r\nKEYS *\r\nSCAN 0\r\nRANDOMKEY\r\nQUIPU.EXPLAIN a\r\nMSETNX a 1\r\n"), &o);
     buffer_u8(&o.out, 0);

@@ -230,7 +230,7 @@ static void test_a_transaction_has_an_end(void **state)
     line.len += len;
     buffer_text(&line, "\r\n");
     assert_answer(t, "MULTI\r\n", "+OK\r\n");
-    for (int i = 0; i < 63; i++) assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '+');
+    for (int i = 0; i < 255; i++) assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '+');
     assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '-');
     assert_answer(t, "EXEC\r\n", ABORTED);
     buffer_release(&line);
@@ -247,7 +247,7 @@ static void test_empty_arguments_have_an_end_too(void **state)
     buffer_printf(&line, "*%u\r\n$4\r\nMGET\r\n", argc);
     for (uint32_t i = 1; i < argc; i++) buffer_text(&line, "$0\r\n\r\n");
     assert_answer(t, "MULTI\r\n", "+OK\r\n");
-    for (int i = 0; i < 127; i++) assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '+');
+    for (int i = 0; i < 511; i++) assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '+');
     assert_int_equal(ask(t, buffer_view(&line)).ptr[0], '-');
     assert_answer(t, "EXEC\r\n", ABORTED);
     buffer_release(&line);

@@ -95,6 +95,38 @@ static void test_who_sends_half_a_head_is_closed_after_ten_seconds(void **state)
     stage_free(g);
 }
 
+static void test_a_silent_connection_stays_open_unless_it_must_log_in(void **state)
+{
+    (void)state;
+    for (int has_users = 0; has_users < 2; has_users++) {
+        struct stage *g = stage_new();
+        g->set.options.has_users = has_users;
+        g->set.all->since_ms = uv_now(&g->loop) - 3600000;
+        assert_int_equal(outlives_sweep(g), !has_users);
+        stage_free(g);
+    }
+}
+
+/* A single read of short commands can ask for over 100 MB of replies. */
+static void test_a_client_is_evicted_in_the_middle_of_a_read(void **state)
+{
+    (void)state;
+    struct stage *g = stage_new();
+    struct client_memory *memory = &g->traffic.memory;
+    const uint64_t others = memory->bytes_max - (1u << 20);
+    struct buffer input = { 0 };
+    atomic_store(&memory->bytes, others);
+    for (int i = 0; i < 1000; i++) buffer_text(&input, "COMMAND\r\n");
+    buffer_text(&input, "INCR a\r\n");
+    assert_int_equal(write(g->client, input.ptr, input.len), input.len);
+    (void)uv_run(&g->loop, UV_RUN_NOWAIT);
+    assert_null(g->set.all);
+    assert_int_equal(keyspace_count(g->f.service.keyspace), 0);
+    assert_int_equal(atomic_load(&memory->bytes), others);
+    buffer_release(&input);
+    stage_free(g);
+}
+
 /* Also one whose next body began in the packet that ended the last one. */
 static void test_who_sends_half_a_body_is_closed_after_thirty_seconds(void **state)
 {
@@ -363,6 +395,8 @@ static void test_who_has_long_work_takes_turns(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_silent_connection_stays_open_unless_it_must_log_in),
+        cmocka_unit_test(test_a_client_is_evicted_in_the_middle_of_a_read),
         cmocka_unit_test(test_who_sends_half_a_head_is_closed_after_ten_seconds),
         cmocka_unit_test(test_who_sends_half_a_body_is_closed_after_thirty_seconds),
         cmocka_unit_test(test_nobody_is_closed_for_the_time_in_which_the_process_stood_still),
