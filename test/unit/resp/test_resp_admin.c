@@ -180,7 +180,7 @@ static void test_a_monitor_whose_queue_overflows_is_told_and_closed(void **state
     struct session_result result;
     assert_answer(t, "MONITOR\r\n", "+OK\r\n");
     buffer_printf(&echo, "ECHO %060000d\r\n", 0);
-    for (int i = 0; i < 150; i++) resp_feed_all(other, buffer_view(&echo), &o);
+    for (int i = 0; i < 150; i++) resp_session_feed(other, buffer_view(&echo), &o.out, &result);
     buffer_clear(&o.out);
     resp_session_feed(t->s, bytes_of(NULL, 0), &o.out, &result);
     assert_true(result.close);
