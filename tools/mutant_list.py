@@ -218,7 +218,7 @@ MUTANTS = (
     Mutant(
         "deadline_is_not_followed",
         "a share goes under a deadline that its owner hears of",
-        "src/node/replication/gossip.c",
+        "src/node/replication/apply.c",
         "    if (err == ERR_OK) return moves_deadlines ? keyspace_follow(n->keyspace, a->cells[which]) : ERR_OK;\n",
         "    (void)moves_deadlines;\n    if (err == ERR_OK) return ERR_OK;\n"),
     Mutant(
@@ -325,8 +325,8 @@ MUTANTS = (
         "publish_before_sync",
         "own entries leave the node, and become durable, when they are synced and not when they are written",
         "src/node/node.c",
-        "        commit_written(n, event->as.done.append);\n",
-        "        commit_synced(n, event->as.done.append);\n",
+        "        take_written(n, event->as.done.append);\n",
+        "        take_synced(n, event->as.done.append);\n",
         quick=True),
     Mutant(
         "reply_waits_for_last_commit",
@@ -343,7 +343,7 @@ MUTANTS = (
     Mutant(
         "commit_before_boot_is_synced",
         "no seq is given before the record of the boot is on disk",
-        "src/node/identity.c",
+        "src/node/node.c",
         "    n->commits.gate = 1;\n",
         "    n->commits.gate = 0;\n",
         quick=True),
@@ -358,8 +358,8 @@ MUTANTS = (
         "sync_counts_for_all",
         "a sync makes durable what was written before it began, not what was written meanwhile",
         "src/node/commit.c",
-        "    while (c->count > 0 && commit_at(c, 0)->number <= append) {\n",
-        "    while (c->count > 0 && commit_at(c, 0)->number <= c->written) {\n"),
+        "    if (c->synced >= append) return false;\n",
+        "    if (c->synced >= c->written) return false;\n"),
     Mutant(
         "durable_when_written",
         "a digest says of a peer's entries that they are durable only when they are synced here",
@@ -531,7 +531,7 @@ MUTANTS = (
     Mutant(
         "snapshot_claims_the_accepted",
         "the vector in a snapshot is what is known, not what waits",
-        "src/node/identity.c",
+        "src/node/records.c",
         "        struct digest_item item = digest_item_of(n->replicas, i);\n        item.print",
         "        struct digest_item item = digest_item_of(n->replicas, i);\n"
         "        if (n->syncs[i].accepted > item.known) item.known = n->syncs[i].accepted;\n"
@@ -556,7 +556,7 @@ MUTANTS = (
     Mutant(
         "hole_is_claimed_at_once",
         "what stands behind a hole is not claimed before the peers have given what they have of the hole",
-        "src/node/replication/gossip.c",
+        "src/node/replication/apply.c",
         "    if (err == ERR_OK) note_settled(n, item);\n",
         "    replicas_raise_known(n->replicas, item->replica, item->head.to, item->head.nonce);\n",
         always=DAMAGE),
@@ -570,7 +570,7 @@ MUTANTS = (
     Mutant(
         "snapshot_forgets_the_unclaimed",
         "a snapshot's trails reach as far as its entries, also those that are not claimed yet",
-        "src/node/identity.c",
+        "src/node/records.c",
         "known_reach(replicas_known(n->replicas, i)), 0,",
         "replicas_known(n->replicas, i)->known, 0,",
         always=DAMAGE),

@@ -12,8 +12,7 @@
 #include "base/force.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
-#include "node/replication/fork.h"
-#include "node/replication/gossip.h"
+#include "node/records.h"
 
 #define TRAIL_EACH_BYTES (8u << 10) /* more than a sector: no single one has all that tells where a boot began */
 #define TRAIL_AGAIN_BYTES (64u << 10)
@@ -152,7 +151,7 @@ static void members_record(struct node *n, struct record *records, uint32_t *cou
 {
     struct record all[IDENTITY_RECORDS_MAX];
     uint32_t all_count;
-    identity_records(n, all, &all_count, false);
+    records_identity(n, all, &all_count, false);
     for (uint32_t i = 0; i < all_count; i++) {
         bool first_append = n->commits.appended == 1;
         bool is_due = n->identity_changed && all[i].kind != RECORD_MEMBERS;
@@ -175,11 +174,11 @@ static void trail_record(struct node *n, const struct commit *c, bool is_first, 
     const bool is_due = before < TRAIL_EACH_BYTES || before / TRAIL_AGAIN_BYTES != *bytes / TRAIL_AGAIN_BYTES;
     if (n->own_seq == 0 || !(is_first || (is_due && *bytes > before))) return;
     struct record *record = &records[(*count)++];
-    *record = identity_trail_record(n);
+    *record = records_trail(n);
     if (record->bytes) *bytes += record->bytes->len;
 }
 
-static void commit_emit(struct node *n, struct commit *c)
+void commit_emit(struct node *n, struct commit *c)
 {
     uint32_t held = n->commits.held_count;
     uint32_t others = held + c->blocks_count + c->incoming.count;
@@ -193,7 +192,7 @@ static void commit_emit(struct node *n, struct commit *c)
     uint32_t count = 0;
     for (uint32_t i = 0; i < held; i++) records[count++] = n->commits.held[i];
     n->commits.held_count = 0;
-    if (n->tidy.floors_due) records[count++] = behind_record(n);
+    if (n->tidy.floors_due) records[count++] = records_floors(n);
     const bool has_identity = c->number == 1 || n->identity_changed;
     if (has_identity || n->members_changed) members_record(n, records, &count);
     if (c->frame)
@@ -205,7 +204,7 @@ static void commit_emit(struct node *n, struct commit *c)
     for (uint32_t i = 0; i < c->incoming.count; i++)
         records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
     /* Behind the entries that they are about: a boot that begins is loose (trail_extend). */
-    if (n->pledges_due) records[count++] = identity_pledges_record(n, c->number);
+    if (n->pledges_due) records[count++] = records_pledges(n, c->number);
     a->as.append.number = c->number;
     a->as.append.records = records;
     a->as.append.count = count;
@@ -229,42 +228,38 @@ enum err commit_hold_split(struct node *n, uint32_t replica, uint64_t fork, uint
     struct record *grown = mem_resize(c->held, (c->held_count + 1) * sizeof *grown);
     if (!grown) return ERR_NOMEM;
     c->held = grown;
-    c->held[c->held_count] = identity_split_record(n, replica, fork, nonce);
+    c->held[c->held_count] = records_split(n, replica, fork, nonce);
     if (c->held[c->held_count].bytes) c->held_count++; /* also if something failed before */
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-void commit_begin(struct node *n)
+struct commit *commit_prepare(struct node *n)
 {
     struct commits *c = &n->commits;
-    if (n->failed || !append_may_begin(n)) return;
+    if (n->failed || !append_may_begin(n)) return NULL;
     bool is_due = c->appended == 0 || c->appended < c->drain || c->held_count > 0 || n->identity_changed;
     bool has_more = n->members_changed || n->pledges_due || n->tidy.floors_due || n->incoming.count > 0 ||
                     keyspace_is_dirty(n->keyspace);
-    if (n->commits_held || (!is_due && !has_more)) return;
+    if (n->commits_held || (!is_due && !has_more)) return NULL;
     if (c->count == c->cap && commits_grow(c) != ERR_OK) {
         n->failed = true;
-        return;
+        return NULL;
     }
     struct commit *next = commit_at(c, c->count);
     *next = (struct commit){ .number = ++c->appended, .incoming = n->incoming };
     c->count++;
     n->incoming = (struct incoming_list){ 0 };
     node_fail(n, commit_take(n, next));
-    if (keyspace_has_scoped(n->keyspace)) format_upgrade(n);
-    if (!n->failed) tidy_commit_taken(n, next);
-    if (!n->failed) commit_emit(n, next);
+    return next;
 }
 
-void commit_written(struct node *n, uint64_t append)
+struct incoming_list *commit_next_written(struct node *n, uint64_t append)
 {
     struct commits *c = &n->commits;
     REQUIRE(append <= c->appended);
-    for (uint64_t number = c->written + 1; number <= append; number++) {
-        struct commit *commit = commit_at(c, (uint32_t)(number - commit_at(c, 0)->number));
-        for (uint32_t k = 0; k < commit->incoming.count; k++) node_fail(n, gossip_join(n, &commit->incoming.items[k]));
-    }
-    if (append > c->written) c->written = append;
+    if (c->written >= append) return NULL;
+    c->written++;
+    return &commit_at(c, (uint32_t)(c->written - commit_at(c, 0)->number))->incoming;
 }
 
 /* Its block may go to the peers as it is, unless it would keep a slow link busy for long. */
@@ -320,7 +315,6 @@ static void commit_publish(struct node *n, struct commit *c)
         uint64_t to = item->head.to < known->known ? item->head.to : known->known;
         replicas_raise_durable(n->replicas, item->replica, to);
         if (!item->claims) replicas_note_filling(n->replicas, item->replica, true);
-        gossip_settle(n, item);
     }
 }
 
@@ -350,27 +344,31 @@ static void snapshot_begin(struct node *n)
         n->failed = true;
         return;
     }
-    /* identity_records adds no action, so `a` stays where it is. */
+    /* records_identity adds no action, so `a` stays where it is. */
     a->as.append.segment = c->snapshot_segment;
     a->as.append.records = records;
-    identity_records(n, records, &a->as.append.count, true);
+    records_identity(n, records, &a->as.append.count, true);
     c->snapshot = SNAPSHOT_RUNNING;
 }
 
-void commit_synced(struct node *n, uint64_t append)
+bool commit_next_synced(struct node *n, uint64_t append, struct incoming_list *ret_blocks)
 {
     struct commits *c = &n->commits;
-    commit_written(n, append);
-    while (c->count > 0 && commit_at(c, 0)->number <= append) {
-        struct commit *oldest = commit_at(c, 0);
-        commit_publish(n, oldest);
-        commit_release(oldest);
-        c->first = (c->first + 1) & (c->cap - 1);
-        c->count--;
-    }
-    if (append > c->synced) c->synced = append;
-    fork_pledged(n, append);
-    tidy_synced(n);
+    REQUIRE(append <= c->written);
+    if (c->synced >= append) return false;
+    struct commit *oldest = commit_at(c, 0);
+    commit_publish(n, oldest);
+    c->synced = oldest->number;
+    *ret_blocks = oldest->incoming;
+    oldest->incoming = (struct incoming_list){ 0 };
+    commit_release(oldest);
+    c->first = (c->first + 1) & (c->cap - 1);
+    c->count--;
+    return true;
+}
+
+void commit_finish_sync(struct node *n)
+{
     mark_told(n);
     snapshot_begin(n);
 }
@@ -446,4 +444,14 @@ void commit_snapshot_ended(struct node *n, enum err result)
     }
     n->commits.snapshot_retry_ms = n->now_ms + 10000;
     node_notice(n, NOTICE_SNAPSHOT_FAILED, n->name, 0, err_text(result));
+}
+
+bool node_takes_bytes(const struct node *n)
+{
+    uint64_t waiting = n->incoming.bytes;
+    for (uint32_t i = 0; i < n->commits.count; i++) {
+        const struct commits *c = &n->commits;
+        waiting += c->items[(c->first + i) & (c->cap - 1)].incoming.bytes;
+    }
+    return waiting < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
 }

@@ -54,9 +54,17 @@ struct commits {
 
 struct node;
 struct event;
-void commit_begin(struct node *n); /* if there is something to append and it may */
-void commit_written(struct node *n, uint64_t append);
-void commit_synced(struct node *n, uint64_t append);
+
+/* Starts the next commit, which the caller passes to commit_emit. NULL if nothing is pending or it has to wait. */
+struct commit *commit_prepare(struct node *n);
+void commit_emit(struct node *n, struct commit *c);
+/* Marks the next commit up to `append` as written and returns its peer blocks. NULL if there is no such commit. */
+struct incoming_list *commit_next_written(struct node *n, uint64_t append);
+/* Publishes and removes the next commit up to `append`, if there is one. The caller releases its peer blocks. */
+bool commit_next_synced(struct node *n, uint64_t append, struct incoming_list *ret_blocks);
+/* Schedules confirmations to peers, and starts a snapshot that was waiting for the sync. */
+void commit_finish_sync(struct node *n);
+
 void commit_judge_writes(struct node *n);
 MUST_USE enum err commit_hold_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce);
 void commit_journal(struct node *n, const struct event *event);

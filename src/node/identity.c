@@ -1,138 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* identity: which replica this node is, what it knew before it stopped, and the records that say so.
+/* identity: which replica this node is and what it knew before it stopped, recovered from the journal.
  * docs/FORMATS.md has the records byte by byte. */
 #include "base/alloc.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
 #include "node/journal.h"
+#include "node/records.h"
+#include "node/replication/apply.h"
 #include "node/replication/fork.h"
-#include "node/replication/gossip.h"
 #include "node/rotation.h"
-
-#define IDENTITY_VERSION_SCOPED 2u
-#define IDENTITY_VERSION 1u
-
-void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record)
-{
-    struct shared *bytes = buffer_end(body) == ERR_OK ? shared_copy(buffer_view(body)) : NULL;
-    if (!bytes) n->failed = true;
-    *ret_record = (struct record){ .kind = kind, .bytes = bytes };
-    buffer_release(body);
-}
-
-static void write_identity(const struct node *n, struct buffer *out)
-{
-    buffer_u8(out, n->has_scoped_names ? IDENTITY_VERSION_SCOPED : IDENTITY_VERSION);
-    buffer_id(out, replicas_id(n->replicas, n->own));
-    buffer_string(out, bytes_of_text(n->cluster));
-}
-
-static void write_boot(const struct node *n, struct buffer *out)
-{
-    buffer_id(out, replicas_id(n->replicas, n->own));
-    buffer_u64(out, n->nonce);
-    buffer_u64(out, n->append_seq);
-}
-
-static void write_members(const struct node *n, struct buffer *out)
-{
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
-        struct member_item item = { bytes_of_text(m->name), m->replica, m->epoch, !member_counts(m) };
-        member_put(out, &item);
-    }
-    /* Under its own name: as which it is a member. */
-    const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->orders.epoch,
-                                      false };
-    if (n->orders.epoch > 0) member_put(out, &self);
-}
-
-static void write_vector(const struct node *n, struct buffer *out)
-{
-    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        struct digest_item item = digest_item_of(n->replicas, i);
-        item.print = replicas_known(n->replicas, i)->floor; /* nobody needs that of the entries */
-        if (item.known > 0) digest_put(out, &item);         /* else hearsay, from a digest or another's reset */
-        const struct digest_item ahead = behind_item(n, i);
-        if (item.print > item.known || ahead.nonce || ahead.firm) digest_put(out, &ahead); /* see recover_vector */
-    }
-}
-
-static void write_trails(const struct node *n, struct buffer *out)
-{
-    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        struct trail_item item = { *replicas_id(n->replicas, i), known_reach(replicas_known(n->replicas, i)), 0,
-                                   false };
-        struct trail trail = *replicas_trail(n->replicas, i);
-        /* What came of a peer's later boots is not in the journal yet, and may never be. */
-        while (i != n->own && trail.count > 0 && trail.boots[trail.count - 1].start >= item.known) trail.count--;
-        if (item.known > 0 || i == n->own) trail_put(out, &item, &trail);
-    }
-}
-
-struct record identity_trail_record(struct node *n)
-{
-    const struct trail_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
-    const struct replica_sync *sync = &n->syncs[n->own];
-    struct trail trail = *replicas_trail(n->replicas, n->own);
-    struct buffer out = { 0 };
-    struct record record;
-    /* It must not take back what stands before it in the journal, and is not synced yet. */
-    trail_set_pledged(&trail, sync->pledge_due);
-    trail_set_firm(&trail, sync->firm_due);
-    trail_put(&out, &item, &trail);
-    record_from(n, RECORD_TRAILS, &out, &record);
-    return record;
-}
-
-/* Those that wait to be written; they are on disk with that append. */
-struct record identity_pledges_record(struct node *n, uint64_t append)
-{
-    struct buffer out = { 0 };
-    struct record record;
-    for (uint32_t i = 1; i < n->syncs_count; i++) {
-        struct replica_sync *sync = &n->syncs[i];
-        if ((sync->pledge_due == 0 && sync->firm_due == 0) || sync->pledge_append != 0) continue;
-        sync->pledge_append = append;
-        buffer_id(&out, replicas_id(n->replicas, i));
-        buffer_u64(&out, sync->pledge_due);
-        buffer_u64(&out, sync->firm_due);
-    }
-    n->pledges_due = false;
-    record_from(n, RECORD_PLEDGES, &out, &record);
-    return record;
-}
-
-struct record identity_split_record(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce)
-{
-    struct buffer out = { 0 };
-    struct record record;
-    buffer_id(&out, replicas_id(n->replicas, replica));
-    buffer_u64(&out, fork);
-    buffer_u64(&out, nonce);
-    record_from(n, RECORD_SPLIT, &out, &record);
-    return record;
-}
-
-void identity_records(struct node *n, struct record *records, uint32_t *count, bool with_vector)
-{
-    struct buffer out = { 0 };
-    *count = 0;
-    write_identity(n, &out);
-    record_from(n, RECORD_IDENTITY, &out, &records[(*count)++]);
-    write_boot(n, &out);
-    record_from(n, RECORD_BOOT, &out, &records[(*count)++]);
-    if (n->members.members_count > 0) {
-        write_members(n, &out);
-        record_from(n, RECORD_MEMBERS, &out, &records[(*count)++]);
-    }
-    if (with_vector) {
-        write_vector(n, &out);
-        record_from(n, RECORD_VECTOR, &out, &records[(*count)++]);
-        write_trails(n, &out);
-        record_from(n, RECORD_TRAILS, &out, &records[(*count)++]);
-    }
-}
 
 static enum err recover_identity(struct node *n, struct bytes record)
 {
@@ -202,7 +78,7 @@ static enum err recover_vector(struct node *n, struct bytes record)
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         /* In a snapshot of 0.1.0 that was a fingerprint. */
         if (item.known == 0 || item.print <= item.known) replicas_raise_floor(n->replicas, replica, item.print);
-        if (item.known == 0) replicas_note_part(n->replicas, replica, item.nonce != 0); /* behind_item */
+        if (item.known == 0) replicas_note_part(n->replicas, replica, item.nonce != 0); /* floor_item_of */
         if (item.known == 0) n->initial_sync.is_unfinished = item.firm != 0;
         /* With a hole in the snapshot it may claim what is not there. */
         if (!n->salvage.is_damaged) replicas_raise_known(n->replicas, replica, item.known, item.nonce);
@@ -312,7 +188,7 @@ static enum err recover_block(struct node *n, uint8_t kind, struct bytes record)
     if (kind == RECORD_OWN) err = salvage_note_own(n, item.replica);
     item.bytes = err == ERR_OK ? shared_copy(record) : NULL;
     if (!item.bytes) return ERR_NOMEM;
-    err = n->salvage.is_damaged ? salvage_block(n, kind, &item) : gossip_join(n, &item);
+    err = n->salvage.is_damaged ? salvage_block(n, kind, &item) : apply_block(n, &item);
     shared_drop(item.bytes);
     n->ahead_read += record.len;
     keyspace_foresee(n->keyspace, n->ahead_read, n->ahead_bytes);
@@ -408,37 +284,12 @@ void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq
     n->restored_to = seq;
 }
 
-enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct actions *actions)
+enum err identity_finish_recovery(struct node *n)
 {
-    REQUIRE(!n->started);
-    keyspace_set_clock(n->keyspace, wall_ms * 1000);
     enum err err = salvage_finish(n);
     if (err == ERR_OK) err = take_identity(n);
     if (err == ERR_OK) err = check_own(n);
     if (err == ERR_OK) err = rotation_start(n);
     if (err == ERR_OK) err = settle_recovered(n);
-    if (err != ERR_OK) return err;
-    n->started = true;
-    n->view_version++; /* it may have become another replica */
-    n->now_ms = n->started_ms = now_ms;
-    n->wall_ms = n->skew.judged_ms = wall_ms;
-    while (keyspace_end_due(n->keyspace, UINT32_MAX)) continue;
-    deadlines_follow(n);
-    n->gossip_at_ms = now_ms + random_jitter(&n->random, GOSSIP_MS, GOSSIP_JITTER_PERCENT);
-    n->actions = actions;
-    membership_forgive(&n->members, now_ms);
-    char id[33];
-    id128_hex(replicas_id(n->replicas, n->own), id);
-    node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
-    salvage_notice(n);
-    n->salvage.is_unrepaired = n->salvage.is_damaged;
-    /* The boot is on disk before a seq is given under its nonce. */
-    n->commits.gate = 1;
-    commit_begin(n);
-    initial_sync_start(n);
-    format_update_gate(n);
-    roster_tick(n);
-    skew_judge(n);
-    n->actions = NULL;
-    return n->failed ? ERR_NOMEM : ERR_OK;
+    return err;
 }

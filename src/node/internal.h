@@ -1,15 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* internal: struct node and what its files share. Not for anybody outside src/node.
  *
- *   node.c      the door: new, free, step, wake          identity.c  recovery, start, records of what the node is
- *   commit.c    appends, publishing, snapshots           peering.c   links, handshake, frames to their handlers
- *   gossip.c    digests, wants, blocks that come in      lanes.c     what goes out on a link, and when
- *   fork.c      two histories of one replica             chase.c     what is missing, and whom to ask
- *   roster.c    members: dialling, heartbeats, verdicts  view.c      the picture for workers
- *   orders.c    forget and leave                        acks.c      who has which writes on disk
- *   salvage.c   a journal with a hole                   heartbeat.c and whose clock is right
- *   tidy.c      what resets leave behind                behind.c    ... while this node was away
- *   deadlines.c counters that end, and shares that follow
+ * The main files, each of which calls only files below it:
+ *   node.c          start, step, wake; passes commit results to the others
+ *   identity.c      recovery from the journal
+ *   peering.c       handshake and frame dispatch
+ *   orders.c        forget, leave, stop
+ *   roster.c        dialling and failure detection
+ *   gossip.c        incoming digests, requests and blocks
+ *   lanes.c         outgoing entries
+ *   chase.c         anti-entropy
+ *   salvage.c       recovery from a corrupt journal
+ *   apply.c         merging journaled blocks
+ *   tidy.c          tombstone GC
+ *   behind.c        resync after a missed GC
+ *   fork.c          divergent histories
+ *   commit.c        appends, publishing, snapshots
+ *   acks.c          clients that wait for replication
+ *   records.c       metadata record encoders
+ *   replica_sync.c  per-replica transfer state, outgoing digests and requests
+ *   peer_link.c     the link table
+ *   actions.c       the output of a step
  *
  * Running out of memory anywhere sets `failed`, and the step ends with ERR_NOMEM: half-done work of a node that is
  * about to end does not matter, since nothing that was not appended has been answered. */
@@ -122,34 +133,18 @@ void node_send_body(struct node *n, struct peer_link *l, enum frame_kind kind, s
 bool node_may_answer(const struct peer_link *l);
 void node_fail(struct node *n, enum err err); /* ERR_OK is fine; ERR_NOMEM is remembered; else broken logic */
 
-/* identity.c */
-struct record identity_pledges_record(struct node *n, uint64_t append);
-struct record identity_trail_record(struct node *n); /* of the own replica, up to the seq given last */
-struct record identity_split_record(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce);
-void identity_records(struct node *n, struct record *records, uint32_t *count, bool with_vector);
-#define IDENTITY_RECORDS_MAX 5u
-void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record);
+/* identity.c: after the last record, chooses the replica id and begins the new incarnation. */
+MUST_USE enum err identity_finish_recovery(struct node *n);
 
 /* lanes.c */
 void lanes_pump(struct node *n, struct peer_link *l);
 void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from);
 void lanes_withdraw(struct node *n, struct peer_link *l, uint32_t replica);
 uint64_t lanes_wake_at_ms(const struct node *n, const struct peer_link *l);
-void lanes_release(struct peer_link *l);
 
 /* peering.c */
-struct peer_link *link_find(struct node *n, link_id id);
 void link_up(struct node *n, link_id id, const char *address);
 void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes);
 void link_down(struct node *n, struct peer_link *l, const char *reason);
-void link_close(struct node *n, struct peer_link *l, const char *why);
-void link_broken(struct node *n, struct peer_link *l, const char *what);
-void link_dial(struct node *n, struct contact *c);
-uint32_t link_replica(const struct node *n, struct peer_link *l); /* the peer's own; REPLICA_NONE: it never wrote */
-struct peer_link *link_of_owner(const struct node *n, uint32_t replica); /* NULL: it is not linked */
-const char *link_name(const struct node *n, const struct peer_link *l);
-
-/* node.c */
-void node_stop(struct node *n); /* goodbye follows when all is durable */
 
 #endif

@@ -6,6 +6,7 @@ node_sources = files(
   'flush.c',
   'identity.c',
   'node.c',
+  'records.c',
   'rotation.c',
   'view.c',
 )

@@ -4,14 +4,13 @@
 #include "node/node.h"
 
 #include "base/alloc.h"
-#include "base/force.h"
 #include "node/internal.h"
+#include "node/replication/apply.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
 
 #define TICK_MS 100u
 #define TIDY_TICK_MS 10u /* while there is much to tidy: a node may forget as many counters as it makes */
-#define STOP_WITHIN_MS 1000u
 
 static enum err options_check(const struct node_options *o)
 {
@@ -81,13 +80,7 @@ void node_free(struct node *n)
     if (!n) return;
     struct actions none = { 0 };
     n->actions = &none;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        lanes_release(l);
-        digest_release(&l->digest);
-        buffer_release(&l->input);
-        mem_free(l);
-    }
+    for (uint32_t i = 0; i < n->links_count; i++) link_free(n->links[i]);
     mem_free(n->links);
     commits_release(n);
     salvage_release(n);
@@ -112,6 +105,46 @@ struct keyspace *node_keyspace(struct node *n)
 const struct replicas *node_replicas(const struct node *n)
 {
     return n->replicas;
+}
+
+static void begin_append(struct node *n)
+{
+    struct commit *next = commit_prepare(n);
+    if (!next) return;
+    if (keyspace_has_scoped(n->keyspace)) format_upgrade(n);
+    if (!n->failed) tidy_commit_taken(n, next);
+    if (!n->failed) commit_emit(n, next);
+}
+
+enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct actions *actions)
+{
+    REQUIRE(!n->started);
+    keyspace_set_clock(n->keyspace, wall_ms * 1000);
+    const enum err err = identity_finish_recovery(n);
+    if (err != ERR_OK) return err;
+    n->started = true;
+    n->view_version++; /* it may have become another replica */
+    n->now_ms = n->started_ms = now_ms;
+    n->wall_ms = n->skew.judged_ms = wall_ms;
+    while (keyspace_end_due(n->keyspace, UINT32_MAX)) continue;
+    deadlines_follow(n);
+    n->gossip_at_ms = now_ms + random_jitter(&n->random, GOSSIP_MS, GOSSIP_JITTER_PERCENT);
+    n->actions = actions;
+    membership_forgive(&n->members, now_ms);
+    char id[33];
+    id128_hex(replicas_id(n->replicas, n->own), id);
+    node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
+    salvage_notice(n);
+    n->salvage.is_unrepaired = n->salvage.is_damaged;
+    /* The boot is on disk before a seq is given under its nonce. */
+    n->commits.gate = 1;
+    begin_append(n);
+    initial_sync_start(n);
+    format_update_gate(n);
+    roster_tick(n);
+    skew_judge(n);
+    n->actions = NULL;
+    return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
 /* A process that was stopped, or a machine that slept, has heard nobody: that is no sign of their death. */
@@ -155,14 +188,24 @@ static void take_link_event(struct node *n, const struct event *event)
     }
 }
 
-void node_stop(struct node *n)
+static void take_written(struct node *n, uint64_t append)
 {
-    if (n->stopping) return;
-    if (n->orders.leave == LEAVE_WANTED) n->orders.leave = LEAVE_NONE;
-    n->stopping = true;
-    n->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
-    commit_judge_writes(n);
-    n->view_version++;
+    for (struct incoming_list *blocks; (blocks = commit_next_written(n, append)) != NULL;) {
+        for (uint32_t i = 0; i < blocks->count; i++) node_fail(n, apply_block(n, &blocks->items[i]));
+    }
+}
+
+static void take_synced(struct node *n, uint64_t append)
+{
+    struct incoming_list blocks;
+    take_written(n, append);
+    while (commit_next_synced(n, append, &blocks)) {
+        for (uint32_t i = 0; i < blocks.count; i++) apply_synced(n, &blocks.items[i]);
+        incoming_release(&blocks);
+    }
+    fork_pledged(n, append);
+    tidy_synced(n);
+    commit_finish_sync(n);
 }
 
 static void take_event(struct node *n, const struct event *event)
@@ -172,10 +215,10 @@ static void take_event(struct node *n, const struct event *event)
     case EVENT_DIRTY:
         break;
     case EVENT_WRITTEN:
-        commit_written(n, event->as.done.append);
+        take_written(n, event->as.done.append);
         break;
     case EVENT_SYNCED:
-        commit_synced(n, event->as.done.append);
+        take_synced(n, event->as.done.append);
         break;
     case EVENT_JOURNAL:
         commit_journal(n, event);
@@ -205,7 +248,7 @@ static void take_event(struct node *n, const struct event *event)
         acks_cancel(n, event->as.ack.ticket);
         break;
     case EVENT_STOP:
-        node_stop(n);
+        orders_stop(n);
         break;
     }
 }
@@ -321,7 +364,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     }
     fork_step(n);
     initial_sync_step(n, timed);
-    commit_begin(n);
+    begin_append(n);
     if (n->orders.count > 0) orders_judge(n);
     if (!n->caught_up || !n->ready) judge_readiness(n);
     n->acks.due |= timed;
@@ -363,16 +406,6 @@ uint64_t node_wake_at_ms(const struct node *n)
     if (n->pump_at_ms < wake) wake = n->pump_at_ms;
     if (n->acks.count > 0 && n->acks.wake_ms < wake) wake = n->acks.wake_ms;
     return wake < n->now_ms ? n->now_ms : wake;
-}
-
-bool node_takes_bytes(const struct node *n)
-{
-    uint64_t waiting = n->incoming.bytes;
-    for (uint32_t i = 0; i < n->commits.count; i++) {
-        const struct commits *c = &n->commits;
-        waiting += c->items[(c->first + i) & (c->cap - 1)].incoming.bytes;
-    }
-    return waiting < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
 }
 
 bool node_awaits_snapshot(const struct node *n)

@@ -5,6 +5,7 @@ node_sources += files(
   'initial_sync.c',
   'merge_guard.c',
   'orders.c',
+  'peer_link.c',
   'peering.c',
   'roster.c',
   'skew.c',

@@ -17,6 +17,16 @@ const char *order_result_text(enum order_result result)
     return texts[result];
 }
 
+void orders_stop(struct node *n)
+{
+    if (n->stopping) return;
+    if (n->orders.leave == LEAVE_WANTED) n->orders.leave = LEAVE_NONE;
+    n->stopping = true;
+    n->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
+    commit_judge_writes(n);
+    n->view_version++;
+}
+
 static void answer(struct node *n, uint64_t ticket, enum order_result result)
 {
     struct action *a = node_act(n, ACTION_ORDERED);
@@ -158,7 +168,7 @@ static void leave_judge(struct node *n)
 {
     if (leave_is_safe(n)) {
         n->orders.leave = LEAVE_AGREED;
-        node_stop(n);
+        orders_stop(n);
     } else if (n->now_ms >= n->orders.leave_by_ms) {
         n->orders.leave = LEAVE_NONE;
         commit_judge_writes(n);

@@ -8,6 +8,7 @@
 
 #include <stdint.h>
 
+#define STOP_WITHIN_MS 1000u
 #define LEAVE_WITHIN_MS 10000u
 
 /* Waits for its answer. */
@@ -31,6 +32,7 @@ struct orders {
 struct node;
 void orders_take(struct node *n, const struct event *event);
 void orders_judge(struct node *n);
-void orders_end(struct node *n); /* the node stops: whoever waits still hears what has become of it */
+void orders_end(struct node *n);  /* the node stops: whoever waits still hears what has become of it */
+void orders_stop(struct node *n); /* goodbye follows when all is durable */
 
 #endif

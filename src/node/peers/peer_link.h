@@ -60,4 +60,19 @@ struct peer_link {
     uint32_t serving_count, serving_cap, wants_count, wants_cap;
 };
 
+struct node;
+struct contact;
+
+struct peer_link *link_find(struct node *n, link_id id);
+uint32_t link_replica(const struct node *n, struct peer_link *l); /* the peer's own; REPLICA_NONE: it never wrote */
+struct peer_link *link_of_owner(const struct node *n, uint32_t replica); /* NULL: it is not linked */
+const char *link_name(const struct node *n, const struct peer_link *l);
+
+/* Adds the link to n->links. NULL: no memory, `failed` is set. */
+struct peer_link *link_new(struct node *n, link_id id, const char *remote);
+void link_free(struct peer_link *l); /* the caller removes it from n->links */
+void link_dial(struct node *n, struct contact *c);
+void link_close(struct node *n, struct peer_link *l, const char *why);
+void link_broken(struct node *n, struct peer_link *l, const char *what);
+
 #endif

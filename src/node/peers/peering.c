@@ -5,105 +5,12 @@
  * Two nodes may dial each other at the same time, and a peer may come back before its old link is seen to be dead. One
  * link a pair stays: a new boot or a link from the same side replaces the old one, and so does any when the old one
  * has been silent; else the link dialled by the node with the smaller name stays. Both sides judge alike. */
-#include "base/alloc.h"
 #include "base/force.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
 
 #define LIFE_BYTES 1024u /* of a frame under way say as much as a whole one */
-
-struct peer_link *link_find(struct node *n, link_id id)
-{
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->id == id) return n->links[i];
-    }
-    return NULL;
-}
-
-uint32_t link_replica(const struct node *n, struct peer_link *l)
-{
-    const struct id128 *id = &n->members.members[l->member].replica;
-    if (l->replica == REPLICA_NONE || !id128_equal(replicas_id(n->replicas, l->replica), id))
-        l->replica = replicas_find(n->replicas, id);
-    return l->replica;
-}
-
-struct peer_link *link_of_owner(const struct node *n, uint32_t replica)
-{
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING && link_replica(n, n->links[i]) == replica) return n->links[i];
-    }
-    return NULL;
-}
-
-const char *link_name(const struct node *n, const struct peer_link *l)
-{
-    return l->member == MEMBER_NOBODY ? l->remote : n->members.members[l->member].name;
-}
-
-static struct peer_link *link_new(struct node *n, link_id id, const char *remote)
-{
-    if (n->links_count == n->links_cap) {
-        uint32_t cap = n->links_cap ? n->links_cap * 2 : 8;
-        struct peer_link **links = mem_resize(n->links, cap * sizeof *links);
-        if (!links) {
-            n->failed = true;
-            return NULL;
-        }
-        n->links = links;
-        n->links_cap = cap;
-    }
-    struct peer_link *l = mem_alloc_zero(1, sizeof *l);
-    if (!l) {
-        n->failed = true;
-        return NULL;
-    }
-    l->id = id;
-    l->member = MEMBER_NOBODY;
-    l->opened_ms = l->heard_ms = n->now_ms;
-    size_t len = remote ? strlen(remote) : 0;
-    if (len >= sizeof l->remote) len = sizeof l->remote - 1;
-    if (len > 0) memcpy(l->remote, remote, len);
-    n->links[n->links_count++] = l;
-    return l;
-}
-
-void link_dial(struct node *n, struct contact *c)
-{
-    link_id id = n->link_last + 2;
-    struct peer_link *l = link_new(n, id, c->address);
-    struct action *a = l ? node_act(n, ACTION_CONNECT) : NULL;
-    if (!a) return;
-    n->link_last = id;
-    l->dialled = true;
-    l->stage = LINK_DIALLING;
-    a->as.link.link = id;
-    memcpy(a->as.link.address, c->address, sizeof a->as.link.address);
-    membership_dialled(&n->members, c, id, n->now_ms);
-    stats_add(n->stats, STAT_peer_connects, 1);
-}
-
-void link_close(struct node *n, struct peer_link *l, const char *why)
-{
-    if (l->stage == LINK_CLOSING) return;
-    struct action *a = node_act(n, ACTION_CLOSE);
-    if (!a) return;
-    a->as.link.link = l->id;
-    l->stage = LINK_CLOSING;
-    size_t len = strlen(why) < sizeof l->why ? strlen(why) : sizeof l->why - 1;
-    memcpy(l->why, why, len);
-    l->why[len] = '\0';
-    lanes_release(l);
-}
-
-void link_broken(struct node *n, struct peer_link *l, const char *what)
-{
-    if (l->stage == LINK_CLOSING) return;
-    stats_add(n->stats, STAT_peer_frames_bad, 1);
-    node_notice(n, NOTICE_LINK_BROKEN, link_name(n, l), 0, what);
-    link_close(n, l, what);
-}
 
 static void send_hello(struct node *n, struct peer_link *l)
 {
@@ -252,7 +159,7 @@ static void begin_to_talk(struct node *n, struct peer_link *l)
     heartbeat_send(n, l);      /* before the digest: who is ready knows whether its clock is right */
     tidy_tell_options(n, l);   /* before the digest, which is answered with entries */
     roster_tell_members(n, l); /* before the digest: who has heard both knows whom else to ask (finalize.h) */
-    gossip_tell(n, l, REPLICA_NONE);
+    sync_send_digest(n, l, REPLICA_NONE);
 }
 
 static void hello_taken(struct node *n, struct peer_link *l, const struct hello *hello)
@@ -457,8 +364,5 @@ void link_down(struct node *n, struct peer_link *l, const char *reason)
         n->links[i] = n->links[--n->links_count];
         break;
     }
-    lanes_release(l);
-    digest_release(&l->digest);
-    buffer_release(&l->input);
-    mem_free(l);
+    link_free(l);
 }

@@ -13,7 +13,6 @@
 #include "keyspace/merge/keyspace_tidy.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
-#include "node/replication/gossip.h"
 
 #define BEHIND_AGAIN_MS 5000u
 #define ANSWER_MS 5000u /* for a peer to hear of a floor, and to say that it has a part */
@@ -81,18 +80,6 @@ void behind_floors(struct node *n, struct peer_link *l, struct bytes body)
     if (is_news) tell_others(n, NULL); /* also who said it: it may hear only now that a part is here */
 }
 
-void behind_doubt(struct node *n, uint32_t replica)
-{
-    struct replica_sync *sync = sync_of(n, replica);
-    uint64_t behind = 0;
-    if (!sync) return;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
-        if (n->links[i]->stage == LINK_TALKING && !claim.gone && claim.floor > behind) behind = claim.floor;
-    }
-    if (behind < sync->behind) sync->behind = behind > sync->accepted ? behind : 0;
-}
-
 void behind_returns(struct node *n)
 {
     for (uint32_t i = 0; i < n->syncs_count; i++) {
@@ -151,30 +138,6 @@ void behind_taken(struct node *n, const struct peer_link *l, const struct incomi
     if (sync->accepted >= floor || knows >= floor || sync->behind > 0) return;
     sync->behind = floor;
     sync->goes_without = true;
-}
-
-struct digest_item behind_item(const struct node *n, uint32_t replica)
-{
-    const struct known *known = replicas_known(n->replicas, replica);
-    return (struct digest_item){ .replica = *replicas_id(n->replicas, replica),
-                                 .print = known->floor,
-                                 .nonce = known->is_part,
-                                 .firm = n->initial_sync.is_unfinished };
-}
-
-struct record behind_record(struct node *n)
-{
-    struct buffer out = { 0 };
-    struct record record;
-    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct digest_item item = behind_item(n, i);
-        const bool carries_marker = n->initial_sync.marker_due && i != n->own; /* one item is enough */
-        if (item.print > 0 || carries_marker) digest_put(&out, &item);
-        if (carries_marker) n->initial_sync.marker_due = false;
-    }
-    n->tidy.floors_due = false;
-    record_from(n, RECORD_VECTOR, &out, &record);
-    return record;
 }
 
 static bool has_enough(const struct node *n, const struct peer_link *l, uint32_t replica)
@@ -252,7 +215,7 @@ static struct peer_link *source_of(struct node *n, uint32_t replica)
     if (n->now_ms - sync->source_ms < NO_SOURCE_MS) return NULL;
     if (!is_some) { /* whoever said so may have split that off since */
         const uint64_t before = sync->behind;
-        behind_doubt(n, replica);
+        sync_recheck_floor(n, replica);
         if (sync->behind < before) return NULL;
     }
     sync->goes_without = true;
@@ -310,7 +273,7 @@ static void clear_stale(struct node *n, struct peer_link *l)
     n->behind = (struct behind){ .last = replica, .misses = n->behind.misses };
     tell_others(n, l);
     struct peer_link *owner = link_of_owner(n, replica);
-    if (!n->failed) chase_want(n, owner ? owner : l, replica);
+    if (!n->failed) sync_request_missing(n, owner ? owner : l, replica);
 }
 
 /* What the peer has dropped of another history says nothing of what is here. Once the fork is settled links begin anew,

@@ -6,7 +6,6 @@
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
 
-#define WANT_AGAIN_MS 250u
 #define STALLED_ROUNDS 3u
 #define AWAITED_MS 30000u
 #define ASKS_COUNTED 2u /* the pauses are of 3 rounds, 6, and then always 12 */
@@ -14,28 +13,10 @@
 #define MEND_AGAIN_MS 5000u
 #define MEND_LATE_MS 30000u /* a slow link may have much else to carry */
 
-static void send_want(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from, uint64_t nonce)
-{
-    struct buffer body = { 0 };
-    want_put(&body, &(struct want){ *replicas_id(n->replicas, replica), from, nonce });
-    node_send_body(n, l, FRAME_WANT, &body);
-}
-
-void chase_want(struct node *n, struct peer_link *l, uint32_t replica)
-{
-    struct replica_sync *sync = sync_of(n, replica);
-    if (!sync) return;
-    bool again = n->now_ms - sync->want_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
-    if (sync->want_accepted == sync->accepted && sync->want_ms > 0 && !again) return;
-    send_want(n, l, replica, sync->accepted, trail_nonce_at(replicas_trail(n->replicas, replica), sync->accepted));
-    sync->want_ms = n->now_ms;
-    sync->want_accepted = sync->accepted;
-}
-
 void chase_withdraw(struct node *n, struct peer_link *l, uint32_t replica)
 {
     const struct replica_sync *sync = &n->syncs[replica];
-    if (sync->mending != l->id && sync->behind == 0) send_want(n, l, replica, WANT_NO_MORE, 0);
+    if (sync->mending != l->id && sync->behind == 0) sync_send_want(n, l, replica, WANT_NO_MORE, 0);
 }
 
 void chase_heard(struct node *n, uint32_t replica, uint64_t claimed)
@@ -88,7 +69,7 @@ static void mend(struct node *n, uint32_t replica)
         if (nonces_differ(claim.nonce, known->nonce)) continue;
         fork_pledge(n, replica, 0, claim.firm); /* it may have been said before so much was known here */
         if (claim.print == print) continue;
-        send_want(n, l, replica, 0, 0);
+        sync_send_want(n, l, replica, 0, 0);
         sync->mending = l->id;
         sync->mend_ms = n->now_ms + MEND_LATE_MS;
         return;
@@ -105,15 +86,6 @@ bool chase_mends(struct node *n, const struct peer_link *l, const struct incomin
     bool is_last = item->head.to >= sync->accepted;
     sync->mend_ms = n->now_ms + (is_last ? MEND_AGAIN_MS : MEND_LATE_MS);
     return true;
-}
-
-/* What came beyond the usual order is not among the recent places. */
-void chase_mended(struct node *n, uint32_t replica, uint64_t print_before)
-{
-    const struct known *known = replicas_known(n->replicas, replica);
-    if (known->print == print_before) return;
-    struct recent *recent = &sync_of(n, replica)->recent;
-    recent_forget(recent, known->known);
 }
 
 /* A request raises nothing while the keyspace is walked for it, or while the answer is under way on a slow link, where
@@ -170,7 +142,7 @@ static void chase(struct node *n, uint32_t replica)
     if (!is_time_to_ask(n, sync, owner != NULL)) return;
     const uint32_t pause = sync->asks < ASKS_COUNTED ? STALLED_ROUNDS << sync->asks++ : ASK_ROUNDS_MAX;
     struct peer_link *asked = owner ? owner : source;
-    chase_want(n, asked, replica);
+    sync_request_missing(n, asked, replica);
     if (asked != source) fork_ask(n, source, replica); /* the owner may have lost it, and is to hear of that */
     sync->asked = asked->id;
     sync->ask_round = sync->stalled_rounds + pause;
@@ -186,7 +158,7 @@ void gossip_round(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage != LINK_TALKING || chosen-- != 0) continue;
         bool single = n->links[i]->digest.told_whole && FORCE(DIGEST_SINGLE);
-        gossip_tell(n, n->links[i], single ? n->own : REPLICA_NONE);
+        sync_send_digest(n, n->links[i], single ? n->own : REPLICA_NONE);
         break;
     }
     if (n->journal_full) return;

@@ -23,7 +23,6 @@
 #include "base/alloc.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
-#include "node/replication/gossip.h"
 
 #define FENCE_MS 100u /* for work that has begun */
 #define FENCE_AGAIN_MS 2000u
@@ -128,7 +127,7 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
     else if (replica == n->own)
         fits = false; /* nobody knows more of this node than it wrote */
     l->digest.claims[replica].gone = gone;
-    if (gone) behind_doubt(n, replica);
+    if (gone) sync_recheck_floor(n, replica);
     if (!fits) tell_trail(n, l, replica, gone ? item->nonce : 0);
     if (fits && replica != n->own && item->known <= reach(n, replica))
         fork_pledge(n, replica, item->pledged, item->firm);
@@ -327,7 +326,7 @@ static void tell_pledge(struct node *n, uint32_t replica)
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING || !l->digest.told_whole) continue;
-        if (replica == n->own) gossip_tell(n, l, replica);
+        if (replica == n->own) sync_send_digest(n, l, replica);
         if (replica == link_replica(n, l)) l->tell_due = true;
     }
 }

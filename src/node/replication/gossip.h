@@ -11,24 +11,15 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_wants(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_block(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body); /* the same, as FRAME_LZ4 */
-void gossip_tell(struct node *n, struct peer_link *l, uint32_t only);
 void gossip_round(struct node *n);
 bool gossip_is_behind(struct node *n);
 bool gossip_has_source(struct node *n, uint32_t replica, uint64_t above); /* some peer claims more of it */
-/* The block is in the journal's file: its entries become visible and its claim holds. */
-MUST_USE enum err gossip_join(struct node *n, struct incoming *item);
-/* The same at recovery, for a delta that may stand behind a hole: then it stays unclaimed. */
-MUST_USE enum err gossip_keep(struct node *n, struct incoming *item);
-/* It is on disk: others may be told of what its writer held for settled (crdt/trail.h). */
-void gossip_settle(struct node *n, const struct incoming *item);
 
 /* What a peer says of the replica has changed. */
 void chase_heard(struct node *n, uint32_t replica, uint64_t claimed);
-void chase_want(struct node *n, struct peer_link *l, uint32_t replica);
 /* The peer sends a replica that its owner has come to send: it is told to stop, unless older entries are awaited. */
 void chase_withdraw(struct node *n, struct peer_link *l, uint32_t replica);
 /* Whether an older block is taken in, since it was asked for; then the rest of it is waited for. */
 bool chase_mends(struct node *n, const struct peer_link *l, const struct incoming *item);
-void chase_mended(struct node *n, uint32_t replica, uint64_t print_before);
 
 #endif

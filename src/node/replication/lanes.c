@@ -6,23 +6,11 @@
 #include "base/alloc.h"
 #include "base/force.h"
 #include "node/internal.h"
-#include "node/replication/gossip.h"
 
 #define SWEEP_CELLS 2048u
 #define FRAME_BODY_BYTES_TINY 64u /* forced: the head and an entry or three */
 #define AS_IS_BYTES_MIN 2048u     /* of commits' frames on average: their heads are 4 % then */
 #define SWEEP_STEPS 8u            /* without a break, so that the thread stays open for others */
-
-void lanes_release(struct peer_link *l)
-{
-    sweep_free(l->sweep);
-    mem_free(l->serving);
-    mem_free(l->sweep_wants);
-    l->sweep = NULL;
-    l->serving = NULL;
-    l->sweep_wants = NULL;
-    l->serving_count = l->serving_cap = l->wants_count = l->wants_cap = 0;
-}
 
 static bool link_has_room(const struct peer_link *l)
 {
@@ -182,7 +170,7 @@ static void tell_end(struct node *n, struct peer_link *l, uint32_t replica)
 {
     const bool tell_due = l->tell_due;
     if (replica < l->digest.count) l->digest.claims[replica].told_known = 0;
-    gossip_tell(n, l, replica);
+    sync_send_digest(n, l, replica);
     l->tell_due = tell_due;
 }
 
@@ -297,7 +285,7 @@ static bool confirms(const struct node *n, struct peer_link *l)
 void lanes_pump(struct node *n, struct peer_link *l)
 {
     if (l->stage != LINK_TALKING || n->failed || !link_has_room(l)) return;
-    if (confirms(n, l)) gossip_tell(n, l, link_replica(n, l));
+    if (confirms(n, l)) sync_send_digest(n, l, link_replica(n, l));
     if (!l->digest.heard_whole) return;
     pump_fresh(n, l);
     if (l->cursor == own_top(n)) own_sent(n, l);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources += files(
   'acks.c',
+  'apply.c',
   'behind.c',
   'chase.c',
   'finalize.c',
@@ -8,6 +9,7 @@ node_sources += files(
   'fresh.c',
   'gossip.c',
   'lanes.c',
+  'replica_sync.c',
   'salvage.c',
   'tidy.c',
 )

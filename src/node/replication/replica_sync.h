@@ -68,5 +68,14 @@ struct node;
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync);
 /* NULL: no memory, `failed` is set. */
 struct replica_sync *sync_of(struct node *n, uint32_t replica);
+/* A peer's claim is of what was split off here, and so is what it has dropped. */
+void sync_recheck_floor(struct node *n, uint32_t replica);
+
+struct peer_link;
+/* Sends the claims that changed since the last digest: for one replica, or for all if `only` is REPLICA_NONE. */
+void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only);
+void sync_send_want(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from, uint64_t nonce);
+/* Requests the entries after `accepted`, unless the same request has just been sent. */
+void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica);
 
 #endif

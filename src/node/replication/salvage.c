@@ -3,8 +3,8 @@
 #include "keyspace/merge/keyspace_drop.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
+#include "node/replication/apply.h"
 #include "node/replication/fork.h"
-#include "node/replication/gossip.h"
 
 void salvage_release(struct node *n)
 {
@@ -87,7 +87,7 @@ static enum err trail_guess(struct trail *trail, uint64_t reach)
 enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
 {
     const struct block_head *head = &item->head;
-    if (head->kind != BLOCK_DELTA) return gossip_join(n, item);
+    if (head->kind != BLOCK_DELTA) return apply_block(n, item);
     enum err err = salvage_meet(n, item->replica);
     if (err != ERR_OK) return err;
     struct trail *trail = replicas_trail(n->replicas, item->replica);
@@ -97,7 +97,7 @@ enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
             return block_check(bytes_of(item->bytes->ptr, item->bytes->len));
         err = trail_guess(trail, reach);
     }
-    return err == ERR_OK ? gossip_keep(n, item) : err;
+    return err == ERR_OK ? apply_salvaged(n, item) : err;
 }
 
 /* --- When it was read --- */

@@ -46,7 +46,7 @@ MUST_USE enum err salvage_note_own(struct node *n, uint32_t replica);
 void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq);
 /* Behind a hole, before anything of the replica is taken in. */
 MUST_USE enum err salvage_meet(struct node *n, uint32_t replica);
-/* Behind a hole, in the place of gossip_join. */
+/* Behind a hole, in the place of apply_block. */
 MUST_USE enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item);
 /* At the start, before anything is made of what was recovered. */
 MUST_USE enum err salvage_finish(struct node *n);

@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 #include "keyspace/merge/keyspace_tidy.h"
 #include "node/internal.h"
-#include "node/replication/gossip.h"
 
 #define CUT_MS 500u
 #define TIDY_MS 100u
@@ -260,7 +259,7 @@ void tidy_options(struct node *n, struct peer_link *l, uint64_t options)
     const bool knew_bare = l->digest.knows_bare;
     l->digest.knows_bare = options & OPTION_TIDY;
     if (l->digest.knows_bare != knew_bare && l->digest.told_whole)
-        gossip_tell(n, l, REPLICA_NONE); /* prints are others for it */
+        sync_send_digest(n, l, REPLICA_NONE); /* prints are others for it */
     if (options & OPTION_TIDY) behind_tell(n, l);
 }
 

@@ -92,8 +92,6 @@ void behind_tell(struct node *n, struct peer_link *l);
 /* This node was struck off, and is a member again: whoever it had anything from may have been away as well. */
 void behind_returns(struct node *n);
 void behind_floors(struct node *n, struct peer_link *l, struct bytes body);
-/* A peer's claim is of what was split off here, and so is what it has dropped. */
-void behind_doubt(struct node *n, uint32_t replica);
 void behind_block(struct node *n, struct peer_link *l, const struct incoming *item, struct bytes block);
 /* So much the peer says that it has of the replica, after all that it sent before. */
 void behind_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known);
@@ -102,9 +100,5 @@ void behind_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint6
 void behind_taken(struct node *n, const struct peer_link *l, const struct incoming *item);
 void behind_lacks(struct node *n, uint32_t replica); /* more is about to be claimed of it than is here */
 void behind_round(struct node *n);
-struct record;
-struct record behind_record(struct node *n); /* of the floors */
-/* One of its items, as a snapshot has them beside what is known. */
-struct digest_item behind_item(const struct node *n, uint32_t replica);
 
 #endif

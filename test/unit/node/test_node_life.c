@@ -5,6 +5,7 @@
 
 #include "journal/journal.h"
 #include "keyspace/keyspace_change.h"
+#include "node/records.h"
 
 static void test_options_that_make_no_sense_are_refused(void **state)
 {
@@ -93,7 +94,7 @@ static void test_a_node_that_got_another_name_does_not_take_its_record_for_a_pee
     assert_ok(lone_start(&before, "old:1", NULL, 1));
     assert_ok(lone_meet(&before, LONE_NAME, 2, &l));
     assert_ok(lone_meet(&before, "other:1", 3, &l));
-    identity_records(before.node, records, &count, true);
+    records_identity(before.node, records, &count, true);
     struct node_options options = lone_options(&w, LONE_NAME, NULL, 9);
     assert_ok(node_new(&options, &w.node));
     for (uint32_t i = 0; i < count; i++) {
@@ -415,7 +416,7 @@ static void successor_identify(const struct lone *before, struct lone *w)
 {
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
-    identity_records(before->node, records, &count, false);
+    records_identity(before->node, records, &count, false);
     for (uint32_t i = 0; i < count; i++) {
         assert_ok(node_recover(w->node, records[i].kind, bytes_of(records[i].bytes->ptr, records[i].bytes->len)));
         shared_drop(records[i].bytes);
@@ -514,7 +515,7 @@ static void test_no_seq_is_given_before_the_boot_is_on_disk(void **state)
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count, peer;
     assert_ok(lone_start(&before, LONE_NAME, NULL, 1));
-    identity_records(before.node, records, &count, false);
+    records_identity(before.node, records, &count, false);
     struct node_options options = lone_options(&w, LONE_NAME, NULL, 9);
     assert_ok(node_new(&options, &w.node));
     for (uint32_t k = 0; k < count; k++) {

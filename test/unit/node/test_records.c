@@ -6,6 +6,7 @@
 #include "cluster/message.h"
 #include "crdt/replicas.h"
 #include "node/internal.h"
+#include "node/records.h"
 #include "node/replication/fork.h"
 
 static struct stats stats;
@@ -132,16 +133,16 @@ static void test_the_examples_of_the_formats_page(void **state)
     actions_release(&actions);
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
-    identity_records(n, records, &count, true); /* as at the head of a snapshot */
+    records_identity(n, records, &count, true); /* as at the head of a snapshot */
     assert_int_equal(count, 5);
     check_record(&records[3], RECORD_VECTOR, vector, sizeof vector);
     check_record(&records[4], RECORD_TRAILS, trails, sizeof trails);
     for (uint32_t i = 0; i < count; i++) shared_drop(records[i].bytes);
-    struct record record = identity_split_record(n, n->own, 40, n->nonce);
+    struct record record = records_split(n, n->own, 40, n->nonce);
     check_record(&record, RECORD_SPLIT, split, sizeof split);
     shared_drop(record.bytes);
     fork_pledge(n, n->own, 41, 40);
-    record = identity_pledges_record(n, 2);
+    record = records_pledges(n, 2);
     check_record(&record, RECORD_PLEDGES, pledges, sizeof pledges);
     shared_drop(record.bytes);
     node_free(n);
@@ -276,7 +277,7 @@ static void test_what_a_split_needs_outlives_the_snapshot_before_it(void **state
     head.nonce = 8;
     give_block(n, RECORD_PEER, &head, (struct entry){ .seq = 4, .net = 9 }, 2);
     const uint32_t replica = replicas_find(n->replicas, &head.replica);
-    const struct record record = identity_split_record(n, replica, 2, 0);
+    const struct record record = records_split(n, replica, 2, 0);
     assert_ok(give(n, record.kind, record.bytes->ptr + record.skip, record.bytes->len - record.skip));
     shared_drop(record.bytes);
     struct walk walk = { 0 };

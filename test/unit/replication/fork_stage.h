@@ -3,6 +3,7 @@
 #ifndef QUIPU_TEST_FORK_STAGE_H
 #define QUIPU_TEST_FORK_STAGE_H
 
+#include "node/records.h"
 #include "test/unit/node/protocol_stage.h"
 
 #define MINE 0x1001u  /* the node's nonce */
@@ -138,7 +139,7 @@ static inline struct node *heir_new(struct stage *s, struct lone *w, bool with_v
     uint32_t count;
     const struct node_options options = lone_options(w, LONE_NAME, NULL, 9);
     assert_ok(node_new(&options, &w->node));
-    identity_records(s->w.node, records, &count, with_vector);
+    records_identity(s->w.node, records, &count, with_vector);
     for (uint32_t i = 0; i < count; i++) {
         assert_ok(node_recover(w->node, records[i].kind, bytes_of(records[i].bytes->ptr, records[i].bytes->len)));
         shared_drop(records[i].bytes);

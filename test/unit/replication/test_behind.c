@@ -4,6 +4,7 @@
 #include "test/unit/replication/fork_stage.h"
 
 #include "journal/journal.h"
+#include "node/records.h"
 
 #include <stdio.h>
 
@@ -148,7 +149,7 @@ static struct stage *recovering(struct stage *s)
     struct record records[IDENTITY_RECORDS_MAX];
     uint32_t count;
     assert_non_null(again);
-    identity_records(s->w.node, records, &count, false);
+    records_identity(s->w.node, records, &count, false);
     const struct node_options options = lone_options(&again->w, LONE_NAME, NULL, 4);
     assert_ok(node_new(&options, &again->w.node));
     for (uint32_t i = 0; i < count; i++) {
@@ -239,7 +240,7 @@ static void test_a_snapshot_keeps_a_floor_that_was_not_reached_yet(void **state)
     assert_ok(say_options(s, s->good));
     assert_ok(say_floor(s, s->good, FLOOR));
     assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
-    identity_records(s->w.node, records, &count, true);
+    records_identity(s->w.node, records, &count, true);
     const struct node_options options = lone_options(&later, LONE_NAME, NULL, 1);
     assert_ok(node_new(&options, &later.node));
     for (uint32_t i = 0; i < count; i++) {

@@ -2,6 +2,7 @@
 /* What goes out to a peer that is behind: from recent places while these reach back far enough, else by a sweep. The
  * peer follows the rule of every receiver, that a block whose `from` it knows makes it know up to `to`; however it was
  * served, in the end it must hold every entry. */
+#include "node/records.h"
 #include "test/unit/replication/fork_stage.h"
 
 #define COUNTERS_OF_20_MB 450000u /* about: they allow a node twice RECENT_OWN_BASE places */
@@ -78,7 +79,7 @@ static void start_again(struct lone *w, uint32_t own_entries, uint32_t others)
     uint32_t count;
     struct buffer block = { 0 };
     assert_ok(lone_start(&before, LONE_NAME, NULL, 1));
-    identity_records(before.node, records, &count, false);
+    records_identity(before.node, records, &count, false);
     struct node_options options = lone_options(w, LONE_NAME, NULL, 1);
     assert_ok(node_new(&options, &w->node));
     assert_ok(node_recover(w->node, records[0].kind, bytes_of(records[0].bytes->ptr, records[0].bytes->len)));

@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/records.h"
+
+#include "node/internal.h"
+#include "node/journal.h"
+
+static void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record)
+{
+    struct shared *bytes = buffer_end(body) == ERR_OK ? shared_copy(buffer_view(body)) : NULL;
+    if (!bytes) n->failed = true;
+    *ret_record = (struct record){ .kind = kind, .bytes = bytes };
+    buffer_release(body);
+}
+
+static struct digest_item floor_item_of(const struct node *n, uint32_t replica)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    return (struct digest_item){ .replica = *replicas_id(n->replicas, replica),
+                                 .print = known->floor,
+                                 .nonce = known->is_part,
+                                 .firm = n->initial_sync.is_unfinished };
+}
+
+struct record records_floors(struct node *n)
+{
+    struct buffer out = { 0 };
+    struct record record;
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        const struct digest_item item = floor_item_of(n, i);
+        const bool carries_marker = n->initial_sync.marker_due && i != n->own; /* one item is enough */
+        if (item.print > 0 || carries_marker) digest_put(&out, &item);
+        if (carries_marker) n->initial_sync.marker_due = false;
+    }
+    n->tidy.floors_due = false;
+    record_from(n, RECORD_VECTOR, &out, &record);
+    return record;
+}
+
+static void write_identity(const struct node *n, struct buffer *out)
+{
+    buffer_u8(out, n->has_scoped_names ? IDENTITY_VERSION_SCOPED : IDENTITY_VERSION);
+    buffer_id(out, replicas_id(n->replicas, n->own));
+    buffer_string(out, bytes_of_text(n->cluster));
+}
+
+static void write_boot(const struct node *n, struct buffer *out)
+{
+    buffer_id(out, replicas_id(n->replicas, n->own));
+    buffer_u64(out, n->nonce);
+    buffer_u64(out, n->append_seq);
+}
+
+static void write_members(const struct node *n, struct buffer *out)
+{
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        struct member_item item = { bytes_of_text(m->name), m->replica, m->epoch, !member_counts(m) };
+        member_put(out, &item);
+    }
+    /* Under its own name: as which it is a member. */
+    const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->orders.epoch,
+                                      false };
+    if (n->orders.epoch > 0) member_put(out, &self);
+}
+
+static void write_vector(const struct node *n, struct buffer *out)
+{
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        struct digest_item item = digest_item_of(n->replicas, i);
+        item.print = replicas_known(n->replicas, i)->floor; /* nobody needs that of the entries */
+        if (item.known > 0) digest_put(out, &item);         /* else hearsay, from a digest or another's reset */
+        const struct digest_item ahead = floor_item_of(n, i);
+        if (item.print > item.known || ahead.nonce || ahead.firm) digest_put(out, &ahead); /* see recover_vector */
+    }
+}
+
+static void write_trails(const struct node *n, struct buffer *out)
+{
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        struct trail_item item = { *replicas_id(n->replicas, i), known_reach(replicas_known(n->replicas, i)), 0,
+                                   false };
+        struct trail trail = *replicas_trail(n->replicas, i);
+        /* What came of a peer's later boots is not in the journal yet, and may never be. */
+        while (i != n->own && trail.count > 0 && trail.boots[trail.count - 1].start >= item.known) trail.count--;
+        if (item.known > 0 || i == n->own) trail_put(out, &item, &trail);
+    }
+}
+
+struct record records_trail(struct node *n)
+{
+    const struct trail_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
+    const struct replica_sync *sync = &n->syncs[n->own];
+    struct trail trail = *replicas_trail(n->replicas, n->own);
+    struct buffer out = { 0 };
+    struct record record;
+    /* It must not take back what stands before it in the journal, and is not synced yet. */
+    trail_set_pledged(&trail, sync->pledge_due);
+    trail_set_firm(&trail, sync->firm_due);
+    trail_put(&out, &item, &trail);
+    record_from(n, RECORD_TRAILS, &out, &record);
+    return record;
+}
+
+/* Those that wait to be written; they are on disk with that append. */
+struct record records_pledges(struct node *n, uint64_t append)
+{
+    struct buffer out = { 0 };
+    struct record record;
+    for (uint32_t i = 1; i < n->syncs_count; i++) {
+        struct replica_sync *sync = &n->syncs[i];
+        if ((sync->pledge_due == 0 && sync->firm_due == 0) || sync->pledge_append != 0) continue;
+        sync->pledge_append = append;
+        buffer_id(&out, replicas_id(n->replicas, i));
+        buffer_u64(&out, sync->pledge_due);
+        buffer_u64(&out, sync->firm_due);
+    }
+    n->pledges_due = false;
+    record_from(n, RECORD_PLEDGES, &out, &record);
+    return record;
+}
+
+struct record records_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce)
+{
+    struct buffer out = { 0 };
+    struct record record;
+    buffer_id(&out, replicas_id(n->replicas, replica));
+    buffer_u64(&out, fork);
+    buffer_u64(&out, nonce);
+    record_from(n, RECORD_SPLIT, &out, &record);
+    return record;
+}
+
+void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector)
+{
+    struct buffer out = { 0 };
+    *count = 0;
+    write_identity(n, &out);
+    record_from(n, RECORD_IDENTITY, &out, &records[(*count)++]);
+    write_boot(n, &out);
+    record_from(n, RECORD_BOOT, &out, &records[(*count)++]);
+    if (n->members.members_count > 0) {
+        write_members(n, &out);
+        record_from(n, RECORD_MEMBERS, &out, &records[(*count)++]);
+    }
+    if (with_vector) {
+        write_vector(n, &out);
+        record_from(n, RECORD_VECTOR, &out, &records[(*count)++]);
+        write_trails(n, &out);
+        record_from(n, RECORD_TRAILS, &out, &records[(*count)++]);
+    }
+}
