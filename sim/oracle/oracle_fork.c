@@ -24,14 +24,13 @@ static bool held_by_another(const struct sim *s, uint32_t node, uint32_t line, u
     return false;
 }
 
-/* Own entries above `kept` that nobody else has on disk are gone, and their answers were in vain. What another has must
+/* Own entries that nobody else has on disk are gone, and their answers were in vain. What another has must
  * come back. */
-static void may_be_gone(struct sim *s, uint32_t node, uint64_t kept)
+static void may_be_gone(struct sim *s, uint32_t node, uint32_t line)
 {
-    const struct ledger *ledger = &sim_machine(s, node)->ledger;
-    const struct line *l = &s->registry.lines[ledger->own];
-    for (uint64_t seq = kept + 1; seq <= l->count; seq++) {
-        if (held_by_another(s, node, ledger->own, seq)) continue;
+    const struct line *l = &s->registry.lines[line];
+    for (uint64_t seq = 1; seq <= l->count; seq++) {
+        if (held_by_another(s, node, line, seq)) continue;
         const struct line_entry *entry = line_entry_at(l, seq), before = entry_before(l, seq);
         struct fate *f = &s->registry.fates[entry->counter];
         const int128 delta = entry->net - before.net;
@@ -53,7 +52,10 @@ void oracle_forks(struct sim *s, uint32_t node)
 void oracle_damaged(struct sim *s, uint32_t node)
 {
     oracle_forks(s, node);
-    if (!s->options.unchecked) may_be_gone(s, node, 0);
+    const struct line *lines = s->registry.lines;
+    for (uint32_t i = 1; i < s->registry.lines_count && !s->options.unchecked; i++) {
+        if (lines[i].first == lines[sim_machine(s, node)->ledger.own].first) may_be_gone(s, node, i);
+    }
     if (s->options.unchecked) s->lossy = true; /* what of whom is gone is not followed any more */
     s->damaged++;
     sim_machine(s, node)->ledger.is_damaged = true;

@@ -196,7 +196,7 @@ static void check_lines(struct sim *s, uint32_t node)
         const struct line *truth = &s->registry.lines[line];
         if (truth->owner == UINT32_MAX) continue;
         const struct machine *owner = sim_machine(s, truth->owner);
-        bool is_there = takes_part(owner) && owner->ledger.own == line;
+        bool is_there = takes_part(owner) && s->registry.lines[owner->ledger.own].first == truth->first;
         s->tally->checks[CHECK_REST_EQUAL]++;
         if (is_there && l->claimed[line] != truth->count)
             oracle_fail(s, node, "REST_EQUAL", "line %u is known up to %llu, its owner n%u has written %llu", line,
