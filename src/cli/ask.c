@@ -65,14 +65,20 @@ static bool call_node(const struct output *out, const struct question *q, struct
 {
     struct failure failure;
     char *body = q->body ? json_dumps(q->body, JSON_COMPACT) : NULL;
-    if (q->body && !body) {
+    struct buffer path = { 0 };
+    buffer_text(&path, q->path);
+    if (q->db > 0) buffer_printf(&path, "%cdb=%" PRIu32, strchr(q->path, '?') ? '&' : '?', q->db);
+    buffer_u8(&path, '\0');
+    if (path.failed || (q->body && !body)) {
+        buffer_release(&path);
+        free(body);
         output_complain(out, "%s", err_text(ERR_NOMEM));
         return false;
     }
     struct call call = { .node = q->node,
                          .caller = q->caller,
                          .method = q->method,
-                         .path = q->path,
+                         .path = (const char *)path.ptr,
                          .body = bytes_of_text(body ? body : ""),
                          .timeout_ms = q->timeout_ms > 0 ? q->timeout_ms : CLIENT_TIMEOUT_MS,
                          .waiting = q->waiting,
@@ -87,6 +93,7 @@ static bool call_node(const struct output *out, const struct question *q, struct
     }
     enum err err = client_call(&call, ret_answer, &failure);
     if (silence.is_shown) output_progress(NULL);
+    buffer_release(&path);
     free(body);
     if (err == ERR_OK) return true;
     bool unsure = failure.maybe_done && q->unsure_text;
@@ -160,17 +167,27 @@ bool ask_integer(const json_t *object, const char *member, int64_t *ret_value)
     return true;
 }
 
-bool counter_read(const json_t *counter, struct counter_shown *ret_counter)
+static bool named_read(const json_t *counter, const char *member, struct counter_shown *ret_counter)
 {
     const json_t *name = json_object_get(counter, "name");
     const char *encoded = ask_text(counter, "name_base64");
     uint8_t *decoded = ret_counter->decoded;
     size_t len = 0;
-    if (!ask_integer(counter, "value", &ret_counter->value)) return false;
+    if (!ask_integer(counter, member, &ret_counter->value)) return false;
     if (name ? !json_is_string(name) : !encoded) return false;
     if (!name && base64_read(bytes_of_text(encoded), decoded, NAME_BYTES_MAX, &len) != ERR_OK) return false;
     ret_counter->name = name ? bytes_of(json_string_value(name), json_string_length(name)) : bytes_of(decoded, len);
     return true;
+}
+
+bool counter_read(const json_t *counter, struct counter_shown *ret_counter)
+{
+    return named_read(counter, "value", ret_counter);
+}
+
+bool hash_read(const json_t *hash, struct counter_shown *ret_hash)
+{
+    return named_read(hash, "length", ret_hash);
 }
 
 int ask_misfit(const struct output *out, const struct endpoint *node)

@@ -12,6 +12,7 @@ struct question {
     const struct caller *caller;
     const char *method, *path; /* body is JSON; without it: NULL */
     const json_t *body;
+    uint32_t db;             /* added to the query, unless it is 0 */
     uint32_t timeout_ms;     /* 0: CLIENT_TIMEOUT_MS */
     const char *unsure_text; /* for a request that may have been carried out although no answer came; NULL: none */
     bool may_be_missing;     /* 404 is not worth a message */
@@ -47,6 +48,7 @@ struct counter_shown {
     int64_t value;
     uint8_t decoded[NAME_BYTES_MAX];
 };
+bool hash_read(const json_t *hash, struct counter_shown *ret_hash); /* its length as the value */
 bool counter_read(const json_t *counter, struct counter_shown *ret_counter);
 
 /* Says that node's answer is not what was asked for. Always 1, the exit status. */

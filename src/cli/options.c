@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/options.h"
 
+#include "node/counters.h"
 #include "os/text.h"
 
 #include <stdarg.h>
@@ -30,7 +31,17 @@ static bool looks_like_option(const char *word)
 }
 
 /* Options with a value, and the variables that stand in for some of them. */
-enum { VALUE_NODE, VALUE_USER, VALUE_PASSWORD_FILE, VALUE_TLS_CA, VALUE_TLS_CERT, VALUE_TLS_KEY, VALUES_COUNT };
+enum {
+    VALUE_NODE,
+    VALUE_USER,
+    VALUE_PASSWORD_FILE,
+    VALUE_TLS_CA,
+    VALUE_TLS_CERT,
+    VALUE_TLS_KEY,
+    VALUE_DB,
+    VALUE_HASH,
+    VALUES_COUNT
+};
 static const struct {
     const char *name, *variable, *allowed;
 } valued[VALUES_COUNT] = {
@@ -40,6 +51,8 @@ static const struct {
     [VALUE_TLS_CA] = { "--tls-ca", "QUIPU_TLS_CA", "a path" },
     [VALUE_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "a path" },
     [VALUE_TLS_KEY] = { "--tls-key", "QUIPU_TLS_KEY", "a path" },
+    [VALUE_DB] = { "--db", NULL, "0 to 15" },
+    [VALUE_HASH] = { "--hash", NULL, "a name of 1 to 1024 bytes" },
 };
 
 /* "--node x" and "--node=x". ERR_NOT_FOUND: argv[*at] is no such option. */
@@ -124,6 +137,22 @@ static enum err resolve_tls(struct options *o, const char *const values[VALUES_C
     return ERR_OK;
 }
 
+static enum err resolve_keys(struct options *o, const char *const values[VALUES_COUNT],
+                             char ret_error[OPTIONS_ERROR_BYTES])
+{
+    const char *db_text = values[VALUE_DB] ? values[VALUE_DB] : "0";
+    int64_t db;
+    if (bytes_to_int64(bytes_of_text(db_text), &db) != ERR_OK || db < 0 || db >= DATABASES) {
+        char shown[VALUE_SHOWN_BYTES];
+        text_show(bytes_of_text(db_text), shown, sizeof shown);
+        return fail(ret_error, "--db: \"%s\" is not a database; allowed: %s", shown, valued[VALUE_DB].allowed);
+    }
+    o->db = (uint32_t)db;
+    o->hash = values[VALUE_HASH];
+    if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
+    return fail(ret_error, "--hash: a name of %zu bytes; allowed: %s", strlen(o->hash), valued[VALUE_HASH].allowed);
+}
+
 /* The words of serve are not options but settings, which it parses itself. */
 static bool verb_parses_itself(const struct options *o)
 {
@@ -185,6 +214,7 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     if (needs_node && resolve_node(&o, values[VALUE_NODE], ret_error) != ERR_OK) return ERR_INVALID;
     if (needs_node && resolve_user(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
     if (needs_node && resolve_tls(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
+    if (needs_node && resolve_keys(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
     *ret_options = o;
     return ERR_OK;
 }

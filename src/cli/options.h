@@ -20,6 +20,8 @@ struct options {
     bool tls;                         /* the same: whether the node is to be asked over TLS */
     struct tls_files tls_files;       /* then */
     struct caller caller;             /* what login.h makes of all these */
+    uint32_t db;                      /* --db */
+    const char *hash;                 /* --hash: names are fields of this hash; or NULL */
     int words_count;                  /* what follows the verb: of serve all words, else those that are no options */
     char **words;                     /* words[words_count] is NULL */
 };

@@ -36,6 +36,8 @@ static const struct verb verbs[] = {
     { "drain", "NAME", "take out what was counted on the node itself, and show how much", verb_drain, 1, 1 },
     { "list", "[PREFIX]", "show all counters, or those whose names begin with PREFIX; PREFIX* is the same", verb_list,
       0, 1 },
+    { "hashes", "[PREFIX]", "list hashes with their number of fields", verb_list, 0, 1 },
+    { "del-hash", "NAME...", "delete hashes with all their fields", verb_del, 1, INT_MAX },
     { "watch", "[NAME...]", "show counters as they change; NAME* stands for all that begin so", verb_watch, 0,
       INT_MAX },
     { "top", "[NAME...]", "show which counters change fastest; NAME* as with watch", verb_top, 0, INT_MAX },
@@ -80,6 +82,16 @@ static int complain_verb(const struct output *out, const char *name)
     return EXIT_USAGE;
 }
 
+/* The option that was given although the verb would ignore it, or NULL. */
+static const char *misplaced_option(const struct verb *verb, const struct options *o)
+{
+    char word[32];
+    snprintf(word, sizeof word, " %s ", verb->name);
+    if (strstr(" get incr set del list ", word)) return NULL;
+    if (o->hash) return "--hash";
+    return o->db > 0 && !strstr(" drain hashes del-hash watch top import ", word) ? "--db" : NULL;
+}
+
 /* Help */
 
 static void help_options(struct output *out)
@@ -91,6 +103,8 @@ static void help_options(struct output *out)
                 "  --tls             ask over TLS; the node's certificate must be good for its name (QUIPU_TLS=1)\n"
                 "  --tls-ca FILE     believe these authorities and not the system's (QUIPU_TLS_CA)\n"
                 "  --tls-cert FILE, --tls-key FILE  show this certificate (QUIPU_TLS_CERT, QUIPU_TLS_KEY)\n"
+                "  --db N            the database, 0 to 15 (default: 0)\n"
+                "  --hash NAME       get, incr, set, del and list work on the fields of this hash\n"
                 "  --json            answers for programs\n"
                 "  --                what follows is no option\n"
                 "  -h, --help        this text\n"
@@ -230,6 +244,10 @@ static int run(const struct options *o, struct output *out)
     if (o->help && verb->run != verb_help) {
         help_one(out, verb);
         return EXIT_OK;
+    }
+    if (misplaced_option(verb, o)) {
+        output_complain(out, "%s does not apply to %s", misplaced_option(verb, o), verb->name);
+        return EXIT_USAGE;
     }
     if (o->words_count < verb->words_min) return complain_words(out, verb, true);
     if (o->words_count > verb->words_max) return complain_words(out, verb, false);

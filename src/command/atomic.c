@@ -6,7 +6,7 @@
 bool command_would_create(const struct command_context *c, struct bytes name)
 {
     struct seen seen;
-    return command_snapshot_key(c, command_key(c, name), &seen) == ERR_OK && !seen.exists;
+    return command_peek(c, command_key(c, name), &seen) == ERR_OK && !seen.exists;
 }
 
 static void exclude_others(struct command_context *c, bool is_atomic)

@@ -76,6 +76,16 @@ enum err command_explain(struct command_context *c, struct key key, struct expla
     return err;
 }
 
+enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_seen)
+{
+    const enum err err = command_check_key(c, RIGHT_READ, key.name);
+    if (err != ERR_OK) return err;
+    struct name_buffer room;
+    key = command_stored_key(c, key, &room);
+    keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
+    return ERR_OK;
+}
+
 enum err command_snapshot_key(const struct command_context *c, struct key key, struct seen *ret_snapshot)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);

@@ -114,6 +114,9 @@ MUST_USE enum err command_copy(struct command_context *c, const struct copy_requ
 /* Release the result with explanation_release. */
 MUST_USE enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation);
 
+/* For a decision of the server itself, whose result is not shown to the client. */
+MUST_USE enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_seen);
+
 /* Optimistic locking. The first records a counter's state, which is not for showing to the client. The second says
  * whether its value, TTL or existence differs now. */
 MUST_USE enum err command_snapshot_key(const struct command_context *c, struct key key, struct seen *ret_snapshot);

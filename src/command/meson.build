@@ -6,6 +6,7 @@ command_sources = files(
   'blocked.c',
   'context.c',
   'counter.c',
+  'fields.c',
   'glob.c',
   'herald.c',
   'loading.c',

@@ -36,6 +36,10 @@ enum fault fault_of_err(enum err err)
         return FAULT_CLOSING;
     case ERR_NOMEM:
         return FAULT_MEMORY;
+    case ERR_WRONG_TYPE:
+        return FAULT_WRONG_TYPE;
+    case ERR_OLD_MEMBER:
+        return FAULT_OLD_MEMBER;
     case ERR_SKEWED:
         return FAULT_SKEWED;
     default:
@@ -63,6 +67,7 @@ void answer_release(struct answer *a)
 
 void answer_fail(struct answer *a, enum fault fault, const char *detail)
 {
+    if (fault == FAULT_OLD_MEMBER) detail = err_text(ERR_OLD_MEMBER);
     REQUIRE(fault > FAULT_NONE && fault < FAULT_COUNT);
     struct buffer *body = &a->body;
     struct bytes text = bytes_of_text(detail ? detail : faults[fault].title);

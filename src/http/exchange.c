@@ -117,6 +117,21 @@ void exchange_write_counter(struct exchange *x, struct bytes name, const struct 
     counter_write(&x->answer->body, name, seen);
 }
 
+static void expiry_write(struct buffer *out, const struct seen *seen)
+{
+    if (seen->expires_ms == 0) return;
+    buffer_text(out, ",\"expires_at_ms\":");
+    buffer_decimal(out, seen->expires_ms < INT64_MAX ? (int64_t)seen->expires_ms : INT64_MAX);
+}
+
+void hash_write(struct buffer *out, struct bytes name, const struct seen *seen)
+{
+    json_write_name(out, name);
+    buffer_text(out, ",\"length\":");
+    buffer_decimal(out, seen->value);
+    expiry_write(out, seen);
+}
+
 void counter_write(struct buffer *out, struct bytes name, const struct seen *seen)
 {
     json_write_name(out, name);
@@ -125,7 +140,5 @@ void counter_write(struct buffer *out, struct bytes name, const struct seen *see
     buffer_text(out, ",\"value_string\":\"");
     buffer_decimal(out, seen->value);
     buffer_u8(out, '"');
-    if (seen->expires_ms == 0) return;
-    buffer_text(out, ",\"expires_at_ms\":");
-    buffer_decimal(out, seen->expires_ms < INT64_MAX ? (int64_t)seen->expires_ms : INT64_MAX);
+    expiry_write(out, seen);
 }

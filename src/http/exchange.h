@@ -28,10 +28,11 @@ struct exchange {
     const struct service *service; /* short for context->service */
     const struct request *request;
     const struct caller *caller;
-    bool is_unchecked;       /* there is no user because the password could not be verified in time */
-    bool is_admin;           /* set by router_find: the route needs RIGHT_ADMIN */
-    const char *login_error; /* as in struct credentials */
-    struct bytes segment;    /* the {name} in the path, still encoded */
+    bool is_unchecked;          /* there is no user because the password could not be verified in time */
+    bool is_admin;              /* set by router_find: the route needs RIGHT_ADMIN */
+    const char *login_error;    /* as in struct credentials */
+    struct bytes segment;       /* the {name} in the path, still encoded */
+    struct bytes field_segment; /* the {field}, likewise */
     struct answer *answer;
     struct ack_option *ack;
     handler *finish;        /* set by exchange_block: the answer comes later */
@@ -44,7 +45,8 @@ struct exchange {
 
 handler original_ping, original_peers, original_join, original_increment, original_count;
 handler route_get, route_set, route_delete, route_drain, route_increment, route_increments;
-handler route_list, route_explain;
+handler route_hash_get, route_hash_delete, route_field_get, route_field_set, route_field_delete, route_field_increment;
+handler route_list, route_list_hashes, route_explain;
 handler watch_get;
 handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_get, metrics_get;
 handler openapi_get, dashboard_get, backup_get;
@@ -80,6 +82,7 @@ bool exchange_permits(struct exchange *x, struct bytes name);
 bool exchange_read_object(struct exchange *x, struct json_object *ret_object, json_t **ret_root);
 /* A counter's members, as they stand between the braces. */
 void exchange_write_counter(struct exchange *x, struct bytes name, const struct seen *seen);
+void hash_write(struct buffer *out, struct bytes name, const struct seen *seen); /* without its fields */
 void counter_write(struct buffer *out, struct bytes name, const struct seen *seen);
 
 /* For what a client may bring back, and only this process can read: a number for all its life, never 0. */

@@ -16,6 +16,7 @@
     X(NOT_FOUND, 404, "not-found", "There is nothing of this name")                                                    \
     X(METHOD, 405, "method-not-allowed", "This resource does not take this method")                                    \
     X(RANGE, 409, "out-of-range", "The value would not fit")                                                           \
+    X(WRONG_TYPE, 409, "wrong-type", "The key holds another type: a hash instead of a counter, or the reverse")        \
     X(CONFLICT, 409, "conflict", "The state of the cluster does not allow it")                                         \
     X(NO_DATA, 409, "no-data-directory", "The node keeps nothing on disk")                                             \
     X(LENGTH, 411, "length-required", "A body is needed")                                                              \
@@ -32,6 +33,7 @@
     X(LOADING, 503, "loading", "The node is loading its data")                                                         \
     X(BACKUP, 503, "no-backup-now", "The node cannot make a backup at this moment")                                    \
     X(FENCED, 503, "fenced", "The node's data directory is an old state or a copy")                                    \
+    X(OLD_MEMBER, 503, "old-member", "Hashes and databases above 0 cannot be used yet")                                \
     X(SKEWED, 503, "clock-skewed",                                                                                     \
       "The node's clock is off, or it cannot tell yet whether it is right: it sets no deadlines")                      \
     X(VERSION, 505, "version-not-supported", "The version of HTTP is not supported")                                   \

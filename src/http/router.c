@@ -14,6 +14,7 @@ struct route {
     bool has_acks;     /* POST, PUT and DELETE change counters, and take ?ack= */
     const char *query; /* parameters that it takes, as they are listed for a reader; NULL: none */
     bool needs_data;   /* waits for the initial sync; increments decide by their body */
+    bool has_db;       /* takes ?db= */
     bool repeats;      /* they may stand there several times */
     bool any_host;     /* asked by monitoring under whatever name; says nothing of counters */
     bool is_probe;     /* OPTIONS is answered like GET, because HAProxy checks health with it by default */
@@ -25,18 +26,29 @@ static const struct route routes[] = {
     { "/increment", STYLE_ORIGINAL, .post = original_increment, .needs_body = true, .has_acks = true,
       .change = RIGHT_WRITE },
     { "/count", STYLE_ORIGINAL, .get = original_count, .needs_data = true, .look = RIGHT_READ },
-    { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, .has_acks = true, .change = RIGHT_WRITE },
-    { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .put = route_set, .delete = route_delete, .needs_data = true,
-      .has_acks = true, .look = RIGHT_READ, .change = RIGHT_WRITE },
-    { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .needs_body = true, .has_acks = true,
+    { "/v1/counters/{}/increment", STYLE_PROBLEM, .post = route_increment, .has_db = true, .has_acks = true,
       .change = RIGHT_WRITE },
-    { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .needs_data = true, .has_acks = true,
+    { "/v1/counters/{}", STYLE_PROBLEM, .get = route_get, .has_db = true, .put = route_set, .delete = route_delete,
+      .needs_data = true, .has_acks = true, .look = RIGHT_READ, .change = RIGHT_WRITE },
+    { "/v1/increments", STYLE_PROBLEM, .post = route_increments, .has_db = true, .needs_body = true, .has_acks = true,
       .change = RIGHT_WRITE },
-    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .needs_data = true, .look = RIGHT_READ },
-    { "/v1/counters", STYLE_PROBLEM, .get = route_list, .needs_data = true, .query = "prefix, limit, cursor",
+    { "/v1/counters/{}/drain", STYLE_PROBLEM, .post = route_drain, .has_db = true, .needs_data = true, .has_acks = true,
+      .change = RIGHT_WRITE },
+    { "/v1/counters/{}/explain", STYLE_PROBLEM, .get = route_explain, .has_db = true, .needs_data = true,
       .look = RIGHT_READ },
-    { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .needs_data = true, .query = "name, prefix", .repeats = true,
-      .look = RIGHT_READ },
+    { "/v1/counters", STYLE_PROBLEM, .get = route_list, .has_db = true, .needs_data = true,
+      .query = "prefix, limit, cursor", .look = RIGHT_READ },
+    { "/v1/hashes/{}/fields/{}/increment", STYLE_PROBLEM, .post = route_field_increment, .has_db = true,
+      .has_acks = true, .change = RIGHT_WRITE },
+    { "/v1/hashes/{}/fields/{}", STYLE_PROBLEM, .get = route_field_get, .put = route_field_set,
+      .delete = route_field_delete, .has_db = true, .needs_data = true, .has_acks = true, .look = RIGHT_READ,
+      .change = RIGHT_WRITE },
+    { "/v1/hashes/{}", STYLE_PROBLEM, .get = route_hash_get, .query = "limit, cursor", .delete = route_hash_delete,
+      .has_db = true, .needs_data = true, .has_acks = true, .look = RIGHT_READ, .change = RIGHT_WRITE },
+    { "/v1/hashes", STYLE_PROBLEM, .get = route_list_hashes, .has_db = true, .needs_data = true,
+      .query = "prefix, limit, cursor", .look = RIGHT_READ },
+    { "/v1/watch", STYLE_PROBLEM, .get = watch_get, .has_db = true, .needs_data = true, .query = "name, prefix",
+      .repeats = true, .look = RIGHT_READ },
     { "/ping", STYLE_ORIGINAL, .get = original_ping, .any_host = true, .look = RIGHT_OPEN },
     { "/peers", STYLE_ORIGINAL, .get = original_peers, .look = RIGHT_READ },
     { "/join", STYLE_ORIGINAL, .post = original_join, .needs_body = true, .change = RIGHT_ADMIN },
@@ -62,14 +74,18 @@ static struct bytes segment_take(struct bytes *path)
     return segment;
 }
 
-static bool path_matches(struct bytes path, const char *pattern, struct bytes *ret_segment)
+static bool path_matches(struct bytes path, const char *pattern, struct exchange *x)
 {
+    struct bytes *name = &x->segment;
     struct bytes wanted = bytes_of_text(pattern);
     if (bytes_equal(path, wanted) && !memchr(path.ptr, '{', path.len)) return true; /* most have no name in them */
     while (path.len > 0 && wanted.len > 0) {
         struct bytes segment = segment_take(&path), model = segment_take(&wanted);
         bool is_name = bytes_equal(model, bytes_of_text("{}"));
-        if (is_name) *ret_segment = segment;
+        if (is_name) {
+            *name = segment;
+            name = &x->field_segment;
+        }
         if (is_name ? segment.len == 0 : !bytes_equal(segment, model)) return false;
     }
     return path.len == 0 && wanted.len == 0;
@@ -78,7 +94,7 @@ static bool path_matches(struct bytes path, const char *pattern, struct bytes *r
 static const struct route *route_find(struct exchange *x)
 {
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
-        if (path_matches(x->request->path, routes[i].path, &x->segment)) return &routes[i];
+        if (path_matches(x->request->path, routes[i].path, x)) return &routes[i];
     }
     return NULL;
 }
@@ -138,19 +154,38 @@ static bool check_query(struct exchange *x, const struct route *route)
     while (strncmp(route->path, "/v1/", 4) == 0 && query_next(&rest, &parameter)) {
         const struct bytes name = parameter.name;
         const int shown = name.len < 40 ? (int)name.len : 40;
-        const bool is_known = is_listed(name, allowed);
+        const bool is_known = is_listed(name, allowed) || (route->has_db && is_listed(name, "db"));
         uint32_t times = 1;
         if (!route->repeats) (void)query_find(query, name, &times); /* not for each of a thousand */
         if (is_known && times == 1) continue;
         if (is_known)
             snprintf(detail, sizeof detail, "%.*s stands twice in the query", shown, (const char *)name.ptr);
         else
-            snprintf(detail, sizeof detail, "unknown query parameter \"%.*s\"; allowed: %s", shown,
-                     (const char *)name.ptr, allowed ? allowed : "none");
+            snprintf(detail, sizeof detail, "unknown query parameter \"%.*s\"; allowed: %s%s", shown,
+                     (const char *)name.ptr,
+                     allowed         ? allowed
+                     : route->has_db ? "db"
+                                     : "none",
+                     allowed && route->has_db ? ", db" : "");
         (void)refuse(x, FAULT_INVALID, detail);
         return false;
     }
     return true;
+}
+
+/* False: answered. */
+static bool select_db(struct exchange *x)
+{
+    uint32_t times;
+    int64_t db = 0;
+    const struct bytes text = query_find(x->request->query, bytes_of_text("db"), &times);
+    const bool is_valid =
+        times == 0 || (times == 1 && bytes_to_int64(text, &db) == ERR_OK && db >= 0 && db < DATABASES);
+    if (is_valid)
+        x->context->db = (uint32_t)db;
+    else
+        (void)refuse(x, FAULT_INVALID, "db must be one integer from 0 to 15");
+    return is_valid;
 }
 
 /* NULL: the route does not take this method. */
@@ -177,6 +212,7 @@ static handler *handler_for(const struct route *route, enum method method)
 static const char *methods_of(const struct route *route)
 {
     if (route->put) return "GET, HEAD, PUT, DELETE";
+    if (route->get && route->delete) return "GET, HEAD, DELETE";
     return route->get ? "GET, HEAD" : route->post ? "POST" : "DELETE";
 }
 
@@ -247,6 +283,8 @@ handler *router_find(struct exchange *x)
     handler *handle = handler_for(route, r->method);
     if (!handle) return refuse_method(x, methods_of(route));
     if (!check_user(x, route)) return NULL;
+    x->context->db = 0;
+    if (r->query.len > 0 && route->has_db && !select_db(x)) return NULL;
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;
     if (r->method == METHOD_GET || r->method == METHOD_HEAD) return handle;
     if (r->method != METHOD_DELETE && !check_body(x, route, handle)) return NULL;

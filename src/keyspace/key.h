@@ -9,6 +9,9 @@
 /* The other bits of a hash code select the shard, and depend on nothing but the bytes of the key. */
 #define HASH_BITS_IN_SHARD (UINT64_MAX >> 16)
 
+/* In a cell_ref, the bits below this one are the number of a hash. */
+#define CELL_IS_HASH (1u << 31)
+
 struct keyspace;
 
 struct key_ref {

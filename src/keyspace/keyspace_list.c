@@ -77,7 +77,7 @@ bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cells_max, st
     if (walk->cell & CELL_IS_HASH) {
         for (; cells_max > 0 && walk->shard < k->count; cells_max--) list_next_hash(k, walk, list);
     } else if (!keyspace_walk(k, walk, cells_max, list_counter, list) && keyspace_has_scoped(k)) {
-        *walk = (struct walk){ .cell = CELL_IS_HASH };
+        *walk = WALK_FIRST_HASH;
     }
     return walk->shard < k->count;
 }

@@ -16,6 +16,7 @@ struct listed {
 };
 
 #define LIST_KEYS_MAX 16u
+#define WALK_FIRST_HASH ((struct walk){ .cell = CELL_IS_HASH })
 
 struct key_list {
     uint32_t db;

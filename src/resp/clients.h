@@ -27,7 +27,7 @@ struct client {
     _Atomic(const struct command *) command; /* the last; NULL: there was none */
     atomic_uint_fast64_t active_ms, input_bytes, output_bytes, memory_bytes;
     atomic_int_fast64_t multi; /* commands of its transaction; -1: there is none */
-    atomic_uint channels, patterns, version;
+    atomic_uint channels, patterns, version, db;
     _Atomic(const struct user *) user; /* NULL: nobody has logged in yet */
     atomic_bool is_killed;             /* its worker ends the connection as soon as it looks */
     atomic_bool is_monitor;            /* it has sent MONITOR */

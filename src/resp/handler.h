@@ -167,13 +167,16 @@ command_handler assign_set, assign_setnx, assign_setex, assign_psetex, assign_ge
     assign_mset, assign_msetnx;
 command_handler expiry_expire, expiry_pexpire, expiry_expireat, expiry_pexpireat, expiry_persist, expiry_ttl,
     expiry_pttl, expiry_expiretime, expiry_pexpiretime;
-command_handler keys_del, keys_type, keys_strlen, keys_encoding, keys_flush;
+command_handler keys_del, keys_type, keys_strlen, keys_encoding, keys_flush, keys_flushdb, keys_rename, keys_renamenx,
+    keys_copy;
+command_handler hash_hincrby, hash_hset, hash_hsetnx, hash_hmset, hash_hdel, hash_hget, hash_hexists, hash_hmget,
+    hash_hlen, hash_hgetall, hash_hkeys, hash_hvals;
 command_handler command_wait, command_waitaof;
 command_handler slowlog_get, slowlog_len, slowlog_reset, latency_latest, latency_history, latency_reset,
     command_monitor;
 command_handler command_multi, command_exec, command_discard, command_watch, command_unwatch;
 command_handler listen_subscribe, listen_psubscribe, listen_unsubscribe, listen_punsubscribe, listen_publish;
 command_handler pubsub_channels, pubsub_numsub, pubsub_numpat;
-command_handler scan_scan, scan_keys, scan_randomkey;
+command_handler scan_scan, scan_hscan, scan_keys, scan_randomkey;
 
 #endif

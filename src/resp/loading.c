@@ -20,13 +20,12 @@ static bool may_set_ttl(struct resp_session *s, const struct request *q)
     struct seen seen;
     int64_t ttl;
     if (transaction_length(s) >= 0 || bytes_to_int64(request_arg(q, 2), &ttl) != ERR_OK || ttl <= 0) return false;
-    return command_snapshot_key(&s->context, command_key(&s->context, request_arg(q, 1)), &seen) == ERR_OK &&
-           seen.exists;
+    return command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &seen) == ERR_OK && seen.exists;
 }
 
 bool loading_forbids(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (c->traits & TRAIT_INCREMENTS) return has_condition(q);
+    if (c->traits & TRAIT_INCREMENTS) return c->arity < 0 && has_condition(q);
     if (c->traits & TRAIT_SETS_TTL && !(c->flags & COMMAND_DENYOOM)) return !may_set_ttl(s, q); /* not SETEX */
     return command_scope(c) != SCOPE_NONE;
 }

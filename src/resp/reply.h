@@ -14,7 +14,8 @@
 #define REPLY_ERRORS(X)                                                                                                \
     X(ERR)                                                                                                             \
     X(EXECABORT)                                                                                                       \
-    X(LOADING) X(MISCONF) X(NOAUTH) X(NOPERM) X(NOPROTO) X(NOSCRIPT) X(NOTBUSY) X(OOM) X(UNKILLABLE) X(WRONGPASS)
+    X(LOADING)                                                                                                         \
+    X(MISCONF) X(NOAUTH) X(NOPERM) X(NOPROTO) X(NOSCRIPT) X(NOTBUSY) X(OOM) X(UNKILLABLE) X(WRONGPASS) X(WRONGTYPE)
 #define X(name) REPLY_##name,
 enum reply_error { REPLY_ERRORS(X) REPLY_ERROR_COUNT };
 #undef X

@@ -7,6 +7,7 @@
 #include "resp/session.h"
 
 #include "base/alloc.h"
+#include "command/fields.h"
 #include "resp/call.h"
 #include "resp/commands/ears.h"
 #include "resp/commands/login.h"
@@ -271,7 +272,13 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
     uint32_t count = 0;
     if (p->count < 4) return;
     for (uint32_t i = 0; i < p->count; i++) {
-        if (is_another(p, i)) hashes[count++] = p->requests[i].hash;
+        const struct request *q = &p->requests[i];
+        if (q->argc > 2 && q->hash != 0 && q->command->categories & CATEGORY_HASH) {
+            const struct span *field = &s->parser.spans[p->first[i] + 2];
+            hashes[count++] = command_field_hash(&s->context, q->hash, bytes_of(q->base + field->at, field->len));
+        } else if (is_another(p, i)) {
+            hashes[count++] = q->hash;
+        }
     }
     command_prefetch(&s->context, hashes, count);
 }

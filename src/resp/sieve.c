@@ -45,10 +45,13 @@ bool sieve_has_failed(const struct sieve *v)
     return v->names.failed || v->found.failed;
 }
 
-void sieve_forget(struct sieve *v)
+void sieve_match_field(struct sieve *v, struct bytes name, int64_t value)
 {
-    if (!v->found.failed) buffer_clear(&v->found);
-    v->count = 0;
+    const uint64_t count = v->count;
+    sieve_match(v, name);
+    if (v->count == count) return;
+    reply_bulk_integer(&(struct reply){ .out = &v->found, .version = 2 }, value);
+    v->count++;
 }
 
 void sieve_reply(struct sieve *v, struct resp_session *s)

@@ -27,6 +27,8 @@ bool pattern_is_sound(struct resp_session *s, size_t len);
 
 /* Matches one name; no lock may be held. */
 void sieve_match(struct sieve *v, struct bytes name);
+/* The same for a field, whose value follows it in the reply. */
+void sieve_match_field(struct sieve *v, struct bytes name, int64_t value);
 /* Copies a name; brief, and may run under a lock. */
 void sieve_put(struct sieve *v, struct bytes name);
 /* Matches what was copied. */
@@ -36,7 +38,6 @@ bool sieve_is_tired(const struct sieve *v);
 bool sieve_has_failed(const struct sieve *v); /* no memory */
 /* Replies with those that matched, as an array, or that there was no memory. */
 void sieve_reply(struct sieve *v, struct resp_session *s);
-void sieve_forget(struct sieve *v); /* what was found */
 void sieve_release(struct sieve *v);
 
 #endif

@@ -39,6 +39,7 @@ typedef void command_handler(struct resp_session *s, const struct request *q);
     X(KEYSPACE, "keyspace")                                                                                            \
     X(READ, "read")                                                                                                    \
     X(WRITE, "write")                                                                                                  \
+    X(HASH, "hash")                                                                                                    \
     X(STRING, "string")                                                                                                \
     X(PUBSUB, "pubsub")                                                                                                \
     X(ADMIN, "admin")                                                                                                  \

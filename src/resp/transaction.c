@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "command/atomic.h"
+#include "command/fields.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
 #include "resp/diagnostics/monitor.h"
@@ -251,10 +252,28 @@ static bool sets_deadline(const struct request *q)
     return false;
 }
 
+/* In HINCRBY, HSET, HMSET and HSETNX, fields alternate with numbers. */
+static bool makes_field(struct resp_session *s, const struct request *q)
+{
+    const struct key key = command_key(&s->context, request_arg(q, 1));
+    for (uint32_t i = 2; i < q->argc; i += 2) {
+        if (command_would_create_field(&s->context, key, request_arg(q, i))) return true;
+    }
+    return false;
+}
+
+static void follow_select(struct resp_session *s, const struct request *q)
+{
+    int64_t db;
+    if (!arg_is(request_arg(q, 0), "select") || bytes_to_int64(request_arg(q, 1), &db) != ERR_OK) return;
+    if (db >= 0 && db < DATABASES) s->context.db = (uint32_t)db;
+}
+
 static bool makes_counter(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command;
     if (!(c->flags & COMMAND_DENYOOM)) return false;
+    if (c->categories & CATEGORY_HASH) return makes_field(s, q);
     const uint32_t last = c->key_last < 0 ? q->argc - 1 : (uint32_t)c->key_last;
     for (uint32_t i = (uint32_t)c->key_first; i <= last; i += (uint32_t)c->key_step) {
         if (command_would_create(&s->context, request_arg(q, i))) return true;
@@ -267,15 +286,21 @@ static enum err preflight(void *context, struct write_limits limits)
 {
     struct resp_session *s = context;
     const struct transaction *t = s->transaction;
-    for (uint32_t i = 0; i < t->kept_count; i++) {
+    const uint32_t db = s->context.db;
+    enum err err = ERR_OK;
+    for (uint32_t i = 0; i < t->kept_count && err == ERR_OK; i++) {
         const struct kept *kept = &t->kept[i];
         const struct request q = {
             .base = t->text.ptr, .spans = t->spans + kept->first, .argc = kept->argc, .command = kept->command
         };
-        if (limits.refuses_ttls && sets_deadline(&q)) return ERR_SKEWED;
-        if (limits.refuses_new_keys && makes_counter(s, &q)) return ERR_NOMEM;
+        if (limits.refuses_ttls && sets_deadline(&q))
+            err = ERR_SKEWED;
+        else if (limits.refuses_new_keys && makes_counter(s, &q))
+            err = ERR_NOMEM;
+        follow_select(s, &q);
     }
-    return ERR_OK;
+    s->context.db = db;
+    return err;
 }
 
 /* --- Executing --- */

@@ -6,6 +6,8 @@
 import itertools
 from collections import Counter, defaultdict
 
+from redis_hash_stories import HASH_COMMANDS, HASH_STORIES
+
 from script_stories import SCRIPT_STORIES
 
 NOT_A_NUMBER = b"-ERR value is not an integer or out of range\r\n"
@@ -24,6 +26,7 @@ ALLOWED = {
     ("GETSET", "a", "word"): (NOT_A_NUMBER, "integers only"),
     ("MSET", "a", "1", "b", "word"): (NOT_A_NUMBER, "integers only; nothing is set"),
     ("MSETNX", "a", "1", "b", "word"): (NOT_A_NUMBER, "integers only; nothing is set"),
+    ("HSET", "h", "f", "word"): (NOT_A_NUMBER, "integers only"),
     ("GET", ""): (BAD_NAME, "empty keys are refused"),
     ("READONLY",): (b"+OK\r\n", "accepted, since every node serves reads"),
     ("READWRITE",): (b"+OK\r\n", "accepted, since every node takes writes"),
@@ -35,7 +38,7 @@ ALLOWED = {
 
 COMMANDS = ("SET SETNX SETEX PSETEX GETSET GETDEL GETEX MSET MSETNX GET MGET INCR DECR INCRBY DECRBY STRLEN DEL UNLINK "
             "TOUCH EXISTS TYPE EXPIRE PEXPIRE EXPIREAT PEXPIREAT TTL PTTL EXPIRETIME PEXPIRETIME PERSIST SCAN KEYS "
-            "RANDOMKEY FLUSHALL FLUSHDB WAIT").split()
+            "RANDOMKEY FLUSHALL FLUSHDB WAIT").split() + HASH_COMMANDS
 
 
 def lines(text: str) -> list[tuple[str, ...]]:
@@ -590,6 +593,7 @@ for when in (LATER - 100, LATER, LATEST, PAST):
 for name, when in (("EXPIRE", "100"), ("PEXPIRE", "100000"), ("PEXPIREAT", f"{LATEST}000")):
     STORIES[f"options of {name.lower()}"] = option_story(
         (name, "a", when), [("NX",), ("xx",), ("GT",), ("LT",)], [GONE, HERE, MORTAL], 2)
+STORIES.update({name: lines(text.replace(" / ", "\n")) for name, text in HASH_STORIES.items()})
 STORIES["arity"] = [(name, *["1"] * count) for name in COMMANDS for count in range(6)
                     if name not in ("KEYS", "SCAN", "RANDOMKEY") or count != 1] + [("FLUSHALL",)]
 STORIES.update(SCRIPT_STORIES)
@@ -618,7 +622,9 @@ NOT_COMPARED = {
 ELSEWHERE = {
     "bgsave": "does nothing, since every write is journaled",
     "flushall": "replies when deletion is complete, also with `ASYNC`",
-    "flushdb": "same as `FLUSHALL`",
+    "flushdb": "replies when deletion is complete, also with `ASYNC`",
+    "rename": "a copy and a deletion: concurrent increments on other nodes stay under the old name",
+    "object encoding": "always `hashtable` for a hash",
     "watch": "compares state, so it misses a counter that was changed back or set to the same value",
 }
 

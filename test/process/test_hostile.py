@@ -103,7 +103,7 @@ def test_broken_framing_is_answered_once_and_closed(node, data, reply):
         b"9223372036854775808", b"-9223372036854775809")),
     b"SCAN -1\r\n", b"SCAN 18446744073709551616\r\n", b"SCAN abc\r\n", b"SCAN 0 COUNT 0\r\n", b"SCAN 0 COUNT -1\r\n",
     b"EXPIRE a 9223372036854776\r\n", b"PEXPIRE a \"\"\r\n", b"HELLO abc\r\n", b"HELLO 3 AUTH u\r\n",
-    b"INCR\r\n", b"INCR a b\r\n", b"SELECT 1\r\n", b"CLIENT NONSENSE\r\n", b"HELLO 4\r\n", b"AUTH x\r\n",
+    b"INCR\r\n", b"INCR a b\r\n", b"SELECT 16\r\n", b"CLIENT NONSENSE\r\n", b"HELLO 4\r\n", b"AUTH x\r\n",
     b"*2\r\n$4\r\nINCR\r\n$0\r\n\r\n", b"CONFIG SET x y\r\n", b"\x00\xff\x00\r\n",
     b"*2\r\n$4\r\nINCR\r\n$1025\r\n" + b"n" * 1025 + b"\r\n", b"*1\r\n$1048576\r\n" + b"u" * 1048576 + b"\r\n",
 ], ids=short)

@@ -23,6 +23,10 @@ WRITES = (
     ("POST", "/v1/increments", [{"name": "a"}, {"name": "a", "delta": MAX}]),
     ("POST", "/increment", {}),
     ("DELETE", "/v1/counters/a", None),
+    ("PUT", "/v1/hashes/h/fields/f", {"value": 1}),
+    ("POST", "/v1/hashes/h/fields/g/increment", {}),
+    ("DELETE", "/v1/hashes/h/fields/f", None),
+    ("DELETE", "/v1/hashes/h", None),
 )
 
 # Orders between a node's last commit and its end; test_an_order_answers_with_what_came_of_it plays them.
@@ -54,11 +58,28 @@ def ask_all(http: Http, status: int, query: str = "") -> None:
         assert answer.status == status or (status == 200 and answer.status == 204), (method, path, answer)
 
 
+def ask_about_hashes(http: Http) -> None:
+    http("DELETE", "/v1/counters/default")
+    for path in ("hashes/h/fields/f", "hashes/a/fields/f?db=1", "counters/h?db=1", "hashes/default/fields/f"):
+        assert http("PUT", f"/v1/{path}", {"value": 1}).status == 200
+    for method, path, body in WRITES:
+        assert path == "/v1/increments" or http(method, f"{path}?db=1", body).status == 409, (method, path)
+    assert http.get("/count").status == 409
+    assert http("DELETE", "/v1/hashes/default").status == 204
+    for path in ("/v1/counters/a", "/v1/counters/a/explain"):
+        assert http.get(f"{path}?db=1").status == 409
+    for path in ("/v1/hashes/h", "/v1/hashes/h/fields/f"):
+        assert [http.get(f"{path}?db={db}").status for db in (0, 1, 2, 16)] == [200, 409, 404, 400]
+        assert http("DELETE", f"{path}?db=2").status == 404
+    assert [http.get(f"/v1/hashes?db={db}").status for db in (0, "x")] == [200, 400]
+
+
 def ask_what_is_there(node: Node, http: Http) -> None:
     ask_all(http, 200)
     ask_all(http, 200, "?ack=0")
     ask_all(http, 202, "?ack=9&timeout_ms=1")
     ask_all(http, 400, "?ack=x")
+    ask_about_hashes(http)
     http("PUT", "/v1/counters/a", {"value": MAX})
     http("PUT", "/v1/counters/default", {"value": MAX})
     for method, path, body in (*WRITES, ("POST", "/join", {"id": node.id}), ("POST", "/v1/cluster/leave", None),

@@ -13,6 +13,8 @@ from redis_stories import LATER, LATEST
 
 WORDS = {
     "NAME": "a b c",
+    "FIELD": "f g h",
+    "DB": "0 0 1",
     "NAMES": "a|b|c a|a b|",
     "NUMBER": "0 1 -1 5 100 9223372036854775807 -9223372036854775808 4611686018427387904",
     "ANY": "1 -1 5 9223372036854775807 x 1.5 01 +1 -0 0x10 1e3 9223372036854775808 -9223372036854775809 -",
@@ -32,27 +34,39 @@ NONSENSE x/FLUSHALL/RESET/SUBSCRIBE x/UNSUBSCRIBE/PUNSUBSCRIBE x/SELECT 99/SAVE 
 KEYS nothing*/SCAN 0 MATCH no* COUNT 1000/WAIT 0 0/CONFIG GET maxmemory-policy
 """
 KINDS = [kind.split() for kind in COMMANDS.replace("\n", "/").split("/") if kind]
+# Only in half of the sessions, since WRONGTYPE would otherwise hide much of the above.
+HASH_COMMANDS = """
+HINCRBY NAME FIELD ANY/HINCRBY NAME FIELD 1/HSET NAME FIELD NUMBER FIELD NUMBER/HMSET NAME FIELD NUMBER/HLEN NAME
+HSETNX NAME FIELD NUMBER/HDEL NAME FIELD FIELD/HGET NAME FIELD/HMGET NAME f g h/HEXISTS NAME FIELD/EXPIRETIME NAME
+HSCAN NAME 0 MATCH FIELD/SELECT DB/DBSIZE/RENAME NAME NAME/RENAMENX NAME NAME/COPY NAME NAME
+COPY NAME NAME db DB REPLACE/HGETALL NAME/HKEYS NAME/HVALS NAME/FLUSHDB/EXPIREAT NAME WHEN
+"""
+HASH_KINDS = [kind for kind in KINDS if kind[0] != "OBJECT"] + 3 * [
+    kind.split() for kind in HASH_COMMANDS.replace("\n", "/").split("/") if kind]
+UNORDERED = ("HGETALL", "HKEYS", "HVALS")
 
 
-def draw(chance: random.Random) -> list[str]:
-    parts = [chance.choice(WORDS[word].split()) if word in WORDS else word for word in chance.choice(KINDS)]
+def draw(chance: random.Random, kinds: list[list[str]]) -> list[str]:
+    parts = [chance.choice(WORDS[word].split()) if word in WORDS else word for word in chance.choice(kinds)]
     return list(itertools.chain(*(part.strip("|").split("|") if part != "|" else [] for part in parts)))
 
 
 @pytest.mark.parametrize("version", [2, 3])
 def test_random_sessions_are_alike(cluster, redis_port, version):
     node = cluster.new("--data-dir", "none").start()
-    for seed in range(400):
+    for seed in range(600):
         chance, said = random.Random(seed), []
         pairs = [(Raw("127.0.0.1", redis_port, version), Raw(node.host, node.port, version)) for _ in range(2)]
         for server in pairs[0]:
             assert server.ask("FLUSHALL") == b"+OK\r\n"
         for _ in range(60):
-            who, command = int(chance.random() < 0.3), draw(chance)
+            who, command = int(chance.random() < 0.3), draw(chance, HASH_KINDS if seed % 2 else KINDS)
             theirs, ours = (server.ask(*command) for server in pairs[who])
             said.append((who, " ".join(command)))
             if command == ["EXEC"] and theirs in (b"_\r\n", b"*-1\r\n") and ours != theirs:
                 break  # what was changed and changed back has not changed: docs/REDIS.md
+            if command[0] in UNORDERED or (command == ["EXEC"] and any(text.startswith(UNORDERED) for _, text in said)):
+                theirs, ours = sorted(theirs.split()), sorted(ours.split())
             assert ours == theirs, f"seed {seed}: {said}"
         for server in itertools.chain(*pairs):
             server.close()

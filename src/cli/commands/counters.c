@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verbs about single counters: get, incr, set, del, drain. */
+/* The verbs about single counters and fields: get, incr, set, del, del-hash, drain. */
 #include "node/counters.h"
 #include "cli/ask.h"
 #include "cli/verbs.h"
@@ -19,10 +19,22 @@ static bool name_is_valid(const struct output *out, const char *name)
     return false;
 }
 
-/* /v1/counters/{name} and what follows. ERR_NOMEM after a message. */
-static enum err counter_path(const struct output *out, const char *name, const char *rest, struct buffer *ret_path)
+/* What the words of the command line name. */
+static const char *noun_of(const struct options *o)
 {
-    buffer_text(ret_path, "/v1/counters/");
+    if (o->hash) return "field";
+    return strcmp(o->verb, "del-hash") == 0 ? "hash" : "counter";
+}
+
+/* The path of a counter, hash or field, and what follows. ERR_NOMEM after a message. */
+static enum err counter_path(const struct options *o, const struct output *out, const char *name, const char *rest,
+                             struct buffer *ret_path)
+{
+    buffer_text(ret_path, strcmp(noun_of(o), "counter") == 0 ? "/v1/counters/" : "/v1/hashes/");
+    if (o->hash) {
+        client_escape(ret_path, bytes_of_text(o->hash));
+        buffer_text(ret_path, "/fields/");
+    }
     client_escape(ret_path, bytes_of_text(name));
     buffer_text(ret_path, rest);
     buffer_u8(ret_path, '\0');
@@ -31,11 +43,11 @@ static enum err counter_path(const struct output *out, const char *name, const c
     return err;
 }
 
-static void show_missing(struct output *out, const char *name)
+static void show_missing(const struct options *o, struct output *out, const char *name)
 {
     char shown[NAME_SHOWN_BYTES];
     text_show(bytes_of_text(name), shown, sizeof shown);
-    output_complain(out, "no counter \"%s\"", shown);
+    output_complain(out, "no %s \"%s\"", noun_of(o), shown);
 }
 
 static void show_value(struct output *out, struct sheet *sheet, const char *name, int64_t value)
@@ -56,16 +68,17 @@ static int get_one(const struct options *o, struct output *out, const char *name
     int64_t value = 0;
     int status = EXIT_FAILED;
     json_t *counter = NULL;
-    if (counter_path(out, name, "", &path) == ERR_OK) {
+    if (counter_path(o, out, name, "", &path) == ERR_OK) {
         struct question q = { .node = &o->node,
                               .caller = &o->caller,
                               .method = "GET",
+                              .db = o->db,
                               .path = (const char *)path.ptr,
                               .may_be_missing = true };
         counter = ask(out, &q, &missing);
     }
     if (missing) {
-        show_missing(out, name);
+        show_missing(o, out, name);
     } else if (counter && !ask_integer(counter, "value", &value)) {
         status = ask_misfit(out, &o->node);
     } else if (counter) {
@@ -124,9 +137,10 @@ static int change_one(const struct options *o, struct output *out, const struct 
     json_t *counter = NULL;
     if (!q.body) {
         output_complain(out, "%s", err_text(ERR_NOMEM));
-    } else if (counter_path(out, o->words[0], rest, &path) == ERR_OK) {
+    } else if (counter_path(o, out, o->words[0], rest, &path) == ERR_OK) {
         q.node = &o->node;
         q.caller = &o->caller;
+        q.db = o->db;
         q.path = (const char *)path.ptr;
         counter = ask(out, &q, &missing);
     }
@@ -189,16 +203,17 @@ int verb_del(const struct options *o, struct output *out)
     for (int i = 0; i < o->words_count; i++) {
         struct buffer path = { 0 };
         bool missing = false, is_done = false;
-        if (counter_path(out, o->words[i], "", &path) == ERR_OK) {
+        if (counter_path(o, out, o->words[i], "", &path) == ERR_OK) {
             const struct question q = { .node = &o->node,
                                         .caller = &o->caller,
                                         .method = "DELETE",
+                                        .db = o->db,
                                         .path = (const char *)path.ptr,
                                         .may_be_missing = true,
                                         .unsure_text = "it may have been deleted or not" };
             is_done = ask_done(out, &q, &missing);
         }
-        if (missing) show_missing(out, o->words[i]);
+        if (missing) show_missing(o, out, o->words[i]);
         if (!is_done) status = EXIT_FAILED;
         buffer_release(&path);
     }

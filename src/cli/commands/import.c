@@ -101,6 +101,7 @@ static bool send_items(struct import *m)
                                 .caller = &m->o->caller,
                                 .method = "POST",
                                 .path = "/v1/increments",
+                                .db = m->o->db,
                                 .body = m->items,
                                 .unsure_text = "the lines behind those may have counted or not" };
     json_t *answer = ask(m->out, &q, &missing);

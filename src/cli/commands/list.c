@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* list: all counters, page by page; each page is written before the next is asked for. */
+/* list, hashes: all counters, fields or hashes, page by page; each page is written before the next is asked for. */
 #include "cli/ask.h"
 #include "cli/verbs.h"
 
@@ -13,6 +13,7 @@ struct list {
     const struct options *options;
     struct output *out;
     struct bytes prefix;
+    bool lists_hashes;
     char cursor[CURSOR_BYTES_MAX]; /* empty: from the beginning */
     uint64_t count;
     time_t began_s;
@@ -24,14 +25,16 @@ static json_t *ask_page(const struct list *l)
     const struct options *o = l->options;
     struct buffer path = { 0 };
     json_t *page = NULL;
-    buffer_text(&path, "/v1/counters?limit=1000&prefix=");
-    client_escape(&path, l->prefix);
+    buffer_text(&path, o->hash || l->lists_hashes ? "/v1/hashes" : "/v1/counters");
+    buffer_text(&path, o->hash ? "/" : "?limit=1000&prefix=");
+    client_escape(&path, o->hash ? bytes_of_text(o->hash) : l->prefix);
+    if (o->hash) buffer_text(&path, "?limit=160"); /* the longest fields still fit RESPONSE_BODY_BYTES_MAX */
     if (l->cursor[0] != '\0') buffer_text(&path, "&cursor=");
     client_escape(&path, bytes_of_text(l->cursor));
     buffer_u8(&path, '\0');
     if (buffer_end(&path) == ERR_OK) {
         const struct question q = {
-            .node = &o->node, .caller = &o->caller, .method = "GET", .path = (const char *)path.ptr
+            .node = &o->node, .caller = &o->caller, .method = "GET", .db = o->db, .path = (const char *)path.ptr
         };
         page = ask(l->out, &q, NULL);
     } else {
@@ -44,7 +47,10 @@ static json_t *ask_page(const struct list *l)
 static bool put_counter(struct list *l, struct sheet *sheet, const json_t *counter)
 {
     struct counter_shown shown;
-    if (!counter_read(counter, &shown)) return false;
+    if (!(l->lists_hashes ? hash_read : counter_read)(counter, &shown)) return false;
+    const bool has_prefix =
+        shown.name.len >= l->prefix.len && bytes_equal(bytes_of(shown.name.ptr, l->prefix.len), l->prefix);
+    if (l->options->hash && !has_prefix) return true; /* the node sends all fields */
     l->count++;
     if (l->options->json) {
         output_json(l->out, counter);
@@ -58,8 +64,9 @@ static bool put_counter(struct list *l, struct sheet *sheet, const json_t *count
 /* Also takes the cursor, which is empty after the last page. False: the answer is not what it should be. */
 static bool put_page(struct list *l, const json_t *page)
 {
-    static const char *const titles[] = { "NAME", "VALUE" };
-    const json_t *counters = json_object_get(page, "counters"), *cursor = json_object_get(page, "cursor");
+    const char *const titles[] = { "NAME", l->lists_hashes ? "FIELDS" : "VALUE" };
+    const char *member = l->lists_hashes ? "hashes" : l->options->hash ? "fields" : "counters";
+    const json_t *counters = json_object_get(page, member), *cursor = json_object_get(page, "cursor");
     const char *next = cursor ? json_string_value(cursor) : "";
     if (!json_is_array(counters) || !next || strlen(next) >= sizeof l->cursor) return false;
     if (cursor && strcmp(next, l->cursor) == 0) return false; /* it would go round for ever */
@@ -86,7 +93,7 @@ static void show_progress(const struct list *l)
 
 int verb_list(const struct options *o, struct output *out)
 {
-    struct list l = { .options = o, .out = out, .began_s = time(NULL) };
+    struct list l = { .options = o, .out = out, .lists_hashes = strcmp(o->verb, "hashes") == 0, .began_s = time(NULL) };
     int status = EXIT_OK;
     l.prefix = bytes_of_text(o->words_count > 0 ? o->words[0] : "");
     if (l.prefix.len > 0 && l.prefix.ptr[l.prefix.len - 1] == '*') l.prefix.len--; /* as in watch and top */

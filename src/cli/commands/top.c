@@ -196,6 +196,7 @@ int verb_top(const struct options *o, struct output *out)
         const struct question q = { .node = &o->node,
                                     .caller = &o->caller,
                                     .method = "GET",
+                                    .db = o->db,
                                     .path = (const char *)path.ptr,
                                     .waiting = take_silence,
                                     .context = &t,

@@ -63,6 +63,7 @@ int verb_watch(const struct options *o, struct output *out)
         const struct question q = { .node = &o->node,
                                     .caller = &o->caller,
                                     .method = "GET",
+                                    .db = o->db,
                                     .path = (const char *)path.ptr,
                                     .context = &w,
                                     .part = take_part,

@@ -40,4 +40,9 @@ bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *
 /* As an increment, or with a value as a SET; a time to live begins now. */
 struct change wish_change(const struct wish *wish);
 
+/* counters.c. Reads the body, which may be missing if no member is required. False: the exchange was answered. */
+bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wish);
+/* Applies a CHANGE_DELETE to the key in the path, and answers. */
+void delete_key(struct exchange *x, const struct change *change, const char *detail_missing);
+
 #endif

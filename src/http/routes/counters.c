@@ -10,8 +10,7 @@
 #define DETAIL_RANGE "the value would leave the range of signed 64-bit integers; nothing was changed"
 #define DETAIL_MISSING "there is no such counter"
 
-/* The body, which may be missing where nothing has to be in it. False: the exchange was answered. */
-static bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wish)
+bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wish)
 {
     struct json_object object = { 0 };
     json_t *root = NULL;
@@ -61,20 +60,24 @@ void route_set(struct exchange *x)
         refuse(x, fault);
 }
 
-void route_delete(struct exchange *x)
+void delete_key(struct exchange *x, const struct change *change, const char *detail_missing)
 {
-    static const struct change change = { .kind = CHANGE_DELETE };
     struct name name;
     struct changed changed;
     if (!exchange_counter(x, x->segment, false, &name)) return;
-    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), &change, &changed);
+    enum fault fault = precondition_apply(x, bytes_of(name.ptr, name.len), change, &changed);
     if (fault == FAULT_PRECONDITION && !changed.before.exists) fault = FAULT_NONE; /* 404 wins: RFC 9110, 13.2.1 */
     if (fault != FAULT_NONE)
         refuse(x, fault);
     else if (changed.done)
         x->answer->status = 204;
     else
-        answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_MISSING);
+        answer_fail(x->answer, FAULT_NOT_FOUND, detail_missing);
+}
+
+void route_delete(struct exchange *x)
+{
+    delete_key(x, &(struct change){ .kind = CHANGE_DELETE }, DETAIL_MISSING);
 }
 
 /* Of a counter that does not exist nothing is drained: who collects from many nodes need not ask first. */

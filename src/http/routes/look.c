@@ -4,6 +4,7 @@
  * A cursor says where the list goes on, and nothing is kept for it. A page ends when it is full, but also when much was
  * looked at and little fitted: it may be short, or empty, with more behind it. Counters lie in another order in each
  * process, so a cursor bears the mark of the one that it is from. */
+#include "command/fields.h"
 #include "command/scan.h"
 #include "http/exchange.h"
 #include "http/query.h"
@@ -22,7 +23,8 @@ struct page {
     int64_t limit;
     struct key_scan scan;
     struct exchange *exchange;
-    int64_t count; /* of counters written */
+    bool lists_hashes; /* instead of counters */
+    int64_t count;     /* of counters written */
 };
 
 static void cursor_write(const struct service *service, struct walk walk, char ret_text[CURSOR_DIGITS + 1])
@@ -68,12 +70,25 @@ static bool page_add(void *context, struct bytes name, const struct seen *seen)
 {
     struct page *page = context;
     struct buffer *body = &page->exchange->answer->body;
+    if (seen->is_hash != page->lists_hashes) return true;
     if (page->count == page->limit || body->len >= PAGE_BYTES_MAX) return false;
     buffer_text(body, page->count++ > 0 ? ",{" : "{");
-    counter_write(body, name, seen);
+    (seen->is_hash ? hash_write : counter_write)(body, name, seen);
     buffer_u8(body, '}');
     command_record_read(page->exchange->context, seen);
     return true;
+}
+
+static void page_end(const struct page *page, bool has_more)
+{
+    struct buffer *body = &page->exchange->answer->body;
+    buffer_u8(body, ']');
+    if (has_more) {
+        char cursor[CURSOR_DIGITS + 1];
+        cursor_write(page->exchange->service, page->scan.cursor, cursor);
+        buffer_printf(body, ",\"cursor\":\"%s\"", cursor);
+    }
+    buffer_u8(body, '}');
 }
 
 static void finish_list(struct exchange *x)
@@ -81,24 +96,65 @@ static void finish_list(struct exchange *x)
     (void)x; /* all of it is written */
 }
 
-void route_list(struct exchange *x)
+static void list_keys(struct exchange *x, bool lists_hashes)
 {
-    struct page page = { .limit = 100, .scan.cells_left = PAGE_CELLS_MAX, .exchange = x };
+    struct page page = { .limit = 100, .scan.cells_left = PAGE_CELLS_MAX, .exchange = x, .lists_hashes = lists_hashes };
+    if (lists_hashes) page.scan.cursor = WALK_FIRST_HASH;
     if (!page_read(x, &page)) return;
     struct buffer *body = &x->answer->body;
-    buffer_text(body, "{\"counters\":[");
+    buffer_text(body, lists_hashes ? "{\"hashes\":[" : "{\"counters\":[");
     page.scan.prefix = bytes_of(page.prefix.ptr, page.prefix.len);
     const bool has_more = command_scan(x->context, &page.scan, page_add, &page);
-    buffer_u8(body, ']');
-    if (has_more) {
-        char cursor[CURSOR_DIGITS + 1];
-        cursor_write(x->service, page.scan.cursor, cursor);
-        buffer_printf(body, ",\"cursor\":\"%s\"", cursor);
-    }
-    buffer_u8(body, '}');
+    page_end(&page, has_more);
     /* One page is short work, but a pipeline may be full of them. */
     if (PAGE_CELLS_MAX - page.scan.cells_left >= PAGE_CELLS_LONG)
         exchange_block(x, blocked_yield(&x->context->blocked, x->service), finish_list);
+}
+
+void route_list(struct exchange *x)
+{
+    list_keys(x, false);
+}
+
+void route_list_hashes(struct exchange *x)
+{
+    list_keys(x, true);
+}
+
+static void write_hash(struct page *page, struct bytes name, const struct seen *hash, struct field_page *fields)
+{
+    struct buffer *body = &page->exchange->answer->body;
+    buffer_u8(body, '{');
+    hash_write(body, name, hash);
+    buffer_text(body, ",\"fields\":[");
+    for (struct field field; field_page_next(fields, &field);) {
+        buffer_text(body, page->count++ > 0 ? ",{" : "{");
+        counter_write(body, field.name, &(struct seen){ .value = field.value });
+        buffer_u8(body, '}');
+    }
+    page->scan.cursor.cell = fields->cursor;
+    page_end(page, fields->cursor > 0);
+}
+
+/* All fields at one instant, unless the client asks for pages. */
+void route_hash_get(struct exchange *x)
+{
+    struct page page = { .limit = PAGE_LIMIT_MAX, .exchange = x };
+    struct name name;
+    struct seen hash;
+    uint32_t times;
+    if (!exchange_counter(x, x->segment, false, &name) || !page_read(x, &page)) return;
+    const bool is_paged = query_find(x->request->query, bytes_of_text("limit"), &times).len > 0;
+    const uint32_t count_max = is_paged ? (uint32_t)page.limit : UINT32_MAX;
+    const struct key key = command_key(x->context, bytes_of(name.ptr, name.len));
+    struct field_page fields = { .cursor = page.scan.cursor.cell };
+    if (exchange_succeeded(x, command_fields_scan(x->context, key, count_max, &fields, &hash))) {
+        if (hash.exists)
+            write_hash(&page, key.name, &hash, &fields);
+        else
+            answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such hash");
+    }
+    buffer_release(&fields.bytes);
 }
 
 /* Explain */
@@ -168,7 +224,9 @@ void route_explain(struct exchange *x)
     if (!exchange_counter(x, x->segment, false, &decoded)) return;
     const struct bytes name = bytes_of(decoded.ptr, decoded.len);
     if (!exchange_succeeded(x, command_explain(x->context, command_key(x->context, name), &e))) return;
-    if (e.seen.exists)
+    if (e.seen.is_hash)
+        answer_fail(x->answer, FAULT_WRONG_TYPE, NULL);
+    else if (e.seen.exists)
         write_explanation(x, name, &e);
     else
         answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such counter");

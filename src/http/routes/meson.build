@@ -5,6 +5,7 @@ http_sources += files(
   'change.c',
   'cluster.c',
   'counters.c',
+  'hashes.c',
   'look.c',
   'metrics.c',
   'original.c',

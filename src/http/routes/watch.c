@@ -87,6 +87,7 @@ static bool watch_read(struct exchange *x, struct watch *w)
     struct bytes rest = x->request->query;
     struct parameter parameter;
     while (query_next(&rest, &parameter)) {
+        if (bytes_equal(parameter.name, bytes_of_text("db"))) continue;
         const bool is_prefix = bytes_equal(parameter.name, bytes_of_text("prefix"));
         struct name text = { .len = 0 };
         const bool is_all = is_prefix && parameter.value.len == 0;
@@ -126,12 +127,12 @@ static void put_id(struct watch *w, uint64_t number)
     buffer_printf(&w->out, "id: %08" PRIx32 "-%" PRIu64 "\n", process_mark(w->context->service), number);
 }
 
-static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *seen)
+static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *seen, bool is_hash)
 {
-    buffer_text(&w->out, "event: value\n");
+    buffer_text(&w->out, is_hash ? "event: hash\n" : "event: value\n");
     put_id(w, number);
     buffer_text(&w->out, "data: {");
-    counter_write(&w->out, name, seen);
+    (is_hash ? hash_write : counter_write)(&w->out, name, seen);
     buffer_text(&w->out, seen->exists ? "}\n\n" : ",\"exists\":false}\n\n");
 }
 
@@ -150,11 +151,11 @@ static void put_names(struct watch *w, uint64_t number)
         const struct bytes name = watched_text(w, &w->items[i]);
         struct seen seen;
         if (w->items[i].is_prefix) continue;
-        if (command_get(w->context, command_key(w->context, name), &seen) != ERR_OK) {
+        if (command_stat(w->context, command_key(w->context, name), &seen) != ERR_OK) {
             w->out.failed = true; /* the user has lost access: close the stream */
             return;
         }
-        put_value(w, --left > 0 ? LISTEN_LOST : number, name, &seen);
+        put_value(w, --left > 0 ? LISTEN_LOST : number, name, &seen, seen.is_hash);
     }
 }
 
@@ -187,9 +188,10 @@ static void on_told(void *context, const struct told *told)
         buffer_text(&w->out, "\n");
         break;
     case TELLING_CHANGE:
+        if (counter->db != w->context->db) break;
         if (w->listener.hears_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
         command_record_read(w->context, &counter->seen);
-        put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen);
+        put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen, counter->is_hash);
         break;
     case TELLING_ALIVE:
         buffer_text(&w->out, ":\n\n");
@@ -213,7 +215,8 @@ enum err watch_begin(struct watch *w)
     for (; err == ERR_OK && w->added < w->count; w->added++) {
         struct watched *item = &w->items[w->added];
         if (w->listener.hears_all) continue;
-        item->interest = (struct interest){ .name = watched_text(w, item), .listener = &w->listener };
+        item->interest =
+            (struct interest){ .name = watched_text(w, item), .listener = &w->listener, .db = w->context->db };
         err = herald_add(herald, &item->interest);
         if (err != ERR_OK) break;
     }

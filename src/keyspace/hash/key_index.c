@@ -232,12 +232,13 @@ static void count_hash(struct key_index *x, const struct hash *h, uint32_t db, i
 void index_counter_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct counter_transition t)
 {
     struct key_index *x = shard_index(k, s);
-    if (x->count == 0 && t.exists == t.existed && t.is_volatile == t.was_volatile) return;
+    const bool is_volatile = t.exists && t.expires_ms > 0;
+    if (x->count == 0 && t.exists == t.existed && is_volatile == t.was_volatile) return;
     const struct name_parts parts = name_decode(cell_name(shard_cell(s, number)));
     s->existing += (uint64_t)t.exists - t.existed;
     if (parts.kind == NAME_COUNTER) {
         x->keys[parts.db] += (uint32_t)t.exists - t.existed;
-        x->volatile_keys[parts.db] += (uint32_t)t.is_volatile - t.was_volatile;
+        x->volatile_keys[parts.db] += (uint32_t)is_volatile - t.was_volatile;
         if (t.exists == t.existed) return;
     }
     struct hash *h = index_find_parts(k, s, &parts);

@@ -12,9 +12,6 @@
 #include "keyspace/hash/cell_set.h"
 #include "keyspace/store/keyspace_shard.h"
 
-/* In a cell_ref, the bits below this one are the number of a hash. */
-#define CELL_IS_HASH (1u << 31)
-
 struct hash {
     struct cell_set fields; /* including deleted ones, until they are collected */
     uint32_t ttl_cell;      /* the counter that holds the TTL (hash.h), or 0 */
@@ -84,8 +81,8 @@ void index_remove_cell(const struct keyspace *k, const struct shard *s, uint32_t
 
 struct counter_transition {
     bool existed, exists;
-    bool was_volatile, is_volatile; /* in the expiry heap */
-    uint64_t expires_ms;            /* as in struct seen */
+    bool was_volatile;   /* existed with a TTL */
+    uint64_t expires_ms; /* as in struct seen */
 };
 /* After the existence or the expiry of a counter may have changed. Also maintains shard.existing. */
 void index_counter_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct counter_transition t);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* check: recomputes a shard's indexes, lists and totals from its cells (base/invariant.h). It changes nothing. */
 #include "crdt/replicas.h"
+#include "keyspace/hash/key_index.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
 
@@ -166,7 +167,7 @@ static const char *shard_check(const struct keyspace *k, const struct shard *s)
         return "the next commit would skip a dirty shard";
     if (t.free != shard_untidy(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
     if (!gc_queue_is_valid(s, shard_untidy(k, s), t.queued)) return "the GC queue is broken";
-    return expiry_heap_is_valid(keyspace_ends(k, s), t.expiring) ? NULL : "the expiry heap is broken";
+    return expiry_heap_is_valid(keyspace_ends(k, s), t.expiring) ? index_check(k, s) : "the expiry heap is broken";
 }
 
 const char *keyspace_check(const struct keyspace *k)

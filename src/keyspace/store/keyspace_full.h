@@ -58,11 +58,11 @@ size_t full_bytes(const struct full *f);
 /* Before it changes. */
 struct weight {
     size_t bytes;
-    bool exists;
+    bool exists, is_volatile;
 };
 static inline struct weight full_weight(const struct full *f)
 {
-    return (struct weight){ full_bytes(f), f->exists };
+    return (struct weight){ full_bytes(f), f->exists, f->exists && f->expires_ms > 0 };
 }
 /* Room for one more share. May move the counter; ERR_NOMEM leaves it as it is. */
 MUST_USE enum err full_reserve(struct full **f);

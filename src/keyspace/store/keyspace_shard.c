@@ -210,10 +210,9 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
     struct full *f = shard_cell(s, number)->full;
     full_refresh(f, by);
     shard_resized(s, f, before);
-    const bool was_volatile = f->end > 0;
     ends_update(keyspace_ends(k, s), s, number);
-    index_counter_changed(
-        k, s, number, (struct counter_transition){ before.exists, f->exists, was_volatile, f->end > 0, f->expires_ms });
+    index_counter_changed(k, s, number,
+                          (struct counter_transition){ before.exists, f->exists, before.is_volatile, f->expires_ms });
     shard_list_untidy(k, s, number);
 }
 

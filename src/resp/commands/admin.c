@@ -19,7 +19,8 @@ void server_time(struct resp_session *s, const struct request *q)
 void server_dbsize(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    reply_integer(&s->reply, (int64_t)status_key_count(s->service));
+    uint64_t volatile_keys;
+    reply_integer(&s->reply, (int64_t)status_db_size(s->service, s->context.db, &volatile_keys));
 }
 
 /* --- The cluster --- */

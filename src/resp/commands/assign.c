@@ -15,6 +15,7 @@ static void set(struct resp_session *s, const struct request *q, struct bytes va
 {
     struct changed changed;
     change->kind = CHANGE_SET;
+    change->any_type = answer != ANSWER_BEFORE;
     if (!read_value(s, q, 1, value, &change->amount) || !counter_change(s, q, change, &changed)) return;
     if (answer == ANSWER_BEFORE) {
         command_record_lookup(&s->context, changed.before.exists);

@@ -84,6 +84,7 @@ void client_note(struct resp_session *s, const struct command *c)
     memory += card->introduction.name.cap + card->introduction.library.cap + card->introduction.library_version.cap;
     if (s->transaction) memory += transaction_bytes(s->transaction);
     if (s->ears) memory += ears_bytes(s->ears);
+    atomic_store_explicit(&card->db, s->context.db, memory_order_relaxed);
     atomic_store_explicit(&card->command, c, memory_order_relaxed);
     atomic_store_explicit(&card->active_ms, status_clock_ms(s->service), memory_order_relaxed);
     atomic_store_explicit(&card->input_bytes, s->input_bytes, memory_order_relaxed);
@@ -134,9 +135,10 @@ static void put_client(struct buffer *out, struct client *c, uint64_t now_ms)
     if (last) command_full_name(command_parent(last), last, command);
     buffer_printf(out, "id=%" PRIu64 " addr=%s laddr=%s fd=-1", peer->id, peer->address, peer->local);
     put_pair(out, " name=", &c->introduction.name);
-    buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=%c db=0 sub=%u psub=%u ssub=0 multi=%" PRId64,
+    buffer_printf(out, " age=%" PRIu64 " idle=%" PRIu64 " flags=%c db=%u sub=%u psub=%u ssub=0 multi=%" PRId64,
                   seconds_since(peer->connected_ms, now_ms), seconds_since(atomic_load(&c->active_ms), now_ms),
-                  flag_of(c), atomic_load(&c->channels), atomic_load(&c->patterns), (int64_t)atomic_load(&c->multi));
+                  flag_of(c), atomic_load(&c->db), atomic_load(&c->channels), atomic_load(&c->patterns),
+                  (int64_t)atomic_load(&c->multi));
     buffer_printf(out,
                   " qbuf=%" PRIu64 " qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=%" PRIu64
                   " oll=0 omem=0 tot-mem=%" PRIu64 " events=r cmd=%s user=%s redir=-1 resp=%u",

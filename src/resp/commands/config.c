@@ -63,7 +63,7 @@ static const struct setting settings[] = {
     { .name = "appendfsync", .choose = choose_appendfsync },
     { .name = "appendonly", .choose = choose_appendonly },
     { .name = "cluster-enabled", .text = "no" },
-    { .name = "databases", .text = "1" },
+    { .name = "databases", .text = "16" },
     { .name = "io-threads", .number = number_workers },
     { .name = LATENCY_SETTING },
     { .name = "maxclients", .number = number_clients_max },

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The commands about the connection itself; login.c has those about its user. */
+#include "resp/commands/counter.h"
 #include "resp/commands/ears.h"
 #include "resp/commands/login.h"
 #include "resp/handler.h"
@@ -48,16 +49,7 @@ void command_accept(struct resp_session *s, const struct request *q)
 
 void command_select(struct resp_session *s, const struct request *q)
 {
-    int64_t index;
-    if (bytes_to_int64(request_arg(q, 1), &index) != ERR_OK) {
-        reply_error(&s->reply, "ERR value is not an integer or out of range");
-    } else if (index < INT32_MIN || index > INT32_MAX) {
-        reply_errorf(&s->reply, "ERR value is out of range, value must between %d and %d", INT32_MIN, INT32_MAX);
-    } else if (index != 0) {
-        reply_error(&s->reply, "ERR DB index is out of range");
-    } else {
-        reply_ok(&s->reply);
-    }
+    if (read_database(s, request_arg(q, 1), &s->context.db)) reply_ok(&s->reply);
 }
 
 void command_reset(struct resp_session *s, const struct request *q)
@@ -67,6 +59,7 @@ void command_reset(struct resp_session *s, const struct request *q)
     monitor_stop(s);
     transaction_discard(s);
     login_begin(s);
+    s->context.db = 0;
     s->reply.version = 2;
     if (s->mode != REPLY_SKIP) s->mode = REPLY_ON; /* a skip is for this very reply */
     clients_introduce(&s->service->resp->clients, &s->client.introduction.name, &(struct buffer){ 0 });

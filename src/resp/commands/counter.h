@@ -35,6 +35,9 @@ static inline bool read_value(struct resp_session *s, const struct request *q, u
     report_non_integer(s, q, request_arg(q, key_index));
     return false;
 }
+bool read_database(struct resp_session *s, struct bytes text, uint32_t *ret_db);
+/* The first argument's key, of either type. */
+bool key_see(struct resp_session *s, const struct request *q, struct seen *ret_seen);
 /* The first argument's counter. */
 bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen);
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,

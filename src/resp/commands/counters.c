@@ -21,6 +21,10 @@ const char *refusal_text(enum err err)
         return "OOM command not allowed when used memory > 'maxmemory'.";
     case ERR_DENIED:
         return "NOPERM this user has no permissions to access one of the keys used as arguments";
+    case ERR_WRONG_TYPE:
+        return "WRONGTYPE Operation against a key holding the wrong kind of value";
+    case ERR_TOO_LONG:
+        return "a field of a hash must be at most " TEXT(NAME_BYTES_MAX) " bytes long";
     case ERR_CLOSED:
         return "Server is shutting down, writes are refused.";
     case ERR_FULL:
@@ -32,7 +36,7 @@ const char *refusal_text(enum err err)
 
 void reply_refused(struct resp_session *s, enum err err)
 {
-    const bool has_code = err == ERR_NOMEM || err == ERR_FULL || err == ERR_DENIED;
+    const bool has_code = err == ERR_NOMEM || err == ERR_FULL || err == ERR_DENIED || err == ERR_WRONG_TYPE;
     if (err == ERR_INVALID)
         reply_bad_name(s);
     else
@@ -41,7 +45,7 @@ void reply_refused(struct resp_session *s, enum err err)
 
 void reply_value(struct resp_session *s, const struct seen *seen)
 {
-    if (seen->exists) {
+    if (seen->exists && !seen->is_hash) {
         reply_bulk_integer(&s->reply, seen->value);
     } else {
         reply_null(&s->reply);
@@ -61,6 +65,25 @@ bool read_integer(struct resp_session *s, struct bytes text, int64_t *ret_value)
     if (bytes_to_int64(text, ret_value) == ERR_OK) return true;
     reply_error(&s->reply, "ERR value is not an integer or out of range");
     return false;
+}
+
+bool read_database(struct resp_session *s, struct bytes text, uint32_t *ret_db)
+{
+    int64_t index;
+    if (!read_integer(s, text, &index)) return false;
+    const bool is_valid = index >= 0 && index < DATABASES;
+    if (is_valid)
+        *ret_db = (uint32_t)index;
+    else if (index < INT32_MIN || index > INT32_MAX)
+        reply_errorf(&s->reply, "ERR value is out of range, value must between %d and %d", INT32_MIN, INT32_MAX);
+    else
+        reply_error(&s->reply, "ERR DB index is out of range");
+    return is_valid;
+}
+
+bool key_see(struct resp_session *s, const struct request *q, struct seen *ret_seen)
+{
+    return succeeded(s, command_stat(&s->context, request_key(q), ret_seen));
 }
 
 bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen)
@@ -125,7 +148,7 @@ static void visit_all(struct resp_session *s, const struct request *q, seen_visi
         command_prefetch(&s->context, hashes, here);
         for (uint32_t j = 0; j < here; j++) {
             struct seen seen;
-            const enum err err = command_get(&s->context, (struct key){ request_arg(q, i + j), hashes[j] }, &seen);
+            const enum err err = command_stat(&s->context, (struct key){ request_arg(q, i + j), hashes[j] }, &seen);
             REQUIRE(err == ERR_OK); /* names_are_sound has checked the keys */
             visitor(s, &seen, count);
         }

@@ -14,9 +14,9 @@
 #define HELD_BYTES_MAX (8u << 20)      /* until a transaction has ended */
 #define PATTERNS_BYTES_MAX (16u << 10) /* of a connection: with the worst ones a change costs some 20 ms */
 #define CHANNELS_BYTES_MAX (32u << 20) /* of a connection, with what each takes besides its name */
-#define KEYSPACE "__keyspace@0__:"
-#define KEYEVENT "__keyevent@0__:"
-#define PREFIX_BYTES (sizeof KEYSPACE - 1)
+#define KEYSPACE "__keyspace@"
+#define KEYEVENT "__keyevent@"
+#define PREFIX_BYTES_MAX (sizeof KEYSPACE "15__:")
 
 /* One that the session listens to. */
 struct ear {
@@ -102,13 +102,24 @@ static void put_message(struct resp_session *s, const struct ear *pattern, struc
     reply_bulk(&r, text);
 }
 
-static void hear(struct resp_session *s, const char *prefix, struct bytes name, struct bytes text)
+/* kind is KEYSPACE or KEYEVENT. Returns the length. */
+static size_t prefix_write(const char *kind, uint32_t db, uint8_t ret_prefix[PREFIX_BYTES_MAX])
+{
+    size_t len = sizeof KEYSPACE - 1;
+    memcpy(ret_prefix, kind, len);
+    if (db >= 10) ret_prefix[len++] = '1';
+    ret_prefix[len++] = (uint8_t)('0' + db % 10);
+    memcpy(ret_prefix + len, "__:", sizeof "__:");
+    return len + strlen("__:");
+}
+
+static void hear(struct resp_session *s, const char *kind, uint32_t db, struct bytes name, struct bytes text)
 {
     const struct ear_set *channels = &s->ears->sets[AUDIENCE_CHANNEL], *patterns = &s->ears->sets[AUDIENCE_PATTERN];
-    uint8_t channel[PREFIX_BYTES + NAME_BYTES_MAX];
-    memcpy(channel, prefix, PREFIX_BYTES);
-    memcpy(channel + PREFIX_BYTES, name.ptr, name.len);
-    const struct bytes whole = bytes_of(channel, PREFIX_BYTES + name.len);
+    uint8_t channel[PREFIX_BYTES_MAX + NAME_BYTES_MAX];
+    const size_t prefix_len = prefix_write(kind, db, channel);
+    memcpy(channel + prefix_len, name.ptr, name.len);
+    const struct bytes whole = bytes_of(channel, prefix_len + name.len);
     if (channels->count > 0 && *ear_find(channels, command_hash(&s->context, whole), whole))
         put_message(s, NULL, whole, text);
     for (uint32_t i = 0; patterns->count > 0 && i < patterns->cap; i++) {
@@ -132,8 +143,8 @@ static void on_told(void *context, const struct told *told)
     const uint32_t count = notify_events(classes, told->events, counter->seen.exists, events);
     for (uint32_t i = 0; i < count; i++) {
         const struct bytes event = bytes_of_text(events[i]);
-        if (notify_is_told(classes, NOTIFY_KEYSPACE)) hear(s, KEYSPACE, name, event);
-        if (notify_is_told(classes, NOTIFY_KEYEVENT)) hear(s, KEYEVENT, event, name);
+        if (notify_is_told(classes, NOTIFY_KEYSPACE)) hear(s, KEYSPACE, counter->db, name, event);
+        if (notify_is_told(classes, NOTIFY_KEYEVENT)) hear(s, KEYEVENT, counter->db, event, name);
     }
 }
 
@@ -168,9 +179,17 @@ static enum err ears_open(struct resp_session *s)
     return herald_listen(s->service->events, l, status_last_change(s->service));
 }
 
-static bool begins_with(struct bytes text, const char *prefix)
+/* Whether the channel is of this kind. If so, sets the database and the name that follows it. */
+static bool channel_parse(struct bytes channel, const char *kind, struct interest *ret_interest)
 {
-    return text.len > PREFIX_BYTES && memcmp(text.ptr, prefix, PREFIX_BYTES) == 0;
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        uint8_t prefix[PREFIX_BYTES_MAX];
+        const size_t len = prefix_write(kind, db, prefix);
+        if (channel.len <= len || memcmp(channel.ptr, prefix, len) != 0) continue;
+        *ret_interest = (struct interest){ .name = bytes_of(channel.ptr + len, channel.len - len), .db = db };
+        return true;
+    }
+    return false;
 }
 
 /* One more, or one less. */
@@ -212,11 +231,10 @@ static enum err ear_add(struct resp_session *s, enum audience_kind kind, struct 
         mem_free(one);
         return err;
     }
-    one->hears_all = kind == AUDIENCE_PATTERN || begins_with(name, KEYEVENT);
+    one->hears_all = kind == AUDIENCE_PATTERN || channel_parse(name, KEYEVENT, &(struct interest){ 0 });
     set->count++;
     ears_count(s->ears, kind, one, true);
-    if (kind == AUDIENCE_CHANNEL && begins_with(name, KEYSPACE)) {
-        one->interest.name = bytes_of(one->name + PREFIX_BYTES, name.len - PREFIX_BYTES);
+    if (kind == AUDIENCE_CHANNEL && channel_parse(ear_name(one), KEYSPACE, &one->interest)) {
         err = herald_add(s->service->events, &one->interest);
         if (err == ERR_OK) one->interest.listener = &s->ears->listener;
     }

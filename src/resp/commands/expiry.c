@@ -104,7 +104,7 @@ static bool conditions_read(struct resp_session *s, const struct request *q, uin
 
 static void expire(struct resp_session *s, const struct request *q, struct moment moment)
 {
-    struct change change = { .kind = CHANGE_LIFE };
+    struct change change = { .kind = CHANGE_LIFE, .any_type = true };
     int64_t number;
     if (!conditions_read(s, q, &change.conditions) || !read_integer(s, request_arg(q, 2), &number)) return;
     if (!moment_set(s, moment, number, &change)) {
@@ -137,7 +137,7 @@ void expiry_pexpireat(struct resp_session *s, const struct request *q)
 
 void expiry_persist(struct resp_session *s, const struct request *q)
 {
-    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER };
+    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER, .any_type = true };
     struct changed changed;
     if (counter_change(s, q, &change, &changed)) reply_integer(&s->reply, changed.done);
 }
@@ -148,7 +148,7 @@ void expiry_persist(struct resp_session *s, const struct request *q)
 static void reply_deadline(struct resp_session *s, const struct request *q, struct moment moment)
 {
     struct seen seen;
-    if (!counter_see(s, q, &seen)) return;
+    if (!key_see(s, q, &seen)) return;
     if (!seen.exists || seen.expires_ms == 0) {
         reply_integer(&s->reply, seen.exists ? -1 : -2);
         return;

@@ -174,9 +174,11 @@ static void put_cluster(struct buffer *out, const struct sources *from)
 
 static void put_keyspace(struct buffer *out, const struct sources *from)
 {
-    uint64_t ended, count = status_key_count(from->session->service);
-    const uint64_t mortal = status_volatile_count(from->session->service, &ended);
-    if (count > 0) buffer_printf(out, "db0:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\r\n", count, mortal);
+    for (uint32_t db = 0; db < DATABASES; db++) {
+        uint64_t expires;
+        const uint64_t keys = status_db_size(from->session->service, db, &expires);
+        if (keys > 0) buffer_printf(out, "db%u:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\r\n", db, keys, expires);
+    }
 }
 
 static void put_command_stats(struct buffer *out, const struct sources *from, const struct command *parent,

@@ -6,7 +6,7 @@
 void keys_del(struct resp_session *s, const struct request *q)
 {
     if (!names_are_sound(s, q, 1, 1)) return;
-    const struct change change = { .kind = CHANGE_DELETE };
+    const struct change change = { .kind = CHANGE_DELETE, .any_type = true };
     int64_t count = 0;
     for (uint32_t i = 1; i < q->argc; i++) {
         struct changed changed;
@@ -20,7 +20,7 @@ void keys_del(struct resp_session *s, const struct request *q)
 void keys_type(struct resp_session *s, const struct request *q)
 {
     struct seen seen;
-    if (counter_see(s, q, &seen)) reply_status(&s->reply, seen.exists ? "string" : "none");
+    if (key_see(s, q, &seen)) reply_status(&s->reply, seen.is_hash ? "hash" : seen.exists ? "string" : "none");
 }
 
 void keys_strlen(struct resp_session *s, const struct request *q)
@@ -36,15 +36,71 @@ void keys_encoding(struct resp_session *s, const struct request *q)
 {
     const struct bytes name = request_arg(q, 2);
     struct seen seen;
-    if (!succeeded(s, command_get(&s->context, command_key(&s->context, name), &seen))) return;
+    if (!succeeded(s, command_stat(&s->context, command_key(&s->context, name), &seen))) return;
     if (seen.exists) {
-        reply_bulk_text(&s->reply, "int");
+        reply_bulk_text(&s->reply, seen.is_hash ? "hashtable" : "int");
     } else {
         reply_null(&s->reply);
     }
 }
 
-/* FLUSHALL */
+/* RENAME, RENAMENX, COPY */
+
+static struct copy_request copy_request_of(const struct resp_session *s, const struct request *q)
+{
+    return (struct copy_request){ .from = command_key(&s->context, request_arg(q, 1)),
+                                  .to = command_key(&s->context, request_arg(q, 2)),
+                                  .to_db = s->context.db };
+}
+
+static void rename_key(struct resp_session *s, const struct request *q, bool replaces)
+{
+    struct copy_request request = copy_request_of(s, q);
+    request.moves = true;
+    request.replaces = replaces;
+    const enum err err = command_copy(&s->context, &request);
+    if (err == ERR_NOT_FOUND)
+        reply_error(&s->reply, "ERR no such key");
+    else if (err != ERR_OK && err != ERR_EXISTS)
+        reply_refused(s, err);
+    else if (replaces)
+        reply_ok(&s->reply);
+    else
+        reply_integer(&s->reply, err == ERR_OK);
+}
+
+void keys_rename(struct resp_session *s, const struct request *q)
+{
+    rename_key(s, q, true);
+}
+
+void keys_renamenx(struct resp_session *s, const struct request *q)
+{
+    rename_key(s, q, false);
+}
+
+void keys_copy(struct resp_session *s, const struct request *q)
+{
+    struct copy_request request = copy_request_of(s, q);
+    for (uint32_t i = 3; i < q->argc; i++) {
+        if (arg_is(request_arg(q, i), "replace")) {
+            request.replaces = true;
+        } else if (arg_is(request_arg(q, i), "db") && i + 1 < q->argc) {
+            if (!read_database(s, request_arg(q, ++i), &request.to_db)) return;
+        } else {
+            reply_syntax_error(s);
+            return;
+        }
+    }
+    if (request.to_db == s->context.db && bytes_equal(request.from.name, request.to.name)) {
+        reply_error(&s->reply, "ERR source and destination objects are the same");
+        return;
+    }
+    const enum err err = command_copy(&s->context, &request);
+    if (err == ERR_NOT_FOUND || err == ERR_EXISTS || succeeded(s, err)) reply_integer(&s->reply, err == ERR_OK);
+}
+
+/* FLUSHALL, FLUSHDB */
 
 static bool flush_slice(struct resp_session *s)
 {
@@ -56,11 +112,22 @@ static bool flush_slice(struct resp_session *s)
 }
 
 /* ASYNC and SYNC are one: the reply comes when all is done, and others are served meanwhile. */
-void keys_flush(struct resp_session *s, const struct request *q)
+static void flush_except(struct resp_session *s, const struct request *q, uint32_t spared_dbs)
 {
     if (q->argc > 2 || (q->argc == 2 && !arg_is(request_arg(q, 1), "async") && !arg_is(request_arg(q, 1), "sync"))) {
         reply_syntax_error(s);
         return;
     }
+    s->chore.flush.spared_dbs = spared_dbs;
     if (succeeded(s, command_flush_begin(&s->context, &s->chore.flush))) chore_begin(s, flush_slice);
+}
+
+void keys_flush(struct resp_session *s, const struct request *q)
+{
+    flush_except(s, q, 0);
+}
+
+void keys_flushdb(struct resp_session *s, const struct request *q)
+{
+    flush_except(s, q, ~(1u << s->context.db));
 }

@@ -9,6 +9,7 @@ resp_sources += files(
   'counters.c',
   'ears.c',
   'expiry.c',
+  'hashes.c',
   'increx.c',
   'info.c',
   'keys.c',

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which counters there are: SCAN, KEYS and RANDOMKEY. */
+/* Which keys and fields there are: SCAN, HSCAN, KEYS and RANDOMKEY. */
 #include "command/scan.h"
 #include "base/random.h"
+#include "command/fields.h"
 #include "resp/commands/counter.h"
 #include "resp/sieve.h"
 
@@ -11,25 +12,29 @@
 #define SLICE_CELLS 1024u     /* of KEYS, and what makes a SCAN a long one */
 #define SCAN_CELLS_MAX 16384u /* that one SCAN looks at, however few exist and however many are asked for */
 
+#define HSCAN_FIELDS_MIN 128 /* Redis returns a hash of this size whole, whatever the COUNT */
+
+enum key_types { TYPE_STRING = 1, TYPE_HASH = 2, TYPE_ANY = 3 };
+
 struct matcher {
     struct sieve *sieve;
     int64_t names_left;
+    uint32_t types;
 };
 
 static bool match_name(void *context, struct bytes name, const struct seen *seen)
 {
-    (void)seen;
     struct matcher *m = context;
     if (m->names_left == 0 || sieve_is_tired(m->sieve)) return false;
     m->names_left--;
-    sieve_match(m->sieve, name);
+    if (m->types & (seen->is_hash ? TYPE_HASH : TYPE_STRING)) sieve_match(m->sieve, name);
     return true;
 }
 
 /* Passes up to count names through the sieve, within one slice of work. False at the end of the scan. */
-static bool match_names(struct resp_session *s, struct key_scan *keys, int64_t count)
+static bool match_names(struct resp_session *s, struct key_scan *keys, int64_t count, uint32_t types)
 {
-    struct matcher m = { &s->chore.sieve, count };
+    struct matcher m = { &s->chore.sieve, count, types };
     m.sieve->steps = 0;
     return command_scan(&s->context, keys, match_name, &m);
 }
@@ -39,7 +44,7 @@ static bool match_names(struct resp_session *s, struct key_scan *keys, int64_t c
 struct scan {
     struct walk walk;
     int64_t count;
-    bool is_of_others; /* of another type than counters have */
+    uint32_t types;
     struct bytes pattern;
 };
 
@@ -56,13 +61,17 @@ static bool cursor_read(struct bytes text, struct walk *ret_walk)
     return true;
 }
 
-static bool scan_read(struct resp_session *s, const struct request *q, struct scan *scan)
+static bool scan_begin(struct resp_session *s, struct bytes cursor, struct scan *ret_scan)
 {
-    if (!cursor_read(request_arg(q, 1), &scan->walk)) {
-        reply_error(&s->reply, "ERR invalid cursor");
-        return false;
-    }
-    for (uint32_t i = 2; i < q->argc; i += 2) {
+    *ret_scan = (struct scan){ .count = 10, .types = TYPE_ANY, .pattern = bytes_of_text("*") };
+    if (cursor_read(cursor, &ret_scan->walk)) return true;
+    reply_error(&s->reply, "ERR invalid cursor");
+    return false;
+}
+
+static bool scan_read(struct resp_session *s, const struct request *q, bool is_of_fields, struct scan *scan)
+{
+    for (uint32_t i = is_of_fields ? 3 : 2; i < q->argc; i += 2) {
         const struct bytes word = request_arg(q, i);
         const struct bytes value = i + 1 < q->argc ? request_arg(q, i + 1) : bytes_of(NULL, 0);
         bool is_sound = value.ptr != NULL;
@@ -72,8 +81,8 @@ static bool scan_read(struct resp_session *s, const struct request *q, struct sc
         } else if (is_sound && arg_is(word, "match")) {
             if (!pattern_is_sound(s, value.len)) return false;
             scan->pattern = value;
-        } else if (is_sound && arg_is(word, "type")) {
-            scan->is_of_others = !arg_is(value, "string");
+        } else if (is_sound && !is_of_fields && arg_is(word, "type")) {
+            scan->types = arg_is(value, "string") ? TYPE_STRING : arg_is(value, "hash") ? TYPE_HASH : 0;
         } else {
             is_sound = false;
         }
@@ -109,13 +118,12 @@ static bool scan_slice(struct resp_session *s)
 /* One is short enough, but a pipeline may be full of them; and so may a transaction, which keeps all others out. */
 void scan_scan(struct resp_session *s, const struct request *q)
 {
-    struct scan scan = { .count = 10, .pattern = bytes_of_text("*") };
-    if (!scan_read(s, q, &scan)) return;
+    struct scan scan;
+    if (!scan_begin(s, request_arg(q, 1), &scan) || !scan_read(s, q, false, &scan)) return;
     struct chore *c = &s->chore;
     c->sieve.pattern = scan.pattern;
     struct key_scan keys = { .cursor = scan.walk, .cells_left = SCAN_CELLS_MAX };
-    if (match_names(s, &keys, scan.count)) c->walk = keys.cursor;
-    if (scan.is_of_others) sieve_forget(&c->sieve);
+    if (match_names(s, &keys, scan.count, scan.types)) c->walk = keys.cursor;
     if (sieve_is_tired(&c->sieve) || SCAN_CELLS_MAX - keys.cells_left >= SLICE_CELLS || s->context.is_atomic) {
         chore_begin(s, scan_slice);
     } else {
@@ -124,13 +132,52 @@ void scan_scan(struct resp_session *s, const struct request *q)
     }
 }
 
+/* HSCAN */
+
+/* One field at a time, so that it can stop when a slow pattern has used up the turn. */
+static enum err match_fields(struct resp_session *s, const struct request *q, const struct scan *scan)
+{
+    struct sieve *sieve = &s->chore.sieve;
+    struct field_page page = { .cursor = scan->walk.cell };
+    int64_t left = scan->count < HSCAN_FIELDS_MIN ? HSCAN_FIELDS_MIN : scan->count;
+    if (left > SCAN_CELLS_MAX) left = SCAN_CELLS_MAX;
+    sieve->pattern = scan->pattern;
+    enum err err;
+    do {
+        struct seen hash;
+        struct field field;
+        err = command_fields_scan(&s->context, request_key(q), 1, &page, &hash);
+        if (err == ERR_OK && field_page_next(&page, &field)) sieve_match_field(sieve, field.name, field.value);
+    } while (err == ERR_OK && page.cursor > 0 && --left > 0 && !sieve_is_tired(sieve));
+    s->chore.walk.cell = page.cursor;
+    buffer_release(&page.bytes);
+    return err;
+}
+
+/* As in Redis, the options are not checked if there is no hash. */
+void scan_hscan(struct resp_session *s, const struct request *q)
+{
+    struct scan scan;
+    struct seen hash;
+    if (!scan_begin(s, request_arg(q, 2), &scan)) return;
+    if (!succeeded(s, command_peek(&s->context, request_key(q), &hash))) return;
+    if (hash.is_hash && !scan_read(s, q, true, &scan)) return;
+    const bool is_matched = succeeded(s, match_fields(s, q, &scan));
+    if (is_matched && sieve_is_tired(&s->chore.sieve)) {
+        chore_begin(s, scan_slice);
+        return;
+    }
+    if (is_matched) scan_reply(s);
+    chore_release(s);
+}
+
 /* KEYS */
 
 static bool keys_slice(struct resp_session *s)
 {
     struct chore *c = &s->chore;
     struct key_scan keys = { .cursor = c->walk, .cells_left = SLICE_CELLS };
-    const bool goes_on = match_names(s, &keys, INT64_MAX);
+    const bool goes_on = match_names(s, &keys, INT64_MAX, TYPE_ANY);
     c->walk = keys.cursor;
     if (goes_on && !sieve_has_failed(&c->sieve)) return false;
     sieve_reply(&c->sieve, s);

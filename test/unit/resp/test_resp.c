@@ -115,7 +115,7 @@ static const struct conversation connecting[] = {
            "configuration is correct?\r\n+OK\r\n-WRONGPASS invalid username-password pair or user is disabled.\r\n"
            "-ERR syntax error\r\n"),
       false },
-    { "select", SAYS("SELECT 0\r\nSELECT 1\r\nSELECT -1\r\nSELECT x\r\n"),
+    { "select", SAYS("SELECT 0\r\nSELECT 16\r\nSELECT -1\r\nSELECT x\r\n"),
       SAYS("+OK\r\n-ERR DB index is out of range\r\n-ERR DB index is out of range\r\n" NOT_A_NUMBER), false },
     { "replies off",
       SAYS("CLIENT REPLY OFF\r\nINCR a\r\nFOO\r\nCLIENT REPLY SKIP\r\nINCR a\r\nCLIENT REPLY ON\r\n"
@@ -145,7 +145,7 @@ static const struct conversation administering[] = {
            "%1\r\n$4\r\nsave\r\n$0\r\n\r\n"),
       false },
     { "several patterns", SAYS("CONFIG GET d?tabases MAXCL* [m-p]axmemory nope\r\nCONFIG GET nope\r\n"),
-      SAYS("*6\r\n$9\r\ndatabases\r\n$1\r\n1\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n$9\r\nmaxmemory\r\n$1\r\n0\r\n"
+      SAYS("*6\r\n$9\r\ndatabases\r\n$2\r\n16\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n$9\r\nmaxmemory\r\n$1\r\n0\r\n"
            "*0\r\n"),
       false },
     { "settings stay", SAYS("CONFIG SET port 1\r\nCONFIG SET foo 1\r\nCONFIG SET port 1 foo\r\nCONFIG REWRITE\r\n"),

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/fields.h"
+
+static enum err check(const struct command_context *c, enum right right, struct key key, const struct field *fields,
+                      uint32_t count)
+{
+    enum err err = command_check_key(c, right, key.name);
+    for (uint32_t i = 0; i < count && err == ERR_OK; i++)
+        if (fields[i].name.len > NAME_BYTES_MAX) err = ERR_TOO_LONG;
+    return err;
+}
+
+enum err command_fields_get(struct command_context *c, struct key key, struct field *fields, uint32_t count,
+                            struct seen *ret_hash)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    enum err err = check(c, RIGHT_READ, key, fields, count);
+    if (err != ERR_OK) return err;
+    err = keyspace_fields_get(c->service->keyspace, &ref, fields, count, ret_hash);
+    command_record_read(c, ret_hash);
+    command_record_lookup(c, ret_hash->exists);
+    return err;
+}
+
+enum err command_fields_scan(struct command_context *c, struct key key, uint32_t count_max, struct field_page *page,
+                             struct seen *ret_hash)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    enum err err = command_check_key(c, RIGHT_READ, key.name);
+    if (err != ERR_OK) return err;
+    const bool is_first_page = page->cursor == 0;
+    err = keyspace_fields_scan(c->service->keyspace, &ref, count_max, page, ret_hash);
+    command_depend_on(c, ret_hash->commit);
+    if (!is_first_page) return err;
+    command_record_read(c, ret_hash);
+    command_record_lookup(c, ret_hash->exists);
+    return err;
+}
+
+static enum err record_write(struct command_context *c, enum err err, const struct seen *seen, uint32_t increments)
+{
+    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, increments);
+    if (result_reveals_key(err)) command_depend_on(c, seen->commit);
+    return err;
+}
+
+enum err command_fields_write(struct command_context *c, struct key key, const struct field_write *write,
+                              struct field *fields, uint32_t count, struct seen *ret_hash)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    enum err err = check(c, RIGHT_WRITE, key, fields, count);
+    if (err != ERR_OK) return err;
+    err = keyspace_fields_write(c->service->keyspace, &ref, write, fields, count, ret_hash);
+    return record_write(c, err, ret_hash, write->kind == CHANGE_ADD ? count : 0);
+}
+
+enum err command_field_add(struct command_context *c, struct key key, struct bytes field, int64_t delta,
+                           int64_t *ret_value)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    struct seen seen;
+    enum err err = check(c, RIGHT_WRITE, key, &(struct field){ .name = field }, 1);
+    if (err != ERR_OK) return err;
+    err = keyspace_field_add(c->service->keyspace, &ref, field, delta, &seen);
+    if (err == ERR_OK) *ret_value = seen.value;
+    return record_write(c, err, &seen, 1);
+}
+
+bool command_would_create_field(const struct command_context *c, struct key key, struct bytes field)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    struct field one = { .name = field };
+    struct seen hash;
+    return check(c, RIGHT_READ, key, &one, 1) == ERR_OK &&
+           keyspace_fields_get(c->service->keyspace, &ref, &one, 1, &hash) == ERR_OK && !one.exists;
+}

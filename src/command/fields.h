@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* fields: reading and changing the fields of a hash for a client, under the rules of context.h. A user's prefixes apply
+ * to the key, not to the fields. Errors are those of command_check_key and keyspace/hash/fields.h, and ERR_TOO_LONG for
+ * a field of more than NAME_BYTES_MAX bytes. */
+#ifndef QUIPU_COMMAND_FIELDS_H
+#define QUIPU_COMMAND_FIELDS_H
+
+#include "command/counter.h"
+
+MUST_USE enum err command_fields_get(struct command_context *c, struct key key, struct field *fields, uint32_t count,
+                                     struct seen *ret_hash);
+MUST_USE enum err command_fields_scan(struct command_context *c, struct key key, uint32_t count_max,
+                                      struct field_page *page, struct seen *ret_hash);
+MUST_USE enum err command_fields_write(struct command_context *c, struct key key, const struct field_write *write,
+                                       struct field *fields, uint32_t count, struct seen *ret_hash);
+MUST_USE enum err command_field_add(struct command_context *c, struct key key, struct bytes field, int64_t delta,
+                                    int64_t *ret_value);
+
+/* For a preflight (atomic.h). */
+bool command_would_create_field(const struct command_context *c, struct key key, struct bytes field);
+
+/* What to pass to command_prefetch for a field. That applies the database again, which cancels out here. */
+static inline uint64_t command_field_hash(const struct command_context *c, uint64_t key_hash, struct bytes field)
+{
+    return key_hash_in_db(keyspace_hash_member(key_hash_in_db(key_hash, c->db), NAME_FIELD, field), c->db);
+}
+
+#endif

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Hashes: /v1/hashes/{name} and its fields. A field is represented like a counter, with the TTL of its hash. */
+#include "command/fields.h"
+#include "http/precondition.h"
+#include "http/routes/change.h"
+
+#define DETAIL_NO_FIELD "there is no such field"
+
+static struct key key_of(const struct exchange *x, const struct name *name)
+{
+    return command_key(x->context, bytes_of(name->ptr, name->len));
+}
+
+void route_hash_delete(struct exchange *x)
+{
+    delete_key(x, &(struct change){ .kind = CHANGE_DELETE, .any_type = true, .hash_only = true },
+               "there is no such hash");
+}
+
+/* Fields */
+
+struct target {
+    struct name hash_name, field_name;
+    struct field field;
+    struct seen hash;
+};
+
+/* These two return false if they have answered the exchange. */
+static bool target_read(struct exchange *x, struct target *t)
+{
+    if (!exchange_counter(x, x->segment, false, &t->hash_name)) return false;
+    if (!exchange_decode(x, x->field_segment, false, &t->field_name)) return false;
+    t->field = (struct field){ .name = bytes_of(t->field_name.ptr, t->field_name.len) };
+    return true;
+}
+
+static bool target_write(struct exchange *x, struct target *t, struct field_write write)
+{
+    if (!precondition_holds(x->request, true)) write.conditions |= IF_ABSENT;
+    if (!precondition_holds(x->request, false)) write.conditions |= IF_PRESENT;
+    if (!exchange_succeeded(x,
+                            command_fields_write(x->context, key_of(x, &t->hash_name), &write, &t->field, 1, &t->hash)))
+        return false;
+    if (write.kind == CHANGE_DELETE && !t->field.exists)
+        answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_NO_FIELD);
+    else if (!precondition_holds(x->request, t->field.exists))
+        answer_fail(x->answer, FAULT_PRECONDITION, NULL);
+    else
+        return true;
+    return false;
+}
+
+static void answer_field(struct exchange *x, const struct target *t)
+{
+    buffer_u8(&x->answer->body, '{');
+    exchange_write_counter(x, t->field.name,
+                           &(struct seen){ .value = t->field.value, .expires_ms = t->hash.expires_ms });
+    buffer_u8(&x->answer->body, '}');
+}
+
+void route_field_get(struct exchange *x)
+{
+    struct target t;
+    if (!target_read(x, &t)) return;
+    if (!exchange_succeeded(x, command_fields_get(x->context, key_of(x, &t.hash_name), &t.field, 1, &t.hash))) return;
+    if (t.field.exists)
+        answer_field(x, &t);
+    else
+        answer_fail(x->answer, FAULT_NOT_FOUND, DETAIL_NO_FIELD);
+}
+
+static void change_field(struct exchange *x, uint32_t members)
+{
+    struct target t;
+    struct wish wish;
+    if (!target_read(x, &t) || !read_wish(x, members, &wish) || (wish.only_new && !exchange_is_loaded(x))) return;
+    const struct change change = wish_change(&wish);
+    t.field.value = change.amount;
+    const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = wish.only_new };
+    if (target_write(x, &t, write)) answer_field(x, &t);
+}
+
+void route_field_set(struct exchange *x)
+{
+    change_field(x, MEMBERS_SET);
+}
+
+void route_field_increment(struct exchange *x)
+{
+    change_field(x, MEMBER_DELTA | MEMBER_TTL_MS | MEMBER_ONLY_NEW);
+}
+
+void route_field_delete(struct exchange *x)
+{
+    struct target t;
+    if (target_read(x, &t) && target_write(x, &t, (struct field_write){ .kind = CHANGE_DELETE }))
+        x->answer->status = 204;
+}

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Hashes of counters. HSCAN is in scan.c. */
+#include "base/alloc.h"
+#include "command/fields.h"
+#include "resp/commands/counter.h"
+
+/* The arguments after the key: names, or with has_values pairs of name and value. NULL after an error reply. */
+static struct field *fields_read(struct resp_session *s, const struct request *q, bool has_values, uint32_t *ret_count)
+{
+    const uint32_t step = has_values ? 2 : 1, count = (q->argc - 2) / step;
+    if (q->argc % step != 0) {
+        reply_errorf(&s->reply, "ERR wrong number of arguments for '%.*s' command", q->command->name_len,
+                     q->command->name);
+        return NULL;
+    }
+    struct field *fields = mem_alloc_zero(count, sizeof *fields);
+    if (!fields) reply_refused(s, ERR_NOMEM);
+    for (uint32_t i = 0; fields && i < count; i++) {
+        fields[i].name = request_arg(q, 2 + i * step);
+        if (!has_values || read_value(s, q, 1, request_arg(q, 3 + i * step), &fields[i].value)) continue;
+        mem_free(fields);
+        return NULL;
+    }
+    *ret_count = count;
+    return fields;
+}
+
+/* Writing */
+
+void hash_hincrby(struct resp_session *s, const struct request *q)
+{
+    int64_t delta, value = 0;
+    if (!read_integer(s, request_arg(q, 3), &delta)) return;
+    if (succeeded(s, command_field_add(&s->context, request_key(q), request_arg(q, 2), delta, &value)))
+        reply_integer(&s->reply, value);
+}
+
+/* Counts the fields that were created or deleted. False after an error reply. */
+static bool write_fields(struct resp_session *s, const struct request *q, struct field_write write, int64_t *ret_count)
+{
+    const bool is_set = write.kind == CHANGE_SET;
+    uint32_t count;
+    struct seen hash;
+    struct field *fields = fields_read(s, q, is_set, &count);
+    if (!fields) return false;
+    const enum err err = command_fields_write(&s->context, request_key(q), &write, fields, count, &hash);
+    *ret_count = 0;
+    for (uint32_t i = 0; i < count; i++) *ret_count += fields[i].exists != is_set;
+    mem_free(fields);
+    return succeeded(s, err);
+}
+
+static void write_and_count(struct resp_session *s, const struct request *q, struct field_write write)
+{
+    int64_t count;
+    if (write_fields(s, q, write, &count)) reply_integer(&s->reply, count);
+}
+
+void hash_hset(struct resp_session *s, const struct request *q)
+{
+    write_and_count(s, q, (struct field_write){ .kind = CHANGE_SET });
+}
+
+void hash_hsetnx(struct resp_session *s, const struct request *q)
+{
+    write_and_count(s, q, (struct field_write){ .kind = CHANGE_SET, .conditions = IF_ABSENT });
+}
+
+void hash_hdel(struct resp_session *s, const struct request *q)
+{
+    write_and_count(s, q, (struct field_write){ .kind = CHANGE_DELETE });
+}
+
+void hash_hmset(struct resp_session *s, const struct request *q)
+{
+    int64_t count;
+    if (write_fields(s, q, (struct field_write){ .kind = CHANGE_SET }, &count)) reply_ok(&s->reply);
+}
+
+/* Reading some fields */
+
+static bool get_fields(struct resp_session *s, const struct request *q, struct field *fields, uint32_t count)
+{
+    struct seen hash;
+    return succeeded(s, command_fields_get(&s->context, request_key(q), fields, count, &hash));
+}
+
+static void reply_field(struct resp_session *s, const struct field *field)
+{
+    reply_value(s, &(struct seen){ .value = field->value, .exists = field->exists });
+}
+
+void hash_hget(struct resp_session *s, const struct request *q)
+{
+    struct field field = { .name = request_arg(q, 2) };
+    if (get_fields(s, q, &field, 1)) reply_field(s, &field);
+}
+
+void hash_hexists(struct resp_session *s, const struct request *q)
+{
+    struct field field = { .name = request_arg(q, 2) };
+    if (get_fields(s, q, &field, 1)) reply_integer(&s->reply, field.exists);
+}
+
+void hash_hmget(struct resp_session *s, const struct request *q)
+{
+    uint32_t count;
+    struct field *fields = fields_read(s, q, false, &count);
+    if (fields && get_fields(s, q, fields, count)) {
+        reply_array(&s->reply, count);
+        for (uint32_t i = 0; i < count; i++) reply_field(s, &fields[i]);
+    }
+    mem_free(fields);
+}
+
+void hash_hlen(struct resp_session *s, const struct request *q)
+{
+    struct seen hash;
+    if (succeeded(s, command_fields_get(&s->context, request_key(q), NULL, 0, &hash)))
+        reply_integer(&s->reply, hash.exists ? hash.value : 0);
+}
+
+/* Reading all fields */
+
+enum columns { NAMES, VALUES, NAMES_AND_VALUES };
+
+static void reply_all(struct resp_session *s, const struct request *q, enum columns columns)
+{
+    struct field_page page = { 0 };
+    struct seen hash;
+    if (succeeded(s, command_fields_scan(&s->context, request_key(q), UINT32_MAX, &page, &hash))) {
+        (columns == NAMES_AND_VALUES ? reply_map : reply_array)(&s->reply, page.count);
+        for (struct field field; field_page_next(&page, &field);) {
+            if (columns != VALUES) reply_bulk(&s->reply, field.name);
+            if (columns != NAMES) reply_bulk_integer(&s->reply, field.value);
+        }
+    }
+    buffer_release(&page.bytes);
+}
+
+void hash_hgetall(struct resp_session *s, const struct request *q)
+{
+    reply_all(s, q, NAMES_AND_VALUES);
+}
+
+void hash_hkeys(struct resp_session *s, const struct request *q)
+{
+    reply_all(s, q, NAMES);
+}
+
+void hash_hvals(struct resp_session *s, const struct request *q)
+{
+    reply_all(s, q, VALUES);
+}
