@@ -703,8 +703,8 @@ MUTANTS = (
         "paused_node_judges",
         "a node that stood still judges nobody before it has listened for a whole timeout",
         "src/node/node.c",
-        "    membership_forgive(&n->members, now_ms);\n",
-        ""),
+        "    membership_forgive(&n->members, now_ms);\n    for (",
+        "    for ("),
     Mutant(
         "accused_is_asked",
         "before a silent member counts as down, others are asked whether they hear it",
