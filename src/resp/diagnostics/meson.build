@@ -2,5 +2,6 @@
 resp_sources += files(
   'latency.c',
   'monitor.c',
+  'monitor_client.c',
   'unsupported.c',
 )

@@ -7,15 +7,23 @@
 #ifndef QUIPU_RESP_MONITOR_H
 #define QUIPU_RESP_MONITOR_H
 
+#include "base/bytes.h"
 #include "base/lock.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
 
 struct command;
-struct monitor;
 struct request;
 struct resp_session;
+
+#define MONITOR_QUEUE_BYTES_MAX (8u << 20)
+
+struct monitor {
+    struct monitor *next;
+    void *waker;
+    struct buffer queue; /* failed: a line was lost */
+};
 
 /* Shared by all workers. Zero-initialised is empty. */
 struct monitors {
