@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/worker/client_memory.h"
 
-#include "os/log.h"
 #include "server/worker/connection_private.h"
-
-#include <inttypes.h>
 
 static uint32_t size_class(uint64_t bytes)
 {
@@ -25,24 +22,13 @@ static uint64_t excess_bytes(const struct client_memory *m)
     return bytes > m->bytes_max ? bytes - m->bytes_max : 0;
 }
 
-static void evict(struct connection *c)
-{
-    log_line(LOG_WARN,
-             "connection from %s closed: all clients together exceed --max-client-memory (%" PRIu64
-             " bytes) and this one holds %zu; send shorter pipelines or raise the limit",
-             c->peer.address, c->set->options.traffic->memory.bytes_max, c->charged_bytes);
-    stats_add(c->set->options.service.stats, STAT_clients_evicted, 1);
-    connection_close(c);
-}
-
-/* Makes every worker call client_memory_evict. */
-static void wake_workers(const struct connections *set)
+void client_memory_wake_workers(const struct connections *set)
 {
     const struct service *service = &set->options.service;
     if (excess_bytes(&set->options.traffic->memory) > 0) service->ops->end_killed(service->server);
 }
 
-void client_memory_charge(struct connection *c, size_t bytes)
+enum charge_result client_memory_charge(struct connection *c, size_t bytes)
 {
     struct connections *set = c->set;
     struct client_memory *m = &set->options.traffic->memory;
@@ -58,25 +44,21 @@ void client_memory_charge(struct connection *c, size_t bytes)
     /* After the sum, or another worker could evict a smaller client for memory that is already free. */
     if (new_class != old_class && old_class > 0) atomic_fetch_sub(&m->class_counts[old_class], 1);
     const uint64_t excess = change >= step ? excess_bytes(m) : 0;
-    if (excess == 0) return;
-    if (new_class > 0 && (new_class >= largest_class(m) || excess > m->bytes_max / 4)) evict(c);
-    wake_workers(set);
+    if (excess == 0) return CHARGE_OK;
+    if (new_class > 0 && (new_class >= largest_class(m) || excess > m->bytes_max / 4)) return CHARGE_EVICT_THIS;
+    return CHARGE_EVICT_OTHERS;
 }
 
-void client_memory_evict(struct connections *set)
+struct connection *client_memory_victim(const struct connections *set)
 {
     const struct client_memory *m = &set->options.traffic->memory;
-    bool has_evicted = false;
-    for (uint32_t top = largest_class(m); excess_bytes(m) > 0; top = largest_class(m)) {
-        struct connection *largest = set->all;
-        for (struct connection *c = set->all; c; c = c->next) {
-            if (c->charged_bytes > largest->charged_bytes) largest = c;
-        }
-        /* Within class 0, clients below the mean stay: the larger ones belong to another worker. */
-        const uint64_t mean = m->bytes_max / (atomic_load(&set->options.traffic->open) + 1);
-        if (!largest || size_class(largest->charged_bytes) < top || largest->charged_bytes <= mean) break;
-        evict(largest);
-        has_evicted = true;
+    const uint32_t top = largest_class(m);
+    if (excess_bytes(m) == 0) return NULL;
+    struct connection *largest = set->all;
+    for (struct connection *c = set->all; c; c = c->next) {
+        if (c->charged_bytes > largest->charged_bytes) largest = c;
     }
-    if (has_evicted) wake_workers(set);
+    /* Within class 0, clients below the mean stay: the larger ones belong to another worker. */
+    const uint64_t mean = m->bytes_max / (atomic_load(&set->options.traffic->open) + 1);
+    return largest && size_class(largest->charged_bytes) >= top && largest->charged_bytes > mean ? largest : NULL;
 }

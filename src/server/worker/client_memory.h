@@ -28,9 +28,13 @@ struct client_memory {
     atomic_uint class_counts[CLIENT_SIZE_CLASSES]; /* class 0 is not counted */
 };
 
-/* Records the connection's new size. May close this connection, but no other. */
-void client_memory_charge(struct connection *c, size_t bytes);
-/* Closes this worker's largest connections while the limit is exceeded. Not from inside a session. */
-void client_memory_evict(struct connections *set);
+enum charge_result { CHARGE_OK, CHARGE_EVICT_THIS, CHARGE_EVICT_OTHERS };
+
+/* Records the connection's new size. */
+enum charge_result client_memory_charge(struct connection *c, size_t bytes);
+/* The connection that this worker must close next, or NULL. */
+struct connection *client_memory_victim(const struct connections *set);
+/* If the limit is still exceeded, makes every worker look for a victim. */
+void client_memory_wake_workers(const struct connections *set);
 
 #endif

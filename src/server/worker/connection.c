@@ -65,7 +65,7 @@ void connection_close(struct connection *c)
 {
     if (c->phase == PHASE_CLOSED) return;
     c->phase = PHASE_CLOSED;
-    client_memory_charge(c, 0);
+    connections_charge(c, 0);
     connections_unwait(c);
     connections_unsilence(c);
     if (has_begun(c))
@@ -207,7 +207,7 @@ static bool choose_protocol(struct connection *c, struct bytes first)
 static inline bool charge_memory(struct connection *c)
 {
     const size_t bytes = c->in.cap + c->out.bytes.cap + c->writing.cap + c->session_bytes;
-    if (bytes != c->charged_bytes) client_memory_charge(c, bytes);
+    if (bytes != c->charged_bytes) connections_charge(c, bytes);
     return c->phase != PHASE_CLOSED;
 }
 

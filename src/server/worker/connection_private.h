@@ -82,6 +82,8 @@ void connections_give_buffer(struct connections *set, struct buffer *buffer);
 struct buffer connections_get_buffer(struct connections *set);
 void connections_give_input(struct connections *set, struct buffer *buffer); /* one that clients wrote to */
 void connections_forget(struct connection *c); /* its handle is closed and its session gone */
+/* Records the connection's new size (client_memory.h). May close this connection, but no other. */
+void connections_charge(struct connection *c, size_t bytes);
 void connections_wait(struct connection *c);
 void connections_unwait(struct connection *c);
 void connections_unsilence(struct connection *c); /* it has said which protocol, or is closed */

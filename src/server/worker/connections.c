@@ -4,6 +4,7 @@
 #include "os/log.h"
 #include "server/worker/connection_private.h"
 
+#include <inttypes.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -365,12 +366,39 @@ static void patience_renew(struct connection *c, uint64_t now_ms)
     if (c->stranger_since_ms > 0) c->stranger_since_ms = now_ms;
 }
 
+static void evict(struct connection *c)
+{
+    log_line(LOG_WARN,
+             "connection from %s closed: all clients together exceed --max-client-memory (%" PRIu64
+             " bytes) and this one holds %zu; send shorter pipelines or raise the limit",
+             c->peer.address, c->set->options.traffic->memory.bytes_max, c->charged_bytes);
+    stats_add(c->set->options.service.stats, STAT_clients_evicted, 1);
+    connection_close(c);
+}
+
+void connections_charge(struct connection *c, size_t bytes)
+{
+    const struct connections *set = c->set;
+    const enum charge_result result = client_memory_charge(c, bytes);
+    if (result == CHARGE_EVICT_THIS) evict(c);
+    if (result != CHARGE_OK) client_memory_wake_workers(set);
+}
+
+/* Must not run inside a session, because it may close any connection. */
+static void evict_largest(struct connections *set)
+{
+    struct connection *victim = client_memory_victim(set);
+    if (!victim) return;
+    for (; victim; victim = client_memory_victim(set)) evict(victim);
+    client_memory_wake_workers(set);
+}
+
 void connections_sweep(struct connections *set)
 {
     uint64_t now_ms = uv_now(set->options.loop);
     const bool stood_still = now_ms - set->swept_ms >= STANDSTILL_MS;
     set->swept_ms = now_ms;
-    client_memory_evict(set);
+    evict_largest(set);
     for (struct connection *c = set->all; c; c = c->next) {
         if (c->phase == PHASE_CLOSED) continue;
         if (stood_still) patience_renew(c, now_ms);
@@ -407,7 +435,7 @@ void connections_close_all(struct connections *set)
 
 void connections_end_killed(struct connections *set)
 {
-    client_memory_evict(set);
+    evict_largest(set);
     for (struct connection *c = set->all; c; c = c->next) {
         const bool is_killed =
             c->phase != PHASE_CLOSED && c->protocol == PROTOCOL_RESP && resp_session_is_killed(c->session.resp);
