@@ -202,12 +202,13 @@ static void *server_thread(void *unused)
 static void server_start(void)
 {
     assert_int_equal(pthread_create(&world.server, NULL, server_thread, NULL), 0);
-    int fd = -1;
-    while ((fd = client_connect()) < 0) sched_yield(); /* once it listens, what connects waits for it */
-    assert_true(send_all(fd, "PING\r\n"));
-    char text[16];
-    assert_true(recv(fd, text, sizeof text, 0) >= 7);
-    close(fd);
+    for (bool is_loaded = false; !is_loaded; sched_yield()) { /* during recovery it replies -LOADING, or closes */
+        char text[16];
+        const int fd = client_connect();
+        if (fd < 0) continue;
+        is_loaded = send_all(fd, "PING\r\n") && recv(fd, text, sizeof text, 0) >= 7 && memcmp(text, "-LOAD", 5) != 0;
+        close(fd);
+    }
 }
 
 static void server_end(void)
