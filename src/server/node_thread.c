@@ -29,14 +29,9 @@ struct ticket {
 /* A thing that must not be merged with another: a seed, a peer that connected, an order, a wait for peers. */
 struct post {
     struct post *next;
-    int fd;                /* -1: no peer */
-    struct tls *tls;       /* of a peer; NULL: none */
-    struct ticket *ticket; /* NULL: no order */
-    enum order_kind order;
-    struct ack_waiter *waiter; /* NULL: none */
-    struct ack_wanted wanted;
-    bool is_cancelled; /* the wait */
-    bool from_discovery;
+    int fd;             /* -1: no peer */
+    struct tls *tls;    /* of a peer; NULL: none */
+    struct event event; /* unless it is a peer; its text is in `address` */
     char address[ADDRESS_BYTES_MAX];
     size_t first_bytes;
     uint8_t first[];
@@ -329,37 +324,16 @@ static void on_named(void *context, const char *address)
 
 /* The inbox */
 
-static void take_post(struct node_thread *nt, struct post *post)
-{
-    struct event event = { 0 };
-    if (post->fd >= 0) {
-        links_accept(nt->links, post->fd, post->tls, bytes_of(post->first, post->first_bytes), post->address);
-    } else if (post->ticket) {
-        event.kind = EVENT_ORDER;
-        event.as.order.kind = post->order;
-        event.as.order.ticket = (uintptr_t)post->ticket;
-        event.as.order.name = bytes_of_text(post->address);
-        step(nt, &event);
-    } else if (post->waiter) {
-        event.kind = post->is_cancelled ? EVENT_ACK_CANCEL : EVENT_ACK;
-        event.as.ack.ticket = (uintptr_t)post->waiter;
-        event.as.ack.wanted = post->wanted;
-        step(nt, &event);
-    } else {
-        event.kind = EVENT_SEED;
-        event.as.seed.address = post->address;
-        event.as.seed.from_discovery = post->from_discovery;
-        step(nt, &event);
-    }
-}
-
 static void take_posts(struct node_thread *nt, bool takes_all)
 {
     for (uint32_t peers = 0; nt->posts && (takes_all || peers < PEERS_A_TURN_MAX);) {
         struct post *post = nt->posts;
         const bool is_peer = post->fd >= 0;
         nt->posts = post->next;
-        take_post(nt, post);
+        if (is_peer)
+            links_accept(nt->links, post->fd, post->tls, bytes_of(post->first, post->first_bytes), post->address);
+        else
+            step(nt, &post->event);
         mem_free(post);
         peers += is_peer;
         if (is_peer) atomic_fetch_sub(&nt->inbox.peers_waiting, 1);
@@ -426,16 +400,11 @@ static void run(void *context)
 
 static enum err loop_init(struct node_thread *nt)
 {
-    if (uv_loop_init(&nt->loop) != 0) return ERR_NOMEM;
-    if (uv_async_init(&nt->loop, &nt->async, on_async) != 0) {
-        REQUIRE(uv_loop_close(&nt->loop) == 0);
-        return ERR_NOMEM;
-    }
+    if (!loop_open(&nt->loop, &nt->async, on_async, nt)) return ERR_NOMEM;
     REQUIRE(uv_timer_init(&nt->loop, &nt->wake) == 0);
     REQUIRE(uv_timer_init(&nt->loop, &nt->view_timer) == 0);
     REQUIRE(uv_timer_start(&nt->view_timer, on_view_timer, VIEW_PERIOD_MS, VIEW_PERIOD_MS) == 0);
     names_start(&nt->names, &nt->loop, nt->options.peers, nt->options.peers_count, on_named, nt);
-    nt->async.data = nt;
     nt->wake.data = nt;
     nt->view_timer.data = nt;
     return ERR_OK;
@@ -456,11 +425,7 @@ static enum err parts_init(struct node_thread *nt)
     const struct view *first = NULL;
     err = node_view(nt->node, clock_ms(), &first);
     if (err != ERR_OK) goto failed_links;
-    err = views_init(&nt->views, first);
-    if (err != ERR_OK) {
-        view_drop(first);
-        goto failed_links;
-    }
+    views_init(&nt->views, first);
     err = loop_init(nt);
     if (err == ERR_OK) return ERR_OK;
     views_release(&nt->views);
@@ -478,18 +443,13 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     nt->node = options->node;
     nt->inbox.last = &nt->inbox.first;
     nt->posts_last = &nt->posts;
-    if (uv_mutex_init(&nt->inbox.lock) != 0) goto failed;
-    if (uv_mutex_init_recursive(&nt->lock) != 0) goto failed_inbox;
-    if (parts_init(nt) != ERR_OK) goto failed_lock;
+    if (parts_init(nt) != ERR_OK) {
+        free(nt);
+        return ERR_NOMEM;
+    }
+    REQUIRE(uv_mutex_init(&nt->inbox.lock) == 0 && uv_mutex_init_recursive(&nt->lock) == 0);
     *ret_thread = nt;
     return ERR_OK;
-failed_lock:
-    uv_mutex_destroy(&nt->lock);
-failed_inbox:
-    uv_mutex_destroy(&nt->inbox.lock);
-failed:
-    free(nt);
-    return ERR_NOMEM;
 }
 
 void node_thread_set_writer(struct node_thread *nt, struct writer *writer)
@@ -514,7 +474,7 @@ static void posts_free(struct post *post)
         struct post *next = post->next;
         if (post->fd >= 0) (void)close(post->fd);
         tls_free(post->tls);
-        mem_free(post->ticket);
+        if (post->event.kind == EVENT_ORDER) mem_free((void *)(uintptr_t)post->event.as.order.ticket);
         mem_free(post);
         post = next;
     }
@@ -608,7 +568,7 @@ enum err node_thread_seed(struct node_thread *nt, const char *address, bool from
 {
     struct post *post = post_new(address, bytes_of(NULL, 0));
     if (!post) return ERR_NOMEM;
-    post->from_discovery = from_discovery;
+    post->event = (struct event){ .kind = EVENT_SEED, .as.seed = { post->address, from_discovery } };
     inbox_post(nt, post);
     return ERR_OK;
 }
@@ -624,29 +584,24 @@ enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct 
         return ERR_NOMEM;
     }
     *ticket = (struct ticket){ done, context };
-    post->ticket = ticket;
-    post->order = kind;
     /* What is longer, or holds a NUL, is no member's name. */
     bool fits = name.len > 0 && name.len < sizeof post->address && !memchr(name.ptr, '\0', name.len);
     if (fits) memcpy(post->address, name.ptr, name.len);
+    post->event =
+        (struct event){ .kind = EVENT_ORDER, .as.order = { kind, (uintptr_t)ticket, bytes_of_text(post->address) } };
     inbox_post(nt, post);
     return ERR_OK;
 }
 
-static enum err post_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter)
+/* Without `wanted` it cancels the wait. */
+enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter)
 {
     struct post *post = post_new("", bytes_of(NULL, 0));
     if (!post) return ERR_NOMEM;
-    post->waiter = waiter;
-    post->is_cancelled = !wanted;
-    if (wanted) post->wanted = *wanted;
+    post->event = (struct event){ .kind = wanted ? EVENT_ACK : EVENT_ACK_CANCEL, .as.ack.ticket = (uintptr_t)waiter };
+    if (wanted) post->event.as.ack.wanted = *wanted;
     inbox_post(nt, post);
     return ERR_OK;
-}
-
-enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter)
-{
-    return post_ack(nt, wanted, waiter);
 }
 
 /* The inbox is in order: should the answer be on its way already, and the waiter's place be taken by another before
@@ -654,7 +609,7 @@ enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted
  * does. */
 void node_thread_ack_cancel(struct node_thread *nt, struct ack_waiter *waiter)
 {
-    (void)!post_ack(nt, NULL, waiter);
+    (void)!node_thread_ack(nt, NULL, waiter);
 }
 
 static void note_wish(struct node_thread *nt, bool *which)

@@ -349,18 +349,14 @@ static void limit_clients(struct server *server, uint64_t descriptors)
 
 static enum err loop_init(struct serve *s)
 {
-    if (uv_loop_init(&s->loop) != 0) return ERR_NOMEM;
-    if (uv_async_init(&s->loop, &s->report, on_report) != 0) {
-        REQUIRE(uv_loop_close(&s->loop) == 0);
-        return ERR_NOMEM;
-    }
+    if (!loop_open(&s->loop, &s->report, on_report, s)) return ERR_NOMEM;
     REQUIRE(uv_signal_init(&s->loop, &s->sigterm) == 0);
     REQUIRE(uv_signal_init(&s->loop, &s->sigint) == 0);
     REQUIRE(uv_signal_init(&s->loop, &s->sighup) == 0);
     REQUIRE(uv_timer_init(&s->loop, &s->housekeeping) == 0);
     REQUIRE(uv_timer_init(&s->loop, &s->deadline) == 0);
     s->server.report = &s->report;
-    s->report.data = s->sigterm.data = s->sigint.data = s->sighup.data = s->housekeeping.data = s->deadline.data = s;
+    s->sigterm.data = s->sigint.data = s->sighup.data = s->housekeeping.data = s->deadline.data = s;
     return ERR_OK;
 }
 

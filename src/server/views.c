@@ -3,13 +3,10 @@
 
 #define WAIT_NS 1000000000u
 
-enum err views_init(struct views *v, const struct view *first)
+void views_init(struct views *v, const struct view *first)
 {
     *v = (struct views){ .current = first };
-    if (uv_mutex_init(&v->lock) != 0) return ERR_NOMEM;
-    if (uv_cond_init(&v->is_replaced) == 0) return ERR_OK;
-    uv_mutex_destroy(&v->lock);
-    return ERR_NOMEM;
+    REQUIRE(uv_mutex_init(&v->lock) == 0 && uv_cond_init(&v->is_replaced) == 0);
 }
 
 void views_release(struct views *v)

@@ -17,7 +17,7 @@ struct views {
 };
 
 /* Takes over one hold on first. */
-MUST_USE enum err views_init(struct views *v, const struct view *first);
+void views_init(struct views *v, const struct view *first);
 void views_release(struct views *v);
 /* Takes over one hold on fresh. */
 void views_replace(struct views *v, const struct view *fresh);

@@ -8,6 +8,7 @@
 #ifndef QUIPU_SERVER_GATE_H
 #define QUIPU_SERVER_GATE_H
 
+#include "base/err.h"
 #include "os/loop.h"
 
 #include <stdatomic.h>
@@ -34,16 +35,12 @@ struct gate {
     uint32_t waiters_count;
 };
 
-/* False without memory. */
-static inline bool gate_waiter_init(struct gate_waiter *w, uv_async_t *wake)
+static inline void gate_waiter_init(struct gate_waiter *w, uv_async_t *wake)
 {
     atomic_init(&w->wanted, GATE_NOTHING);
     atomic_init(&w->stands, false);
     w->wake = wake;
-    if (uv_mutex_init(&w->lock) != 0) return false;
-    if (uv_cond_init(&w->opened) == 0) return true;
-    uv_mutex_destroy(&w->lock);
-    return false;
+    REQUIRE(uv_mutex_init(&w->lock) == 0 && uv_cond_init(&w->opened) == 0);
 }
 
 static inline void gate_waiter_release(struct gate_waiter *w)

@@ -24,6 +24,7 @@
 #define AWAIT_BYTES_MAX (16u << 10)    /* of commands in a turn: who sends more has more on its way */
 
 struct arrival {
+    struct arrival *next;
     int fd;
     struct sockaddr_storage from;
 };
@@ -31,8 +32,7 @@ struct arrival {
 /* What others have for the worker. Under the lock. */
 struct worker_inbox {
     uv_mutex_t lock;
-    struct arrival *arrivals;
-    uint32_t count, cap;
+    struct arrival *first, *last;
     uint64_t finish_deadline_ms; /* 0: not asked */
     bool end_killed, quit;
 };
@@ -54,8 +54,6 @@ struct worker {
     uint64_t speak_ms;              /* when they are due */
     uint64_t noted;                 /* the last change in the feed that this thread has told others of */
     uint64_t turn_bytes;            /* fed in this turn of the loop, and committed */
-    struct arrival *arrivals;       /* changes places with the inbox's */
-    uint32_t arrivals_cap;
     struct random random;
     struct tally *tally;                          /* the sessions' */
     uint64_t finish_since_ms, finish_deadline_ms; /* 0: not asked */
@@ -196,11 +194,15 @@ static void on_prepare(uv_prepare_t *prepare)
     if (!w->connections.waiting) moderation_pause(pause_us); /* replies that wait would wait for the pause as well */
 }
 
-static void take_arrivals(struct worker *w, uint32_t count)
+static void take_arrivals(struct worker *w, struct arrival *a)
 {
-    for (uint32_t i = 0; i < count; i++) connections_take(&w->connections, w->arrivals[i].fd, &w->arrivals[i].from);
-    if (count > 0 && !uv_is_active((uv_handle_t *)&w->sweep))
+    if (a && !uv_is_active((uv_handle_t *)&w->sweep))
         REQUIRE(uv_timer_start(&w->sweep, on_sweep, SWEEP_MS, SWEEP_MS) == 0);
+    for (struct arrival *next; a; a = next) {
+        next = a->next;
+        connections_take(&w->connections, a->fd, &a->from);
+        mem_free(a);
+    }
 }
 
 static void on_async(uv_async_t *async)
@@ -208,18 +210,13 @@ static void on_async(uv_async_t *async)
     struct worker *w = async->data;
     struct worker_inbox *in = &w->inbox;
     uv_mutex_lock(&in->lock);
-    struct arrival *arrivals = in->arrivals;
-    uint32_t count = in->count, cap = in->cap;
-    in->arrivals = w->arrivals;
-    in->cap = w->arrivals_cap;
-    in->count = 0;
+    struct arrival *arrivals = in->first;
+    in->first = in->last = NULL;
     uint64_t finish_deadline_ms = in->finish_deadline_ms;
     bool asked_to_quit = in->quit, asked_to_end_killed = in->end_killed;
     in->end_killed = false;
     uv_mutex_unlock(&in->lock);
-    w->arrivals = arrivals;
-    w->arrivals_cap = cap;
-    take_arrivals(w, count);
+    take_arrivals(w, arrivals);
     if (asked_to_end_killed) connections_end_killed(&w->connections);
     connections_pass_gate(&w->connections);
     finish_begin(w, finish_deadline_ms);
@@ -236,18 +233,12 @@ static void run(void *context)
 
 static enum err loop_init(struct worker *w)
 {
-    if (uv_loop_init(&w->loop) != 0) return ERR_NOMEM;
-    bool is_made = uv_async_init(&w->loop, &w->async, on_async) == 0;
-    if (!is_made) {
-        REQUIRE(uv_loop_close(&w->loop) == 0);
-        return ERR_NOMEM;
-    }
+    if (!loop_open(&w->loop, &w->async, on_async, w)) return ERR_NOMEM;
     REQUIRE(uv_timer_init(&w->loop, &w->sweep) == 0);
     REQUIRE(uv_timer_init(&w->loop, &w->speak) == 0);
     REQUIRE(uv_prepare_init(&w->loop, &w->prepare) == 0);
     REQUIRE(uv_prepare_start(&w->prepare, on_prepare) == 0);
     turns_init(&w->turns, &w->loop);
-    w->async.data = w;
     w->sweep.data = w;
     w->speak.data = w;
     w->prepare.data = w;
@@ -317,18 +308,14 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     random_init(&w->random, options->random_seed);
     verifier_init(&w->verifier, &w->loop, options->server);
     w->tally = tally_new(&options->resp->tallies);
-    if (!w->tally || heralds_new(w) != ERR_OK || uv_mutex_init(&w->inbox.lock) != 0) goto failed;
-    if (!gate_waiter_init(options->waiter, &w->async)) goto failed_lock;
-    if (connections_open(w) != ERR_OK) goto failed_waiter;
+    if (!w->tally || heralds_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
     if (loop_init(w) != ERR_OK) goto failed_connections;
+    REQUIRE(uv_mutex_init(&w->inbox.lock) == 0);
+    gate_waiter_init(options->waiter, &w->async);
     *ret_worker = w;
     return ERR_OK;
 failed_connections:
     connections_release(&w->connections);
-failed_waiter:
-    gate_waiter_release(options->waiter);
-failed_lock:
-    uv_mutex_destroy(&w->inbox.lock);
 failed:
     herald_free(w->events);
     herald_free(w->values);
@@ -352,34 +339,25 @@ void worker_free(struct worker *w)
     gate_waiter_release(w->options.waiter);
     herald_free(w->events);
     herald_free(w->values);
-    for (uint32_t i = 0; i < w->inbox.count; i++) (void)close(w->inbox.arrivals[i].fd);
-    mem_free(w->inbox.arrivals);
-    mem_free(w->arrivals);
+    REQUIRE(!w->inbox.first); /* the thread empties its inbox before it quits */
     uv_mutex_destroy(&w->inbox.lock);
     free(w);
 }
 
 /* From other threads */
 
-static enum err inbox_grow(struct worker_inbox *in)
-{
-    uint32_t cap = in->cap > 0 ? 2 * in->cap : 16;
-    struct arrival *grown = mem_resize(in->arrivals, cap * sizeof *grown);
-    if (!grown) return ERR_NOMEM;
-    in->arrivals = grown;
-    in->cap = cap;
-    return ERR_OK;
-}
-
 enum err worker_take(struct worker *w, int fd, const struct sockaddr_storage *from)
 {
     struct worker_inbox *in = &w->inbox;
+    struct arrival *a = mem_alloc(sizeof *a);
+    if (!a) return ERR_NOMEM;
+    *a = (struct arrival){ .fd = fd, .from = *from };
     uv_mutex_lock(&in->lock);
-    enum err err = in->count < in->cap ? ERR_OK : inbox_grow(in);
-    if (err == ERR_OK) in->arrivals[in->count++] = (struct arrival){ fd, *from };
+    *(in->last ? &in->last->next : &in->first) = a;
+    in->last = a;
     uv_mutex_unlock(&in->lock);
-    if (err == ERR_OK) loop_wake(&w->async);
-    return err;
+    loop_wake(&w->async);
+    return ERR_OK;
 }
 
 void worker_finish(struct worker *w, uint64_t deadline_ms)
