@@ -51,10 +51,9 @@ void command_record_latency(const struct resp_session *s, uint64_t us)
     if (latency_is_spike(latency, us)) latency_record(latency, LATENCY_COMMAND, session_now_us(s), us);
 }
 
-void command_call(struct resp_session *s, const struct request *q, const struct command *c)
+static void execute(struct resp_session *s, const struct request *q, const struct command *c)
 {
     tally_note(s, c);
-    if (s->is_monitored && !(c->traits & TRAIT_RUNS_QUEUE)) monitor_publish(s, q, c);
     if (c->right == RIGHT_ADMIN && !(c->traits & TRAIT_NOT_AUDITED)) audit(s, q, c);
     const bool is_timed =
         !(c->flags & COMMAND_SKIP_SLOWLOG) && (s->times_all || (s->times_long && q->hash == 0 && q->argc > 1));
@@ -72,4 +71,12 @@ void command_call(struct resp_session *s, const struct request *q, const struct 
     } else if (slowlog_wants(&s->service->resp->slowlog, us)) {
         slowlog_add(&s->service->resp->slowlog, slow_new(s, q), us);
     }
+}
+
+void command_call(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    /* As in Redis, monitors see a script before its commands, and any other command once it has run. */
+    if (s->is_monitored && c->traits & TRAIT_RUNS_SCRIPT) monitor_publish(s, q, c);
+    execute(s, q, c);
+    if (s->is_monitored && !(c->traits & (TRAIT_RUNS_SCRIPT | TRAIT_RUNS_QUEUE))) monitor_publish(s, q, c);
 }

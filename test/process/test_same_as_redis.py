@@ -6,6 +6,7 @@ two servers are not asked at the same moment.
 """
 import itertools
 import os
+import re
 import time
 from collections import defaultdict
 
@@ -15,6 +16,7 @@ import redis
 from cluster import ROOT
 from raw_resp import Raw, encode, read_reply
 from redis_stories import ALLOWED, LATER, NOT_COMPARED, STORIES, TIMES, command_of, lines, page
+from waiting import eventually
 
 
 def is_alike(command: tuple, theirs: bytes, ours: bytes) -> bool:
@@ -169,6 +171,90 @@ def test_same_answers_while_listening(cluster, redis_port):
             client.close()
         different = [pair for pair in zip(*answers) if pair[0] != pair[1] and b"server" not in pair[0]]
         assert different == [] and len(answers[0]) == len(answers[1])
+
+
+@pytest.fixture
+def both(cluster, redis_port):
+    """The addresses of an empty Redis and an empty node."""
+    redis.Redis("127.0.0.1", redis_port).flushall()
+    node = cluster.new("--data-dir", "none").start()
+    return [("127.0.0.1", redis_port), (node.host, node.port)]
+
+
+MONITORED = lines("""
+    incr a
+    INCRBY a x
+    GET
+    NONSENSE
+    CONFIG GET save
+    CLIENT SETNAME app
+    AUTH secret
+    HELLO 2 AUTH default secret
+    MULTI
+    INCR a
+    KEYS *
+    GET a
+    EXEC
+    MULTI
+    INCR a
+    DISCARD
+    SELECT 3
+    HINCRBY h f 1
+    EVAL redis.call('incrby',KEYS[1],2) 1 a
+""") + [("ECHO", bytes(range(256))), ("PING", "last")]
+
+
+@pytest.mark.parametrize("version", [2, 3])
+def test_same_monitor_lines(both, version):
+    streams = []
+    for address in both:
+        monitor, client = Raw(*address, version), Raw(*address)
+        seen = [monitor.ask("MONITOR")]
+        client.ask_all(MONITORED)
+        while b"last" not in seen[-1]:
+            at, line = re.fullmatch(rb"\+(\d+\.\d{6}) (.*)\r\n", monitor.read()).groups()
+            assert abs(float(at) - time.time()) < 60
+            seen.append(re.sub(rb" \S+:%d]" % client.socket.getsockname()[1], b" client]", line))
+        streams.append(seen + [monitor.ask("RESET"), client.ask("PING"), monitor.ask("PING")])
+    assert streams[1] == streams[0]
+
+
+LOOKUPS = """GET a, MGET a b a, EXISTS a b, TOUCH a, TYPE a, TTL a, PTTL h, STRLEN a, INCR a, SET a 1, SET a 1 NX,
+    SET a 1 GET, GETSET a 1, GETEX a, GETDEL a, DEL a, EXPIRE a 100, KEYS *, HGET h f, HGET h g, HMGET h f g, HGETALL h,
+    HLEN h, HEXISTS h f, HINCRBY h f 1, HSET h f 1, HDEL h f, EXISTS h, TYPE h, RENAME a b"""
+
+
+def test_same_hits_misses_and_expired_keys(both):
+    results = []
+    for address in both:
+        raw, client, counts = Raw(*address), redis.Redis(*address), {}
+        for command, setup in itertools.product(LOOKUPS.split(","), ([], lines("SET a 1\nHSET h f 1"))):
+            raw.ask_all([("FLUSHALL",), *setup, ("CONFIG", "RESETSTAT"), command.split()])
+            stats = client.info("stats")
+            counts[command.strip(), bool(setup)] = stats["keyspace_hits"], stats["keyspace_misses"]
+        raw.ask_all(lines("FLUSHALL\nSET a 1 PX 20\nSET b 1 EX 100\nDEL b\nHSET h f 1 g 2\nPEXPIRE h 20"))
+        eventually(lambda: client.dbsize() == 0)
+        counts["expired"] = client.info()["expired_keys"]
+        client.config_resetstat()
+        counts["after reset"] = client.info()["expired_keys"]
+        results.append(counts)
+    assert results[1] == results[0]
+
+
+def test_same_latency_reports(both):
+    for address in both:
+        raw, client = Raw(*address), redis.Redis(*address)
+        raw.ask("CONFIG", "SET", "latency-monitor-threshold", 1, "slowlog-log-slower-than", 1000)
+        raw.ask("MSET", *range(200_000))
+        raw.ask("CONFIG", "SET", "latency-monitor-threshold", 0)
+        at, last_ms, max_ms = {row[0]: row[1:] for row in client.execute_command("LATENCY", "LATEST")}[b"command"]
+        slow = next(row for row in client.execute_command("SLOWLOG", "GET") if row[3][0] == b"MSET")
+        assert abs(at - time.time()) < 60 and abs(slow[1] - at) < 60
+        assert 1 <= last_ms <= max_ms and max_ms >= slow[2] // 1000
+        assert client.execute_command("LATENCY", "HISTORY", "command")[-1] == [at, last_ms]
+        assert raw.ask("LATENCY", "RESET", "command") == b":1\r\n"
+        raw.ask("LATENCY", "RESET")
+        assert raw.ask("LATENCY", "LATEST") == b"*0\r\n"
 
 
 def read_some(client: Raw) -> bytes:

@@ -30,7 +30,7 @@ static struct field *fields_read(struct resp_session *s, const struct request *q
 void hash_hincrby(struct resp_session *s, const struct request *q)
 {
     int64_t delta, value = 0;
-    if (!read_integer(s, request_arg(q, 3), &delta)) return;
+    if (!read_value(s, q, 1, request_arg(q, 3), &delta)) return;
     if (succeeded(s, command_field_add(&s->context, request_key(q), request_arg(q, 2), delta, &value)))
         reply_integer(&s->reply, value);
 }
