@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// Node.js rate limiters for test_libraries.py, which describes the protocol on stdin and stdout.
+const { once } = require('node:events');
+const readline = require('node:readline');
+const express = require('express');
+const { rateLimit } = require('express-rate-limit');
+const Fastify = require('fastify');
+const Redis = require('ioredis');
+const { RedisStore } = require('rate-limit-redis');
+const { RateLimiterRedis, RateLimiterRes } = require('rate-limiter-flexible');
+const { createClient } = require('redis');
+
+const logError = (error) => console.error(error.message);
+const keyGenerator = (request) => request.headers['x-user'];
+
+async function ioredis({ host, port }, options) {
+  const client = new Redis({ host, port, ...options }).on('error', logError);
+  await once(client, 'ready');
+  return client;
+}
+
+function nodeRedis({ host, port }) {
+  return createClient({ url: `redis://${host}:${port}` }).on('error', logError).connect();
+}
+
+function isAdmitted(status) {
+  if (status !== 200 && status !== 429) throw new Error(`HTTP status ${status}`);
+  return status === 200;
+}
+
+function flexible({ limit, seconds }, options) {
+  const limiter = new RateLimiterRedis({ points: limit, duration: seconds, ...options });
+  const onRejection = (reason) => (reason instanceof RateLimiterRes ? false : Promise.reject(reason));
+  return { hit: (key) => limiter.consume(key).then(() => true, onRejection), reset: (key) => limiter.delete(key) };
+}
+
+async function expressApp({ limit, seconds }, sendCommand) {
+  const limiter = rateLimit({ windowMs: seconds * 1000, limit, keyGenerator, store: new RedisStore({ sendCommand }) });
+  const server = express().use(limiter).get('/', (request, response) => response.end()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${server.address().port}/`;
+  return {
+    hit: async (key) => isAdmitted((await fetch(url, { headers: { 'x-user': key } })).status),
+    reset: (key) => limiter.resetKey(key),
+  };
+}
+
+async function fastifyApp(config, options) {
+  const redis = await ioredis(config, { connectionName: 'limiter', maxRetriesPerRequest: 1 });
+  const app = Fastify();
+  await app.register(require('@fastify/rate-limit'),
+    { max: config.limit, timeWindow: config.seconds * 1000, redis, keyGenerator, ...options });
+  app.get('/', async () => '');
+  return {
+    hit: async (key) => isAdmitted((await app.inject({ url: '/', headers: { 'x-user': key } })).statusCode),
+    reset: (key) => redis.del(`fastify-rate-limit-${key}`), // the plugin has no reset
+  };
+}
+
+const factories = {
+  'flexible-ioredis': async (config) =>
+    flexible(config, { storeClient: await ioredis(config, { enableOfflineQueue: false }) }),
+  'flexible-node-redis': async (config) =>
+    flexible(config, { storeClient: await nodeRedis(config), useRedisPackage: true }),
+  'express-ioredis': (config) =>
+    ioredis(config).then((client) => expressApp(config, (...words) => client.call(...words))),
+  'express-node-redis': (config) =>
+    nodeRedis(config).then((client) => expressApp(config, (...words) => client.sendCommand(words))),
+  fastify: fastifyApp,
+  'fastify-backoff': (config) => fastifyApp(config, { exponentialBackoff: true }),
+};
+
+async function main() {
+  const limiters = {};
+  for await (const line of readline.createInterface({ input: process.stdin })) {
+    const [config, action, key] = JSON.parse(line);
+    try {
+      const limiter = (limiters[JSON.stringify(config)] ??= await factories[config.name](config));
+      console.log(JSON.stringify({ result: (await limiter[action](key)) ?? null }));
+    } catch (error) {
+      console.log(JSON.stringify({ error: error.stack }));
+    }
+  }
+  process.exit();
+}
+
+main();
