@@ -242,6 +242,10 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_BLOCK:
         forge_block(r, one_in(r, 16), out);
         break;
+    case FRAME_SCRIPTS:
+        buffer_u8(out, (uint8_t)random_below(r, 5));
+        for (int words = one_in(r, 2) ? 1 : 6; words > 0; words--) buffer_u64(out, random_below(r, 3));
+        break;
     case FRAME_LZ4:
         forge_compressed(r, out);
         break;

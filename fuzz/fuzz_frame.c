@@ -8,11 +8,12 @@
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "node/internal.h"
+#include "node/scripts/cache.h"
 #include "test/unit/node/lone_peer.h"
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8 };
 
-#define KINDS (FRAME_SPREAD + 1) /* and 0, which is none */
+#define KINDS (FRAME_SCRIPTS + 1) /* and 0, which is none */
 
 static void count_one(struct lone *w)
 {
@@ -70,7 +71,8 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
     struct bytes rest = bytes_of(l->sent, l->len);
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
         bool hangs_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK || frame.kind == FRAME_TRAIL ||
-                                frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4;
+                                frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4 ||
+                                frame.kind == FRAME_SCRIPTS;
         if (!hangs_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }
@@ -93,6 +95,9 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     memset(w, 0, sizeof *w);
     w->keeps_closed = true;
     REQUIRE(lone_start(w, LONE_NAME, NULL, 1) == ERR_OK);
+    static struct script_cache scripts;
+    script_cache_flush(&scripts);
+    node_share_scripts(w->node, &scripts);
     REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
     struct hello hello = peer_hello("bad:1", 3);
     REQUIRE(lone_accept(w, &l) == ERR_OK);
@@ -149,7 +154,7 @@ static void put_frame(struct buffer *out, uint8_t kind, struct bytes body)
 static void put_forged(struct random *random, struct buffer *out)
 {
     struct buffer body = { 0 };
-    enum frame_kind kind = (enum frame_kind)(1 + random_below(random, FRAME_LZ4));
+    enum frame_kind kind = (enum frame_kind)(1 + random_below(random, FRAME_SCRIPTS));
     if (random_below(random, 3) == 0) kind = FRAME_BLOCK;
     forge_body(random, kind, &body);
     put_frame(out, (uint8_t)kind, buffer_view(&body));

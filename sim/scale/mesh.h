@@ -15,7 +15,7 @@
 #define MESH_SYNC_MS 1u
 #define MESH_COUNTERS 1000u
 #define MESH_SLOTS 8u /* above every delay */
-#define MESH_KINDS 18u
+#define MESH_KINDS 19u
 
 struct played;
 

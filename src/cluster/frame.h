@@ -36,7 +36,8 @@
     X(CUT, 14)     /* how far I knew your entries before I wrote mine; to peers with OPTION_TIDY, as what follows */   \
     X(FLOORS, 15)  /* up to where I have dropped entries */                                                            \
     X(SPREAD, 16)  /* up to where everybody has my entries */                                                          \
-    X(LZ4, 17)     /* a block, compressed; to peers with OPTION_LZ4 */
+    X(LZ4, 17)     /* a block, compressed; to peers with OPTION_LZ4 */                                                 \
+    X(SCRIPTS, 18) /* script cache exchange; to peers with OPTION_SCRIPTS */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

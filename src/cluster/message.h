@@ -74,6 +74,7 @@ bool want_next(struct reader *items, struct want *ret_want);
 #define OPTION_ENDS 4u     /* behind the last entry of a replica it says where that ends (lanes.c), and then CUT */
 #define OPTION_DISKLESS 8u /* what it calls durable is in its memory alone */
 #define OPTION_LZ4 16u     /* it takes FRAME_LZ4 */
+#define OPTION_SCRIPTS 64u /* it takes FRAME_SCRIPTS */
 void options_put(struct buffer *out, uint64_t options);
 /* Whether the want is one; its `from` has the options. */
 bool want_is_options(const struct want *want);

@@ -21,4 +21,7 @@ MUST_USE enum err command_flush_begin(struct command_context *c, struct flush *f
 MUST_USE enum err command_flush_step(struct command_context *c, struct flush *flush);
 void command_flush_end(struct command_context *c, struct flush *flush);
 
+/* Blocks until the peers have carried out ORDER_SYNC_SCRIPTS or ORDER_FLUSH_SCRIPTS. ERR_NOMEM. */
+MUST_USE enum err command_share_scripts(struct command_context *c, enum order_kind kind);
+
 #endif

@@ -86,6 +86,7 @@ struct node {
     bool has_scoped_names;                  /* format version 2: see format.h */
     struct orders orders;
     struct acks acks;
+    struct script_sharing scripts;
     struct skew skew;
     struct initial_sync initial_sync;
     struct merge_guard merge_guard;

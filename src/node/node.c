@@ -88,6 +88,7 @@ void node_free(struct node *n)
     incoming_release(&n->incoming);
     mem_free(n->orders.items);
     mem_free(n->acks.items);
+    buffer_release(&n->scripts.waiters);
     fresh_clear(&n->fresh);
     for (uint32_t i = 0; i < n->syncs_count; i++) recent_release(&n->syncs[i].recent);
     mem_free(n->syncs);
@@ -305,6 +306,7 @@ static void judge_stop(struct node *n)
 
 static void pump_link(struct node *n, struct peer_link *l)
 {
+    sharing_send(n, l);
     lanes_pump(n, l);
     uint64_t at_ms = lanes_wake_at_ms(n, l);
     if (at_ms < n->pump_at_ms) n->pump_at_ms = at_ms;
@@ -338,6 +340,7 @@ static uint64_t next_tick_ms(const struct node *n)
 {
     uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->heartbeat_ms;
     if (n->tidy.hurries) return n->now_ms + TIDY_TICK_MS;
+    if (n->scripts.waiters.len > 0) return soon;
     if (!n->ready || initial_sync_blocks(n) || n->stopping || n->orders.count > 0 || n->tidy.more) return soon;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
@@ -369,6 +372,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (!n->caught_up || !n->ready) judge_readiness(n);
     n->acks.due |= timed;
     acks_judge(n);
+    sharing_step(n);
     pump_links(n, event);
     judge_stop(n);
     if (timed || n->members.version != n->member_wake_version) {

@@ -24,6 +24,7 @@
 #include <stdint.h>
 
 struct node;
+struct script_cache;
 
 struct node_options {
     const char *name, *cluster; /* name is the advertised address, host:port */
@@ -56,6 +57,8 @@ MUST_USE enum err node_recover(void *node, uint8_t kind, struct bytes record);
 /* After recovery, of a backup that had the entries of `replica` up to `seq`. Others may have written on from there, so
  * what this node has written since becomes another replica, as soon as there is a member. */
 void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq);
+/* Before node_start. Without this call the node exchanges no scripts with its peers. */
+void node_share_scripts(struct node *n, struct script_cache *cache);
 /* After recovery: makes identity and boot durable (append 1) and begins to look for peers. */
 MUST_USE enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct actions *actions);
 /* ERR_NOMEM: the event was not taken in full and the process must end (nothing unanswered is lost by that). */

@@ -5,8 +5,10 @@
 #define QUIPU_NODE_ORDER_H
 
 enum order_kind {
-    ORDER_FORGET, /* strike a member off; done when this node's journal has it on disk */
-    ORDER_LEAVE,  /* this node leaves; done when the peers have all of it and were told; the node stops then */
+    ORDER_FORGET,        /* strike a member off; done when this node's journal has it on disk */
+    ORDER_LEAVE,         /* this node leaves; done when the peers have all of it and were told; the node stops then */
+    ORDER_SYNC_SCRIPTS,  /* exchange loaded scripts with the peers (scripts/sharing.h) */
+    ORDER_FLUSH_SCRIPTS, /* the peers empty their script caches */
 };
 
 #define ORDER_RESULT_LIST(X)                                                                                           \

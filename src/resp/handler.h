@@ -28,6 +28,7 @@ typedef void resp_finish(struct resp_session *s);
 /* A command whose reply comes later, because it is blocked or runs in slices. The commands after it wait. */
 struct pause {
     bool waits;
+    bool repeats;        /* the command stays in the input and runs again after the wait */
     bool is_silent;      /* CLIENT REPLY suppresses the reply */
     resp_finish *finish; /* writes the reply of a blocked command */
     uint8_t version;     /* of the protocol, requested by a HELLO that waits for its login */
@@ -51,6 +52,7 @@ struct resp_session {
     bool is_script_call;               /* the running command comes from redis.call */
     bool is_monitored;                 /* a monitor existed when this input arrived */
     bool looks_closer;                 /* at each command: timing, a monitor, a restricted user, or loading */
+    bool has_synced_scripts;           /* the command that runs again has waited for the peers */
     bool close;                        /* nothing is read or executed any more */
     struct pause pause;
     struct chore chore;

@@ -301,7 +301,7 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
             command_run_silent(s, q);
         }
     }
-    return i;
+    return s->pause.repeats ? i - 1 : i;
 }
 
 static void session_break(struct resp_session *s)

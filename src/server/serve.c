@@ -452,6 +452,8 @@ static enum err make_threads(struct serve *s)
         server->resp->access = access;
         server->resp->scripting.is_disabled = !server->settings->runs_scripts;
         server->resp->scripting.timeout_ms = server->settings->script_timeout_ms;
+        server->resp->scripting.is_shared = server->settings->runs_scripts;
+        if (server->settings->runs_scripts) node_share_scripts(s->boot.node, &server->resp->scripting.cache);
     }
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
     if (err == ERR_OK) err = serving_new(wanted, &server->serving);

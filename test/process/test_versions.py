@@ -222,3 +222,17 @@ def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluste
     wait_counts([node, peer], 112)
     assert node.redis().execute_command("QUIPU.DRAIN", "default")[3] == 12
     wait_counts([node, peer], 100)
+
+
+def test_scripts_do_not_disturb_an_earlier_version(cluster, earlier):
+    old = cluster.new()
+    first = cluster.new(peers=[old])
+    second = cluster.new(peers=[old, first])
+    run_on([earlier, QUIPU, QUIPU], [old, first, second])
+    second.wait_ready()
+    sha = first.redis().script_load("return redis.call('incr', 'default')")
+    assert second.redis().evalsha(sha, 0) == 1
+    first.redis().script_flush()
+    first.increment()
+    wait_counts([old, first, second], 2)
+    assert not old.log_lines("no frame")

@@ -187,6 +187,8 @@ void orders_take(struct node *n, const struct event *event)
         answer(n, order.ticket, ORDER_RESULT_STOPPING);
     } else if (order.kind == ORDER_FORGET) {
         forget(n, &order, event->as.order.name);
+    } else if (order.kind != ORDER_LEAVE) {
+        sharing_order(n, event);
     } else {
         leave_begin(n);
         wait_for_it(n, &order);

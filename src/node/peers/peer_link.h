@@ -7,6 +7,7 @@
 #include "cluster/link.h"
 #include "cluster/sweep.h"
 #include "node/replication/tidy.h"
+#include "node/scripts/sharing.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -34,6 +35,7 @@ struct peer_link {
     char why[LINK_ERROR_BYTES];     /* why this side closed it */
     uint64_t nonce;                 /* of the peer's boot */
     uint64_t options;               /* OPTION_* that it understands */
+    struct script_link scripts;
     struct heard_cuts cuts;
     struct spreading spreading;
     uint64_t answered_us; /* when the heartbeat was sent that it answered last */

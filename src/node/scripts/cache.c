@@ -3,8 +3,10 @@
 
 #include "base/alloc.h"
 
+#include <xxhash.h>
+
 struct cached_script {
-    struct cached_script *newer;
+    struct cached_script *newer, *next_in_bucket;
     struct script_id id;
     uint64_t serial;
     uint32_t len;
@@ -12,11 +14,11 @@ struct cached_script {
     uint8_t source[];
 };
 
-/* The link to the script, or the NULL link at the end of the list. */
+/* The link to the script, or the NULL link at the end of its bucket. */
 static struct cached_script **find(struct script_cache *c, const struct script_id *id)
 {
-    struct cached_script **link = &c->oldest;
-    while (*link && memcmp(&(*link)->id, id, sizeof *id) != 0) link = &(*link)->newer;
+    struct cached_script **link = &c->buckets[(uint8_t)XXH3_64bits(id, sizeof *id)];
+    while (*link && memcmp(&(*link)->id, id, sizeof *id) != 0) link = &(*link)->next_in_bucket;
     return link;
 }
 
@@ -24,6 +26,7 @@ static void drop(struct script_cache *c, struct cached_script **link)
 {
     struct cached_script *script = *link;
     *link = script->newer;
+    *find(c, &script->id) = script->next_in_bucket;
     c->count--;
     c->bytes -= script->len;
     mem_free(script);
@@ -42,15 +45,18 @@ static void evict(struct script_cache *c, bool is_loaded)
 
 static enum err put_locked(struct script_cache *c, const struct script_id *id, struct bytes source, bool is_loaded)
 {
-    struct cached_script **link = find(c, id);
-    if (*link && ((*link)->is_loaded || !is_loaded)) return ERR_EXISTS;
+    const struct cached_script *old = *find(c, id);
+    if (old && (old->is_loaded || !is_loaded)) return ERR_EXISTS;
     struct cached_script *script = mem_alloc(sizeof *script + source.len);
     if (!script) return ERR_NOMEM;
-    *script = (struct cached_script){ NULL, *id, ++c->last_serial, (uint32_t)source.len, is_loaded };
+    *script = (struct cached_script){ NULL, NULL, *id, ++c->last_serial, (uint32_t)source.len, is_loaded };
     if (source.len > 0) memcpy(script->source, source.ptr, source.len);
+    struct cached_script **link = &c->oldest;
+    while (*link && *link != old) link = &(*link)->newer;
     if (*link) drop(c, link);
     while (*link) link = &(*link)->newer;
     *link = script;
+    *find(c, id) = script;
     c->count++;
     c->bytes += script->len;
     evict(c, false);

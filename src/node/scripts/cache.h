@@ -18,10 +18,10 @@ struct script_id {
     char hex[SCRIPT_ID_BYTES]; /* lower case, not terminated */
 };
 
-/* Zero-initialised is empty. Searches are linear: a worker looks here only for scripts that it has not compiled. */
+/* Zero-initialised is empty. */
 struct script_cache {
     struct spinlock lock;
-    struct cached_script *oldest;
+    struct cached_script *oldest, *buckets[UINT8_MAX + 1];
     uint64_t last_serial;
     atomic_uint count, bytes;
     atomic_uint flushes; /* a change tells workers to drop their compiled scripts */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/script/commands.h"
 
+#include "command/admin.h"
 #include "resp/commands/counter.h"
 #include "resp/locking.h"
 #include "resp/script/source.h"
@@ -11,6 +12,40 @@ static const char no_script[] = "NOSCRIPT No matching script. Please use EVAL.";
 static struct script_cache *cache_of(const struct resp_session *s)
 {
     return &s->service->resp->scripting.cache;
+}
+
+/* True: the client is blocked until the peers have answered. A transaction or a silenced command does not wait. */
+static bool await_peers(struct resp_session *s, enum order_kind kind, resp_finish *finish)
+{
+    if (!s->service->resp->scripting.is_shared) return false;
+    if (command_share_scripts(&s->context, kind) != ERR_OK) return false; /* the reply reflects this node's cache */
+    if (s->context.is_atomic || s->mode != REPLY_ON) {
+        blocked_cancel(&s->context.blocked);
+        return false;
+    }
+    session_block(s, ERR_OK, finish);
+    return true;
+}
+
+static void finish_sync(struct resp_session *s)
+{
+    s->pause.repeats = false;
+    s->has_synced_scripts = true;
+}
+
+static void finish_flush(struct resp_session *s)
+{
+    reply_ok(&s->reply);
+}
+
+/* True: the command will run again after an exchange with the peers, and is counted then. */
+static bool retry_after_sync(struct resp_session *s)
+{
+    if (s->has_synced_scripts || !await_peers(s, ORDER_SYNC_SCRIPTS, finish_sync)) return false;
+    s->pause.repeats = true;
+    s->commands--;
+    s->last_calls--;
+    return true;
 }
 
 /* These three return false after an error reply. */
@@ -50,8 +85,10 @@ void script_evalsha(struct resp_session *s, const struct request *q)
 {
     struct script_id id;
     if (!check_enabled(s)) return;
-    if (!script_id_parse(request_arg(q, 1), &id) || (check_key_count(s, q) && !engine_run(s, q, &id, NULL)))
+    if (!script_id_parse(request_arg(q, 1), &id) ||
+        (check_key_count(s, q) && !engine_run(s, q, &id, NULL) && !retry_after_sync(s)))
         reply_error(&s->reply, no_script);
+    s->has_synced_scripts = false;
 }
 
 void script_load(struct resp_session *s, const struct request *q)
@@ -61,17 +98,26 @@ void script_load(struct resp_session *s, const struct request *q)
     const struct script_id id = script_id_of(source);
     if (!engine_compile(s, &id, source)) return;
     const enum err err = script_cache_put(cache_of(s), &id, source, true);
+    if (err == ERR_OK && retry_after_sync(s)) return;
+    s->has_synced_scripts = false;
     if (err == ERR_EXISTS || succeeded(s, err)) reply_bulk(&s->reply, bytes_of(id.hex, sizeof id.hex));
+}
+
+static bool is_cached(const struct resp_session *s, struct bytes text)
+{
+    struct script_id id;
+    return script_id_parse(text, &id) && script_cache_get(cache_of(s), &id, NULL);
 }
 
 void script_exists(struct resp_session *s, const struct request *q)
 {
     if (!check_enabled(s)) return;
+    uint32_t missing = 2;
+    while (missing < q->argc && is_cached(s, request_arg(q, missing))) missing++;
+    if (missing < q->argc && retry_after_sync(s)) return;
+    s->has_synced_scripts = false;
     reply_array(&s->reply, q->argc - 2);
-    for (uint32_t i = 2; i < q->argc; i++) {
-        struct script_id id;
-        reply_integer(&s->reply, script_id_parse(request_arg(q, i), &id) && script_cache_get(cache_of(s), &id, NULL));
-    }
+    for (uint32_t i = 2; i < q->argc; i++) reply_integer(&s->reply, is_cached(s, request_arg(q, i)));
 }
 
 void script_flush(struct resp_session *s, const struct request *q)
@@ -82,7 +128,7 @@ void script_flush(struct resp_session *s, const struct request *q)
         return;
     }
     script_cache_flush(cache_of(s));
-    reply_ok(&s->reply);
+    if (!await_peers(s, ORDER_FLUSH_SCRIPTS, finish_flush)) finish_flush(s);
 }
 
 void script_kill(struct resp_session *s, const struct request *q)

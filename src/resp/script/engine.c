@@ -259,7 +259,9 @@ bool engine_compile(struct resp_session *s, const struct script_id *id, struct b
 bool engine_run(struct resp_session *s, const struct request *q, const struct script_id *id, const struct bytes *source)
 {
     const bool is_in_transaction = s->context.is_atomic;
+    const uint32_t db = s->context.db;
     const enum lookup lookup = enter(s, q, id, source);
+    s->context.db = db; /* SELECT lasts until the script ends */
     if (!is_in_transaction) command_atomic_end(&s->context);
     return lookup != LOOKUP_MISSING;
 }

@@ -14,6 +14,7 @@ struct resp_session;
 /* One per process. */
 struct scripting {
     bool is_disabled;
+    bool is_shared; /* the node exchanges the cache with its peers */
     uint32_t timeout_ms;
     struct script_cache cache;
     _Atomic(struct engine *) engines; /* a list that only grows */

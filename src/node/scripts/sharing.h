@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* script sharing: copies loaded scripts between the caches of peers, so that a connection pool behind a load balancer
+ * can send SCRIPT LOAD to one node and EVALSHA to another. Private to src/node.
+ *
+ * In an exchange, a node sends the scripts that it has not yet sent on a link, then a REQUEST. The peer does the same
+ * and ends with a REPLY. Every new link starts with one exchange. An order starts one on all links, and is done when
+ * the peers have replied, or after SCRIPT_EXCHANGE_MS. A peer that was late is not awaited again until it replies. */
+#ifndef QUIPU_NODE_SCRIPTS_SHARING_H
+#define QUIPU_NODE_SCRIPTS_SHARING_H
+
+#include "node/event.h"
+
+#define SCRIPT_EXCHANGE_MS 1000u
+
+/* The first byte of a FRAME_SCRIPTS. */
+enum script_message { SCRIPTS_SOURCE, SCRIPTS_REQUEST, SCRIPTS_REPLY, SCRIPTS_FLUSH };
+
+struct script_link {
+    uint64_t cursor;             /* in the cache: what has been sent */
+    uint64_t requested, replied; /* this node's rounds */
+    uint64_t reply_due;          /* the peer's round; 0: none */
+    bool is_late;
+};
+
+struct script_sharing {
+    struct script_cache *cache; /* NULL: this node takes no part */
+    uint64_t round;
+    struct buffer waiters; /* orders, oldest first */
+};
+
+struct node;
+struct peer_link;
+
+void sharing_order(struct node *n, const struct event *event);
+void sharing_receive(struct node *n, struct peer_link *l, struct bytes body);
+void sharing_send(struct node *n, struct peer_link *l);
+/* Answers the orders that are done. */
+void sharing_step(struct node *n);
+
+#endif
