@@ -17,6 +17,7 @@ fuzz_targets = {
   'proof': access,
   'recovery': sim,
   'resp': resp,
+  'script': resp,
   'settings': server,
   'tar': server,
   'users': access,

@@ -73,7 +73,7 @@ uint32_t cell_own(const struct keyspace *k)
 
 uint64_t cell_doubt_ms(const struct keyspace *k)
 {
-    return keyspace_view(k).later_ms;
+    return keyspace_view(k, k->shards).later_ms;
 }
 
 bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor, void *context)

@@ -9,18 +9,8 @@ bool command_would_create(const struct command_context *c, struct bytes name)
     return command_peek(c, command_key(c, name), &seen) == ERR_OK && !seen.exists;
 }
 
-static void exclude_others(struct command_context *c, bool is_atomic)
+static enum err check_limits(const struct keyspace *keyspace, write_preflight *preflight, void *context)
 {
-    REQUIRE(c->is_atomic != is_atomic);
-    c->is_atomic = is_atomic;
-    c->service->ops->alone(c->service->worker, is_atomic);
-}
-
-static enum err begin_writes(struct command_context *c, write_preflight *preflight, void *context)
-{
-    struct keyspace *keyspace = c->service->keyspace;
-    c->has_atomic_writes = true;
-    keyspace_begin_work(keyspace);
     const enum err refused = keyspace_writes_refused(keyspace);
     if (refused != ERR_OK) return refused;
     const struct write_limits limits = { .refuses_ttls = keyspace_deadlines_refused(keyspace),
@@ -31,37 +21,42 @@ static enum err begin_writes(struct command_context *c, write_preflight *preflig
 enum err command_atomic_begin_writes(struct command_context *c, write_preflight *preflight, void *context)
 {
     if (c->has_atomic_writes) return ERR_OK;
-    const enum err err = begin_writes(c, preflight, context);
+    keyspace_begin_work(c->service->keyspace);
+    const enum err err = check_limits(c->service->keyspace, preflight, context);
     if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (err != ERR_OK) keyspace_end_work(c->service->keyspace);
     c->has_atomic_writes = err == ERR_OK;
     return err;
 }
 
-enum err command_atomic_begin(struct command_context *c, write_preflight *preflight, void *context)
+enum err command_atomic_begin(struct command_context *c, lock_set keys, write_preflight *preflight, void *context)
 {
-    exclude_others(c, true);
-    const enum err err = preflight ? begin_writes(c, preflight, context) : ERR_OK;
-    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
-    if (err == ERR_OK)
-        keyspace_hold_clock(c->service->keyspace, true); /* this lifts the limits, so it follows the preflight */
-    else
-        command_atomic_end(c);
+    c->section = keys;
+    command_atomic_resume(c);
+    const enum err err = preflight ? command_atomic_begin_writes(c, preflight, context) : ERR_OK;
+    if (err != ERR_OK) command_atomic_end(c);
     return err;
 }
 
 void command_atomic_suspend(struct command_context *c)
 {
+    REQUIRE(c->is_atomic);
     const struct service *service = c->service;
-    keyspace_hold_clock(service->keyspace, false);
-    keyspace_tick_clock(service->keyspace, service->ops->wall_us(service->server), 0); /* for the workers that waited */
-    exclude_others(c, false);
+    c->is_atomic = false;
+    keyspace_end_section(service->keyspace, c->section);
+    /* For the clients that waited. All workers read the clock, so it is written only when TTLs would notice. */
+    const uint64_t wall_us = service->ops->wall_us(service->server);
+    if (wall_us / 1000 != keyspace_clock_ms(service->keyspace)) keyspace_tick_clock(service->keyspace, wall_us, 0);
+    key_locks_release(service);
 }
 
 void command_atomic_resume(struct command_context *c)
 {
-    exclude_others(c, true);
-    keyspace_hold_clock(c->service->keyspace, true);
+    REQUIRE(!c->is_atomic);
+    c->is_atomic = true;
+    key_locks_switch_on(c->service);
+    key_locks_take(c->service, c->section);
+    keyspace_begin_section(c->service->keyspace, c->section);
 }
 
 void command_atomic_end(struct command_context *c)

@@ -6,6 +6,7 @@
  *  (2) No write is refused for shutdown, a full disk, the memory limit or clock skew. Those are checked once, at the
  *      start, so that the section is not applied in part.
  *
+ * A section names all its keys at the start; clients that use other keys continue (key_locks.h).
  * Sections do not nest. A session must suspend or end its section before it returns to the event loop. */
 #ifndef QUIPU_COMMAND_ATOMIC_H
 #define QUIPU_COMMAND_ATOMIC_H
@@ -23,7 +24,8 @@ typedef enum err write_preflight(void *context, struct write_limits limits);
 bool command_would_create(const struct command_context *c, struct bytes name);
 
 /* preflight is NULL for a read-only section. Fails with the reason why writes are refused; no section is open then. */
-MUST_USE enum err command_atomic_begin(struct command_context *c, write_preflight *preflight, void *context);
+MUST_USE enum err command_atomic_begin(struct command_context *c, lock_set keys, write_preflight *preflight,
+                                       void *context);
 /* Turns a read-only section into one that writes; does nothing if it is one already. A failure leaves it open. */
 MUST_USE enum err command_atomic_begin_writes(struct command_context *c, write_preflight *preflight, void *context);
 /* Lets other clients and the clock run while the section is blocked. Shutdown still waits for its end. */

@@ -22,6 +22,7 @@ struct command_context {
     bool is_atomic;              /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;      /* an atomic section with writes has begun and must run to its end */
     uint32_t db;                 /* the selected database */
+    lock_set section;            /* the keys of the atomic section */
     uint64_t wait_commit;        /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms; /* when a wait for the initial sync last timed out */
     struct blocked blocked;

@@ -6,6 +6,7 @@
 
 #include "command/audit.h"
 #include "command/context.h"
+#include "command/key_locks.h"
 
 /* The hash is computed apart from the operation, so that a pipeline can prefetch its keys. It is the same
  * in every database. */
@@ -37,6 +38,19 @@ static inline struct key command_stored_key(const struct command_context *c, str
     if (c->db == 0 && key.name.ptr[key.name.len - 1] != NAME_SUFFIX) return key;
     const struct key_ref ref = command_key_ref(c, key);
     return (struct key){ key_stored_name(&ref, room), ref.hash };
+}
+
+static inline lock_set command_lock_of(const struct command_context *c, uint64_t hash)
+{
+    return keyspace_lock_of(c->service->keyspace, hash);
+}
+
+/* For HTTP, which does not lock a request's keys at dispatch. The key stays locked until the next one is. */
+static inline struct key command_lock_key(const struct command_context *c, struct bytes name)
+{
+    const struct key key = command_key(c, name);
+    if (key_locks_are_on(c->service)) key_locks_take(c->service, command_lock_of(c, key.hash));
+    return key;
 }
 
 /* count is at most PREFETCH_COUNT_MAX. */

@@ -9,6 +9,7 @@ command_sources = files(
   'fields.c',
   'glob.c',
   'herald.c',
+  'key_locks.c',
   'loading.c',
   'scan.c',
 )

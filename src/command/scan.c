@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/scan.h"
+#include "command/key_locks.h"
 
 #define RANDOM_KEY_CELLS 256u
 
 /* Keys are copied under the shard's lock and visited outside it, because matching and formatting can be slow. */
 bool command_scan(struct command_context *c, struct key_scan *scan, key_visitor *visitor, void *context)
 {
+    key_locks_take(c->service, LOCKS_ALL);
     struct key_list batch;
     batch.db = c->db;
     batch.prefix = scan->prefix;

@@ -101,6 +101,7 @@ struct service_ops {
 };
 
 struct herald;
+struct key_locks;
 struct resp_shared;
 struct tally;
 struct site;
@@ -115,6 +116,7 @@ struct service {
     struct resp_shared *resp;       /* what sessions of the Redis protocol have in common; resp/shared.h */
     const struct site *site;        /* whom HTTP sessions answer; http/site.h */
     struct tally *tally;            /* of this worker's commands; resp/tally.h */
+    struct key_locks *locks;        /* NULL: this is the only worker */
     struct stats *stats;
     struct random *random;
 };

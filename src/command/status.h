@@ -11,6 +11,11 @@ static inline uint64_t status_clock_ms(const struct service *service)
     return keyspace_clock_ms(service->keyspace);
 }
 
+static inline uint64_t status_clock_us(const struct service *service)
+{
+    return keyspace_clock_us(service->keyspace);
+}
+
 /* The error that a write would get now, or ERR_OK. ERR_CLOSED means that the node is shutting down. */
 MUST_USE static inline enum err status_writes_refused(const struct service *service)
 {

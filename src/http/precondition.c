@@ -18,7 +18,7 @@ enum fault precondition_apply(struct exchange *x, struct bytes name, const struc
     struct change conditional = *change;
     if (is_pending(x) && !precondition_holds(x->request, true)) conditional.conditions |= IF_ABSENT;
     if (is_pending(x) && !precondition_holds(x->request, false)) conditional.conditions |= IF_PRESENT;
-    const enum err err = command_apply(x->context, command_key(x->context, name), &conditional, ret_changed);
+    const enum err err = command_apply(x->context, command_lock_key(x->context, name), &conditional, ret_changed);
     if (err != ERR_OK) return fault_of_err(err);
     if (is_pending(x) && !precondition_holds(x->request, ret_changed->before.exists)) return FAULT_PRECONDITION;
     return FAULT_NONE;
@@ -27,7 +27,7 @@ enum fault precondition_apply(struct exchange *x, struct bytes name, const struc
 enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen)
 {
     if (!is_pending(x)) {
-        const enum err err = command_add(x->context, command_key(x->context, name), delta, ret_seen);
+        const enum err err = command_add(x->context, command_lock_key(x->context, name), delta, ret_seen);
         return err == ERR_OK ? FAULT_NONE : fault_of_err(err);
     }
     const struct change change = { .kind = CHANGE_ADD, .amount = delta, .lower = INT64_MIN, .upper = INT64_MAX };

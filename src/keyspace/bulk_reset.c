@@ -28,7 +28,7 @@ static enum err shard_end_life(struct keyspace *k, struct shard *s, uint32_t num
 static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *flush, uint32_t cells_max)
 {
     static const struct reset_to nothing = { 0 };
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     enum err err = ERR_OK;
     if (flush->cell == 0) flush->end = s->cells.used;
     if (flush->end > s->cells.used) flush->end = s->cells.used; /* the shard may have been emptied */
@@ -175,7 +175,7 @@ static uint64_t settings_bytes(const struct setting *settings, uint32_t count)
 static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t count, bool if_absent, bool *ret_done,
                         uint64_t *ret_commit)
 {
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, count > 0 ? settings[0].shard : k->shards);
     uint32_t existing = 0;
     for (uint32_t i = 0; i < count; i++) {
         existing += setting_exists(k, &settings[i], by, ret_commit);

@@ -135,7 +135,7 @@ bool keyspace_has_scoped(const struct keyspace *k)
 static void shard_see_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
                           struct seen *ret_seen)
 {
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     *ret_seen = (struct seen){ 0 };
     if (number > 0) shard_see(k, s, number, by, ret_seen);
     if (ret_seen->exists) return;
@@ -162,7 +162,7 @@ enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int6
     enum err err = ERR_OK;
     if (number == 0 || !shard_add_plain(k, s, number, delta, ret_seen)) {
         err = may_add(k, s, number, hash, name, ret_seen);
-        if (err == ERR_OK) err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k), ret_seen, &retired);
+        if (err == ERR_OK) err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k, s), ret_seen, &retired);
     }
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
@@ -251,7 +251,7 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
                            keyspace_visitor *visitor, void *context)
 {
     spinlock_take(&s->lock);
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the shard may have been emptied */
     uint32_t count = left < cells_max ? left : cells_max;
     /* The cells of the next slice, and what those of this one point to. */
@@ -289,7 +289,7 @@ static bool visit_next(struct keyspace *k, struct walk *walk, keyspace_visitor *
     const uint32_t used = s->existing > 0 ? s->cells.used : 0;
     const uint32_t number = used > 0 ? walk->cell % used + 1 : 0;
     if (number > 0) {
-        const struct reader_view by = keyspace_view(k);
+        const struct reader_view by = keyspace_view(k, s);
         shard_see(k, s, number, by, &seen);
         if (seen.exists) shard_visit(k, s, number, by, visitor, context);
     }

@@ -25,7 +25,7 @@ void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t late
 void keyspace_set_clock(struct keyspace *k, uint64_t now_us)
 {
     uint64_t known_us = atomic_load_explicit(&k->clock_us, memory_order_relaxed);
-    while (!(known_us & CLOCK_HELD) && (now_us > known_us || known_us - now_us >= CLOCK_STEP_US)) {
+    while (now_us > known_us || known_us - now_us >= CLOCK_STEP_US) {
         if (atomic_compare_exchange_weak_explicit(&k->clock_us, &known_us, now_us, memory_order_relaxed,
                                                   memory_order_relaxed))
             break;
@@ -37,21 +37,13 @@ void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotoni
     const uint64_t told_us = atomic_load_explicit(&k->clock_told_us, memory_order_relaxed);
     const uint64_t step_us = CLOCK_STEP_US + (monotonic_us > told_us ? monotonic_us - told_us : 0);
     const uint64_t now_us = wall_us + (uint64_t)atomic_load_explicit(&k->clock_offset_us, memory_order_relaxed);
-    const uint64_t known_us = atomic_load_explicit(&k->clock_us, memory_order_relaxed) & ~CLOCK_HELD;
+    const uint64_t known_us = atomic_load_explicit(&k->clock_us, memory_order_relaxed);
     if (now_us > known_us && now_us - known_us < step_us) keyspace_set_clock(k, now_us);
-}
-
-void keyspace_hold_clock(struct keyspace *k, bool is_held)
-{
-    if (is_held)
-        atomic_fetch_or_explicit(&k->clock_us, CLOCK_HELD, memory_order_relaxed);
-    else
-        atomic_fetch_and_explicit(&k->clock_us, ~CLOCK_HELD, memory_order_relaxed);
 }
 
 uint64_t keyspace_clock_ms(const struct keyspace *k)
 {
-    return view_ms(keyspace_view(k));
+    return keyspace_clock_us(k) / 1000;
 }
 
 void keyspace_refuse_deadlines(struct keyspace *k, bool refused)
@@ -66,7 +58,7 @@ bool keyspace_deadlines_refused(const struct keyspace *k)
 
 bool keyspace_is_full(const struct keyspace *k)
 {
-    return held_is_full(k);
+    return !held_is_below_limit(k, 0);
 }
 
 /* One change under the shard's lock. */
@@ -194,7 +186,7 @@ static enum err change_do(struct changing *ch)
     const bool may_live = change->kind == CHANGE_ADD || change->kind == CHANGE_SET || change->kind == CHANGE_LIFE;
     const bool ends_now = may_live && ch->sets_life && ch->at_ms <= view_ms(ch->by);
     if (may_live && ch->sets_life && ch->at_ms < DEADLINE_NEVER && ch->at_ms > 0 && keyspace_deadlines_refused(ch->k) &&
-        !keyspace_is_held(ch->k))
+        !keyspace_in_section())
         return ERR_SKEWED;
     if (change->kind == CHANGE_DELETE || ends_now) return change_reset(ch, false);
     if (change->kind == CHANGE_SET) return change_reset(ch, true);
@@ -223,7 +215,7 @@ static void change_see(struct changing *ch, struct seen *ret_seen)
 static enum err shard_change(struct changing *ch, struct open_hash *room)
 {
     struct changed *changed = ch->changed;
-    ch->by = keyspace_view(ch->k);
+    ch->by = keyspace_view(ch->k, ch->s);
     ch->at_ms = change_ends_ms(ch->change, ch->by);
     *room = (struct open_hash){ .k = ch->k, .s = ch->s, .by = ch->by };
     if (hash_open_beside(room, ch->hash, ch->name)) ch->same_key = room;

@@ -102,10 +102,6 @@ void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotoni
  * deadline that may have ended by then; when it turns out to be less, all are to be looked at (keyspace_follow_all). */
 void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t later_ms, uint64_t monotonic_us);
 uint64_t keyspace_clock_ms(const struct keyspace *k);
-/* Around commands of a transaction, while nobody else is served. Whoever tells the time is not heard until it is held
- * no more: what one command has found is there for the next. Nor are they refused for what has come up since the work
- * began: that the node stops, its disk is full, its clock is doubted, or memory is at its limit. */
-void keyspace_hold_clock(struct keyspace *k, bool is_held);
 /* Whether deadlines are refused, as this node's clock is far from its peers'. */
 void keyspace_refuse_deadlines(struct keyspace *k, bool refused);
 bool keyspace_deadlines_refused(const struct keyspace *k);

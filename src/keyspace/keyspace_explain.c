@@ -39,7 +39,7 @@ static enum err explain_shares(void *context, struct counter_view view)
 
 static enum err shard_explain(const struct keyspace *k, struct shard *s, uint32_t number, struct explanation *e)
 {
-    shard_see(k, s, number, keyspace_view(k), &e->seen);
+    shard_see(k, s, number, keyspace_view(k, s), &e->seen);
     const struct cell *c = shard_cell(s, number);
     if (!e->seen.exists) return ERR_OK;
     e->bytes = shard_counter_bytes(s, number);
@@ -62,7 +62,7 @@ enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name, 
     spinlock_take(&s->lock);
     const uint32_t number = table_find(s, hash, name);
     enum err err = number > 0 ? shard_explain(k, s, number, &e) : ERR_OK;
-    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k) };
+    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k, s) };
     if (!e.seen.exists && hash_open_beside(&o, hash, name)) explain_hash(&o, &e);
     spinlock_give(&s->lock);
     if (err == ERR_OK) *ret_explanation = e;

@@ -39,7 +39,7 @@ static bool look_at_hash(struct keyspace *k, struct shard *s, uint32_t number, s
     if (!h) return false;
     const struct bytes name = hash_any_name(s, h);
     const struct name_parts parts = name_decode(name);
-    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k), .key = key_of_name(k, name) };
+    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k, s), .key = key_of_name(k, name) };
     struct seen seen;
     hash_open(&o);
     hash_see_key(&o, &seen);
@@ -53,7 +53,7 @@ static bool look_at_counter(const struct keyspace *k, struct shard *s, uint32_t 
     if (number > s->cells.used || cell_is_free(shard_cell(s, number))) return false;
     const struct name_parts parts = name_decode(cell_name(shard_cell(s, number)));
     struct seen seen;
-    shard_see(k, s, number, keyspace_view(k), &seen);
+    shard_see(k, s, number, keyspace_view(k, s), &seen);
     listed_set(ret_listed, cell_ref_of(k, s, number), &parts, &seen);
     return parts.kind == NAME_COUNTER;
 }

@@ -9,6 +9,7 @@ keyspace_sources = files(
   'keyspace_list.c',
   'keyspace_prefetch.c',
   'keyspace_reset.c',
+  'section.c',
 )
 subdir('hash')
 subdir('merge')

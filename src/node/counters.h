@@ -11,5 +11,6 @@
 #include "keyspace/keyspace_change.h"
 #include "keyspace/keyspace_explain.h"
 #include "keyspace/keyspace_list.h"
+#include "keyspace/section.h"
 
 #endif

@@ -2,6 +2,7 @@
 #include "resp/locking.h"
 
 #include "command/atomic.h"
+#include "command/fields.h"
 
 struct key_range request_keys(const struct request *q, const struct command *c)
 {
@@ -16,11 +17,39 @@ struct key_range request_keys(const struct request *q, const struct command *c)
                                c->key_step };
 }
 
-bool request_has_missing_key(const struct resp_session *s, const struct request *q)
+/* In HINCRBY, HSET, HMSET and HSETNX, fields alternate with numbers. */
+static bool makes_field(struct resp_session *s, const struct request *q)
 {
+    const struct key key = command_key(&s->context, request_arg(q, 1));
+    for (uint32_t i = 2; i < q->argc; i += 2) {
+        if (command_would_create_field(&s->context, key, request_arg(q, i))) return true;
+    }
+    return false;
+}
+
+bool request_would_create(struct resp_session *s, const struct request *q)
+{
+    const struct command *c = q->command;
+    if (c->flags & COMMAND_READONLY || !(c->flags & COMMAND_DENYOOM || c->traits & TRAIT_RUNS_SCRIPT)) return false;
+    if (c->categories & CATEGORY_HASH) return makes_field(s, q);
     const struct key_range keys = request_keys(q, q->command);
     for (uint32_t i = keys.first; i < keys.end; i += keys.step) {
         if (command_would_create(&s->context, request_arg(q, i))) return true;
     }
     return false;
+}
+
+lock_set request_key_locks(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (q->hash != 0) return command_lock_of(&s->context, q->hash);
+    const struct key_range keys = request_keys(q, c);
+    lock_set locks = 0;
+    for (uint32_t i = keys.first; i < keys.end; i += keys.step)
+        locks |= command_lock_of(&s->context, command_hash(&s->context, request_arg(q, i)));
+    return locks;
+}
+
+lock_set request_locks(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    return command_scope(c) == SCOPE_ALL ? LOCKS_ALL : request_key_locks(s, q, c);
 }

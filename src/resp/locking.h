@@ -14,6 +14,12 @@ struct key_range {
 
 /* c is the request's command or subcommand, and its arity has been checked. An invalid key count gives no keys. */
 struct key_range request_keys(const struct request *q, const struct command *c);
-bool request_has_missing_key(const struct resp_session *s, const struct request *q);
+/* Whether it would create a counter or field. A script is assumed to create its declared keys. */
+bool request_would_create(struct resp_session *s, const struct request *q);
+
+/* The locks of the keys that it names. */
+lock_set request_key_locks(const struct resp_session *s, const struct request *q, const struct command *c);
+/* The locks of all that it may touch. */
+lock_set request_locks(const struct resp_session *s, const struct request *q, const struct command *c);
 
 #endif

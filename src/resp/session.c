@@ -14,6 +14,7 @@
 #include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/loading.h"
+#include "resp/locking.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
@@ -165,6 +166,16 @@ static const struct command *command_resolve(struct resp_session *s, const struc
     return NULL;
 }
 
+/* Scripts and EXEC take their own locks, and may switch locking on. */
+static void call_with_locks(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT))
+        key_locks_take(s->service, request_locks(s, q, c));
+    command_call(s, q, c);
+    key_locks_release(s->service);
+    s->looks_closer |= key_locks_are_on(s->service);
+}
+
 static void command_run_slowly(struct resp_session *s, const struct request *q)
 {
     tally_take(s);
@@ -176,7 +187,7 @@ static void command_run_slowly(struct resp_session *s, const struct request *q)
     } else if (s->transaction && transaction_keeps(s, q, c)) {
         s->last = c;
     } else {
-        command_call(s, q, c);
+        call_with_locks(s, q, c);
     }
 }
 
@@ -288,6 +299,7 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
 {
     struct buffer *out = s->reply.out;
     if (!buffer_reserve(out, (size_t)p->count * REPLY_NUMBER_BYTES_MAX)) return 0;
+    s->looks_closer |= key_locks_are_on(s->service);
     uint32_t i = 0;
     while (i < p->count && !s->close && !s->pause.waits && !out->failed && out->len < out_len_max) {
         struct request *q = &p->requests[i];
@@ -336,7 +348,10 @@ static bool pause_step(struct resp_session *s)
     const uint64_t gate = s->context.wait_commit;
     const bool is_silent = s->pause.is_silent;
     if (s->chore.slice) {
-        if (!chore_go_on(s)) return false;
+        key_locks_take(s->service, LOCKS_ALL);
+        const bool is_done = chore_go_on(s);
+        key_locks_release(s->service);
+        if (!is_done) return false;
     } else {
         if (!s->context.blocked.is_ready) return false;
         s->pause.finish(s);

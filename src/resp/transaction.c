@@ -3,10 +3,10 @@
 
 #include "base/alloc.h"
 #include "command/atomic.h"
-#include "command/fields.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
 #include "resp/diagnostics/monitor.h"
+#include "resp/locking.h"
 
 struct kept {
     const struct command *command, *run; /* as in a request; and what to call, which may be a subcommand */
@@ -25,6 +25,7 @@ struct transaction {
     bool is_spoilt;  /* a command was refused */
     bool is_running; /* EXEC is under way */
     bool writes;     /* some command in it may */
+    lock_set locks;  /* of the queued commands and watched keys */
     struct buffer text, names;
     struct span *spans; /* in text */
     struct kept *kept;
@@ -82,6 +83,11 @@ static bool list_grow(void **items, uint32_t *cap, uint32_t needed, size_t size)
 
 /* --- Keeping commands --- */
 
+static bool may_write(const struct command *c)
+{
+    return c->flags & COMMAND_WRITE || (c->traits & TRAIT_RUNS_SCRIPT && !(c->flags & COMMAND_READONLY));
+}
+
 static bool keep(struct transaction *t, const struct request *q, const struct command *c)
 {
     const size_t len = t->text.len;
@@ -100,7 +106,7 @@ static bool keep(struct transaction *t, const struct request *q, const struct co
     }
     t->kept[t->kept_count++] = (struct kept){ q->command, c, t->spans_count, q->argc };
     t->spans_count += q->argc;
-    t->writes |= (c->flags & COMMAND_WRITE) != 0;
+    t->writes |= may_write(c);
     return true;
 }
 
@@ -129,6 +135,7 @@ bool transaction_keeps(struct resp_session *s, const struct request *q, const st
         t->is_spoilt = true;
         reply_errorf(&s->reply, "ERR %s", err_text(ERR_NOMEM));
     } else {
+        t->locks |= request_locks(s, q, c);
         reply_literal(&s->reply, "+QUEUED\r\n");
     }
     return true;
@@ -201,6 +208,7 @@ static bool watch(struct resp_session *s, struct bytes name)
         return false;
     }
     t->watched[t->watched_count++] = w;
+    t->locks |= command_lock_of(&s->context, w.hash);
     return true;
 }
 
@@ -242,6 +250,7 @@ static bool watched_has_changed(struct resp_session *s)
 static bool sets_deadline(const struct request *q)
 {
     static const char *const words[] = { "ex", "px", "exat", "pxat" };
+    if (q->command->traits & TRAIT_RUNS_SCRIPT) return may_write(q->command);
     if (q->command->traits & TRAIT_SETS_TTL) return true;
     if (!(q->command->traits & TRAIT_TTL_OPTION)) return false;
     for (uint32_t i = 2; i < q->argc; i++) {
@@ -252,33 +261,11 @@ static bool sets_deadline(const struct request *q)
     return false;
 }
 
-/* In HINCRBY, HSET, HMSET and HSETNX, fields alternate with numbers. */
-static bool makes_field(struct resp_session *s, const struct request *q)
-{
-    const struct key key = command_key(&s->context, request_arg(q, 1));
-    for (uint32_t i = 2; i < q->argc; i += 2) {
-        if (command_would_create_field(&s->context, key, request_arg(q, i))) return true;
-    }
-    return false;
-}
-
 static void follow_select(struct resp_session *s, const struct request *q)
 {
     int64_t db;
     if (!arg_is(request_arg(q, 0), "select") || bytes_to_int64(request_arg(q, 1), &db) != ERR_OK) return;
     if (db >= 0 && db < DATABASES) s->context.db = (uint32_t)db;
-}
-
-static bool makes_counter(struct resp_session *s, const struct request *q)
-{
-    const struct command *c = q->command;
-    if (!(c->flags & COMMAND_DENYOOM)) return false;
-    if (c->categories & CATEGORY_HASH) return makes_field(s, q);
-    const uint32_t last = c->key_last < 0 ? q->argc - 1 : (uint32_t)c->key_last;
-    for (uint32_t i = (uint32_t)c->key_first; i <= last; i += (uint32_t)c->key_step) {
-        if (command_would_create(&s->context, request_arg(q, i))) return true;
-    }
-    return false;
 }
 
 /* What would refuse some of its commands, and leave the others done alone. */
@@ -295,7 +282,7 @@ static enum err preflight(void *context, struct write_limits limits)
         };
         if (limits.refuses_ttls && sets_deadline(&q))
             err = ERR_SKEWED;
-        else if (limits.refuses_new_keys && makes_counter(s, &q))
+        else if (limits.refuses_new_keys && request_would_create(s, &q))
             err = ERR_NOMEM;
         follow_select(s, &q);
     }
@@ -321,12 +308,15 @@ static void run(struct resp_session *s)
     t->is_running = true;
     while (t->next < t->kept_count && !s->pause.waits) {
         const struct kept *kept = &t->kept[t->next++];
-        if (s->is_abandoned && !(kept->run->flags & (COMMAND_WRITE | COMMAND_ADMIN))) continue;
-        if (is_too_long(s, kept->run)) continue;
+        if (s->is_abandoned && !may_write(kept->run) && !(kept->run->flags & COMMAND_ADMIN)) continue;
+        const bool is_cut = is_too_long(s, kept->run);
+        if (is_cut && !may_write(kept->run)) continue;
+        const size_t out_len = s->reply.out->len;
         struct request q = { .base = t->text.ptr, .argc = kept->argc, .command = kept->command };
         request_prepare(s, &q, t->spans + kept->first);
         s->commands++;
         command_call(s, &q, kept->run);
+        if (is_cut) s->reply.out->len = out_len; /* a script runs for its writes, and loses its reply */
     }
     t->is_running = s->pause.waits;
 }
@@ -365,7 +355,7 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "EXECABORT Transaction discarded because of previous errors.");
         return;
     }
-    const enum err refused = command_atomic_begin(&s->context, t->writes ? preflight : NULL, s);
+    const enum err refused = command_atomic_begin(&s->context, t->locks, t->writes ? preflight : NULL, s);
     if (refused != ERR_OK) {
         reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(refused));
     } else if (watched_has_changed(s)) {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* transaction: MULTI, EXEC and WATCH of one connection. Private to resp.
  *
- * What comes after MULTI is kept as it came. EXEC executes it in one go: no other client of this node is served in
- * between. What peers have counted may come in at any time, as it does between any two commands. While a command in it
- * waits (QUIPU.FORGET) or takes long (FLUSHALL), others are served.
+ * What comes after MULTI is kept as it came. EXEC executes it in one go: no other client of this node uses its keys
+ * meanwhile. What peers have counted may come in at any time, as it does between any two commands. While a command in
+ * it waits (QUIPU.FORGET) or takes long (FLUSHALL), others are served.
  *
  * It is done whole or not at all. What is known by then to refuse a part of it refuses EXEC (EXECABORT). What comes up
  * later waits for its end: that the node stops or leaves, that its disk or its memory is full, that its clock is

@@ -48,6 +48,9 @@ CALLS = scripts(r"""
     local function e(n) return redis.call('echo', n) end return {e(1.5), e(-3), e(1e15), e(2^53), e(1e100), e(1/0)}
     return {redis.call('keys', 'und*'), redis.call('dbsize'), redis.call('scan', 0, 'match', 'a', 'count', 10000)}
     return {redis.call('flushall'), redis.call('dbsize'), redis.call('randomkey'), #redis.call('time')}
+    redis.call('select', 1) return {redis.call('hincrby', KEYS[2], 'f', 2), redis.call('hgetall', KEYS[2])}
+    return redis.call('exists', KEYS[2])
+    redis.call('select', 1) redis.setresp(3) return {redis.call('hgetall', 'b'), redis.pcall('get', 'b')}
     return redis.call()
     return redis.call('nonsense')
     return redis.call('object', 'nonsense')

@@ -38,7 +38,8 @@ void route_get(struct exchange *x)
     struct name name;
     if (!exchange_counter(x, x->segment, false, &name)) return;
     struct seen seen;
-    if (!exchange_succeeded(x, command_get(x->context, command_key(x->context, bytes_of(name.ptr, name.len)), &seen)))
+    if (!exchange_succeeded(x,
+                            command_get(x->context, command_lock_key(x->context, bytes_of(name.ptr, name.len)), &seen)))
         return;
     if (seen.exists)
         write_counter(x, bytes_of(name.ptr, name.len), &seen);
@@ -233,7 +234,7 @@ static bool batch_meets_preconditions(struct exchange *x, json_t *items)
         struct wish wish;
         struct seen seen;
         REQUIRE(item_read(json_array_get(items, at), &wish));
-        const struct key key = command_key(x->context, bytes_of(wish.name.ptr, wish.name.len));
+        const struct key key = command_lock_key(x->context, bytes_of(wish.name.ptr, wish.name.len));
         if (!exchange_succeeded(x, command_get(x->context, key, &seen))) return false;
         if (precondition_holds(x->request, seen.exists)) continue;
         char detail[96];
@@ -248,7 +249,7 @@ static bool batch_meets_preconditions(struct exchange *x, json_t *items)
 static void batch_apply_conditionally(struct exchange *x, json_t *items)
 {
     struct batch batch = { x, items };
-    if (!exchange_succeeded(x, command_atomic_begin(x->context, batch_preflight, &batch))) return;
+    if (!exchange_succeeded(x, command_atomic_begin(x->context, LOCKS_ALL, batch_preflight, &batch))) return;
     x->preconditions_met = batch_meets_preconditions(x, items);
     if (x->preconditions_met) batch_apply(x, items);
     command_atomic_end(x->context);

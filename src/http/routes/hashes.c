@@ -8,7 +8,7 @@
 
 static struct key key_of(const struct exchange *x, const struct name *name)
 {
-    return command_key(x->context, bytes_of(name->ptr, name->len));
+    return command_lock_key(x->context, bytes_of(name->ptr, name->len));
 }
 
 void route_hash_delete(struct exchange *x)

@@ -146,7 +146,7 @@ void route_hash_get(struct exchange *x)
     if (!exchange_counter(x, x->segment, false, &name) || !page_read(x, &page)) return;
     const bool is_paged = query_find(x->request->query, bytes_of_text("limit"), &times).len > 0;
     const uint32_t count_max = is_paged ? (uint32_t)page.limit : UINT32_MAX;
-    const struct key key = command_key(x->context, bytes_of(name.ptr, name.len));
+    const struct key key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
     struct field_page fields = { .cursor = page.scan.cursor.cell };
     if (exchange_succeeded(x, command_fields_scan(x->context, key, count_max, &fields, &hash))) {
         if (hash.exists)
@@ -223,7 +223,7 @@ void route_explain(struct exchange *x)
     struct explanation e;
     if (!exchange_counter(x, x->segment, false, &decoded)) return;
     const struct bytes name = bytes_of(decoded.ptr, decoded.len);
-    if (!exchange_succeeded(x, command_explain(x->context, command_key(x->context, name), &e))) return;
+    if (!exchange_succeeded(x, command_explain(x->context, command_lock_key(x->context, name), &e))) return;
     if (e.seen.is_hash)
         answer_fail(x->answer, FAULT_WRONG_TYPE, NULL);
     else if (e.seen.exists)

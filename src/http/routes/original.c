@@ -173,7 +173,7 @@ void original_count(struct exchange *x)
     const struct bytes counter = name.len > 0 ? bytes_of(name.ptr, name.len) : bytes_of_text(name_default);
     struct seen seen;
     if (!exchange_permits(x, counter)) return;
-    if (!exchange_succeeded(x, command_get(x->context, command_key(x->context, counter), &seen))) return;
+    if (!exchange_succeeded(x, command_get(x->context, command_lock_key(x->context, counter), &seen))) return;
     buffer_text(&x->answer->body, "{\"count\":");
     buffer_decimal(&x->answer->body, seen.exists ? seen.value : 0);
     buffer_u8(&x->answer->body, '}');

@@ -151,7 +151,7 @@ static void put_names(struct watch *w, uint64_t number)
         const struct bytes name = watched_text(w, &w->items[i]);
         struct seen seen;
         if (w->items[i].is_prefix) continue;
-        if (command_stat(w->context, command_key(w->context, name), &seen) != ERR_OK) {
+        if (command_stat(w->context, command_lock_key(w->context, name), &seen) != ERR_OK) {
             w->out.failed = true; /* the user has lost access: close the stream */
             return;
         }

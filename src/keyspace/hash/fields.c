@@ -17,7 +17,7 @@ static enum err lock_hash(struct keyspace *k, const struct key_ref *key, struct 
 {
     *o = (struct open_hash){ .k = k, .s = keyspace_shard(k, key->hash), .key = *key };
     spinlock_take(&o->s->lock);
-    o->by = keyspace_view(k);
+    o->by = keyspace_view(k, o->s);
     hash_open(o);
     hash_see_key(o, ret_hash);
     return ret_hash->exists && !ret_hash->is_hash ? ERR_WRONG_TYPE : ERR_OK;
@@ -125,7 +125,7 @@ static enum err admit_write(struct open_hash *o, const struct field_write *write
     const enum err err = keyspace_may_write(o->k);
     if (err != ERR_OK) return err;
     if (!keyspace_allows_scoped(o->k)) return ERR_OLD_MEMBER;
-    if (sets_ttl && keyspace_deadlines_refused(o->k) && !keyspace_is_held(o->k)) return ERR_SKEWED;
+    if (sets_ttl && keyspace_deadlines_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
     o->is_writing = true;
     return write->kind != CHANGE_DELETE && held_is_full(o->k) && creates_field(o, fields, count) ? ERR_NOMEM : ERR_OK;
 }
@@ -193,7 +193,7 @@ enum err keyspace_field_add(struct keyspace *k, const struct key_ref *key, struc
     enum err err = ERR_OK;
     *ret_field = (struct seen){ 0 };
     spinlock_take(&s->lock);
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     const uint32_t number = table_find(s, hash, name);
     const bool is_fast = is_self_contained(k, s, number, by);
     if (is_fast) err = shard_add_at(k, s, number, hash, name, delta, by, ret_field, NULL);
@@ -272,7 +272,7 @@ enum err keyspace_copy(struct keyspace *k, const struct key_copy *copy, uint64_t
     struct shard *first = from.s < to.s ? from.s : to.s, *second = from.s < to.s ? to.s : from.s;
     spinlock_take(&first->lock);
     if (second != first) spinlock_take(&second->lock);
-    from.by = to.by = keyspace_view(k);
+    from.by = to.by = keyspace_view(k, first);
     *ret_commit = 0;
     const enum err err = copy_key(copy, &from, &to, ret_commit);
     if (second != first) spinlock_give(&second->lock);

@@ -140,7 +140,7 @@ enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t number, str
 
 uint32_t hash_maintain_due(struct keyspace *k, struct shard *s, uint32_t cells_max)
 {
-    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k) };
+    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k, s) };
     uint64_t cells = 0;
     while (cells < cells_max && may_maintain(&o) == ERR_OK && (o.hash = index_pop_due(shard_index(k, s)))) {
         cells += 1 + (o.hash->check_ms <= view_ms(o.by) ? o.hash->fields.count : 0);

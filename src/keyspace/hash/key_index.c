@@ -210,7 +210,7 @@ static void field_changed(const struct keyspace *k, struct key_index *x, struct 
         h->length += !t.existed;
     } else if (t.existed) {
         h->was_emptied = --h->length == 0;
-        if (h->check_ms <= view_ms(keyspace_view(k))) mark_due(x, h);
+        if (h->check_ms <= view_ms(keyspace_view(k, &k->shards[x - shard_index(k, k->shards)]))) mark_due(x, h);
     }
 }
 

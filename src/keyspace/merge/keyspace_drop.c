@@ -32,7 +32,7 @@ static enum err shard_drop(struct keyspace *k, struct shard *s, uint32_t number,
 {
     struct entry dropped;
     const struct entry nothing = { 0 };
-    const enum err err = shard_remove_entry(k, s, number, replica, keyspace_view(k), &dropped);
+    const enum err err = shard_remove_entry(k, s, number, replica, keyspace_view(k, s), &dropped);
     if (err != ERR_OK) return err;
     shard_note_entry(k, replica, &dropped, &nothing);
     older_retain(keyspace_older(k, s), number, replica, NULL, 0);

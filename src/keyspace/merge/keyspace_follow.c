@@ -27,7 +27,7 @@ bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
 static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t number)
 {
     const uint32_t replica = atomic_load_explicit(&k->own, memory_order_relaxed);
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK; /* a split may be near; keyspace_follow_all comes later */
     if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
     if (!view_find(shard_view(s, number), replica)) return ERR_OK;

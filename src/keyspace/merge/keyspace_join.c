@@ -54,7 +54,7 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
                                struct entry *entry, uint32_t *number, bool *ret_is_new, void **ret_retired)
 {
     const bool is_heard = feed_is_on(k->feed);
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     const uint64_t seq = entry->seq;
     struct seen seen = { 0 };
     struct entry old = { 0 };

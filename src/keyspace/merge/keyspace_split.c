@@ -191,7 +191,7 @@ static enum err bases_split(const struct split *split, struct shard *s, uint32_t
     enum err err = shard_write_steps(split->k, s, number);
     if (err == ERR_OK && split->k->has_steps) err = ends_reserve(keyspace_ends(split->k, s));
     const struct fork fork = { split->from, split->fork };
-    if (err == ERR_OK) shard_read_steps(split->k, s, number, keyspace_view(split->k), &fork);
+    if (err == ERR_OK) shard_read_steps(split->k, s, number, keyspace_view(split->k, s), &fork);
     return err;
 }
 
@@ -221,7 +221,7 @@ enum err keyspace_split(struct keyspace *k, uint32_t replica, uint64_t fork, uin
         for (bool has_more = true; err == ERR_OK && has_more;) {
             spinlock_take(&s->lock);
             for (uint32_t n = 0; n < SLICE_ITEMS && number <= s->cells.used && err == ERR_OK; n++, number++) {
-                const struct reader_view by = keyspace_view(k);
+                const struct reader_view by = keyspace_view(k, s);
                 struct seen seen;
                 shard_see(k, s, number, by, &seen);
                 err = shard_split_cell(&split, s, number);

@@ -130,7 +130,7 @@ static enum err shard_read_again(struct keyspace *k, struct shard *s, uint32_t n
     if (!shard_has_steps(s, number)) return ERR_OK;
     enum err err = ends_reserve(keyspace_ends(k, s));
     if (err != ERR_OK) return err;
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     struct seen seen;
     shard_see(k, s, number, by, &seen);
     shard_read_steps(k, s, number, by, &none);

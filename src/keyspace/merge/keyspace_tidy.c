@@ -93,7 +93,7 @@ static enum err cell_doubt(struct keyspace *k, struct shard *s, uint32_t number,
 {
     const struct counter_edit edit = shard_begin_edit(s, number);
     const enum err err = ends_reserve(keyspace_ends(k, s));
-    if (err == ERR_OK && view_doubt(k, edit.view, own)) shard_end_edit(k, s, number, keyspace_view(k), &edit);
+    if (err == ERR_OK && view_doubt(k, edit.view, own)) shard_end_edit(k, s, number, keyspace_view(k, s), &edit);
     return err;
 }
 
@@ -124,7 +124,7 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
                           enum outcome *ret_outcome, void **ret_retired)
 {
     struct cell *c = shard_cell(s, number);
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     struct seen seen;
     *ret_outcome = OUTCOME_WAITS;
     const enum err unrenewed = hash_maintain(k, s, number, by);

@@ -188,7 +188,7 @@ enum err shard_split_entry(const struct keyspace *k, struct shard *s, uint32_t n
     if (err != ERR_OK) return err;
     const struct weight weight = full_weight(c->full);
     err = full_split(&c->full, from, before, to, after);
-    shard_changed(k, s, number, keyspace_view(k), weight);
+    shard_changed(k, s, number, keyspace_view(k, s), weight);
     return err;
 }
 

@@ -173,7 +173,7 @@ void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
 void shard_arrange(const struct keyspace *k, struct shard *s)
 {
     /* A transaction may go beyond the limit, but not for this. */
-    const bool may_widen = !keyspace_is_held(k) && held_has_room(k, slab_widening_bytes(&s->cells));
+    const bool may_widen = !keyspace_in_section() && held_has_room(k, slab_widening_bytes(&s->cells));
     if (slab_arrange(&s->cells, may_widen)) held_weigh(k, s);
 }
 

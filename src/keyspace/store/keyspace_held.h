@@ -17,10 +17,14 @@ struct held *held_new(const struct keyspace_options *options);
 /* Under the shard's lock. */
 void held_weigh(const struct keyspace *k, const struct shard *s);
 /* Whether counters that take so many bytes may begin to exist here. Peers' entries are taken all the same. */
-static inline bool held_has_room(const struct keyspace *k, uint64_t bytes)
+static inline bool held_is_below_limit(const struct keyspace *k, uint64_t bytes)
 {
     const uint64_t max = atomic_load_explicit(&k->held->bytes_max, memory_order_relaxed);
-    return max == 0 || keyspace_is_held(k) || atomic_load_explicit(&k->held->bytes, memory_order_relaxed) + bytes < max;
+    return max == 0 || atomic_load_explicit(&k->held->bytes, memory_order_relaxed) + bytes < max;
+}
+static inline bool held_has_room(const struct keyspace *k, uint64_t bytes)
+{
+    return held_is_below_limit(k, bytes) || keyspace_in_section();
 }
 /* Not one more. */
 static inline bool held_is_full(const struct keyspace *k)

@@ -144,7 +144,7 @@ void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struc
 uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max)
 {
     const struct ends *ends = keyspace_ends(k, s);
-    const struct reader_view by = keyspace_view(k);
+    const struct reader_view by = keyspace_view(k, s);
     uint32_t ended = 0;
     for (uint32_t cell; ended < cells_max && (cell = ends_due(ends, view_ms(by))) > 0; ended++)
         shard_pass(k, s, cell, by);

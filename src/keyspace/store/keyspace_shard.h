@@ -15,6 +15,7 @@
 #include "base/lock.h"
 #include "keyspace/feed.h"
 #include "keyspace/keyspace.h"
+#include "keyspace/section.h"
 #include "keyspace/store/keyspace_ends.h"
 #include "keyspace/store/keyspace_older.h"
 #include "keyspace/store/keyspace_pool.h"
@@ -43,8 +44,10 @@ struct shard {
     uint32_t dirty_count; /* cells on the list that are dirty */
     uint32_t taken;       /* the rest of the list that a commit has taken, until it is encoded */
     struct pool_stock opens_free;
-    uint64_t existing;   /* counters that exist */
-    uint64_t heap_bytes; /* long names and full counters */
+    uint64_t existing;              /* counters that exist */
+    uint64_t heap_bytes;            /* long names and full counters */
+    struct spinlock key_lock;       /* section.h */
+    _Atomic(uint64_t) frozen_clock; /* microseconds with CLOCK_FROZEN; 0: the clock runs */
 
     /* What they read, and change only when something grows or moves: each core keeps a copy. */
     _Alignas(2 * LINE_BYTES) struct table table;
@@ -93,7 +96,7 @@ struct keyspace {
     uint32_t shift; /* a shard is the hash's top bits: hash >> 1 >> shift, as one shard would be a shift by 64 */
     atomic_uint own, works; /* works: under way (keyspace_begin_work) */
     atomic_int refused;
-    _Atomic(uint64_t) clock_us; /* and CLOCK_HELD */
+    _Atomic(uint64_t) clock_us;
     _Atomic(int64_t) clock_offset_us;
     _Atomic(uint64_t) clock_later_ms, clock_told_us;
     atomic_bool deadlines_refused;
@@ -138,12 +141,15 @@ static inline struct ends *keyspace_ends(const struct keyspace *k, const struct 
     return &k->ends[s - k->shards];
 }
 
-#define CLOCK_HELD (UINT64_C(1) << 63)
+#define CLOCK_FROZEN (UINT64_C(1) << 63)
 
 /* Of this moment: taken once under the lock, and handed on. */
-static inline struct reader_view keyspace_view(const struct keyspace *k)
+static inline struct reader_view keyspace_view(const struct keyspace *k, const struct shard *s)
 {
-    return (struct reader_view){ k->replicas, atomic_load_explicit(&k->clock_us, memory_order_relaxed) & ~CLOCK_HELD,
+    const uint64_t frozen = atomic_load_explicit(&s->frozen_clock, memory_order_relaxed);
+    return (struct reader_view){ k->replicas,
+                                 frozen ? frozen & ~CLOCK_FROZEN
+                                        : atomic_load_explicit(&k->clock_us, memory_order_relaxed),
                                  atomic_load_explicit(&k->clock_later_ms, memory_order_relaxed) };
 }
 
@@ -227,18 +233,11 @@ static inline struct cell *cell_ref_cell(const struct shard *s, cell_ref ref)
     return shard_cell(s, (uint32_t)ref);
 }
 
-/* Whoever writes at this moment does so for a transaction: the clock is held for nobody else, and nobody else is
- * served. */
-static inline bool keyspace_is_held(const struct keyspace *k)
-{
-    return atomic_load_explicit(&k->clock_us, memory_order_relaxed) & CLOCK_HELD;
-}
-
 /* Whether a client's write is taken. */
 MUST_USE static inline enum err keyspace_may_write(const struct keyspace *k)
 {
     const enum err refused = keyspace_writes_refused(k);
-    return refused != ERR_OK && keyspace_is_held(k) ? ERR_OK : refused;
+    return refused != ERR_OK && keyspace_in_section() ? ERR_OK : refused;
 }
 
 static inline struct untidy_cells *shard_untidy(const struct keyspace *k, const struct shard *s)

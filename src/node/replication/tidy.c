@@ -145,7 +145,7 @@ static bool cut_note(struct node *n, uint64_t append)
     for (uint32_t i = 0; i < count; i++) cut->seen[i] = replicas_known(n->replicas, i)->known;
     cut->count = count;
     cut->append = append;
-    cut->at_ms = n->skew.judged_ms;
+    cut->at_ms = keyspace_oldest_clock_ms(n->keyspace, n->skew.judged_ms);
     cut->is_due = false;
     return true;
 }

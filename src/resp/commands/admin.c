@@ -10,7 +10,7 @@
 void server_time(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    uint64_t now_us = s->service->ops->wall_us(s->service->server);
+    uint64_t now_us = s->context.is_atomic ? status_clock_us(s->service) : session_now_us(s);
     reply_array(&s->reply, 2);
     reply_bulk_integer(&s->reply, (int64_t)(now_us / 1000000));
     reply_bulk_integer(&s->reply, (int64_t)(now_us % 1000000));

@@ -22,7 +22,7 @@ static enum err preflight(void *context, struct write_limits limits)
     if (!limits.refuses_new_keys || run->shebang.allow_oom) return ERR_OK;
     if (!(write->request->command->flags & COMMAND_DENYOOM)) return ERR_OK;
     const bool creates =
-        request_has_missing_key(run->session, write->request) || request_has_missing_key(run->session, run->request);
+        request_would_create(run->session, write->request) || request_would_create(run->session, run->request);
     return creates ? ERR_NOMEM : ERR_OK;
 }
 
@@ -54,6 +54,8 @@ static const char *refusal(const struct script_run *run, const struct request *q
                "arguments";
     if (c->flags & COMMAND_WRITE && run->is_read_only)
         return "ERR Write commands are not allowed from read-only scripts.";
+    if (request_locks(s, q, c) & ~s->context.section) /* only if analysis.c is wrong */
+        return "ERR script used a key that it has not locked; pass the key in KEYS";
     return NULL;
 }
 

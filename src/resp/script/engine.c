@@ -144,7 +144,9 @@ static void begin_run(struct script_run *run, const struct compiled *script)
     run->is_read_only = script->shebang.no_writes || run->request->command->flags & COMMAND_READONLY;
     vm_defer_aborts();
     random_init(&run->random, random_u64(s->service->random));
-    if (!s->context.is_atomic) REQUIRE(command_atomic_begin(&s->context, NULL, NULL) == ERR_OK);
+    const lock_set keys =
+        script->analysis.is_confined ? request_key_locks(s, run->request, run->request->command) : LOCKS_ALL;
+    if (!s->context.is_atomic) REQUIRE(command_atomic_begin(&s->context, keys, NULL, NULL) == ERR_OK);
     vm_allow_aborts();
 }
 

@@ -4,6 +4,7 @@
 
 #include "access/password.h"
 #include "cluster/link.h"
+#include "command/key_locks.h"
 #include "net/sniff.h"
 #include "os/clock.h"
 #include "os/log.h"
@@ -246,6 +247,7 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
         note_since(c, http_session_in_head(c->session.http), is_another, &c->head_since_ms);
         note_since(c, http_session_in_body(c->session.http), is_another, &c->body_since_ms);
     }
+    key_locks_release(&c->set->options.service);
     serving_end(c->set->options.serving, c->set->options.worker);
     REQUIRE(ret_result->consumed <= input.len);
     c->set->fed_bytes += ret_result->consumed;

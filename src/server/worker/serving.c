@@ -15,6 +15,7 @@ struct place {
 struct serving {
     uv_mutex_t turn; /* of who is, or wants to be, alone */
     atomic_bool is_wanted;
+    atomic_uint lock_users;
     uint32_t count;
     struct place places[];
 };
@@ -68,4 +69,9 @@ void serving_end_alone(struct serving *s, uint32_t worker)
     }
     atomic_store_explicit(&s->is_wanted, false, memory_order_relaxed);
     uv_mutex_unlock(&s->turn);
+}
+
+atomic_uint *serving_lock_users(struct serving *s)
+{
+    return s->count > 1 ? &s->lock_users : NULL;
 }

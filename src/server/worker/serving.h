@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* serving: which workers serve clients at this moment. Each says so while it feeds a session, and one of them can keep
- * all others from it for a while, for a transaction. That is a big-reader lock: the usual case costs a lock that nobody
- * else wants, and whoever wants to be alone takes the locks of all. */
+ * all others from it for a while, to switch key locks on. That is a big-reader lock: the usual case costs a lock that
+ * nobody else wants, and whoever wants to be alone takes the locks of all. */
 #ifndef QUIPU_SERVER_SERVING_H
 #define QUIPU_SERVER_SERVING_H
 
 #include "base/err.h"
 
+#include <stdatomic.h>
 #include <stdint.h>
 
 struct serving;
@@ -21,5 +22,8 @@ void serving_end(struct serving *s, uint32_t worker);
 /* In between: others may have served clients before the first returns, nobody does until the second. */
 void serving_begin_alone(struct serving *s, uint32_t worker);
 void serving_end_alone(struct serving *s, uint32_t worker);
+
+/* For key_locks.users. NULL with a single worker. */
+atomic_uint *serving_lock_users(struct serving *s);
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "command/herald.h"
+#include "command/key_locks.h"
 #include "http/site.h"
 #include "os/clock.h"
 #include "os/log.h"
@@ -15,6 +16,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#define STACK_BYTES (8u << 20) /* Lua nests 200 C calls with an 8 KiB buffer each, whatever ulimit -s says */
 #define SWEEP_MS 1000
 #define FINISH_MOMENT_MS 200 /* for requests that are on their way when the end is announced */
 #define FINISH_SWEEP_MS 20
@@ -50,6 +52,7 @@ struct worker {
     struct connections connections;
     struct verifier verifier;
     struct turns turns;
+    struct key_locks locks;
     struct herald *values, *events; /* as in struct service */
     uint64_t speak_ms;              /* when they are due */
     uint64_t noted;                 /* the last change in the feed that this thread has told others of */
@@ -105,18 +108,21 @@ static void quit(struct worker *w)
 static void on_sweep(uv_timer_t *timer)
 {
     struct worker *w = timer->data;
+    key_locks_expire(&w->locks);
     connections_sweep(&w->connections);
     finish_check(w);
-    if (w->connections.count == 0 && w->finish_deadline_ms == 0) (void)uv_timer_stop(timer);
+    if (w->connections.count == 0 && !w->locks.is_user && w->finish_deadline_ms == 0) (void)uv_timer_stop(timer);
 }
 
 static void on_speak(uv_timer_t *timer)
 {
     struct worker *w = timer->data;
     keyspace_tick_clock(w->options.keyspace, clock_wall_us(), clock_us());
-    serving_begin(w->options.serving, w->options.number); /* nobody is told of half a transaction */
+    serving_begin(w->options.serving, w->options.number);
+    key_locks_take(&w->connections.options.service, LOCKS_ALL); /* nobody is told of half a transaction */
     herald_tell(w->values, clock_ms());
     herald_tell(w->events, clock_ms());
+    key_locks_release(&w->connections.options.service);
     serving_end(w->options.serving, w->options.number);
     herald_wake(w->values);
     herald_wake(w->events);
@@ -268,6 +274,7 @@ static enum err connections_open(struct worker *w)
                      .events = w->events,
                      .resp = o->resp,
                      .tally = w->tally,
+                     .locks = w->locks.users ? &w->locks : NULL,
                      .site = o->site,
                      .stats = &w->stats,
                      .random = &w->random },
@@ -305,6 +312,7 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     if (!w) return ERR_NOMEM;
     memset(w, 0, sizeof *w);
     w->options = *options;
+    w->locks.users = serving_lock_users(options->serving);
     random_init(&w->random, options->random_seed);
     verifier_init(&w->verifier, &w->loop, options->server);
     w->tally = tally_new(&options->resp->tallies);
@@ -325,7 +333,8 @@ failed:
 
 enum err worker_start(struct worker *w)
 {
-    if (uv_thread_create(&w->thread, run, w) != 0) return ERR_NOMEM;
+    const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, STACK_BYTES };
+    if (uv_thread_create_ex(&w->thread, &options, run, w) != 0) return ERR_NOMEM;
     w->is_started = true;
     return ERR_OK;
 }

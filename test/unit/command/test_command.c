@@ -158,7 +158,7 @@ static void test_atomic_section_is_refused_at_its_start_or_not_at_all(void **sta
     struct keyspace *keyspace = fixture.service.keyspace;
     const struct change set = { .kind = CHANGE_SET, .life = LIFE_LASTS, .at_ms = 1 };
     struct changed changed;
-    assert_ok(command_atomic_begin(&context, needs_ttls, NULL));
+    assert_ok(command_atomic_begin(&context, LOCKS_ALL, needs_ttls, NULL));
     const uint64_t start_ms = status_clock_ms(context.service);
     keyspace_set_clock(keyspace, (start_ms + 5) * 1000);
     keyspace_refuse_deadlines(keyspace, true);
@@ -167,7 +167,7 @@ static void test_atomic_section_is_refused_at_its_start_or_not_at_all(void **sta
     command_atomic_suspend(&context);
     assert_true(keyspace_has_work(keyspace));
     command_atomic_end(&context);
-    assert_int_equal(command_atomic_begin(&context, needs_ttls, NULL), ERR_SKEWED);
+    assert_int_equal(command_atomic_begin(&context, LOCKS_ALL, needs_ttls, NULL), ERR_SKEWED);
     assert_false(keyspace_has_work(keyspace) || context.is_atomic);
 }
 

@@ -61,7 +61,7 @@ static void check_sums(const struct keyspace *k)
         if (cell_is_full(c)) heap += full_bytes(c->full);
         existing += !cell_is_full(c) || c->full->exists;
         opens += c->open > 0;
-        if (cell_is_full(c)) check_full(c->full, keyspace_view(k));
+        if (cell_is_full(c)) check_full(c->full, keyspace_view(k, s));
     }
     opens += (uint32_t)__builtin_popcountll(s->opens_free.at_hand);
     for (uint32_t chunk = s->opens_free.list; chunk > 0; chunk = s->opens.chunks[chunk - 1]->head.next)

@@ -201,9 +201,9 @@ static void test_cells_stay_narrow_where_wide_ones_would_break_the_limit(void **
     const uint64_t limit = keyspace_bytes(f.keyspace) + CELLS / 2 * SHARES_ROOM_MIN;
     keyspace_limit_bytes(f.keyspace, limit);
     for (uint32_t i = 0; i < CELLS / 3; i++) join(&f, 3, name_of(i), 1 + i, 1);
-    keyspace_hold_clock(f.keyspace, true); /* a transaction is spared the limit; this is not */
+    keyspace_begin_section(f.keyspace, LOCKS_ALL); /* a transaction is spared the limit; this is not */
     join(&f, 3, name_of(CELLS - 1), CELLS, 1);
-    keyspace_hold_clock(f.keyspace, false);
+    keyspace_end_section(f.keyspace, LOCKS_ALL);
     assert_true(keyspace_bytes(f.keyspace) < limit);
     assert_int_equal(f.keyspace->shards[0].cells.narrow, CELLS);
     keyspace_limit_bytes(f.keyspace, 0);

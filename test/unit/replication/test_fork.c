@@ -110,9 +110,9 @@ static void test_a_split_waits_for_a_transaction_that_has_begun(void **state)
     struct stage *s = split_beside_work();
     struct keyspace *k = node_keyspace(s->w.node);
     assert_err(count_one(&s->w, "ours"), ERR_FENCED);
-    keyspace_hold_clock(k, true);
+    keyspace_begin_section(k, LOCKS_ALL);
     assert_ok(count_one(&s->w, "ours"));
-    keyspace_hold_clock(k, false);
+    keyspace_end_section(k, LOCKS_ALL);
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_TICK }));
     expect_own(s, peer_id(1));
     keyspace_end_work(k);

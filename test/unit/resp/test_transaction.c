@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MULTI, EXEC and WATCH. test/process/test_same_as_redis.py compares the replies with Redis's; here stands what is kept
  * out, what waits, and what it costs. */
+#include "command/key_locks.h"
 #include "test/unit/resp/resp_talk.h"
 
 #include <stdio.h>
@@ -73,7 +74,9 @@ static void test_nobody_else_is_served_meanwhile(void **state)
     (void)state;
     struct talk *t = talk_new();
     assert_answer(t, "MULTI\r\nINCR a\r\nINCR b\r\n", "+OK\r\n" QUEUED QUEUED);
-    assert_int_equal(t->f.orders.alone, 0);
+    atomic_uint users = 0;
+    struct key_locks locks = { .users = &users };
+    t->f.service.locks = &locks;
     assert_answer(t, "EXEC\r\n", "*2\r\n:1\r\n:1\r\n");
     assert_int_equal(t->f.orders.alone, 2);
     assert_true(t->o.gate > 0);
@@ -187,7 +190,7 @@ static void test_what_takes_long_lets_others_in_and_the_rest_follows(void **stat
     struct bytes input = bytes_of_text("MULTI\r\nFLUSHALL\r\nINCR a\r\nFLUSHALL\r\nEXEC\r\nINCR b\r\n");
     buffer_clear(&t->o.out);
     uint32_t slices = 0;
-    for (; feed_rest(t, &input).wait; slices++) assert_int_equal(t->f.orders.alone % 2, 0);
+    for (; feed_rest(t, &input).wait; slices++) assert_false(keyspace_in_section());
     assert_true(slices > 4);
     expect_out(t, "+OK\r\n" QUEUED QUEUED QUEUED "*3\r\n+OK\r\n:1\r\n+OK\r\n:1\r\n");
     talk_free(t);
@@ -201,7 +204,7 @@ static void test_each_look_through_names_lets_others_in(void **state)
     struct bytes input =
         bytes_of_text("MULTI\r\nSCAN 0\r\nINCR a\r\nSCAN 0\r\nCOMMAND LIST FILTERBY PATTERN x\r\nEXEC\r\nINCR b\r\n");
     uint32_t slices = 0;
-    for (; feed_rest(t, &input).wait; slices++) assert_int_equal(t->f.orders.alone % 2, 0);
+    for (; feed_rest(t, &input).wait; slices++) assert_false(keyspace_in_section());
     assert_int_equal(slices, 3);
     expect_out(t, "+OK\r\n" QUEUED QUEUED QUEUED QUEUED "*4\r\n*2\r\n$1\r\n0\r\n*0\r\n:1\r\n"
                   "*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n*0\r\n:1\r\n");
