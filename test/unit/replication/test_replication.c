@@ -2,6 +2,7 @@
 #include "test/unit/node/protocol_stage.h"
 
 #include "keyspace/keyspace_change.h"
+#include "node/records.h"
 
 #define DEAD 9u
 #define NONCE 0x909u
