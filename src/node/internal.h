@@ -134,6 +134,9 @@ void node_send_body(struct node *n, struct peer_link *l, enum frame_kind kind, s
 bool node_may_answer(const struct peer_link *l);
 void node_fail(struct node *n, enum err err); /* ERR_OK is fine; ERR_NOMEM is remembered; else broken logic */
 
+/* check.c: NULL, or the first violated invariant. Call between steps of a node that has started and not failed. */
+const char *node_check(const struct node *n);
+
 /* identity.c: after the last record, chooses the replica id and begins the new incarnation. */
 MUST_USE enum err identity_finish_recovery(struct node *n);
 

@@ -4,6 +4,7 @@
 #include "node/node.h"
 
 #include "base/alloc.h"
+#include "base/invariant.h"
 #include "node/internal.h"
 #include "node/replication/apply.h"
 #include "node/replication/fork.h"
@@ -397,6 +398,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
                  event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->tick_at_ms;
     deadlines_step(n, timed);
     if (!n->failed) follow_up(n, event, timed);
+    if (!n->failed) CHECK_INVARIANTS(node_check(n));
     n->actions = NULL;
     return n->failed ? ERR_NOMEM : ERR_OK;
 }

@@ -8,6 +8,7 @@ unit_tests = {
   'initial_sync': { 'link': sim, 'threaded': false },
   'members_sim': { 'link': sim, 'threaded': false },
   'node': { 'link': sim, 'threaded': false },
+  'node_check': { 'link': node, 'threaded': false },
   'node_life': { 'link': node, 'threaded': false },
   'orders': { 'link': node, 'threaded': false },
   'protocol': { 'link': node, 'threaded': false },

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The invariants of node.h and the other headers of src/node, as far as they show in memory between two steps. The
+ * simulator's oracles check those that concern the order of actions or the contents of the journal. */
+#include "node/internal.h"
+
+static const char *check_incoming(const struct node *n, const struct incoming_list *list)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < list->count; i++) {
+        const struct incoming *item = &list->items[i];
+        if (item->replica == n->own) return "peer blocks never hold this node's entries";
+        bytes += item->bytes->len;
+    }
+    return bytes == list->bytes ? NULL : "a list of peer blocks has the right size";
+}
+
+static const char *check_commits(const struct node *n)
+{
+    const struct commits *c = &n->commits;
+    const struct known *own = replicas_known(n->replicas, n->own);
+    if (c->synced > c->written || c->written > c->appended) return "node.h (2): synced <= written <= appended";
+    if (c->count != c->appended - c->synced) return "node.h (2): each unsynced append has a commit";
+    if (c->appended - (n->durability_sync ? c->synced : c->written) > 1) return "an append waits for the previous one";
+    if (own->known != own->durable) return "node.h (3): only synced entries of this node are claimed";
+    uint64_t seq = own->durable;
+    for (uint32_t i = 0; i < c->count; i++) {
+        const struct commit *commit = &c->items[(c->first + i) & (c->cap - 1)];
+        if (commit->number != c->synced + 1 + i) return "node.h (2): commits are numbered without a gap";
+        if (commit->seq_from != seq) return "node.h (3): unsynced entries follow the durable ones";
+        seq = commit->seq_to;
+        for (uint32_t k = 0; commit->number > c->written && k < commit->incoming.count; k++) {
+            if (commit->incoming.items[k].claims) return "node.h (4): a peer's block is merged after it is written";
+        }
+        const char *violation = check_incoming(n, &commit->incoming);
+        if (violation) return violation;
+    }
+    if (seq != n->own_seq) return "each sequence number is durable or in a commit";
+    if (c->snapshot == SNAPSHOT_RUNNING && c->synced < c->snapshot_after) return "a snapshot starts after its sync";
+    return check_incoming(n, &n->incoming);
+}
+
+static const char *check_replicas(const struct node *n)
+{
+    for (uint32_t i = 1; i < n->syncs_count; i++) {
+        const struct replica_sync *sync = &n->syncs[i];
+        const struct known *known = replicas_known(n->replicas, i);
+        if (known->durable > known->known) return "only merged entries count as durable";
+        if (i != n->own && known->known > sync->accepted) return "node.h (4): only accepted blocks are claimed";
+        if (sync->recent.top > known->known) return "node.h (3), (4): the backlog holds only claimed entries";
+        if (sync->split_due && !n->splits_due) return "a pending split is scheduled";
+        if (sync->pledge_append != 0 && sync->pledge_append <= n->commits.synced) return "a synced vote has been cast";
+    }
+    return NULL;
+}
+
+static const char *check_frame_cache(const struct node *n)
+{
+    const struct fresh *f = &n->fresh;
+    const uint64_t durable = replicas_known(n->replicas, n->own)->durable;
+    if (f->count > FRESH_FRAMES_MAX || (f->count > 1 && f->bytes > FRESH_BYTES_MAX))
+        return "fresh.h (2): the frame cache is bounded";
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < f->count; i++) {
+        const struct fresh_frame *cached = &f->frames[(f->first + i) % FRESH_FRAMES_MAX];
+        if (cached->to > durable) return "node.h (3): cached frames hold only synced entries";
+        bytes += cached->frame->len;
+    }
+    return bytes == f->bytes ? NULL : "the frame cache has the right size";
+}
+
+static const char *check_link(const struct node *n, const struct peer_link *l)
+{
+    if (l->dialled != (l->id % 2 == 1)) return "outgoing links have odd ids";
+    if (l->stage != LINK_TALKING)
+        return l->sweep || l->serving_count > 0 || l->wants_count > 0 ? "only established links send entries" : NULL;
+    if (l->member >= n->members.members_count) return "an established link has a member";
+    const struct member *member = &n->members.members[l->member];
+    if (member->link != l->id) return "a member has one established link";
+    if (n->has_scoped_names && !member->reads_scoped) return "format.h (3): no link to an older release";
+    if (l->sweep_own_to > replicas_known(n->replicas, n->own)->durable)
+        return "node.h (3): a full sync sends only synced entries";
+    return NULL;
+}
+
+static const char *check_client_state(const struct node *n)
+{
+    const bool must_refuse = n->journal_full || n->fenced || n->stopping || n->orders.leave != LEAVE_NONE;
+    if (must_refuse && keyspace_writes_refused(n->keyspace) == ERR_OK)
+        return "a full, fenced or stopping node refuses writes";
+    if (atomic_load(&n->initial_sync.is_loading) != initial_sync_blocks(n))
+        return "workers see the state of the initial sync";
+    return NULL;
+}
+
+const char *node_check(const struct node *n)
+{
+    if (n->own == REPLICA_NONE || n->own >= n->syncs_count) return "the node has a replica id";
+    const struct known *own = replicas_known(n->replicas, n->own);
+    if (own->unclaimed > own->known) return "salvage.h (3): the node's replica has no hole";
+    const char *violation = check_commits(n);
+    if (!violation) violation = check_replicas(n);
+    if (!violation) violation = check_frame_cache(n);
+    for (uint32_t i = 0; !violation && i < n->links_count; i++) violation = check_link(n, n->links[i]);
+    return violation ? violation : check_client_state(n);
+}
