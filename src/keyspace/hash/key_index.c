@@ -202,8 +202,11 @@ void index_remove_cell(const struct keyspace *k, const struct shard *s, uint32_t
 
 static void field_changed(const struct keyspace *k, struct key_index *x, struct hash *h, struct counter_transition t)
 {
+    const uint64_t at_ms = t.expires_ms > 0 ? t.expires_ms : DEADLINE_NEVER;
+    const bool was_latest = t.existed && h->latest_ms == (t.old_expires_ms > 0 ? t.old_expires_ms : DEADLINE_NEVER);
+    /* Without a TTL counter, latest_ms is the TTL that clients see, so it has to be exact. */
+    if (!h->has_ttl && was_latest && (t.exists ? at_ms : h->check_ms) < h->latest_ms) mark_due(x, h);
     if (t.exists) {
-        const uint64_t at_ms = t.expires_ms > 0 ? t.expires_ms : DEADLINE_NEVER;
         if (h->length == 0 && !h->has_ttl) h->is_new = feed_is_on(k->feed);
         if (h->length == 0 || at_ms > h->latest_ms) h->latest_ms = at_ms;
         if (at_ms < h->check_ms) h->check_ms = at_ms;
@@ -232,13 +235,13 @@ static void count_hash(struct key_index *x, const struct hash *h, uint32_t db, i
 void index_counter_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct counter_transition t)
 {
     struct key_index *x = shard_index(k, s);
-    const bool is_volatile = t.exists && t.expires_ms > 0;
-    if (x->count == 0 && t.exists == t.existed && is_volatile == t.was_volatile) return;
+    const bool was_volatile = t.existed && t.old_expires_ms > 0, is_volatile = t.exists && t.expires_ms > 0;
+    if (x->count == 0 && t.exists == t.existed && is_volatile == was_volatile) return;
     const struct name_parts parts = name_decode(cell_name(shard_cell(s, number)));
     s->existing += (uint64_t)t.exists - t.existed;
     if (parts.kind == NAME_COUNTER) {
         x->keys[parts.db] += (uint32_t)t.exists - t.existed;
-        x->volatile_keys[parts.db] += (uint32_t)is_volatile - t.was_volatile;
+        x->volatile_keys[parts.db] += (uint32_t)is_volatile - was_volatile;
         if (t.exists == t.existed) return;
     }
     struct hash *h = index_find_parts(k, s, &parts);

@@ -81,8 +81,7 @@ void index_remove_cell(const struct keyspace *k, const struct shard *s, uint32_t
 
 struct counter_transition {
     bool existed, exists;
-    bool was_volatile;   /* existed with a TTL */
-    uint64_t expires_ms; /* as in struct seen */
+    uint64_t old_expires_ms, expires_ms; /* as in struct seen */
 };
 /* After the existence or the expiry of a counter may have changed. Also maintains shard.existing. */
 void index_counter_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct counter_transition t);

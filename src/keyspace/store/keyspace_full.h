@@ -58,11 +58,12 @@ size_t full_bytes(const struct full *f);
 /* Before it changes. */
 struct weight {
     size_t bytes;
-    bool exists, is_volatile;
+    bool exists;
+    uint64_t expires_ms;
 };
 static inline struct weight full_weight(const struct full *f)
 {
-    return (struct weight){ full_bytes(f), f->exists, f->exists && f->expires_ms > 0 };
+    return (struct weight){ full_bytes(f), f->exists, f->expires_ms };
 }
 /* Room for one more share. May move the counter; ERR_NOMEM leaves it as it is. */
 MUST_USE enum err full_reserve(struct full **f);

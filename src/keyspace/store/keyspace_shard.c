@@ -212,7 +212,7 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
     shard_resized(s, f, before);
     ends_update(keyspace_ends(k, s), s, number);
     index_counter_changed(k, s, number,
-                          (struct counter_transition){ before.exists, f->exists, before.is_volatile, f->expires_ms });
+                          (struct counter_transition){ before.exists, f->exists, before.expires_ms, f->expires_ms });
     shard_list_untidy(k, s, number);
 }
 
