@@ -7,6 +7,7 @@ from workloads import Http, InitialSync, Memory, Restart, Throughput, Visibility
 
 SYNC, CLUSTER = Config(sync=True), Config(nodes=3)
 WITH_TTL = "INCR k:{n}; EXPIRE k:{n} 3600"
+FIELD, SMALL = "HINCRBY h {n} 1", "HINCRBY {n} f 1"
 
 ROWS: list[Workload] = [
     Throughput("hot", "INCR, one key", keys=1),
@@ -18,12 +19,16 @@ ROWS: list[Workload] = [
     Throughput("hot-sync", "INCR, one key, sync", SYNC, keys=1),
     Throughput("random-sync", "INCR, random keys, sync", SYNC),
     Throughput("single-sync", "INCR, one key, no pipeline, sync", SYNC, keys=1, pipeline=1),
+    Throughput("hincrby", "HINCRBY, random fields, sync", SYNC, setup=FIELD, command=FIELD),
+    Throughput("hincrby-small", "HINCRBY, random hashes of one field, sync", SYNC, setup=SMALL, command=SMALL),
     Throughput("workers", "INCR, random keys, 2 workers", Config(workers=2)),
     Throughput("cluster-hot", "INCR, 1,000 keys, 3 nodes", CLUSTER, keys=1000),
     Throughput("cluster-random", "INCR, random keys, 3 nodes", CLUSTER),
     Http("http", "HTTP increment, one key"),
     Visibility("visibility", "replication delay, 3 idle nodes", CLUSTER),
     Memory("memory", "counters without a TTL"),
+    Memory("memory-fields", "fields of one hash", setup=FIELD),
+    Memory("memory-hashes", "hashes of one field", setup=SMALL),
     Memory("memory-ttl", "counters with a TTL", setup=WITH_TTL),
     Memory("memory-cluster", "counters written on 3 nodes", CLUSTER),
     Restart("restart", "start from disk (Redis: RDB)", Config(aof=False)),

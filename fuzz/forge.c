@@ -22,6 +22,9 @@ struct id128 forge_id(struct random *r)
 struct bytes forge_name(struct random *r, char into[16])
 {
     static const uint8_t longest[NAME_BYTES_MAX];
+    /* Two fields and the TTL counter of the hash "a", a counter in database 1, and an escaped key. */
+    static const char *const encoded[] = { "\220\1af\365", "\220\1a\365", "\240a\365", "\201a\365", "\1\365" };
+    if (one_in(r, 8)) return bytes_of_text(encoded[random_below(r, sizeof encoded / sizeof *encoded)]);
     if (one_in(r, 64)) return bytes_of(longest, NAME_BYTES_MAX - random_below(r, 2));
     size_t len = one_in(r, 4) ? 15 : 1;
     memset(into, 'a' + (int)random_below(r, 8), len);

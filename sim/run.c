@@ -102,6 +102,20 @@ static void tell_conditions(const struct run *r)
 
 /* --- clients --- */
 
+/* Spreads the counters over all forms of stored names: other databases, fields of hashes, and escaped keys. */
+static void scope_name(uint32_t counter, char name[320])
+{
+    struct name_buffer room;
+    struct name_parts parts = { .db = (counter + 1) % 3, .key = bytes_of_text(name) };
+    if (counter % 2 == 0)
+        parts = (struct name_parts){ NAME_FIELD, parts.db, bytes_of_text("hash"), parts.key };
+    else if (counter % 4 == 1)
+        name[parts.key.len++] = (char)NAME_SUFFIX;
+    const struct bytes stored = name_encode(&parts, room.bytes);
+    memmove(name, stored.ptr, stored.len);
+    name[stored.len] = '\0';
+}
+
 static void client_name(const struct run *r, uint32_t counter, char name[320])
 {
     uint32_t len = 2;
@@ -110,6 +124,7 @@ static void client_name(const struct run *r, uint32_t counter, char name[320])
     for (uint32_t i = len - 1, rest = counter; i > 0; i--, rest /= 10) name[i] = (char)('0' + rest % 10);
     for (uint32_t i = len; i < r->name_bytes; i++) name[len++] = (char)('a' + (counter + i) % 26);
     name[len] = '\0';
+    if (r->has_scoped_names) scope_name(counter, name);
 }
 
 static void client_changes(struct run *r, uint32_t node, const char *name)
@@ -118,7 +133,8 @@ static void client_changes(struct run *r, uint32_t node, const char *name)
     int64_t delta = 1 + (int64_t)random_below(&r->random, (uint64_t)r->delta_max);
     if (!r->grow_only && run_draw(r, 3) == 0) delta = -delta;
     enum err err = sim_add(r->sim, node, name, delta);
-    REQUIRE(err == ERR_OK || err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_RANGE);
+    REQUIRE(err == ERR_OK || err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_RANGE ||
+            err == ERR_OLD_MEMBER);
 }
 
 /* More than a commit takes at a stretch. (The node may fall in the middle of it.) */

@@ -53,6 +53,7 @@ struct run {
     uint32_t every_ms[FAULT_COUNT]; /* mean time between two; 0: not in this run */
     uint32_t one_in[FORCE_COUNT];   /* chance of a forced branch; 0: not in this run */
     uint32_t counters, op_every_ms, read_percent, name_bytes;
+    bool has_scoped_names; /* counters are also fields of hashes, and in other databases */
     uint32_t burst_one_in; /* of a client's visits changes a whole row of counters; 0: none does */
     uint32_t nodes_max, disks_lost_max;
     int64_t delta_max;

@@ -3,6 +3,7 @@ sim_sources += files(
   'scenarios.c',
   'stories_cluster.c',
   'stories_damage.c',
+  'stories_hash.c',
   'stories_late.c',
   'stories_lone.c',
   'stories_reset.c',

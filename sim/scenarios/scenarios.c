@@ -75,6 +75,12 @@ static const struct scenario scenarios[] = {
     { "SIM-25", "waits for tokens: each counts once", NULL },
     { "SIM-26", "waits for bounded counters: the bound holds", NULL },
     { "SIM-27", "waits for bounded counters: rights are conserved", NULL },
+    { "SIM-28", "a hash with a sliding TTL loses nothing while a node is away, and then expires whole",
+      story_hash_with_sliding_ttl },
+    { "SIM-28b", "a field created concurrently with EXPIRE expires with its hash", story_field_created_during_expire },
+    { "SIM-28c", "all hash commands, renames and type conflicts in partitions: nodes agree",
+      story_hashes_in_partitions },
+    { "SIM-28d", "a random run under the full oracle, on fields and in several databases", story_scoped_names },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

@@ -55,6 +55,12 @@ void story_name_used_again(uint64_t seed, struct tally *tally);
 void story_name_used_after_it_was_dropped(uint64_t seed, struct tally *tally);
 void story_resets_beside_the_struck_off(uint64_t seed, struct tally *tally);
 
+/* stories_hash.c */
+void story_scoped_names(uint64_t seed, struct tally *tally);
+void story_hash_with_sliding_ttl(uint64_t seed, struct tally *tally);
+void story_field_created_during_expire(uint64_t seed, struct tally *tally);
+void story_hashes_in_partitions(uint64_t seed, struct tally *tally);
+
 /* stories_late.c: what was written anew while it was sent */
 void story_counted_while_a_node_returns(uint64_t seed, struct tally *tally);
 void story_deleted_under_load(uint64_t seed, struct tally *tally);

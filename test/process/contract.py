@@ -79,7 +79,7 @@ class Contract:
 
     def check_event(self, kind: str, data: Any) -> None:
         """Of GET /v1/watch, as its description has them."""
-        assert kind in ("value", "resync"), kind
+        assert kind in ("value", "hash", "resync"), kind
         if kind == "value":
             schema = resolve(self.document, self.document["components"]["schemas"]["WatchedCounter"])
             self.check_value((kind,), schema, data)

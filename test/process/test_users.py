@@ -384,3 +384,18 @@ def test_passwords_are_not_kept(node):
         eventually(lambda secret=secret: not memory_has(node.pid, secret.encode()), 5, f"{secret} is gone")
         assert secret not in node.log_text()
     client.close()
+
+
+def test_prefixes_apply_to_the_names_of_hashes_in_every_database(node):
+    node.redis(db=1).hset("secret", "user:field", 1)
+    ann = Raw(node.host, node.port)
+    ann.ask_all([("AUTH", "ann", password("ann")), ("SELECT", "1")])
+    assert ann.ask("HINCRBY", "user:1", "any", "1") == b":1\r\n"
+    for command in ("HGET secret user:field", "HSCAN secret 0", "COPY secret user:2", "RENAME user:1 secret"):
+        assert ann.ask(*command.split()).startswith(b"-NOPERM"), command
+    assert ann.ask("KEYS", "*") == b"*1\r\n$6\r\nuser:1\r\n"
+    ann.close()
+    rob = http_as(node, "rob")
+    assert rob.get("/v1/hashes?db=1").json == {"hashes": [{"name": "user:1", "length": 1}]}
+    assert rob.get("/v1/hashes/secret/fields/user:field?db=1").status == 403
+    assert rob.post("/v1/hashes/user:1/fields/any/increment?db=1").status == 403

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Optional
 
 import pytest
+import redis
 
 from books import Books, count_each
 from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
@@ -236,3 +237,41 @@ def test_scripts_do_not_disturb_an_earlier_version(cluster, earlier):
     first.increment()
     wait_counts([old, first, second], 2)
     assert not old.log_lines("no frame")
+
+
+def test_hashes_and_databases_wait_for_the_upgrade_and_then_lock_old_versions_out(cluster, earlier):
+    old = cluster.new(*Cluster.QUICK)
+    new = cluster.new(*Cluster.QUICK, peers=[old])
+    run_on([earlier, QUIPU], [old, new])
+    # In database 0, these look like the stored names of a counter in database 1 and of a field.
+    names = [b"\x81a\xf5", b"\x90\x01hf\xf5", b"\xf5", b"\xf5" * 127, b"\xf5" * 128, b"\xf5" * 1024]
+    for node in (old, new):
+        node.wait_ready()
+        for name in names:
+            node.redis().incr(name)
+    eventually(lambda: old.redis().mget(names) == new.redis().mget(names) == [b"2"] * len(names))
+    wait_digests([old, new])
+    old.kill()
+    for db, command in ((0, "HINCRBY h f 1"), (1, "INCR a"), (1, "SET a 1"), (1, "MSET a 1")):
+        with pytest.raises(redis.ResponseError, match="a member runs 0.2.0 or older"):
+            new.redis(db=db).execute_command(*command.split())
+    assert "0.2.0" in new.http.post("/v1/counters/a/increment?db=1").json["detail"]
+
+    old.program = QUIPU
+    old.start()
+    wait_mesh([old, new])
+    assert new.redis().hincrby("h", "f") == new.redis(db=1).incr("a") == 1
+    wait_digests([old, new])
+    assert sorted(old.redis().keys()) == sorted([*names, b"h"])
+
+    late = cluster.new(*Cluster.QUICK, peers=[new])
+    late.program = earlier
+    late.start()
+    eventually(lambda: late.log_lines("upgrade nodes that run 0.2.0 or older"), 10)
+    assert late.id not in new.members()
+    for node in (old, new):
+        node.kill()
+        files = read_directory(node.data)
+        node.program = earlier
+        assert node.start(wait=False).wait_end() == 1
+        assert "newer version" in node.log_tail() and read_directory(node.data) == files

@@ -6,6 +6,7 @@ keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', incl
 unit_tests = {
   'collector': { 'link': keyspace, 'threaded': false },
   'deadlines': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'hashes': { 'link': keyspace, 'threaded': false },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'keyspace_change': { 'link': keyspace, 'threaded': false },
   'keyspace_check': { 'link': keyspace, 'threaded': false },

@@ -1,0 +1,140 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Hashes and databases beyond single replies, which test_same_as_redis.py compares: clusters, disks, HTTP, the CLI."""
+import shutil
+import subprocess
+
+import pytest
+import redis
+
+from cluster import QUIPU, Cluster, clean_environment, wait_digests, wait_mesh
+from events import Watch
+from raw_resp import Raw, read_reply
+from waiting import eventually
+
+
+def quipu(node, *words, status=0, stdin=""):
+    run = subprocess.run([QUIPU, *map(str, words), "--node", node.id], input=stdin, capture_output=True, text=True,
+                         env=clean_environment(), timeout=60)
+    assert run.returncode == status, run.stderr
+    return run.stderr if status else run.stdout
+
+
+def test_increments_add_up_and_survive_backup_and_restore(cluster):
+    nodes = cluster.start(3, *Cluster.QUICK)
+    longest = b"\xf5" * 1024
+    for number, node in enumerate(nodes):
+        node.wait_ready()
+        for field in (b"shared", longest, number):
+            node.redis(db=3).hincrby(longest, field, 2)
+        node.redis(db=4).incr(longest)
+    assert nodes[0].redis(db=3).expireat(longest, 4102444800)
+    expected = {b"shared": b"6", longest: b"6", b"0": b"2", b"1": b"2", b"2": b"2"}
+    eventually(lambda: all(node.redis(db=3).hgetall(longest) == expected for node in nodes), 10)
+    wait_digests(nodes)
+    quipu(nodes[1], "verify")
+    quipu(nodes[1], "backup", cluster.folder / "backup.tar")
+    for node in nodes:
+        node.kill()
+    node = nodes[1]
+    shutil.rmtree(node.data)
+    quipu(node, "restore", cluster.folder / "backup.tar", node.data)
+    quipu(node, "check", node.data)
+    client = node.start().redis(db=3)
+    assert client.hgetall(longest) == expected and client.expiretime(longest) == 4102444800
+    assert client.info("keyspace") == {"db3": {"keys": 1, "expires": 1, "avg_ttl": 0},
+                                       "db4": {"keys": 1, "expires": 0, "avg_ttl": 0}}
+    with pytest.raises(redis.ResponseError, match="field of a hash must be at most 1024 bytes"):
+        client.hincrby("h", longest + b"x")
+
+
+def test_a_counter_hides_a_hash_of_the_same_name(cluster):
+    one, other = nodes = [cluster.new(*Cluster.QUICK).start() for _ in range(2)]
+    one.redis().hincrby("k", "f", 1)
+    other.redis().incrby("k", 7)
+    assert one.http.post("/join", {"id": other.id}).status == 200
+    wait_mesh(nodes)
+    wait_digests(nodes)
+    for client in (one.redis(), other.redis()):
+        assert (client.get("k"), client.keys(), client.dbsize()) == (b"7", [b"k"], 1)
+        with pytest.raises(redis.ResponseError, match="WRONGTYPE"):
+            client.hincrby("k", "f", 1)
+    assert other.redis().delete("k") == 1
+    eventually(lambda: one.redis().dbsize() == 0)
+
+
+def test_scans_return_what_exists_throughout_once(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    client = node.redis(decode_responses=True)
+    names = [f"s{number}" for number in range(3000)]
+    client.hset("big", mapping={prefix + name: 1 for name in names for prefix in ("", "gone-")})
+    for name in names[:300]:
+        client.hset(name, mapping={"a": 1, "b": 2})
+    seen = []
+    for name, _ in client.hscan_iter("big", match="s*"):
+        seen.append(name)
+        client.pipeline().hdel("big", f"gone-{name}").hincrby("big", f"new-{name}").execute()
+    assert sorted(seen) == sorted(names)
+    assert sorted(client.scan_iter(match="s*")) == sorted(names[:300]) and client.dbsize() == 301
+    assert sorted(quipu(node, "list", "--hash", "big", "s").splitlines()) == sorted(f"{name}\t1" for name in names)
+
+
+def test_notifications_are_those_of_redis(cluster, redis_port):
+    node = cluster.new("--data-dir", "none").start()
+    steps = {"HINCRBY h f 1": "new hincrby", "HSET h g 1": "hset", "EXPIRE h 100": "expire", "HINCRBY h i 1": "hincrby",
+             "PERSIST h": "persist", "HDEL h f": "hdel", "DEL h": "del", "HSET h f 1": "new hset",
+             "PEXPIRE h 1000": "expire expired", "INCR h": "new incrby"}
+    for host, port in (("127.0.0.1", redis_port), (node.host, node.port)):
+        server, listener = Raw(host, port), Raw(host, port)
+        server.ask_all([("FLUSHALL",), ("CONFIG", "SET", "notify-keyspace-events", "KAn")])
+        listener.ask("SUBSCRIBE", "__keyspace@12__:h")
+        server.ask_all([("INCR", "h"), ("SELECT", "12")])
+        for command, events in steps.items():
+            server.ask(*command.split())
+            assert [read_reply(listener.stream).split()[-1].decode() for _ in events.split()] == events.split(), command
+        server.close()
+        listener.close()
+
+
+def test_http(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    http, path = node.http, "/v1/hashes/a%2Fb/fields/%FF"
+    with Watch(node, name="a/b", prefix="a", db=2) as watch:
+        assert watch.next().data["exists"] is False
+        node.redis().incr("a/b")
+        first = http.post(f"{path}/increment?db=2", {"delta": 5, "ttl_ms": 100000}).json
+        summary = {"name": "a/b", "length": 1, "expires_at_ms": first["expires_at_ms"]}
+        event = watch.next()
+        assert (event.kind, event.data) == ("hash", summary)
+    assert http.post(f"{path}/increment?db=2", {"ttl_ms": 1, "only_new": True}).json["value"] == 6
+    assert http("PUT", f"{path}?db=2", {"value": 0, "ttl_ms": 1}, {"If-None-Match": "*"}).status == 412
+    assert http.get("/v1/hashes/a%2Fb?db=2").json == {
+        **summary, "fields": [{"name_base64": "/w==", "value": 6, "value_string": "6"}]}
+    assert http.get("/v1/hashes?db=2").json == {"hashes": [summary]}
+    assert http.get("/v1/counters?db=2").json == {"counters": []}
+    assert http.get("/v1/counters/a%2Fb").json["value"] == 1
+
+
+def test_cli(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    for words, output in (("incr --hash h f 2", "2\n"), ("set --hash h g 5", "5\n"), ("get --hash h f", "2\n"),
+                          ("import", "1 were added\n"), ("hashes", "h\t2\n"), ("list", "c\t4\n"), ("drain c", "4\n"),
+                          ("del --hash h f", ""), ("list --hash h", "g\t5\n"), ("del-hash h", ""), ("hashes", "")):
+        assert quipu(node, *words.split(), "--db", 9, stdin="c\t4\n") == output, words
+        assert node.redis().dbsize() == 0
+    assert 'no field "f"' in quipu(node, "get", "--hash", "h", "f", status=1)
+    assert "0 to 15" in quipu(node, "list", "--db", 16, status=2)
+    assert "--db does not apply to verify" in quipu(node, "verify", "--db", 1, status=2)
+
+
+def test_the_memory_limit_refuses_only_new_fields(cluster):
+    client = cluster.new("--data-dir", "none").start().redis()
+    client.hincrby("h", "old")
+    client.config_set("maxmemory", 1)
+    script = "return redis.call('hincrby', KEYS[1], ARGV[1], 1)"
+    for write in (lambda field: client.hincrby("h", field), lambda field: client.eval(script, 1, "h", field),
+                  lambda field: client.pipeline().hincrby("h", field).execute(),
+                  lambda field: client.hset("h", mapping={field: 8, "old": len(field)})):
+        write("old")
+        with pytest.raises(redis.ResponseError, match="maxmemory"):
+            write("unknown")
+    assert client.hgetall("h") == {b"old": b"3"}
