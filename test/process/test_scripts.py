@@ -65,6 +65,8 @@ def test_endless_scripts_end_in_an_error(cluster):
         with pytest.raises(redis.ResponseError, match="time limit of 40 ms.*writes so far remain"):
             client.eval(f"redis.call('incr', KEYS[1]) {source}", 1, "a")
         assert int(client.evalsha(sha, 1, "a")) == number
+    stats = client.info("commandstats")
+    assert (stats["cmdstat_eval"]["failed_calls"], stats["cmdstat_incr"]["failed_calls"]) == (len(ENDLESS), 0)
     node.stop()
     assert node.log_lines("script aborted")
 

@@ -69,6 +69,23 @@ static void finish_slices(struct resp_session *s)
     s->pause.waits = false;
 }
 
+/* Sets the script's own statistics aside, so that its failure is not counted against its last command. */
+static void call_nested(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    const struct command *const outer = s->last;
+    const uint64_t outer_calls = s->last_calls, outer_errors = s->reply.errors - s->errors_known;
+    s->last_calls = 0;
+    s->commands++;
+    s->is_script_call = true;
+    command_call(s, q, c);
+    s->is_script_call = false;
+    if (s->pause.waits) finish_slices(s);
+    tally_take(s);
+    s->last = outer;
+    s->last_calls = outer_calls;
+    s->errors_known -= outer_errors;
+}
+
 void script_dispatch(struct script_run *run, const struct request *q)
 {
     struct resp_session *s = run->session;
@@ -83,11 +100,7 @@ void script_dispatch(struct script_run *run, const struct request *q)
         if (!q->command) report_unsupported_command(s, request_arg(q, 0));
         reply_error(&s->reply, error);
     } else if (!(c->flags & COMMAND_WRITE) || run->has_written || begin_writes(run, q)) {
-        s->commands++;
-        s->is_script_call = true;
-        command_call(s, q, c);
-        s->is_script_call = false;
-        if (s->pause.waits) finish_slices(s);
+        call_nested(s, q, c);
     }
     s->reply.out = client_out;
     s->reply.version = client_version;

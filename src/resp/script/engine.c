@@ -147,6 +147,7 @@ static void begin_run(struct script_run *run, const struct compiled *script)
     const lock_set keys =
         script->analysis.is_confined ? request_key_locks(s, run->request, run->request->command) : LOCKS_ALL;
     if (!s->context.is_atomic) REQUIRE(command_atomic_begin(&s->context, keys, NULL, NULL) == ERR_OK);
+    vm_set_timeout(s->service->resp->scripting.timeout_ms); /* waiting for the locks used CPU time */
     vm_allow_aborts();
 }
 

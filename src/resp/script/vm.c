@@ -61,6 +61,16 @@ bool vm_abort_is_pending(void)
     return running->outcome != VM_OK;
 }
 
+static sig_atomic_t ticks_in(uint32_t ms)
+{
+    return (sig_atomic_t)((ms + TICK_MS - 1) / TICK_MS);
+}
+
+void vm_set_timeout(uint32_t timeout_ms)
+{
+    running->ticks_left = ticks_in(timeout_ms);
+}
+
 static void on_tick(int number)
 {
     (void)number;
@@ -171,7 +181,7 @@ size_t vm_bytes(const struct vm *vm)
 enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_State *lua, void *context))
 {
     REQUIRE(!running);
-    vm->ticks_left = (sig_atomic_t)((timeout_ms + TICK_MS - 1) / TICK_MS);
+    vm->ticks_left = ticks_in(timeout_ms);
     vm->deferrals = 0;
     vm->outcome = VM_OK;
     atomic_store_explicit(&vm->activity, VM_READING, memory_order_relaxed);

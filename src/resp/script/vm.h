@@ -44,6 +44,7 @@ void vm_defer_aborts(void);
 void vm_allow_aborts(void);
 bool vm_abort_is_pending(void);
 _Noreturn void vm_abort(enum vm_outcome outcome);
+void vm_set_timeout(uint32_t timeout_ms); /* from now */
 /* Makes the run unkillable. False if it has been killed already. */
 bool vm_begin_writes(void);
 
