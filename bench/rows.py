@@ -8,6 +8,9 @@ from workloads import Http, InitialSync, Memory, Restart, Throughput, Visibility
 SYNC, CLUSTER = Config(sync=True), Config(nodes=3)
 WITH_TTL = "INCR k:{n}; EXPIRE k:{n} 3600"
 FIELD, SMALL = "HINCRBY h {n} 1", "HINCRBY {n} f 1"
+LIMITER = """local n = redis.call('INCR', KEYS[1])
+if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
+return {n, redis.call('PTTL', KEYS[1])}"""
 
 ROWS: list[Workload] = [
     Throughput("hot", "INCR, one key", keys=1),
@@ -21,6 +24,8 @@ ROWS: list[Workload] = [
     Throughput("single-sync", "INCR, one key, no pipeline, sync", SYNC, keys=1, pipeline=1),
     Throughput("hincrby", "HINCRBY, random fields, sync", SYNC, setup=FIELD, command=FIELD),
     Throughput("hincrby-small", "HINCRBY, random hashes of one field, sync", SYNC, setup=SMALL, command=SMALL),
+    Throughput("script", "limiter script, random keys, sync", SYNC, setup=WITH_TTL, script=LIMITER,
+               command="EVALSHA {sha} 1 k:{n} 3600000"),
     Throughput("workers", "INCR, random keys, 2 workers", Config(workers=2)),
     Throughput("cluster-hot", "INCR, 1,000 keys, 3 nodes", CLUSTER, keys=1000),
     Throughput("cluster-random", "INCR, random keys, 3 nodes", CLUSTER),

@@ -267,6 +267,8 @@ def check_command_layer(source: Source) -> Iterator[tuple[int, str, str]]:
     for match in COMMAND_LAYER_ONLY.finditer(source.code):
         yield (source.line_of(match.start()), "command-layer",
                f"{match.group()} in {source.folder}; call a function of src/command instead")
+    for match in re.finditer(r"\bcommand_key\(", source.code if source.folder == "http" else ""):
+        yield source.line_of(match.start()), "command-layer", "command_key in http; use command_lock_key"
 
 
 def check_encodings(source: Source) -> Iterator[tuple[int, str, str]]:

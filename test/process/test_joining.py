@@ -81,7 +81,8 @@ def test_new_node_takes_only_increments_until_it_has_all_data(cluster, valve):
     node = half_filled(cluster, valve)
     raw, http, path = Raw(node.host, node.port), node.http, f"/v1/counters/{LAST}"
     for command in ("GET last", "MGET last", "SET last 5", "SETEX last 9 5", "DEL last", "INCREX last UBOUND 100",
-                    "EXPIRE last 9", "WATCH last", "SCAN 0", "DBSIZE", "FLUSHALL", "MEMORY USAGE last"):
+                    "EXPIRE last 9", "WATCH last", "SCAN 0", "DBSIZE", "FLUSHALL", "MEMORY USAGE last",
+                    "EVAL return 0"):
         assert raw.ask(*command.split()).startswith(b"-LOADING "), command
     replies = [raw.ask(*command.split()) for command in ("MULTI", "INCR last", "GET last", "EXEC")]
     assert replies[-1].startswith(b"-EXECABORT")

@@ -45,6 +45,7 @@ def do_the_rest(node, client, dice):
     name = f"other:{dice.randrange(20)}"
     client.set(name, 5)
     client.pipeline().incr(name).incr("hot").execute()
+    client.register_script("redis.call('incr', KEYS[1]) redis.call('pexpire', KEYS[1], 50)")([name])
     client.pexpire(name, dice.randrange(1, 200))
     client.delete(f"other:{dice.randrange(20)}")
     client.scan(dice.randrange(2 ** 32), count=100)
