@@ -414,7 +414,8 @@ static void seed_comes(struct world *w)
     static const char *const seeds[] = { "p2:1", "p3:1", "m:1", "no address", "good:1", "[::1]:8000" };
     uint8_t dice = reader_u8(&w->in);
     step(w, (struct event){ .kind = EVENT_SEED,
-                            .as.seed = { seeds[dice % (sizeof seeds / sizeof *seeds)], (dice & 128) != 0 } });
+                            .as.seed = { .address = seeds[dice % (sizeof seeds / sizeof *seeds)],
+                                         .from_discovery = (dice & 128) != 0 } });
 }
 
 static void order_comes(struct world *w)

@@ -568,7 +568,8 @@ enum err node_thread_seed(struct node_thread *nt, const char *address, bool from
 {
     struct post *post = post_new(address, bytes_of(NULL, 0));
     if (!post) return ERR_NOMEM;
-    post->event = (struct event){ .kind = EVENT_SEED, .as.seed = { post->address, from_discovery } };
+    post->event =
+        (struct event){ .kind = EVENT_SEED, .as.seed = { .address = post->address, .from_discovery = from_discovery } };
     inbox_post(nt, post);
     return ERR_OK;
 }
