@@ -77,6 +77,18 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
     }
 }
 
+/* A peer of the current release: the first scoped name would close the link to an older one (format.h). */
+static struct lone_link *meet_friend(struct lone *w)
+{
+    struct lone_link *l;
+    struct hello hello = peer_hello("friend:1", 2);
+    hello.reads_scoped = true;
+    REQUIRE(lone_accept(w, &l) == ERR_OK);
+    REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
+    REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    return l;
+}
+
 static void check_served(struct lone *w, struct lone_link *l)
 {
     REQUIRE(lone_say(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
@@ -98,7 +110,7 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     static struct script_cache scripts;
     script_cache_flush(&scripts);
     node_share_scripts(w->node, &scripts);
-    REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
+    good = meet_friend(w);
     struct hello hello = peer_hello("bad:1", 3);
     REQUIRE(lone_accept(w, &l) == ERR_OK);
     if (how & HOW_HELLO) REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
@@ -112,7 +124,7 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     collect_answers(l, answers);
     if (how & HOW_LATER) REQUIRE(lone_run_ms(w, 1500) == ERR_OK);
     const bool was_forgotten = good->id == 0 && w->notices[NOTICE_PEER_LEFT] > 0; /* any member may say so */
-    if (has_split(w) && !was_forgotten) REQUIRE(lone_meet(w, "friend:1", 2, &good) == ERR_OK);
+    if (has_split(w) && !was_forgotten) good = meet_friend(w);
     count_one(w);
     if (!was_forgotten) check_served(w, good);
     const struct view *view;
