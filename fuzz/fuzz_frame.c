@@ -130,6 +130,8 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     const struct view *view;
     REQUIRE(node_view(w->node, w->now_ms, &view) == ERR_OK);
     view_drop(view);
+    /* An initial sync starts and ends by what has reached the journal, which depends on how the input is split. */
+    w->notices[NOTICE_SYNC_PROGRESS] = w->notices[NOTICE_SYNC_STALLED] = w->notices[NOTICE_SYNC_DONE] = 0;
     return !has_fork(w) && !was_forgotten;
 }
 
