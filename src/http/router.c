@@ -17,10 +17,19 @@ struct route {
     bool has_db;       /* takes ?db= */
     bool repeats;      /* they may stand there several times */
     bool any_host;     /* asked by monitoring under whatever name; says nothing of counters */
-    bool is_probe;     /* OPTIONS is answered like GET, because HAProxy checks health with it by default */
+    handler *probe;    /* for OPTIONS without Origin, which is HAProxy's default health check */
     enum right look;   /* what a user needs for GET and HEAD, and ... */
     enum right change; /* ... for the other methods */
 };
+
+/* A bare `option httpchk` asks for "/". A ready node answers as it does to any OPTIONS request. */
+static void probe_root(struct exchange *x)
+{
+    ready_get(x);
+    if (x->answer->status != 200) return;
+    x->answer->status = 204;
+    buffer_clear(&x->answer->body);
+}
 
 static const struct route routes[] = {
     { "/increment", STYLE_ORIGINAL, .post = original_increment, .needs_body = true, .has_acks = true,
@@ -58,9 +67,9 @@ static const struct route routes[] = {
     { "/v1/verify", STYLE_PROBLEM, .get = verify_get, .look = RIGHT_READ_ALL },
     { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .needs_data = true, .look = RIGHT_ADMIN },
     { "/livez", STYLE_PROBLEM, .get = live_get, .any_host = true, .look = RIGHT_OPEN },
-    { "/readyz", STYLE_PROBLEM, .get = ready_get, .is_probe = true, .any_host = true, .look = RIGHT_OPEN },
+    { "/readyz", STYLE_PROBLEM, .get = ready_get, .probe = ready_get, .any_host = true, .look = RIGHT_OPEN },
     { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .look = RIGHT_READ },
-    { "/", STYLE_PROBLEM, .get = dashboard_get, .look = RIGHT_OPEN }, /* has nothing in it that this node knows */
+    { "/", STYLE_PROBLEM, .get = dashboard_get, .probe = probe_root, .look = RIGHT_OPEN }, /* a static page */
     { "/openapi.json", STYLE_PROBLEM, .get = openapi_get, .look = RIGHT_READ },
 };
 
@@ -275,9 +284,9 @@ handler *router_find(struct exchange *x)
     if (!route) return refuse(x, FAULT_NOT_FOUND, "no such route");
     x->needs_data = route->needs_data || (route->has_acks && request_is_conditional(r));
     x->ack->is_given = false;
-    if (r->method == METHOD_OPTIONS && route->is_probe && r->origin.len == 0) {
+    if (r->method == METHOD_OPTIONS && route->probe && r->origin.len == 0) {
         x->answer->allow = methods_of(route);
-        return route->get;
+        return route->probe;
     }
     if (r->method == METHOD_OPTIONS) return tell_methods(x, methods_of(route));
     handler *handle = handler_for(route, r->method);

@@ -5,8 +5,6 @@
 #include "http/precondition.h"
 #include "http/query.h"
 
-#include <stdio.h>
-
 static const char name_default[] = "default";
 
 void original_ping(struct exchange *x)
@@ -66,29 +64,11 @@ void original_join(struct exchange *x)
     if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
 }
 
-/* These routes ignore unknown parameters, such as cache busters. Ignoring a field of the /v1 API would use the wrong
- * counter, amount or TTL, so those are refused. False: the exchange was answered. */
-static bool query_check(struct exchange *x)
-{
-    static const char *const fields[] = { "name", "name_base64", "delta", "lower", "upper", "ttl_ms" };
-    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
-        uint32_t times;
-        (void)query_find(x->request->query, bytes_of_text(fields[i]), &times);
-        if (times == 0) continue;
-        char detail[128];
-        snprintf(detail, sizeof detail, "query parameter %s is not supported here; use /v1/counters/{name}", fields[i]);
-        answer_fail(x->answer, FAULT_INVALID, detail);
-        return false;
-    }
-    return true;
-}
-
 /* Reads ?counter=; the name is empty if there is none. False: the exchange was answered. */
 static bool query_read_counter(struct exchange *x, struct name *ret_name)
 {
     ret_name->len = 0;
     if (x->request->query.len == 0) return true;
-    if (!query_check(x)) return false;
     uint32_t times;
     const struct bytes encoded = query_find(x->request->query, bytes_of_text("counter"), &times);
     if (times > 1) answer_fail(x->answer, FAULT_INVALID, "counter stands twice in the query");
@@ -101,19 +81,32 @@ struct original_increment {
     struct bytes counter;
 };
 
-/* Fills in what the body left out, from the query or the defaults. Returns what is wrong, or NULL. */
-static const char *increment_complete(struct original_increment *i, struct bytes query, struct bytes counter)
+static bool query_has_value(struct bytes query, const char *name)
 {
     uint32_t times;
-    int64_t count = 1;
-    const struct bytes text = query_find(query, bytes_of_text("increment_count"), &times);
-    if (times > 1 || (times == 1 && (bytes_to_int64(text, &count) != ERR_OK || count == 0)))
-        return "increment_count in the query must be one integer other than 0";
-    if (i->count == 0) i->count = count;
-    if (i->counter.len == 0) i->counter = counter.len > 0 ? counter : bytes_of_text(name_default);
-    if (times == 1 && i->count != count) return "increment_count differs between the query and the body";
-    if (counter.len > 0 && !bytes_equal(i->counter, counter)) return "counter differs between the query and the body";
-    return NULL;
+    return query.len > 0 && query_find(query, bytes_of_text(name), &times).len > 0;
+}
+
+/* Fills in what the body left out. Release 0.2.0 ignores the query, so the body takes precedence and empty or unknown
+ * parameters are no error. `room` holds the name. False: the exchange was answered. */
+static bool increment_complete(struct exchange *x, struct original_increment *i, struct name *room)
+{
+    const struct bytes query = x->request->query;
+    if (i->counter.len == 0 && query_has_value(query, "counter")) {
+        if (!query_read_counter(x, room)) return false;
+        i->counter = bytes_of(room->ptr, room->len);
+    }
+    if (i->count == 0 && query_has_value(query, "increment_count")) {
+        uint32_t times;
+        const struct bytes text = query_find(query, bytes_of_text("increment_count"), &times);
+        if (times > 1 || bytes_to_int64(text, &i->count) != ERR_OK || i->count == 0) {
+            answer_fail(x->answer, FAULT_INVALID, "increment_count in the query must be one integer other than 0");
+            return false;
+        }
+    }
+    if (i->counter.len == 0) i->counter = bytes_of_text(name_default);
+    if (i->count == 0) i->count = 1;
+    return true;
 }
 
 static const char *increment_set(struct original_increment *i, const struct json_field *field)
@@ -140,9 +133,7 @@ static const char *increment(struct exchange *x, const struct json_object *objec
         if (wrong) return wrong;
     }
     struct name name;
-    if (!query_read_counter(x, &name)) return NULL;
-    const char *wrong = increment_complete(&i, x->request->query, bytes_of(name.ptr, name.len));
-    if (wrong) return wrong;
+    if (!increment_complete(x, &i, &name)) return NULL;
     struct seen seen;
     if (!exchange_permits(x, i.counter)) return NULL;
     const enum fault fault = precondition_add(x, i.counter, i.count, &seen);

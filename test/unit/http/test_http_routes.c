@@ -720,9 +720,11 @@ static void test_options_on_readyz_reports_readiness(void **state)
     (void)state;
     struct world w;
     world_init(&w);
+    ask(&w, "OPTIONS /", NULL, "204\n");
     ask(&w, "OPTIONS /readyz", NULL, "200 ok\n\n");
     keyspace_refuse_writes(w.service.keyspace, ERR_FULL);
     ask(&w, "OPTIONS /readyz", NULL, "503 not ready: writes are refused\n\n");
+    ask(&w, "OPTIONS /", NULL, "503 not ready: writes are refused\n\n");
     ask_with(&w, "OPTIONS /readyz", "Origin: http://localhost:8000\r\n", NULL, "204\n");
     world_release(&w);
 }
@@ -741,7 +743,7 @@ static void test_content_type_of_an_empty_body_is_ignored(void **state)
                   "415");
 }
 
-static void test_increment_honours_or_refuses_its_query(void **state)
+static void test_increment_query_fills_in_for_the_body(void **state)
 {
     (void)state;
     struct world w;
@@ -749,18 +751,14 @@ static void test_increment_honours_or_refuses_its_query(void **state)
     ask(&w, "POST /increment?counter=a+b&_=1", "{}", "200 {\"success\":true,\"count\":1}\n");
     ask(&w, "POST /increment?counter=a+b&increment_count=5", "{\"counter\":\"a b\"}",
         "200 {\"success\":true,\"count\":6}\n");
-    ask(&w, "POST /increment?counter=c", "{\"counter\":\"a b\"}",
-        REFUSED("400", "counter differs between the query and the body"));
-    ask(&w, "POST /increment?increment_count=2", "{\"increment_count\":3}",
-        REFUSED("400", "increment_count differs between the query and the body"));
+    ask(&w, "POST /increment?counter=a+b", "{\"counter\":\"a+b\"}", "200 {\"success\":true,\"count\":1}\n");
+    ask(&w, "POST /increment?increment_count=2", "{\"increment_count\":3}", "200 {\"success\":true,\"count\":3}\n");
     ask(&w, "POST /increment?increment_count=x", "{}",
         REFUSED("400", "increment_count in the query must be one integer other than 0"));
-    ask(&w, "POST /increment?delta=2", "{}",
-        REFUSED("400", "query parameter delta is not supported here; use /v1/counters/{name}"));
-    ask(&w, "GET /count?name=a", NULL,
-        REFUSED("400", "query parameter name is not supported here; use /v1/counters/{name}"));
-    ask(&w, "GET /count?counter=a+b", NULL, "200 {\"count\":6}\n");
-    assert_int_equal(keyspace_count(w.service.keyspace), 1);
+    ask(&w, "POST /increment?counter=&increment_count=&name=web1", "{}", "200 {\"success\":true,\"count\":4}\n");
+    ask(&w, "POST /increment?increment_count=2&delta=2", "{}", "200 {\"success\":true,\"count\":6}\n");
+    ask(&w, "GET /count?counter=a+b&name=web1&upper=5", NULL, "200 {\"count\":6}\n");
+    assert_int_equal(keyspace_count(w.service.keyspace), 3);
     world_release(&w);
 }
 
@@ -802,7 +800,7 @@ int main(void)
         cmocka_unit_test(test_running_out_of_memory_is_told_or_ends_the_connection),
         cmocka_unit_test(test_options_on_readyz_reports_readiness),
         cmocka_unit_test(test_content_type_of_an_empty_body_is_ignored),
-        cmocka_unit_test(test_increment_honours_or_refuses_its_query),
+        cmocka_unit_test(test_increment_query_fills_in_for_the_body),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
