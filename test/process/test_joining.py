@@ -65,6 +65,7 @@ def valve(cluster):
     source = hidden_node(cluster, *PATIENT).start()
     source.redis().mset({f"counter:{i}": 100 for i in range(COUNTERS)})
     source.increment(100, LAST)
+    source.redis(db=1).hincrby("usage", "calls", 100)
     made = Valve(source.port)
     yield made
     made.ends = True
@@ -108,6 +109,15 @@ def test_new_node_takes_only_increments_until_it_has_all_data(cluster, valve):
     assert node.count(LAST) == 102 and node.redis().dbsize() == COUNTERS + 2
     assert node.metric("quipu_loading") == 0 and node.metric("quipu_initial_sync_ratio") == 1
     eventually(lambda: node.log_lines("initial sync finished"))
+
+
+def test_new_node_counts_in_hashes_and_databases_that_the_cluster_uses(cluster, valve):
+    node = half_filled(cluster, valve)
+    client = node.redis(db=1)
+    assert client.incr("hits") == client.hincrby("usage", "calls") == client.expire("usage", 900) == 1
+    valve.is_open = True
+    node.wait_ready()
+    assert client.hget("usage", "calls") == b"101" and client.ttl("usage") > 0
 
 
 def test_serve_setting_shows_incomplete_values(cluster, valve):

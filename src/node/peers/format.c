@@ -26,5 +26,5 @@ static bool all_members_read_scoped(const struct node *n)
 
 void format_update_gate(struct node *n)
 {
-    keyspace_allow_scoped(n->keyspace, n->has_scoped_names || all_members_read_scoped(n));
+    keyspace_allow_scoped(n->keyspace, n->has_scoped_names || n->peer_has_scoped_names || all_members_read_scoped(n));
 }

@@ -3,7 +3,8 @@
  *
  *  (1) A node stays on version 1 until it journals its first scoped name, its own or a peer's. The identity record
  *      announces version 2 before that entry, so older releases refuse the data directory.
- *  (2) On version 1, clients may create a scoped name only if every member's latest HELLO said that it reads them.
+ *  (2) On version 1, clients may create a scoped name only if every member's latest HELLO said that it reads them,
+ *      or if a peer is on version 2 already.
  *  (3) On version 2, the node has no link to an older release. */
 #ifndef QUIPU_NODE_FORMAT_H
 #define QUIPU_NODE_FORMAT_H

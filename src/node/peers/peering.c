@@ -180,6 +180,7 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     l->member = member;
     l->nonce = hello->nonce;
     n->members.members[member].reads_scoped = hello->reads_scoped;
+    n->peer_has_scoped_names |= (hello->features & FEATURE_SCOPED_NAMES) != 0;
     format_update_gate(n);
     if (!l->dialled) send_hello(n, l);
     struct peer_link *old = link_find(n, n->members.members[member].link);
