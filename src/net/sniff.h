@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 
-#define SNIFF_BYTES_MAX 12 /* undecided after so many: RESP */
+#define SNIFF_BYTES_MAX 1040 /* enough to decide: an inline GET of the longest key fits */
 
 enum sniff { SNIFF_MORE, SNIFF_TLS, SNIFF_PEER, SNIFF_HTTP, SNIFF_RESP };
 
