@@ -15,8 +15,10 @@
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
+#include <uv.h>
 
 #define READ_BYTES (16u << 10)
+#define LOADING_RETRY_MS 100u
 
 struct exchange {
     const struct call *call;
@@ -291,7 +293,7 @@ static enum err exchange_secure(struct exchange *x)
     }
 }
 
-enum err client_call(const struct call *call, struct answer *ret_answer, struct failure *ret_failure)
+static enum err call_once(const struct call *call, struct answer *ret_answer, struct failure *ret_failure)
 {
     *ret_failure = (struct failure){ 0 };
     struct exchange x = { .call = call, .failure = ret_failure, .deadline_ms = now_ms() + call->timeout_ms, .fd = -1 };
@@ -309,6 +311,28 @@ enum err client_call(const struct call *call, struct answer *ret_answer, struct 
     }
     *ret_answer = (struct answer){ x.response.status, x.response.body };
     return ERR_OK;
+}
+
+static bool is_loading(const struct answer *answer)
+{
+    static const char type[] = "\"urn:quipu:problem:loading\"";
+    const struct buffer *body = &answer->body;
+    return answer->status == 503 && body->len > 0 && memmem(body->ptr, body->len, type, strlen(type));
+}
+
+/* Scripts run commands right after they start a node. A loading node has applied nothing, so a retry is safe. */
+enum err client_call(const struct call *call, struct answer *ret_answer, struct failure *ret_failure)
+{
+    const uint64_t began_ms = now_ms();
+    for (;;) {
+        const enum err err = call_once(call, ret_answer, ret_failure);
+        const uint64_t waited_ms = now_ms() - began_ms;
+        if (err != ERR_OK || !is_loading(ret_answer) || waited_ms >= call->timeout_ms) return err;
+        if (waited_ms >= 1000 && call->waiting && !call->waiting(call->context, (uint32_t)(waited_ms / 1000)))
+            return ERR_OK;
+        buffer_release(&ret_answer->body);
+        uv_sleep(LOADING_RETRY_MS);
+    }
 }
 
 void client_escape(struct buffer *path, struct bytes name)

@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import random
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 import redis
@@ -10,6 +11,7 @@ import redis
 from certificates import Authority, Visitor
 from cluster import PRELOAD, wait_counts
 from raw_resp import encode
+from test_joining import quipu
 from waiting import eventually
 
 LOADING = b"-LOADING Redis is loading the dataset in memory\r\n"
@@ -78,6 +80,17 @@ def test_idle_and_broken_clients_do_not_block_probes_or_shutdown(cluster):
                 assert replies.readline() == reply
         assert node.http.get("/livez").status == 200
         node.stop()
+
+
+def test_the_command_line_waits_for_recovery_up_to_its_timeout(cluster):
+    other = cluster.new().start()
+    with ThreadPoolExecutor() as pool, recovering(cluster.new()) as node:
+        expired = quipu(node, "incr", "default")
+        assert expired.returncode == 1 and "loading" in expired.stderr
+        runs = [pool.submit(quipu, node, *words) for words in (("join", other.id), ("incr", "default"))]
+        assert not wait(runs, timeout=0.5).done
+    assert [(run.result().returncode, run.result().stderr) for run in runs] == [(0, "")] * 2
+    wait_counts([node, other], 1)
 
 
 def test_a_rejected_peer_connects_after_recovery(cluster):
