@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/testing.h"
 
+#include "base/random.h"
 #include "os/cpus.h"
 
 #include <stdio.h>
@@ -59,12 +60,56 @@ static void test_absent_or_malformed_quota_sets_no_limit(void **state)
     EXPECT(64, "self", "1:cpu:/\n", "cpu", "/", "cpu/cpu.cfs_quota_us", "-1\n", "cpu/cpu.cfs_period_us", "1000\n");
 }
 
+/* The prefix, then random tokens; sometimes one line that exceeds PATH_MAX. */
+static const char *random_text(struct random *random, const char *prefix, struct buffer *out)
+{
+    static const char *const tokens[] = { "0",
+                                          "1",
+                                          "-",
+                                          " ",
+                                          "\n",
+                                          ":",
+                                          "/",
+                                          ",",
+                                          "cpu",
+                                          "max",
+                                          "%s",
+                                          "\xff",
+                                          "9223372036854775807",
+                                          "99999999999999999999" };
+    buffer_clear(out);
+    buffer_text(out, prefix);
+    if (random_u64(random) % 8 == 0) buffer_printf(out, "%*s", 4040 + (int)(random_u64(random) % 80), "");
+    for (uint64_t left = random_u64(random) % 8; left > 0; left--)
+        buffer_text(out, tokens[random_u64(random) % (sizeof tokens / sizeof *tokens)]);
+    buffer_u8(out, '\0');
+    REQUIRE(!out->failed);
+    return (const char *)out->ptr;
+}
+
+static void test_random_files_give_a_usable_count(void **state)
+{
+    (void)state;
+    struct random random;
+    struct buffer groups = { 0 }, quota = { 0 };
+    random_init(&random, 1);
+    for (unsigned i = 0; i < 2000; i++) {
+        const char *self = random_text(&random, i % 3 ? "0::/" : "1:", &groups);
+        const char *max = random_text(&random, i % 2 ? "20 " : " ", &quota);
+        const unsigned cpus = cpus_with((const char *const[]){ "self", self, "cpu.max", max, NULL });
+        assert_in_range(cpus, 1, 64);
+    }
+    buffer_release(&groups);
+    buffer_release(&quota);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_quota_is_rounded_up),
         cmocka_unit_test(test_smallest_ancestor_applies),
         cmocka_unit_test(test_absent_or_malformed_quota_sets_no_limit),
+        cmocka_unit_test(test_random_files_give_a_usable_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
