@@ -9,6 +9,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -17,25 +18,42 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// checkLoaded fails if the node is silent or still loading its data. Other replies, such as NOAUTH, pass.
-func checkLoaded(connection net.Conn) error {
-	if err := connection.SetDeadline(time.Now().Add(2 * time.Second)); err != nil {
-		return err
+// call sends a command whose reply is one line, and returns an error reply as an error.
+func call(connection net.Conn, words ...string) error {
+	request := fmt.Sprintf("*%d\r\n", len(words))
+	for _, word := range words {
+		request += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
 	}
-	if _, err := connection.Write([]byte("*2\r\n$6\r\nEXISTS\r\n$5\r\nprobe\r\n")); err != nil {
+	if _, err := connection.Write([]byte(request)); err != nil {
 		return err
 	}
 	reply, err := bufio.NewReader(connection).ReadString('\n')
-	if err != nil {
+	if err == nil && reply[0] == '-' {
+		return errors.New(strings.TrimSpace(reply[1:]))
+	}
+	return err
+}
+
+// prepare logs in, and fails if the node is silent or still loading its data.
+func prepare(connection net.Conn, user, password string) error {
+	if err := connection.SetDeadline(time.Now().Add(2 * time.Second)); err != nil {
 		return err
 	}
-	if strings.HasPrefix(reply, "-LOADING") {
-		return errors.New(strings.TrimSpace(reply[1:]))
+	if user != "" {
+		if err := call(connection, "AUTH", user, password); err != nil {
+			return err
+		}
+	}
+	if err := call(connection, "DBSIZE"); err != nil {
+		return err
 	}
 	return connection.SetDeadline(time.Time{})
 }
 
-func Connect(nodes ...string) *redis.Client {
+func Connect(nodes ...string) *redis.Client { return ConnectAs("", "", nodes...) }
+
+// ConnectAs is Connect for nodes that require a login.
+func ConnectAs(user, password string, nodes ...string) *redis.Client {
 	var last uint32 // index of the last node that accepted a connection
 	dialer := net.Dialer{Timeout: 2 * time.Second}
 	return redis.NewClient(&redis.Options{
@@ -47,7 +65,7 @@ func Connect(nodes ...string) *redis.Client {
 				if connection, err = dialer.DialContext(ctx, network, nodes[at]); err != nil {
 					continue
 				}
-				if err = checkLoaded(connection); err == nil {
+				if err = prepare(connection, user, password); err == nil {
 					atomic.StoreUint32(&last, at)
 					return connection, nil
 				}

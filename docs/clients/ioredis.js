@@ -4,13 +4,15 @@
 //     const client = connect(['10.0.0.1:8000', '10.0.0.2:8000', '10.0.0.3:8000']);
 const { Redis } = require('ioredis');
 
-function connect(nodes) {
+// options: for example { username, password }
+function connect(nodes, options = {}) {
   let next = 0;
   const place = () => {
     const [, host, port] = /^(.*):(\d+)$/.exec(nodes[next++ % nodes.length]);
     return { host, port: Number(port) };
   };
   const client = new Redis({
+    ...options,
     ...place(),
     // No retries: an unacknowledged increment may have been applied, so the caller gets an error instead.
     maxRetriesPerRequest: 0,

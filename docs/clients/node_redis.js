@@ -5,20 +5,21 @@
 //     await (await client()).incr('hits');
 const { createClient } = require('redis');
 
-function connect(nodes) {
+// options: for example { username, password }
+function connect(nodes, options = {}) {
   let current = null; // promise for the active client
   let next = 0;
 
   async function open() {
     for (let left = nodes.length; ; left--) {
       // No retries: an unacknowledged increment may have been applied, so the caller gets an error instead.
-      const socket = { connectTimeout: 2000, reconnectStrategy: false };
-      const client = createClient({ url: `redis://${nodes[next % nodes.length]}`, disableOfflineQueue: true, socket });
+      const socket = { connectTimeout: 2000, ...options.socket, reconnectStrategy: false };
+      const url = `${socket.tls ? 'rediss' : 'redis'}://${nodes[next % nodes.length]}`;
+      const client = createClient({ ...options, url, disableOfflineQueue: true, socket });
       client.on('error', () => {}); // pending commands are rejected with the error
       try {
         await client.connect();
-        // Skip a node that answers LOADING. A restricted user gets NOPERM.
-        await client.exists('probe').catch((error) => { if (!error.message.startsWith('NOPERM')) throw error; });
+        await client.dbSize(); // fails if the node is loading its data
         client.once('error', () => { current = null; });
         return client;
       } catch (error) {

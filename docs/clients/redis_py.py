@@ -3,8 +3,6 @@
 
     client = connect([("10.0.0.1", 8000), ("10.0.0.2", 8000), ("10.0.0.3", 8000)])
 """
-import contextlib
-
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
@@ -33,9 +31,8 @@ class AnyNode(redis.Connection):
 
     def check_loaded(self):
         """Raises BusyLoadingError, a ConnectionError, if the node answers LOADING."""
-        self.send_command("EXISTS", "probe", check_health=False)
-        with contextlib.suppress(redis.ResponseError):  # NOPERM for a restricted user
-            self.read_response()
+        self.send_command("DBSIZE", check_health=False)
+        self.read_response()
 
 
 def connect(nodes, **options):

@@ -2,7 +2,8 @@
 // Counts with a program of docs/clients until its input ends, ten increments at a time. Says "ready" when it has begun,
 // and at the end how many increments were answered, and how many not.
 const [library, ...nodes] = process.argv.slice(2);
-const made = require(`../../docs/clients/${library}.js`).connect(nodes);
+const { RECIPE_USER: username, RECIPE_PASSWORD: password } = process.env;
+const made = require(`../../docs/clients/${library}.js`).connect(nodes, { username, password });
 const clientNow = typeof made === 'function' ? made : async () => made;
 
 const counted = { answered: 0, unanswered: 0 };
@@ -11,6 +12,7 @@ process.stdin.resume().on('end', () => { goesOn = false; });
 
 async function increment() {
   const client = await clientNow();
+  if (username) await client.get('recipe'); // a node in initial sync accepts increments but no reads
   return client.incr('recipe');
 }
 

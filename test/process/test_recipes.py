@@ -6,7 +6,6 @@ Whatever was answered counts, once; what was not answered may."""
 import functools
 import importlib.util
 import json
-import socketserver
 import subprocess
 import threading
 
@@ -16,7 +15,9 @@ import redis
 from cluster import QUIPU, ROOT, clean_environment, wait_counts, wait_mesh
 from npm_clients import start_node_js
 from programs import compile_go_redis, compile_hiredis, needs
-from test_startup import LOADING, recovering
+from test_joining import half_filled, valve  # noqa: F401 (a fixture)
+from test_startup import recovering
+from test_users import hash_of
 from waiting import eventually
 
 ROW = 10
@@ -41,11 +42,11 @@ def in_the_middle(nodes) -> None:
     wait_mesh(nodes)
 
 
-def connect_redis_py(addresses):
+def connect_redis_py(addresses, **options):
     spec = importlib.util.spec_from_file_location("redis_py", ROOT / "docs" / "clients" / "redis_py.py")
     recipe = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(recipe)
-    return recipe.connect(addresses)
+    return recipe.connect(addresses, **options)
 
 
 def test_redis_py(cluster):
@@ -99,35 +100,34 @@ def test_programs(cluster, client):
     check(nodes, counted["answered"], counted["unanswered"])
 
 
-class LoadsAfterHandshake(socketserver.StreamRequestHandler):
-    """Accepts a library's connection setup, then rejects commands on keys."""
-
-    def handle(self):
-        for header in self.rfile:
-            lines = [self.rfile.readline().strip().upper() for _ in range(2 * int(header[1:]))]
-            self.wfile.write(LOADING if lines[1] in (b"EXISTS", b"INCR", b"INCRBY") else b"+OK\r\n")
-
-
 @pytest.fixture
-def loading_ports(cluster):
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), LoadsAfterHandshake) as mock:
-        mock.daemon_threads = True
-        with recovering(cluster.new()) as node:
-            threading.Thread(target=mock.serve_forever, args=(0.02,)).start()
-            yield [node.port, mock.server_address[1]]
-            mock.shutdown()
+def failover(cluster, valve, monkeypatch):  # noqa: F811
+    """A node in recovery, one in initial sync and a healthy one. The user is restricted to a prefix."""
+    login, users = ("app", "open sesame"), cluster.folder / "users"
+    users.write_text(f"app writer recipe {hash_of(login[1])}\n")
+    monkeypatch.setenv("RECIPE_USER", login[0])
+    monkeypatch.setenv("RECIPE_PASSWORD", login[1])
+    syncing, healthy = half_filled(cluster, valve), cluster.new()
+    syncing.kill()
+    for node in (syncing, healthy):
+        node.login = login
+        node.http = node.new_http()
+        node.start("--users-file", users)
+    eventually(lambda: syncing.http.get("/v1/cluster").json["initial_sync"]["state"] == "loading", 10)
+    with recovering(cluster.new("--users-file", users)) as node:
+        yield [node, syncing, healthy]
 
 
-def test_redis_py_skips_loading_nodes(cluster, loading_ports):
-    node = cluster.new().start()
-    client = connect_redis_py([("127.0.0.1", port) for port in (*loading_ports, node.port)])
+def test_redis_py_skips_loading_nodes(failover):
+    node = failover[-1]
+    client = connect_redis_py([(n.host, n.port) for n in failover], username=node.login[0], password=node.login[1])
     assert client.incr("recipe") == node.count("recipe") == 1
 
 
 @pytest.mark.parametrize("client", ["ioredis", "node_redis", "go_redis"])
-def test_programs_skip_loading_nodes(cluster, loading_ports, client):
-    node = cluster.new().start()
-    process = start_counting(cluster, client, [f"127.0.0.1:{port}" for port in (*loading_ports, node.port)])
+def test_programs_skip_loading_nodes(cluster, failover, client):
+    node = failover[-1]
+    process = start_counting(cluster, client, [f"{n.host}:{n.port}" for n in failover])
     try:
         eventually(lambda: node.count("recipe") > 0, 20, "the client reaches the healthy node")
         counted = json.loads(process.communicate(timeout=20)[0].splitlines()[-1])

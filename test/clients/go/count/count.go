@@ -15,7 +15,7 @@ import (
 )
 
 func main() {
-	client := quipu.Connect(os.Args[1:]...)
+	client := quipu.ConnectAs(os.Getenv("RECIPE_USER"), os.Getenv("RECIPE_PASSWORD"), os.Args[1:]...)
 	answered, unanswered, isOver := 0, 0, int32(0)
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
