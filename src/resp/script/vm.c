@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#define RESERVE_BYTES (64u << 10)
 #define TICK_MS 20
 #define TICK_SIGNAL SIGVTALRM
 
@@ -27,6 +28,7 @@ struct vm {
     void *context;
     struct allocation allocations; /* the head of a ring */
     size_t bytes;
+    void *reserve; /* freed when malloc fails, so that cjson can finish and release its own buffer */
     timer_t timer; /* always armed, which saves two system calls per run; an idle thread gets no ticks */
     sigjmp_buf exit;
     volatile sig_atomic_t ticks_left, deferrals, outcome;
@@ -101,6 +103,18 @@ bool vm_begin_writes(void)
     return false;
 }
 
+static void *resize(struct vm *vm, void *memory, size_t size)
+{
+    void *resized = memory ? mem_resize(memory, size) : mem_alloc(size);
+    if (resized) return resized;
+    vm->outcome = VM_OUT_OF_MEMORY;
+    mem_free(vm->reserve);
+    vm->reserve = NULL;
+    resized = mem_resize(memory, size);
+    if (!resized) vm_abort(VM_OUT_OF_MEMORY);
+    return resized;
+}
+
 static void *allocate(void *context, void *memory, size_t old_size, size_t size)
 {
     struct vm *vm = context;
@@ -116,8 +130,7 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
         mem_free(a);
         a = NULL;
     } else {
-        a = a ? mem_resize(a, sizeof *a + size) : mem_alloc(sizeof *a + size);
-        if (!a) vm_abort(VM_OUT_OF_MEMORY);
+        a = resize(vm, a, sizeof *a + size);
         *a = links;
         links.previous->next = links.next->previous = a;
         vm->bytes += sizeof *a + size;
@@ -162,6 +175,8 @@ void vm_reset(struct vm *vm)
         mem_free(a);
     }
     vm->allocations.previous = vm->allocations.next = &vm->allocations;
+    mem_free(vm->reserve);
+    vm->reserve = NULL;
     vm->bytes = 0;
     vm->lua = NULL;
 }
@@ -189,6 +204,7 @@ enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_Stat
         running = vm;
         if (!vm->lua) {
             vm_defer_aborts();
+            vm->reserve = resize(vm, NULL, RESERVE_BYTES);
             vm->lua = lua_newstate(allocate, vm);
             vm->setup(vm->lua, vm->context);
             vm_allow_aborts();
