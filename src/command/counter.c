@@ -3,13 +3,34 @@
 
 #include "base/alloc.h"
 
+static struct key stored_key(const struct command_context *c, struct key key, struct name_buffer *room)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    return (struct key){ key_stored_name(&ref, room), ref.hash };
+}
+
+void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_seen)
+{
+    struct name_buffer room;
+    const struct key key = stored_key(c, (struct key){ name, hash }, &room);
+    keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
+}
+
+enum err command_add_encoded(const struct command_context *c, struct bytes name, uint64_t hash, int64_t delta,
+                             struct seen *ret_seen)
+{
+    struct name_buffer room;
+    const struct key key = stored_key(c, (struct key){ name, hash }, &room);
+    return keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
+}
+
 enum err command_apply(struct command_context *c, struct key key, const struct change *change,
                        struct changed *ret_changed)
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
     struct name_buffer room;
-    key = command_stored_key(c, key, &room);
+    key = stored_key(c, key, &room);
     err = keyspace_change(c->service->keyspace, key.hash, key.name, change, ret_changed);
     if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (ret_changed->done && change->kind == CHANGE_ADD) stats_add(c->service->stats, STAT_increments, 1);
@@ -70,7 +91,7 @@ enum err command_explain(struct command_context *c, struct key key, struct expla
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     struct name_buffer room;
-    key = command_stored_key(c, key, &room);
+    key = stored_key(c, key, &room);
     err = keyspace_explain(c->service->keyspace, key.hash, key.name, ret_explanation);
     if (err == ERR_OK) command_depend_on(c, ret_explanation->seen.commit);
     return err;
@@ -79,11 +100,8 @@ enum err command_explain(struct command_context *c, struct key key, struct expla
 enum err command_peek(const struct command_context *c, struct key key, struct seen *ret_seen)
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
-    if (err != ERR_OK) return err;
-    struct name_buffer room;
-    key = command_stored_key(c, key, &room);
-    keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
-    return ERR_OK;
+    if (err == ERR_OK) command_get_encoded(c, key.name, key.hash, ret_seen);
+    return err;
 }
 
 enum err command_snapshot_key(const struct command_context *c, struct key key, struct seen *ret_snapshot)

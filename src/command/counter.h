@@ -32,13 +32,14 @@ static inline struct key_ref command_key_ref(const struct command_context *c, st
     return key_in_db(key.name, key.hash, c->db);
 }
 
-/* The key as the keyspace stores it. The name is valid. */
-static inline struct key command_stored_key(const struct command_context *c, struct key key, struct name_buffer *room)
+/* Whether a valid key is its own stored name. The others take a call, since encoding them needs a large stack frame. */
+static inline bool command_key_is_plain(const struct command_context *c, struct key key)
 {
-    if (c->db == 0 && key.name.ptr[key.name.len - 1] != NAME_SUFFIX) return key;
-    const struct key_ref ref = command_key_ref(c, key);
-    return (struct key){ key_stored_name(&ref, room), ref.hash };
+    return __builtin_expect(c->db == 0 && key.name.ptr[key.name.len - 1] != NAME_SUFFIX, 1);
 }
+void command_get_encoded(const struct command_context *c, struct bytes name, uint64_t hash, struct seen *ret_seen);
+MUST_USE enum err command_add_encoded(const struct command_context *c, struct bytes name, uint64_t hash, int64_t delta,
+                                      struct seen *ret_seen);
 
 static inline lock_set command_lock_of(const struct command_context *c, uint64_t hash)
 {
@@ -78,9 +79,10 @@ MUST_USE static inline enum err command_stat(struct command_context *c, struct k
 {
     const enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
-    struct name_buffer room;
-    key = command_stored_key(c, key, &room);
-    keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
+    if (command_key_is_plain(c, key))
+        keyspace_get(c->service->keyspace, key.hash, key.name, ret_seen);
+    else
+        command_get_encoded(c, key.name, key.hash, ret_seen);
     command_record_read(c, ret_seen);
     command_record_lookup(c, ret_seen->exists);
     return ERR_OK;
@@ -99,14 +101,13 @@ static inline bool result_reveals_key(enum err err)
 }
 
 /* The fast path of command_apply, for an increment without bounds, conditions or a TTL. */
-MUST_USE static inline enum err command_add(struct command_context *c, struct key key, int64_t delta,
-                                            struct seen *ret_seen)
+__attribute__((always_inline)) MUST_USE static inline enum err command_add(struct command_context *c, struct key key,
+                                                                           int64_t delta, struct seen *ret_seen)
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
-    struct name_buffer room;
-    key = command_stored_key(c, key, &room);
-    err = keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
+    err = command_key_is_plain(c, key) ? keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen)
+                                       : command_add_encoded(c, key.name, key.hash, delta, ret_seen);
     if (err == ERR_NOMEM) command_audit_out_of_memory(c);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, 1);
     if (result_reveals_key(err)) command_depend_on(c, ret_seen->commit);

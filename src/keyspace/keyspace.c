@@ -131,16 +131,20 @@ bool keyspace_has_scoped(const struct keyspace *k)
     return atomic_load(&k->has_scoped);
 }
 
-/* What the counter with this cell number, or 0, shows; or else the hash of the same key. */
-static void shard_see_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
-                          struct seen *ret_seen)
+/* If the counter in *seen does not exist, *seen becomes what the hash of the same key shows. */
+static void see_hash(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, struct seen *seen)
 {
-    const struct reader_view by = keyspace_view(k, s);
+    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k, s) };
+    if (hash_open_beside(&o, hash, name)) hash_see(&o, seen);
+}
+
+/* number is the counter's cell, or 0. */
+static inline void shard_see_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                                 struct seen *ret_seen)
+{
     *ret_seen = (struct seen){ 0 };
-    if (number > 0) shard_see(k, s, number, by, ret_seen);
-    if (ret_seen->exists) return;
-    struct open_hash o = { .k = k, .s = s, .by = by };
-    if (hash_open_beside(&o, hash, name)) hash_see(&o, ret_seen);
+    if (number > 0) shard_see(k, s, number, keyspace_view(k, s), ret_seen);
+    if (!ret_seen->exists && shard_index(k, s)->count > 0) see_hash(k, s, hash, name, ret_seen);
 }
 
 static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,

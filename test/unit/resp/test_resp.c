@@ -134,10 +134,12 @@ static const struct conversation connecting[] = {
 };
 
 #define WRITES                                                                                                         \
-    "*24\r\n$4\r\ndecr\r\n$6\r\ndecrby\r\n$3\r\ndel\r\n$6\r\nexpire\r\n$8\r\nexpireat\r\n$8\r\nflushall\r\n$"          \
-    "7\r\nflushdb\r\n$6\r\ngetdel\r\n$5\r\ngetex\r\n$6\r\ngetset\r\n$4\r\nincr\r\n$6\r\nincrby\r\n$6\r\nincrex\r\n$"   \
-    "4\r\nmset\r\n$6\r\nmsetnx\r\n$7\r\npersist\r\n$7\r\npexpire\r\n$9\r\npexpireat\r\n$6\r\npsetex\r\n$11\r\nquipu."  \
-    "drain\r\n$3\r\nset\r\n$5\r\nsetex\r\n$5\r\nsetnx\r\n$6\r\nunlink\r\n"
+    "*32\r\n$4\r\ncopy\r\n$4\r\ndecr\r\n$6\r\ndecrby\r\n$3\r\ndel\r\n$6\r\nexpire\r\n$8\r\nexpireat\r\n"               \
+    "$8\r\nflushall\r\n$7\r\nflushdb\r\n$6\r\ngetdel\r\n$5\r\ngetex\r\n$6\r\ngetset\r\n$4\r\nhdel\r\n"                 \
+    "$7\r\nhincrby\r\n$5\r\nhmset\r\n$4\r\nhset\r\n$6\r\nhsetnx\r\n$4\r\nincr\r\n$6\r\nincrby\r\n"                     \
+    "$6\r\nincrex\r\n$4\r\nmset\r\n$6\r\nmsetnx\r\n$7\r\npersist\r\n$7\r\npexpire\r\n$9\r\npexpireat\r\n"              \
+    "$6\r\npsetex\r\n$11\r\nquipu.drain\r\n$6\r\nrename\r\n$8\r\nrenamenx\r\n$3\r\nset\r\n$5\r\nsetex\r\n"             \
+    "$5\r\nsetnx\r\n$6\r\nunlink\r\n"
 
 static const struct conversation administering[] = {
     { "what benchmarks ask", SAYS("CONFIG GET save\r\nCONFIG GET appendonly\r\nHELLO 3\r\nCONFIG GET save\r\n"),
@@ -163,7 +165,7 @@ static const struct conversation administering[] = {
     { "list",
       SAYS("COMMAND LIST FILTERBY PATTERN *cr*y\r\nCOMMAND LIST FILTERBY ACLCAT write\r\n"
            "COMMAND LIST FILTERBY MODULE x\r\nCOMMAND LIST FILTERBY x y\r\n"),
-      SAYS("*2\r\n$6\r\ndecrby\r\n$6\r\nincrby\r\n" WRITES ""
+      SAYS("*3\r\n$6\r\ndecrby\r\n$7\r\nhincrby\r\n$6\r\nincrby\r\n" WRITES ""
            "*0\r\n-ERR syntax error\r\n"),
       false },
     { "how a command is called", SAYS("COMMAND INFO incr nope\r\n"),
