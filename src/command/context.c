@@ -1,10 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/context.h"
 
+#include "command/audit.h"
+
 void command_set_user(struct command_context *c, const struct user *user)
 {
     c->user = user;
     c->is_unrestricted = user && user->has_all_names && user_may(user, RIGHT_WRITE);
+}
+
+static void on_login(void *context, enum err err, const struct user *user)
+{
+    struct command_context *c = context;
+    if (err == ERR_INVALID) command_audit_login_failure(c, c->claimed);
+    c->blocked.result.login.err = err;
+    c->blocked.result.login.user = user;
+    blocked_complete(&c->blocked);
+}
+
+enum err command_log_in(struct command_context *c, const struct access *access, struct bytes name,
+                        struct bytes password)
+{
+    c->claimed = users_find(access->users, name);
+    blocked_prepare(&c->blocked);
+    void *handle = access->log_in(c->service->worker, name, password, on_login, c);
+    return blocked_on(&c->blocked, handle, access->log_in_cancel);
 }
 
 bool command_authorize(const struct command_context *c, enum right right)

@@ -9,6 +9,7 @@
 #ifndef QUIPU_COMMAND_CONTEXT_H
 #define QUIPU_COMMAND_CONTEXT_H
 
+#include "access/access.h"
 #include "access/rules.h"
 #include "command/blocked.h"
 #include "command/service.h"
@@ -29,6 +30,10 @@ struct command_context {
 };
 
 void command_set_user(struct command_context *c, const struct user *user);
+/* Blocks until the password is verified, audits a failure, and sets blocked.result.login. It leaves the context's user
+ * as it is, because a login lasts for a connection in RESP and for a request in HTTP. ERR_NOMEM. */
+MUST_USE enum err command_log_in(struct command_context *c, const struct access *access, struct bytes name,
+                                 struct bytes password);
 
 static inline bool key_name_is_valid(struct bytes name)
 {

@@ -29,8 +29,8 @@ static bool decode(struct bytes field, uint8_t *decoded, struct bytes *ret_name,
     return true;
 }
 
-void *credentials_take(struct credentials *c, const struct access *access, struct command_context *caller,
-                       struct bytes field, login_done *done, void *context)
+bool credentials_take(struct credentials *c, const struct access *access, struct command_context *caller,
+                      struct bytes field)
 {
     uint8_t decoded[DECODED_BYTES_MAX];
     struct bytes name, password;
@@ -38,19 +38,18 @@ void *credentials_take(struct credentials *c, const struct access *access, struc
     c->user = is_known ? c->known : NULL;
     c->is_unchecked = false;
     c->error = NULL;
-    if (is_known) return NULL;
-    void *handle = NULL;
+    if (is_known) return false;
+    bool is_blocked = false;
     if (decode(field, decoded, &name, &password)) {
-        caller->claimed = users_find(access->users, name);
         buffer_bytes(&c->asked, field);
-        if (!c->asked.failed) handle = access->log_in(caller->service->worker, name, password, done, context);
-        if (!handle) c->is_unchecked = true;
+        is_blocked = !c->asked.failed && command_log_in(caller, access, name, password) == ERR_OK;
+        c->is_unchecked = !is_blocked;
     } else if (field.len > 0) {
         c->error = "Authorization must be Basic, with a user name and password";
     }
     secret_wipe(decoded, sizeof decoded);
-    if (!handle) secret_release(&c->asked);
-    return handle;
+    if (!is_blocked) secret_release(&c->asked);
+    return is_blocked;
 }
 
 void credentials_note(struct credentials *c, enum err err, const struct user *user)

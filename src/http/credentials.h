@@ -22,10 +22,10 @@ struct credentials {
 
 void credentials_release(struct credentials *c);
 
-/* Takes up a request's field, empty for none. A handle means that the user is known once done was called, which hands
- * him to credentials_note; without one he is known now. */
-void *credentials_take(struct credentials *c, const struct access *access, struct command_context *caller,
-                       struct bytes field, login_done *done, void *context);
+/* Takes up a request's field, empty for none. True: the caller is blocked on command_log_in, whose result goes to
+ * credentials_note. False: `user` is final. */
+bool credentials_take(struct credentials *c, const struct access *access, struct command_context *caller,
+                      struct bytes field);
 void credentials_note(struct credentials *c, enum err err, const struct user *user);
 
 #endif

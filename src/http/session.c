@@ -186,7 +186,6 @@ static void session_defer(struct http_session *s, struct feeding *f)
     session_refuse(s, fault, f);
 }
 
-/* The request is complete. */
 static void audit(const struct http_session *s)
 {
     const struct request *r = &s->request;
@@ -194,6 +193,7 @@ static void audit(const struct http_session *s)
     command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, r->body.len > 0 ? 2 : 1);
 }
 
+/* The request is complete. */
 static void session_execute(struct http_session *s, struct feeding *f)
 {
     struct exchange x = session_exchange(s);
@@ -250,24 +250,15 @@ static void session_begin_body(struct http_session *s, struct feeding *f)
     if (fault != FAULT_NONE) session_refuse(s, fault, f);
 }
 
-static void login_arrived(void *context, enum err err, const struct user *user)
-{
-    struct http_session *s = context;
-    if (err == ERR_INVALID) command_audit_login_failure(&s->context, s->context.claimed);
-    credentials_note(&s->credentials, err, user);
-    blocked_complete(&s->context.blocked);
-}
-
 /* Finds out who asks, where that matters. */
 static void session_begin_login(struct http_session *s, struct feeding *f)
 {
     struct exchange x = session_exchange(s);
     const struct access *access = s->context.service->site->access;
     const struct bytes field = router_needs_user(&x) ? s->request.authorization : bytes_of(NULL, 0);
-    blocked_prepare(&s->context.blocked);
-    void *handle = credentials_take(&s->credentials, access, &s->context, field, login_arrived, s);
+    const bool is_blocked = credentials_take(&s->credentials, access, &s->context, field);
     s->request.authorization = bytes_of(NULL, 0);
-    if (blocked_on(&s->context.blocked, handle, access->log_in_cancel) != ERR_OK) { /* no password is being verified */
+    if (!is_blocked) {
         session_begin_body(s, f);
         return;
     }
@@ -335,6 +326,7 @@ static bool step_login(struct http_session *s, struct feeding *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
+    credentials_note(&s->credentials, s->context.blocked.result.login.err, s->context.blocked.result.login.user);
     session_begin_body(s, f);
     return true;
 }

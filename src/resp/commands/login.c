@@ -3,7 +3,6 @@
 #include "resp/commands/login.h"
 
 #include "access/password.h"
-#include "command/audit.h"
 #include "resp/commands/counter.h"
 #include "resp/locking.h"
 #include "resp/shared.h"
@@ -77,15 +76,6 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
 
 /* Who he is */
 
-static void login_arrived(void *context, enum err err, const struct user *user)
-{
-    struct resp_session *s = context;
-    if (err == ERR_INVALID) command_audit_login_failure(&s->context, s->context.claimed);
-    s->context.blocked.result.login.err = err;
-    s->context.blocked.result.login.user = user;
-    blocked_complete(&s->context.blocked);
-}
-
 /* A wrong password leaves the user who was there. False after an error reply. */
 static bool login_end(struct resp_session *s)
 {
@@ -99,11 +89,7 @@ static bool login_end(struct resp_session *s)
 
 static void log_in(struct resp_session *s, struct bytes name, struct bytes password, resp_finish *finish)
 {
-    const struct access *access = s->service->resp->access;
-    s->context.claimed = users_find(access->users, name);
-    blocked_prepare(&s->context.blocked);
-    void *handle = access->log_in(s->service->worker, name, password, login_arrived, s);
-    session_block(s, blocked_on(&s->context.blocked, handle, access->log_in_cancel), finish);
+    session_block(s, command_log_in(&s->context, s->service->resp->access, name, password), finish);
 }
 
 static void auth_finish(struct resp_session *s)
