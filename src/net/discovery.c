@@ -59,8 +59,7 @@ struct discovery {
     uint32_t tells_count;
     struct buffer announcement; /* ours; with secrets it ends in a signature */
     discovery_found *found;
-    discovery_closed *closed;
-    void *context, *closed_context;
+    void *context;
     uint32_t heard_count;
     struct heard heard[HEARD_COUNT_MAX];
     char input[BEACON_BYTES_MAX];
@@ -272,21 +271,12 @@ static void discovery_free(struct discovery *d)
 static void handle_closed(uv_handle_t *handle)
 {
     struct discovery *d = handle->data;
-    if (--d->handles > 0) return;
-    discovery_closed *closed = d->closed;
-    void *context = d->closed_context;
-    discovery_free(d);
-    if (closed) closed(context);
+    if (--d->handles == 0) discovery_free(d);
 }
 
-void discovery_stop(struct discovery *d, discovery_closed *closed, void *context)
+void discovery_stop(struct discovery *d)
 {
-    if (!d) {
-        if (closed) closed(context);
-        return;
-    }
-    d->closed = closed;
-    d->closed_context = context;
+    if (!d) return;
     uv_close((uv_handle_t *)&d->socket, handle_closed);
     uv_close((uv_handle_t *)&d->timer, handle_closed);
 }
@@ -352,7 +342,7 @@ enum err discovery_start(uv_loop_t *loop, const struct discovery_options *option
     if (err) {
         log_line(LOG_WARN, "discovery: cannot use UDP port %" PRIu16 " of %s: %s; going on without", options->port,
                  options->lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, loop_strerror(err));
-        discovery_stop(d, NULL, NULL);
+        discovery_stop(d);
         return ERR_IO;
     }
     announce(d);

@@ -62,7 +62,6 @@ struct tcp_link {
     struct tcp_queue queue;
     struct buffer coded; /* of the queue, while is_writing */
     uv_write_t write;
-    uint32_t writing_bufs;
     size_t writing_bytes;
     uv_shutdown_t shutdown;
     bool has_reason;

@@ -85,29 +85,29 @@ static void after_step(uv_work_t *work, int status)
         b->told(b->context, &b->news);
 }
 
-enum err backup_begin(uv_loop_t *loop, struct server *server, backup_told *told, void *context,
-                      struct backup **ret_backup)
+void *backup_begin(void *worker, backup_told *told, void *context)
 {
     struct backup *b = mem_alloc_zero(1, sizeof *b);
-    if (!b) return ERR_NOMEM;
-    b->loop = loop;
-    b->server = server;
+    if (!b) return NULL;
+    b->loop = worker_loop(worker);
+    b->server = worker_server(worker);
     b->work.data = b;
     b->told = told;
     b->context = context;
     work_begin(b, in_pool_open, after_step);
-    *ret_backup = b;
-    return ERR_OK;
+    return b;
 }
 
-void backup_next(struct backup *b)
+void backup_next(void *handle)
 {
+    struct backup *b = handle;
     REQUIRE(!b->is_working && b->news.err == ERR_OK);
     work_begin(b, in_pool_read, after_step);
 }
 
-void backup_end(struct backup *b)
+void backup_end(void *handle)
 {
+    struct backup *b = handle;
     b->is_over = true;
     if (!b->is_working) work_begin(b, in_pool_close, after_close);
 }

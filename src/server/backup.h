@@ -8,21 +8,14 @@
 #ifndef QUIPU_SERVER_BACKUP_H
 #define QUIPU_SERVER_BACKUP_H
 
-#include "base/err.h"
 #include "command/service.h"
-
-#include <uv.h>
 
 #define BACKUPS_MAX 2 /* at a time, in the whole process */
 #define BACKUP_PART_BYTES (128u << 10)
 
-struct server;
-struct backup;
-
-/* As service_ops.backup; the other two are its backup_next and backup_end. All on the loop. ERR_NOMEM. */
-MUST_USE enum err backup_begin(uv_loop_t *loop, struct server *server, backup_told *told, void *context,
-                               struct backup **ret_backup);
-void backup_next(struct backup *b);
-void backup_end(struct backup *b);
+/* service_ops.backup, .backup_next and .backup_end */
+void *backup_begin(void *worker, backup_told *told, void *context);
+void backup_next(void *handle);
+void backup_end(void *handle);
 
 #endif

@@ -20,12 +20,6 @@
 #define PEERS_A_TURN_MAX 32
 #define PEERS_WAITING_MAX 1024 /* each has an open file */
 
-/* Comes back from the node with the result of an order. */
-struct ticket {
-    node_thread_ordered *done;
-    void *context;
-};
-
 /* A thing that must not be merged with another: a seed, a peer that connected, an order, a wait for peers. */
 struct post {
     struct post *next;
@@ -88,17 +82,11 @@ static void on_links_stopped(void *context)
     nt->options.stopped(nt->options.context);
 }
 
-static void ticket_redeem(const struct action *a)
+static void complete_request(const struct action *a)
 {
-    struct ticket *t = (struct ticket *)(uintptr_t)a->as.ordered.ticket;
-    t->done(t->context, a->as.ordered.result);
-    mem_free(t);
-}
-
-static void waiter_answer(const struct action *a)
-{
-    struct ack_waiter *waiter = (struct ack_waiter *)(uintptr_t)a->as.acked.ticket;
-    waiter->done(waiter, &a->as.acked.acked);
+    const uint64_t ticket = a->kind == ACTION_ORDERED ? a->as.ordered.ticket : a->as.acked.ticket;
+    struct node_request *request = (struct node_request *)(uintptr_t)ticket;
+    request->done(request, a);
 }
 
 static enum err carry_out_link(struct node_thread *nt, struct action *a)
@@ -131,10 +119,8 @@ static enum err carry_out(struct node_thread *nt, struct action *a)
         notice_log(&a->as.notice);
         return ERR_OK;
     case ACTION_ORDERED:
-        ticket_redeem(a);
-        return ERR_OK;
     case ACTION_ACKED:
-        waiter_answer(a);
+        complete_request(a);
         return ERR_OK;
     case ACTION_STOPPED:
         links_flush(nt->links);
@@ -190,8 +176,7 @@ static void publish_view(struct node_thread *nt)
         log_line(LOG_WARN, "the view of the cluster is not up to date: out of memory");
         return;
     }
-    views_replace(&nt->views, fresh);
-    views_serve(&nt->views, ticket);
+    views_replace(&nt->views, fresh, ticket);
     nt->view_version = version;
 }
 
@@ -452,13 +437,9 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     return ERR_OK;
 }
 
-void node_thread_set_writer(struct node_thread *nt, struct writer *writer)
+enum err node_thread_start(struct node_thread *nt, struct writer *writer)
 {
     nt->writer = writer;
-}
-
-enum err node_thread_start(struct node_thread *nt)
-{
     enum err err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
     if (err != ERR_OK) return err;
     node_lock(nt);
@@ -474,7 +455,6 @@ static void posts_free(struct post *post)
         struct post *next = post->next;
         if (post->fd >= 0) (void)close(post->fd);
         tls_free(post->tls);
-        if (post->event.kind == EVENT_ORDER) mem_free((void *)(uintptr_t)post->event.as.order.ticket);
         mem_free(post);
         post = next;
     }
@@ -499,15 +479,13 @@ void node_thread_free(struct node_thread *nt)
 
 /* From other threads */
 
-void node_thread_note_dirty(void *node_thread)
+void node_thread_note_dirty(struct node_thread *nt)
 {
-    struct node_thread *nt = node_thread;
     if (!atomic_exchange(&nt->inbox.dirty, true)) loop_wake(&nt->async);
 }
 
-void node_thread_commit(void *node_thread)
+void node_thread_commit(struct node_thread *nt)
 {
-    struct node_thread *nt = node_thread;
     atomic_store(&nt->inbox.dirty, true);
     step_inline(nt);
 }
@@ -574,43 +552,29 @@ enum err node_thread_seed(struct node_thread *nt, const char *address, bool from
     return ERR_OK;
 }
 
-enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name, node_thread_ordered *done,
-                           void *context)
+enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name,
+                           struct node_request *request)
 {
     struct post *post = post_new("", bytes_of(NULL, 0));
-    struct ticket *ticket = mem_alloc(sizeof *ticket);
-    if (!post || !ticket) {
-        mem_free(post);
-        mem_free(ticket);
-        return ERR_NOMEM;
-    }
-    *ticket = (struct ticket){ done, context };
+    if (!post) return ERR_NOMEM;
     /* What is longer, or holds a NUL, is no member's name. */
     bool fits = name.len > 0 && name.len < sizeof post->address && !memchr(name.ptr, '\0', name.len);
     if (fits) memcpy(post->address, name.ptr, name.len);
     post->event =
-        (struct event){ .kind = EVENT_ORDER, .as.order = { kind, (uintptr_t)ticket, bytes_of_text(post->address) } };
+        (struct event){ .kind = EVENT_ORDER, .as.order = { kind, (uintptr_t)request, bytes_of_text(post->address) } };
     inbox_post(nt, post);
     return ERR_OK;
 }
 
-/* Without `wanted` it cancels the wait. */
-enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter)
+/* The inbox is ordered, so a late cancellation arrives before any new request that reuses the address. */
+enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct node_request *request)
 {
     struct post *post = post_new("", bytes_of(NULL, 0));
     if (!post) return ERR_NOMEM;
-    post->event = (struct event){ .kind = wanted ? EVENT_ACK : EVENT_ACK_CANCEL, .as.ack.ticket = (uintptr_t)waiter };
+    post->event = (struct event){ .kind = wanted ? EVENT_ACK : EVENT_ACK_CANCEL, .as.ack.ticket = (uintptr_t)request };
     if (wanted) post->event.as.ack.wanted = *wanted;
     inbox_post(nt, post);
     return ERR_OK;
-}
-
-/* The inbox is in order: should the answer be on its way already, and the waiter's place be taken by another before
- * this is read, the other's wish is read later still. Without memory the wait ends by itself, when its time or the node
- * does. */
-void node_thread_ack_cancel(struct node_thread *nt, struct ack_waiter *waiter)
-{
-    (void)!node_thread_ack(nt, NULL, waiter);
 }
 
 static void note_wish(struct node_thread *nt, bool *which)

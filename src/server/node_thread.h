@@ -33,10 +33,8 @@ struct node_thread_options {
 };
 
 MUST_USE enum err node_thread_new(const struct node_thread_options *options, struct node_thread **ret_thread);
-/* Before node_thread_start; the writer must run already by then. */
-void node_thread_set_writer(struct node_thread *nt, struct writer *writer);
-/* Starts the node, then the thread: once this has returned, workers may use the keyspace. */
-MUST_USE enum err node_thread_start(struct node_thread *nt);
+/* Starts the node, then the thread; the writer must be running. Afterwards workers may use the keyspace. */
+MUST_USE enum err node_thread_start(struct node_thread *nt, struct writer *writer);
 /* After node_thread_quit, or when it was never started. NULL is fine. */
 void node_thread_free(struct node_thread *nt);
 
@@ -44,28 +42,25 @@ void node_thread_free(struct node_thread *nt);
 
 /* Some counter has uncommitted changes. The first wakes the node thread; the second commits inline if it can, and may
  * have raised the gate when it returns. */
-void node_thread_note_dirty(void *node_thread);
-void node_thread_commit(void *node_thread);
+void node_thread_note_dirty(struct node_thread *nt);
+void node_thread_commit(struct node_thread *nt);
 /* `progress` of struct writer_options. */
 void node_thread_note_progress(void *node_thread, enum flush_role role);
 /* A peer that connected; takes over fd and tls (NULL: it speaks without). */
 void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct bytes first, const char *address);
 /* ERR_NOMEM. */
 MUST_USE enum err node_thread_seed(struct node_thread *nt, const char *address, bool from_discovery);
-/* An order for the node. Exactly one call of done follows, on the node thread, before that ends. ERR_NOMEM: none
- * will. A name that is no member's is fine. */
-typedef void node_thread_ordered(void *context, enum order_result result);
-MUST_USE enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name,
-                                    node_thread_ordered *done, void *context);
-/* Who has these writes on disk. Exactly one call of waiter->done follows, on the node thread, before that ends;
- * the waiter stays where it is until then. ERR_NOMEM: none will. */
-struct ack_waiter {
-    void (*done)(struct ack_waiter *waiter, const struct acked *acked);
+/* `done` is called exactly once, on the node thread and before that ends, with ACTION_ORDERED or ACTION_ACKED. The
+ * request must stay valid until then. After ERR_NOMEM it is not called. */
+struct node_request {
+    void (*done)(struct node_request *request, const struct action *result);
 };
-MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted, struct ack_waiter *waiter);
-/* The answer need not be waited for: it comes at once. From the thread that called node_thread_ack, until the waiter is
- * gone. */
-void node_thread_ack_cancel(struct node_thread *nt, struct ack_waiter *waiter);
+/* The name need not be a member's. */
+MUST_USE enum err node_thread_order(struct node_thread *nt, enum order_kind kind, struct bytes name,
+                                    struct node_request *request);
+/* Waits for peers to acknowledge writes. A second call from the same thread, with NULL for `wanted`, ends the wait. */
+MUST_USE enum err node_thread_ack(struct node_thread *nt, const struct ack_wanted *wanted,
+                                  struct node_request *request);
 /* Refuses writes from now on. */
 void node_thread_refuse_writes(struct node_thread *nt);
 /* Says goodbye and makes all durable; `stopped` is called. */

@@ -158,17 +158,12 @@ static void deadline_set(struct serve *s, uint64_t ms)
     REQUIRE(uv_timer_start(&s->deadline, on_deadline, ms, 0) == 0);
 }
 
-static void on_discovery_closed(void *context)
-{
-    (void)context;
-}
-
 static void finish(struct serve *s)
 {
     struct server *server = &s->server;
     s->phase = SERVE_FINISHING;
     listener_stop(s->listener);
-    discovery_stop(s->discovery, on_discovery_closed, s);
+    discovery_stop(s->discovery);
     s->discovery = NULL;
     keyspace_refuse_writes(node_keyspace(s->boot.node), ERR_CLOSED);
     node_thread_refuse_writes(server->node_thread); /* and it stays so */
@@ -393,10 +388,7 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .progress = node_thread_note_progress,
         .context = server->node_thread,
     };
-    err = writer_new(&writer, &server->writer);
-    if (err != ERR_OK) return err;
-    node_thread_set_writer(server->node_thread, server->writer);
-    return ERR_OK;
+    return writer_new(&writer, &server->writer);
 }
 
 static struct site site_of(const struct settings *settings, const struct access *access)
@@ -416,26 +408,11 @@ static enum err make_worker(struct serve *s, uint32_t number)
     struct worker_options options = {
         .ops = &server_service_ops,
         .server = server,
-        .keyspace = node_keyspace(s->boot.node),
-        .is_loading = server->is_loading,
-        .resp = server->resp,
-        .site = &server->site,
-        .serving = server->serving,
         .number = number,
         .random_seed = entropy_u64(),
-        .gate = &server->gate,
-        .waiter = &server->gate.waiters[number],
-        .traffic = &server->traffic,
-        .tls = server->tls,
-        .peer = node_thread_take_peer,
-        .peer_context = server->node_thread,
-        .dirty = node_thread_note_dirty,
-        .commit = node_thread_commit,
-        .dirty_context = server->node_thread,
         .changed = report_changed,
-        .changed_context = s,
         .finished = report_worker_finished,
-        .finished_context = s,
+        .context = s,
     };
     return worker_new(&options, &server->workers[number]);
 }
@@ -474,7 +451,7 @@ static enum err start_threads(struct serve *s)
 {
     struct server *server = &s->server;
     enum err err = writer_start(server->writer);
-    if (err == ERR_OK) err = node_thread_start(server->node_thread);
+    if (err == ERR_OK) err = node_thread_start(server->node_thread, server->writer);
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
     return err;
 }

@@ -5,8 +5,8 @@
 #include "os/loop.h"
 #include "server/audit_log.h"
 #include "server/backup.h"
-#include "server/errand.h"
 #include "server/loading_wait.h"
+#include "server/node_call.h"
 #include "server/worker/turns.h"
 #include "server/worker/verifier.h"
 #include "server/worker/waker.h"
@@ -95,36 +95,10 @@ static void *service_verify(void *worker, verify_done *done, void *context)
     return request;
 }
 
-static void service_verify_cancel(void *handle)
-{
-    verifier_cancel(handle);
-}
-
 static uint64_t service_wall_us(void *server)
 {
     (void)server;
     return clock_wall_us();
-}
-
-static void *service_order(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context)
-{
-    struct worker *w = worker;
-    struct node_thread *node_thread = worker_server(w)->node_thread;
-    struct errand *errand = NULL;
-    return errand_start(worker_loop(w), node_thread, kind, name, done, context, &errand) == ERR_OK ? errand : NULL;
-}
-
-static void service_errand_cancel(void *handle)
-{
-    errand_cancel(handle);
-}
-
-static void *service_ack(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context)
-{
-    struct worker *w = worker;
-    struct node_thread *node_thread = worker_server(w)->node_thread;
-    struct errand *errand = NULL;
-    return errand_start_ack(worker_loop(w), node_thread, wanted, done, context, &errand) == ERR_OK ? errand : NULL;
 }
 
 static void *service_turns(void *worker, void (*turn)(void *context), void *context)
@@ -133,31 +107,9 @@ static void *service_turns(void *worker, void (*turn)(void *context), void *cont
     return turns_join(worker_turns(worker), turn, context, &taker) == ERR_OK ? taker : NULL;
 }
 
-static void service_turns_end(void *handle)
-{
-    turns_leave(handle);
-}
-
 static void *service_await_loaded(void *worker, uint32_t timeout_ms, void (*done)(void *context), void *context)
 {
     return loading_wait_start(worker_loop(worker), worker_server(worker)->is_loading, timeout_ms, done, context);
-}
-
-static void *service_backup(void *worker, backup_told *told, void *context)
-{
-    struct worker *w = worker;
-    struct backup *backup = NULL;
-    return backup_begin(worker_loop(w), worker_server(w), told, context, &backup) == ERR_OK ? backup : NULL;
-}
-
-static void service_backup_next(void *handle)
-{
-    backup_next(handle);
-}
-
-static void service_backup_end(void *handle)
-{
-    backup_end(handle);
 }
 
 static void service_stop(void *server)
@@ -173,11 +125,6 @@ static void service_end_killed(void *server)
     for (uint32_t i = 0; i < s->workers_count; i++) worker_end_killed(s->workers[i]);
 }
 
-static void service_alone(void *worker, bool is_alone)
-{
-    worker_serve_alone(worker, is_alone);
-}
-
 static void *access_log_in(void *worker, struct bytes name, struct bytes password, login_done *done, void *context)
 {
     struct logins *logins = worker_server(worker)->logins;
@@ -186,14 +133,9 @@ static void *access_log_in(void *worker, struct bytes name, struct bytes passwor
     return err == ERR_OK ? login : NULL;
 }
 
-static void access_log_in_cancel(void *handle)
-{
-    logins_cancel(handle);
-}
-
 struct access server_access(const struct users *users)
 {
-    return (struct access){ .users = users, .log_in = access_log_in, .log_in_cancel = access_log_in_cancel };
+    return (struct access){ .users = users, .log_in = access_log_in, .log_in_cancel = logins_cancel };
 }
 
 const struct service_ops server_service_ops = {
@@ -202,24 +144,24 @@ const struct service_ops server_service_ops = {
     .info = service_info,
     .stat = service_stat,
     .verify = service_verify,
-    .verify_cancel = service_verify_cancel,
+    .verify_cancel = verifier_cancel,
     .wall_us = service_wall_us,
-    .order = service_order,
-    .order_cancel = service_errand_cancel,
-    .ack = service_ack,
-    .ack_cancel = service_errand_cancel,
+    .order = node_call_order,
+    .order_cancel = node_call_cancel,
+    .ack = node_call_ack,
+    .ack_cancel = node_call_cancel,
     .await_loaded = service_await_loaded,
     .await_loaded_cancel = loading_wait_cancel,
     .turns = service_turns,
-    .turns_end = service_turns_end,
-    .backup = service_backup,
-    .backup_next = service_backup_next,
-    .backup_end = service_backup_end,
+    .turns_end = turns_leave,
+    .backup = backup_begin,
+    .backup_next = backup_next,
+    .backup_end = backup_end,
     .audit = audit_log,
     .waker_new = waker_new,
     .waker_wake = waker_wake,
     .waker_free = waker_free,
-    .alone = service_alone,
+    .alone = worker_serve_alone,
     .stop = service_stop,
     .end_killed = service_end_killed,
 };

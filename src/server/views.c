@@ -16,11 +16,13 @@ void views_release(struct views *v)
     uv_mutex_destroy(&v->lock);
 }
 
-void views_replace(struct views *v, const struct view *fresh)
+void views_replace(struct views *v, const struct view *fresh, uint64_t ticket)
 {
     uv_mutex_lock(&v->lock);
     const struct view *old = v->current;
     v->current = fresh;
+    v->served = ticket;
+    uv_cond_broadcast(&v->is_replaced);
     uv_mutex_unlock(&v->lock);
     view_drop(old);
 }
@@ -64,12 +66,4 @@ bool views_is_wanted(struct views *v)
     bool is_wanted = v->served < v->wanted;
     uv_mutex_unlock(&v->lock);
     return is_wanted;
-}
-
-void views_serve(struct views *v, uint64_t ticket)
-{
-    uv_mutex_lock(&v->lock);
-    v->served = ticket;
-    uv_cond_broadcast(&v->is_replaced);
-    uv_mutex_unlock(&v->lock);
 }

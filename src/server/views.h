@@ -19,8 +19,8 @@ struct views {
 /* Takes over one hold on first. */
 void views_init(struct views *v, const struct view *first);
 void views_release(struct views *v);
-/* Takes over one hold on fresh. */
-void views_replace(struct views *v, const struct view *fresh);
+/* Takes over one hold on fresh. ticket: views_wanted from before that view was made. */
+void views_replace(struct views *v, const struct view *fresh, uint64_t ticket);
 const struct view *views_hold(struct views *v);
 
 /* A thread that must not show what is older than its question takes a ticket, wakes the replica thread, and waits for
@@ -29,6 +29,5 @@ uint64_t views_want(struct views *v);
 void views_wait(struct views *v, uint64_t ticket);
 uint64_t views_wanted(struct views *v);
 bool views_is_wanted(struct views *v);
-void views_serve(struct views *v, uint64_t ticket);
 
 #endif

@@ -220,8 +220,9 @@ enum err logins_begin(struct logins *all, uv_loop_t *loop, struct bytes name, st
     return ERR_OK;
 }
 
-void logins_cancel(struct login *login)
+void logins_cancel(void *handle)
 {
+    struct login *login = handle;
     struct logins *all = login->all;
     uv_mutex_lock(&all->lock);
     const bool was_waiting = login->queue != NULL;

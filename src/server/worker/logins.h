@@ -31,6 +31,6 @@ void logins_free(struct logins *all); /* NULL is fine; after all loops */
 MUST_USE enum err logins_begin(struct logins *all, uv_loop_t *loop, struct bytes name, struct bytes password,
                                login_done *done, void *context, struct login **ret_login);
 /* On the same loop; done is not called any more. */
-void logins_cancel(struct login *login);
+void logins_cancel(void *handle);
 
 #endif

@@ -60,8 +60,9 @@ enum err turns_join(struct turns *t, void (*turn)(void *context), void *context,
     return ERR_OK;
 }
 
-void turns_leave(struct taker *taker)
+void turns_leave(void *handle)
 {
+    struct taker *taker = handle;
     struct turns *t = taker->turns;
     take_out(taker);
     mem_free(taker);

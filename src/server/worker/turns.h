@@ -23,6 +23,6 @@ void turns_close(struct turns *t);
 /* The first call comes in a later turn. ERR_NOMEM. */
 MUST_USE enum err turns_join(struct turns *t, void (*turn)(void *context), void *context, struct taker **ret_taker);
 /* No more calls; may be used within one. */
-void turns_leave(struct taker *taker);
+void turns_leave(void *handle);
 
 #endif

@@ -130,7 +130,7 @@ enum err verifier_ask(struct verifier *v, verify_done *done, void *context, stru
     return ERR_OK;
 }
 
-void verifier_cancel(struct verify_request *request)
+void verifier_cancel(void *request)
 {
     request_unlink(request);
     mem_free(request);

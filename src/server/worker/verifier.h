@@ -42,6 +42,6 @@ void verifier_release(struct verifier *v);
 MUST_USE enum err verifier_ask(struct verifier *v, verify_done *done, void *context,
                                struct verify_request **ret_request);
 /* done is not called any more. A walk that nobody waits for is given up. */
-void verifier_cancel(struct verify_request *request);
+void verifier_cancel(void *request);
 
 #endif

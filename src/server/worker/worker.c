@@ -5,11 +5,11 @@
 #include "base/random.h"
 #include "command/herald.h"
 #include "command/key_locks.h"
-#include "http/site.h"
 #include "os/clock.h"
 #include "os/log.h"
 #include "os/loop.h"
 #include "resp/shared.h"
+#include "server/service.h"
 #include "server/worker/turns.h"
 #include "server/worker/verifier.h"
 
@@ -41,6 +41,8 @@ struct worker_inbox {
 
 struct worker {
     struct worker_options options;
+    struct server *server;
+    struct gate_waiter *waiter;
     struct worker_inbox inbox;
     uv_loop_t loop;
     uv_async_t async;
@@ -79,7 +81,7 @@ static void finish_check(struct worker *w)
     if (now_ms >= w->finish_deadline_ms) connections_close_all(&w->connections);
     if (w->connections.count > 0 || w->is_finish_told) return;
     w->is_finish_told = true;
-    w->options.finished(w->options.finished_context);
+    w->options.finished(w->options.context);
 }
 
 static void on_sweep(uv_timer_t *timer);
@@ -117,13 +119,13 @@ static void on_sweep(uv_timer_t *timer)
 static void on_speak(uv_timer_t *timer)
 {
     struct worker *w = timer->data;
-    keyspace_tick_clock(w->options.keyspace, clock_wall_us(), clock_us());
-    serving_begin(w->options.serving, w->options.number);
+    keyspace_tick_clock(w->server->keyspace, clock_wall_us(), clock_us());
+    serving_begin(w->server->serving, w->options.number);
     key_locks_take(&w->connections.options.service, LOCKS_ALL); /* nobody is told of half a transaction */
     herald_tell(w->values, clock_ms());
     herald_tell(w->events, clock_ms());
     key_locks_release(&w->connections.options.service);
-    serving_end(w->options.serving, w->options.number);
+    serving_end(w->server->serving, w->options.number);
     herald_wake(w->values);
     herald_wake(w->events);
 }
@@ -147,7 +149,7 @@ static void arm_heralds(struct worker *w)
  * this time, or hangs, makes nobody else wait for more than a moment. */
 static bool may_await_sync(const struct worker *w)
 {
-    const bool is_quick = atomic_load_explicit(&w->options.gate->is_quick, memory_order_relaxed);
+    const bool is_quick = atomic_load_explicit(&w->server->gate.is_quick, memory_order_relaxed);
     return is_quick && !w->connections.answered && w->turn_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
 }
 
@@ -164,16 +166,15 @@ static void commit_fed(struct worker *w, bool is_turn_over)
         set->fed = set->answered = false;
         w->turn_bytes = 0;
     }
-    if (!keyspace_is_dirty(w->options.keyspace)) return;
+    if (!keyspace_is_dirty(w->server->keyspace)) return;
     if (!is_small) {
-        w->options.dirty(w->options.dirty_context);
+        node_thread_note_dirty(w->server->node_thread);
         return;
     }
-    const uint64_t wanted = gate_look_away(w->options.waiter);
-    w->options.commit(w->options.dirty_context);
-    if (may_stand && wanted != GATE_NOTHING)
-        gate_stand(w->options.gate, w->options.waiter, wanted, GATE_STAND_US * 1000);
-    if (!gate_wait_anew(w->options.gate, w->options.waiter, wanted)) connections_pass_gate(set);
+    const uint64_t wanted = gate_look_away(w->waiter);
+    node_thread_commit(w->server->node_thread);
+    if (may_stand && wanted != GATE_NOTHING) gate_stand(&w->server->gate, w->waiter, wanted, GATE_STAND_US * 1000);
+    if (!gate_wait_anew(&w->server->gate, w->waiter, wanted)) connections_pass_gate(set);
 }
 
 /* The first clients of a long turn get their replies, and go on, while the last ones are still to be served. */
@@ -187,14 +188,14 @@ static void on_fed_much(void *context)
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct worker *w = prepare->data;
-    const struct feed *feed = keyspace_feed(w->options.keyspace);
+    const struct feed *feed = keyspace_feed(w->server->keyspace);
     const bool was_fed = w->connections.fed;
     while (w->connections.fed) commit_fed(w, true);
     arm_heralds(w);
     if (!was_fed) return;
     if (feed_is_on(feed) && feed_last(feed) != w->noted) {
         w->noted = feed_last(feed); /* what is read may turn out to have ended */
-        w->options.changed(w->options.changed_context);
+        w->options.changed(w->options.context);
     }
     const uint32_t pause_us = moderation_pause_us(&w->connections.moderation, clock_us());
     if (!w->connections.waiting) moderation_pause(pause_us); /* replies that wait would wait for the pause as well */
@@ -262,33 +263,33 @@ static void loop_release(struct worker *w)
 
 static enum err connections_open(struct worker *w)
 {
-    const struct worker_options *o = &w->options;
+    struct server *server = w->server;
     struct connections_options options = {
         .loop = &w->loop,
-        .service = { .ops = o->ops,
-                     .server = o->server,
+        .service = { .ops = w->options.ops,
+                     .server = server,
                      .worker = w,
-                     .keyspace = o->keyspace,
-                     .is_loading = o->is_loading,
+                     .keyspace = server->keyspace,
+                     .is_loading = server->is_loading,
                      .values = w->values,
                      .events = w->events,
-                     .resp = o->resp,
+                     .resp = server->resp,
                      .tally = w->tally,
                      .locks = w->locks.users ? &w->locks : NULL,
-                     .site = o->site,
+                     .site = &server->site,
                      .stats = &w->stats,
                      .random = &w->random },
-        .serving = o->serving,
-        .worker = o->number,
-        .has_users = o->site->access != NULL,
-        .tls = o->tls,
-        .gate = o->gate,
-        .waiter = o->waiter,
-        .traffic = o->traffic,
+        .serving = server->serving,
+        .worker = w->options.number,
+        .has_users = server->site.access != NULL,
+        .tls = server->tls,
+        .gate = &server->gate,
+        .waiter = w->waiter,
+        .traffic = &server->traffic,
         .fed_much = on_fed_much,
         .fed_context = w,
-        .peer = o->peer,
-        .peer_context = o->peer_context,
+        .peer = node_thread_take_peer,
+        .peer_context = server->node_thread,
     };
     return connections_init(&w->connections, &options);
 }
@@ -296,12 +297,12 @@ static enum err connections_open(struct worker *w)
 static enum err heralds_new(struct worker *w)
 {
     const struct herald_options values = {
-        .keyspace = w->options.keyspace,
+        .keyspace = w->server->keyspace,
         .period_ms = VALUES_PERIOD_MS,
         .alive_ms = VALUES_ALIVE_MS,
         .is_latest = true,
     };
-    const struct herald_options events = { .keyspace = w->options.keyspace };
+    const struct herald_options events = { .keyspace = w->server->keyspace };
     enum err err = herald_new(&values, &w->values);
     return err == ERR_OK ? herald_new(&events, &w->events) : err;
 }
@@ -312,14 +313,16 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     if (!w) return ERR_NOMEM;
     memset(w, 0, sizeof *w);
     w->options = *options;
-    w->locks.users = serving_lock_users(options->serving);
+    w->server = options->server;
+    w->waiter = &w->server->gate.waiters[options->number];
+    w->locks.users = serving_lock_users(w->server->serving);
     random_init(&w->random, options->random_seed);
     verifier_init(&w->verifier, &w->loop, options->server);
-    w->tally = tally_new(&options->resp->tallies);
+    w->tally = tally_new(&w->server->resp->tallies);
     if (!w->tally || heralds_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
     if (loop_init(w) != ERR_OK) goto failed_connections;
     REQUIRE(uv_mutex_init(&w->inbox.lock) == 0);
-    gate_waiter_init(options->waiter, &w->async);
+    gate_waiter_init(w->waiter, &w->async);
     *ret_worker = w;
     return ERR_OK;
 failed_connections:
@@ -345,7 +348,7 @@ void worker_free(struct worker *w)
     loop_release(w);
     verifier_release(&w->verifier);
     connections_release(&w->connections);
-    gate_waiter_release(w->options.waiter);
+    gate_waiter_release(w->waiter);
     herald_free(w->events);
     herald_free(w->values);
     REQUIRE(!w->inbox.first); /* the thread empties its inbox before it quits */
@@ -412,7 +415,7 @@ uv_loop_t *worker_loop(struct worker *w)
 
 struct server *worker_server(struct worker *w)
 {
-    return w->options.server;
+    return w->server;
 }
 
 struct verifier *worker_verifier(struct worker *w)
@@ -425,10 +428,11 @@ struct turns *worker_turns(struct worker *w)
     return &w->turns;
 }
 
-void worker_serve_alone(struct worker *w, bool is_alone)
+void worker_serve_alone(void *worker, bool is_alone)
 {
+    struct worker *w = worker;
     if (is_alone)
-        serving_begin_alone(w->options.serving, w->options.number);
+        serving_begin_alone(w->server->serving, w->options.number);
     else
-        serving_end_alone(w->options.serving, w->options.number);
+        serving_end_alone(w->server->serving, w->options.number);
 }

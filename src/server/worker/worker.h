@@ -12,34 +12,18 @@
 #include "server/worker/connection.h"
 
 struct server;
-struct site;
 struct turns;
 struct verifier;
 struct worker;
 
 struct worker_options {
     const struct service_ops *ops;
-    struct server *server;
-    struct keyspace *keyspace;
-    const atomic_bool *is_loading; /* node_loading_flag; NULL: never */
-    struct resp_shared *resp;
-    const struct site *site;
-    struct serving *serving;
-    uint32_t number; /* from 0, of this worker */
+    struct server *server; /* complete, but for its workers */
+    uint32_t number;       /* from 0, of this worker */
     uint64_t random_seed;
-    const struct gate *gate;
-    struct gate_waiter *waiter; /* worker_new sets its wake */
-    struct traffic *traffic;
-    struct tls_door *tls; /* as in struct connections_options */
-    connections_peer *peer;
-    void *peer_context;
-    void (*dirty)(void *context);  /* some counter changed: wakes the replica thread */
-    void (*commit)(void *context); /* the same, but may commit them before it returns */
-    void *dirty_context;
-    void (*changed)(void *context); /* there may be something new in the feed: wakes all workers that listen */
-    void *changed_context;
+    void (*changed)(void *context);  /* there may be something new in the feed: wakes all workers that listen */
     void (*finished)(void *context); /* called on the worker's thread once worker_finish has closed all connections */
-    void *finished_context;
+    void *context;
 };
 
 MUST_USE enum err worker_new(const struct worker_options *options, struct worker **ret_worker);
@@ -66,6 +50,6 @@ struct server *worker_server(struct worker *w);
 struct verifier *worker_verifier(struct worker *w);
 struct turns *worker_turns(struct worker *w);
 /* service_ops.alone */
-void worker_serve_alone(struct worker *w, bool is_alone);
+void worker_serve_alone(void *worker, bool is_alone);
 
 #endif

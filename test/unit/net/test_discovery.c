@@ -119,7 +119,6 @@ struct world {
     char cluster[32];
     uint16_t port;
     struct discovery *nodes[3];
-    int closed;
     struct heard_by {
         char first[ADDRESS_BYTES_MAX];
         int calls;
@@ -141,18 +140,12 @@ static void world_begin(struct world *w)
     w->alarm.data = w;
 }
 
-static void node_closed(void *context)
-{
-    ((struct world *)context)->closed++;
-}
-
 static void world_end(struct world *w)
 {
-    for (size_t i = 0; i < 3; i++) discovery_stop(w->nodes[i], node_closed, w);
+    for (size_t i = 0; i < 3; i++) discovery_stop(w->nodes[i]);
     uv_close((uv_handle_t *)&w->alarm, NULL);
     assert_int_equal(uv_run(&w->loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&w->loop), 0);
-    assert_int_equal(w->closed, 3); /* also those that never were */
 }
 
 /* Turns the loop until *count reaches wanted; false when that takes too long. */
@@ -326,7 +319,7 @@ static enum err start_and_stop(void *context)
     struct discovery *d = NULL;
     struct discovery_options options = { .node = "a:1", .cluster = w->cluster, .port = w->port, .nonce = 1 };
     enum err err = discovery_start(&w->loop, &options, node_found, &w->heard[0], &d);
-    discovery_stop(d, NULL, NULL);
+    discovery_stop(d);
     uv_run(&w->loop, UV_RUN_DEFAULT);
     return err;
 }

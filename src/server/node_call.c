@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/node_call.h"
+
+#include "base/alloc.h"
+#include "server/service.h"
+#include "server/worker/waker.h"
+
+struct node_call {
+    struct node_request request; /* must be first */
+    void *waker;
+    struct action result;
+    atomic_bool has_result; /* publishes the result to the worker */
+    struct node_thread *node_thread;
+    order_done *ordered;
+    ack_done *acked; /* one of the two; neither once cancelled */
+    void *context;
+};
+
+/* On the node thread. */
+static void on_result(struct node_request *request, const struct action *result)
+{
+    struct node_call *call = (struct node_call *)request;
+    void *waker = call->waker;
+    call->result = *result;
+    atomic_store(&call->has_result, true);
+    waker_wake(waker);
+}
+
+static void call_free(struct node_call *call)
+{
+    if (call && call->waker) waker_free(call->waker);
+    mem_free(call);
+}
+
+static void on_wake(void *context)
+{
+    struct node_call *call = context;
+    REQUIRE(atomic_load(&call->has_result));
+    if (call->ordered) call->ordered(call->context, call->result.as.ordered.result);
+    if (call->acked) call->acked(call->context, &call->result.as.acked.acked);
+    call_free(call);
+}
+
+static struct node_call *call_new(void *worker, order_done *ordered, ack_done *acked, void *context)
+{
+    struct node_call *call = mem_alloc(sizeof *call);
+    if (!call) return NULL;
+    *call = (struct node_call){ .request.done = on_result, .ordered = ordered, .acked = acked, .context = context };
+    call->node_thread = worker_server(worker)->node_thread;
+    call->waker = waker_new(worker, on_wake, call);
+    if (call->waker) return call;
+    call_free(call);
+    return NULL;
+}
+
+void *node_call_order(void *worker, enum order_kind kind, struct bytes name, order_done *done, void *context)
+{
+    struct node_call *call = call_new(worker, done, NULL, context);
+    if (call && node_thread_order(call->node_thread, kind, name, &call->request) == ERR_OK) return call;
+    call_free(call);
+    return NULL;
+}
+
+void *node_call_ack(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context)
+{
+    struct node_call *call = call_new(worker, NULL, done, context);
+    if (call && node_thread_ack(call->node_thread, wanted, &call->request) == ERR_OK) return call;
+    call_free(call);
+    return NULL;
+}
+
+/* Without memory for the cancellation, the wait ends at its timeout or when the node stops. */
+void node_call_cancel(void *handle)
+{
+    struct node_call *call = handle;
+    if (call->acked) (void)!node_thread_ack(call->node_thread, NULL, &call->request);
+    call->ordered = NULL;
+    call->acked = NULL;
+}
