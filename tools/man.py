@@ -8,18 +8,18 @@ from typing import Iterator
 
 HEAD = """.TH QUIPU 1 "" "{version}" "User Commands"
 .SH NAME
-quipu \\- counters that any node of a cluster takes increments for at any time
+quipu \\- distributed counter server and command-line client
 .SH SYNOPSIS
 .B quipu
-.I VERB
+.I SUBCOMMAND
 [\\fIARGUMENT\\fR...] [\\fIOPTION\\fR...]
 .SH DESCRIPTION
-A node of a cluster, and a client for all of them. Each node takes increments also while it is cut off; every answered
-increment counts exactly once, and all nodes come to show the same. Programs use HTTP with JSON, or the Redis protocol,
-on one port.
+Runs a Quipu node, or sends requests to one. Every node accepts increments, even during a network partition. Each
+acknowledged increment counts exactly once, and all nodes converge on the same values. Clients use the Redis protocol or
+HTTP with JSON, on one port.
 """
 TAIL = """.SH EXIT STATUS
-0 when all went well, 1 when it did not, 2 when the command line was not understood.
+0 on success, 1 on failure, 2 on a usage error.
 .SH SEE ALSO
 .BR redis\\-cli (1),
 .BR curl (1)
@@ -56,8 +56,8 @@ def page(program: str) -> str:
     everything, serve, bench = said(program, "help"), said(program, "help", "serve"), said(program, "help", "bench")
     shared = set(part(everything, "options"))
     own = [line for line in part(bench, "options") if line not in shared]
-    sections = [("VERBS", part(everything, "verbs")), ("OPTIONS", part(everything, "options")),
-                ("OPTIONS OF BENCH", own), ("SETTINGS OF SERVE", part(serve, "settings"))]
+    sections = [("SUBCOMMANDS", part(everything, "verbs")), ("OPTIONS", part(everything, "options")),
+                ("BENCH OPTIONS", own), ("SERVE SETTINGS", part(serve, "settings"))]
     body = "".join(f".SH {title}\n" + "\n".join(entries(lines)) + "\n" for title, lines in sections)
     return HEAD.format(version=said(program, "--version").strip()) + body + TAIL
 

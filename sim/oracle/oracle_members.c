@@ -204,7 +204,7 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
     if (peer == UINT32_MAX) return;
     struct opinion *o = opinion_of(s, node, peer);
     bool verdict = notice->kind == NOTICE_PEER_DOWN || notice->kind == NOTICE_PEER_INDIRECT;
-    bool silent = strncmp(notice->detail, "nothing was heard", 17) == 0;
+    bool silent = strncmp(notice->detail, "heartbeat timeout", 17) == 0;
     if (verdict && silent && !s->judges_early) check_verdict(s, node, peer, notice);
     if (notice->kind == NOTICE_RETRY) check_wait(s, node, peer, notice->number);
     if (notice->kind == NOTICE_PEER_UP) o->up = true;

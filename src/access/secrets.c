@@ -30,9 +30,9 @@ static const char *keyring_add(struct keyring *ring, const struct line *line)
     struct bytes key = line->text;
     if (key.len > 1 && key.ptr[0] == '\\' && key.ptr[1] == '#') key = bytes_of(key.ptr + 1, key.len - 1);
     if (key.len < SECRET_BYTES_MIN) key = line->verbatim; /* 0.2.0 counts the blanks towards the minimum */
-    if (key.len < SECRET_BYTES_MIN) return "a secret has at least 16 bytes";
-    if (key.len > SECRET_BYTES_MAX) return "a secret has at most 1,024 bytes";
-    if (ring->count == SECRETS_MAX) return "at most 8 secrets hold at a time";
+    if (key.len < SECRET_BYTES_MIN) return "a secret must be at least 16 bytes long";
+    if (key.len > SECRET_BYTES_MAX) return "a secret must be at most 1,024 bytes long";
+    if (ring->count == SECRETS_MAX) return "the file has more than 8 secrets; remove unused ones";
     ring->keys[ring->count][FORM_TRIMMED] = key;
     ring->keys[ring->count++][FORM_VERBATIM] = line->verbatim;
     return NULL;
@@ -45,7 +45,7 @@ static const char *keyring_parse(struct keyring *ring, const char **ret_warning)
     size_t lines = 0;
     bool has_phrase = false;
     for (struct bytes rest = text; lines_next(&rest, &line);) lines += line.kind != LINE_BLANK;
-    if (lines == 0) return "there is no secret in it";
+    if (lines == 0) return "the file contains no secret";
     if (lines > 1 && lines_are_utf16(text)) return LINES_UTF16_ERROR; /* its comments would not be recognized */
     for (struct bytes rest = text; lines_next(&rest, &line);) {
         if (line.kind == LINE_BLANK) continue;
@@ -60,7 +60,7 @@ static const char *keyring_parse(struct keyring *ring, const char **ret_warning)
     }
     if (ring->count > 1 && has_phrase)
         *ret_warning = "one of several secrets contains spaces; if that line is a comment, start it with #";
-    return ring->count > 0 ? NULL : "there is no secret in it, only comments; if a secret starts with #, write \\#";
+    return ring->count > 0 ? NULL : "the file contains no secret, only comments; if a secret starts with #, write \\#";
 }
 
 enum err secrets_parse(struct bytes text, struct secrets **ret_secrets, const char **ret_reason)

@@ -71,9 +71,9 @@ static const char *read_name(const struct users *u, struct bytes field, struct u
     if (field.len > USER_NAME_BYTES_MAX) return "the name is longer than 64 characters";
     for (size_t i = 0; i < field.len; i++) {
         if (field.ptr[i] < '!' || field.ptr[i] > '~' || field.ptr[i] == ':')
-            return "the name has other characters than printable ASCII without a colon";
+            return "the name must be printable ASCII without a colon";
     }
-    if (users_find(u, field)) return "the name stands in an earlier line, too";
+    if (users_find(u, field)) return "the name is already defined on an earlier line";
     user->name = (const char *)field.ptr;
     return NULL;
 }
@@ -91,11 +91,11 @@ static const char *read_role(struct bytes field, struct user *user)
 
 static const char *check_prefix(struct bytes prefix)
 {
-    if (prefix.len == 0) return "a prefix is empty; all names are *";
-    if (prefix.len > NAME_BYTES_MAX) return "a prefix is longer than a counter's name can be";
+    if (prefix.len == 0) return "a prefix is empty; use * to allow all keys";
+    if (prefix.len > NAME_BYTES_MAX) return "a prefix is longer than 1,024 bytes";
     for (size_t i = 0; i < prefix.len; i++) {
-        if (prefix.ptr[i] == '*') return "a prefix has a star; it needs none, and a star alone is all names";
-        if (prefix.ptr[i] < ' ' || prefix.ptr[i] == 0x7f) return "a prefix has a control character";
+        if (prefix.ptr[i] == '*') return "a prefix contains *; remove it, or use * alone to allow all keys";
+        if (prefix.ptr[i] < ' ' || prefix.ptr[i] == 0x7f) return "a prefix contains a control character";
     }
     return NULL;
 }
@@ -105,7 +105,7 @@ static const char *read_prefixes(struct bytes field, struct account *account)
     struct user *user = &account->user;
     user->has_all_names = bytes_equal(field, bytes_of_text("*"));
     if (user->has_all_names) return NULL;
-    if (user->role == ROLE_ADMIN) return "an admin works with all names, which is written *";
+    if (user->role == ROLE_ADMIN) return "an admin cannot be limited to prefixes; use *";
     user->prefixes = account->prefixes;
     for (size_t from = 0, at = 0; at <= field.len; at++) {
         if (at < field.len && field.ptr[at] != ',') continue;
@@ -133,7 +133,7 @@ static const char *read_line(const struct users *u, struct account *account)
     if (!wrong) wrong = read_role(fields[1], &account->user);
     if (!wrong) wrong = read_prefixes(fields[2], account);
     if (!wrong && !password_is_hash(fields[3]))
-        wrong = "the last field is no hash of yescrypt, which begins with $y$; quipu hash-password makes one";
+        wrong = "the last field is not a yescrypt hash ($y$...); create one with quipu hash-password";
     account->user.hash = (const char *)fields[3].ptr;
     return wrong;
 }
@@ -145,7 +145,7 @@ static enum err add_account(struct users *u, struct bytes line, const char **ret
     struct account *account = mem_alloc_zero(1, sizeof *account + line.len + 1);
     if (!account) return ERR_NOMEM;
     memcpy(account->line, line.ptr, line.len);
-    *ret_reason = memchr(line.ptr, 0, line.len) ? "it has a NUL byte" : read_line(u, account);
+    *ret_reason = memchr(line.ptr, 0, line.len) ? "the line contains a NUL byte" : read_line(u, account);
     if (*ret_reason) {
         mem_free(account);
         return ERR_INVALID;
@@ -159,7 +159,7 @@ static enum err add_accounts(struct users *u, struct bytes text, struct users_co
     struct line line;
     size_t count = 0;
     for (struct bytes rest = text; lines_next(&rest, &line);) count += line.kind == LINE_VALUE;
-    if (count == 0) complaint->reason = "there is no user in it, so nobody could log in";
+    if (count == 0) complaint->reason = "the file defines no user; add at least one";
     if (lines_are_utf16(text)) complaint->reason = LINES_UTF16_ERROR;
     if (complaint->reason) return ERR_INVALID;
     u->list = mem_alloc_zero(count, sizeof(struct account *));

@@ -9,25 +9,25 @@
 #define ERR_LIST(X)                                                                                                    \
     X(OK, "ok")                                                                                                        \
     X(NOMEM, "out of memory")                                                                                          \
-    X(RANGE, "value does not fit")                                                                                     \
-    X(PARTIAL, "more input needed")                                                                                    \
-    X(CORRUPT, "damaged bytes")                                                                                        \
-    X(INVALID, "not allowed")                                                                                          \
+    X(RANGE, "value out of range")                                                                                     \
+    X(PARTIAL, "incomplete input")                                                                                     \
+    X(CORRUPT, "corrupt data")                                                                                         \
+    X(INVALID, "invalid argument")                                                                                     \
     X(DENIED, "permission denied")                                                                                     \
     X(TOO_LONG, "too long")                                                                                            \
     X(NOT_FOUND, "not found")                                                                                          \
-    X(EXISTS, "exists already")                                                                                        \
+    X(EXISTS, "already exists")                                                                                        \
     X(FULL, "no space left on the disk")                                                                               \
-    X(IO, "input or output failed")                                                                                    \
+    X(IO, "I/O error")                                                                                                 \
     X(LOCKED, "in use by another process")                                                                             \
     X(NEWER, "written by a newer version")                                                                             \
-    X(STALE, "nothing new")                                                                                            \
+    X(STALE, "stale data")                                                                                             \
     X(WRONG_TYPE, "the key holds another type")                                                                        \
     X(OLD_MEMBER, "hashes and databases above 0 cannot be used yet: a member runs 0.2.0 or older, or has not "         \
                   "connected to this node since it started; upgrade, start or forget that member")                     \
     X(CLOSED, "closed")                                                                                                \
-    X(FENCED, "this node's data directory is an old state or a copy; its writes would not count")                      \
-    X(SKEWED, "this node's clock is off, or it cannot tell yet whether it is right: it sets no deadlines")
+    X(FENCED, "writes are refused: this node's data directory was rolled back or cloned; use another node")            \
+    X(SKEWED, "cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers")
 
 #define X(name, text) ERR_##name,
 enum err { ERR_LIST(X) ERR_COUNT };

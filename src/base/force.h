@@ -8,25 +8,25 @@
 #include <stdbool.h>
 
 #define FORCE_LIST(X)                                                                                                  \
-    X(FRAME_CUT, "a bulk frame is cut after an entry or three")                                                        \
-    X(WINDOW_SMALL, "a link has no room for bulk")                                                                     \
-    X(RECENT_FORGET, "recent places are forgotten, so that a sweep is needed")                                         \
-    X(SERVE_BY_SWEEP, "a request is served by a sweep")                                                                \
-    X(SWEEP_SLOW, "a sweep walks one cell at a time")                                                                  \
-    X(INCOMING_FULL, "links are not read: too much waits for the journal")                                             \
+    X(FRAME_CUT, "a bulk frame ends after a few entries")                                                              \
+    X(WINDOW_SMALL, "a link's bulk send buffer is full")                                                               \
+    X(RECENT_FORGET, "the backlog is dropped, forcing a full scan")                                                    \
+    X(SERVE_BY_SWEEP, "a range request is served by a full scan")                                                      \
+    X(SWEEP_SLOW, "a full scan visits one cell at a time")                                                             \
+    X(INCOMING_FULL, "journal backpressure pauses reading from links")                                                 \
     X(COMMIT_AS_IT_IS, "the frame of a small commit is sent, and not merged with the next")                            \
-    X(FRESH_STALE, "a frame that is ready is not used")                                                                \
-    X(DIGEST_SINGLE, "one replica is told of instead of all")                                                          \
-    X(SPILL, "a counter becomes a full one, or stays it")                                                              \
+    X(FRESH_STALE, "a cached frame is not used")                                                                       \
+    X(DIGEST_SINGLE, "one replica is announced instead of all")                                                        \
+    X(SPILL, "a counter takes or keeps the general encoding")                                                          \
     X(TABLE_GROWS, "a table grows early")                                                                              \
     X(SNAPSHOT_NOW, "a snapshot is due")                                                                               \
     X(SNAPSHOT_FAILS, "a snapshot fails")                                                                              \
     X(ROTATE_NOW, "a segment counts as full")                                                                          \
     X(COMMIT_WAITS, "the next commit waits")                                                                           \
-    X(WANT_AGAIN, "what is missing is asked for again at once")                                                        \
+    X(WANT_AGAIN, "a missing range is requested again immediately")                                                    \
     X(LINK_CLOSES, "this side closes a link")                                                                          \
-    X(HANDSHAKE_REFUSED, "a connection that comes in is closed")                                                       \
-    X(JUDGE_EARLY, "a member is asked about before its time")                                                          \
+    X(HANDSHAKE_REFUSED, "an incoming connection is closed")                                                           \
+    X(JUDGE_EARLY, "a member is probed early")                                                                         \
     X(NEW_REPLICA_ID, "a node takes a new replica id at startup")
 
 #define X(name, text) FORCE_##name,

@@ -10,15 +10,15 @@
 /* name, and the help text of the metric quipu_<name>_total */
 #define STATS_LIST(X)                                                                                                  \
     X(connections, "Connections accepted.")                                                                            \
-    X(connections_refused, "Connections closed at once because there were too many.")                                  \
+    X(connections_refused, "Connections rejected at the client limit.")                                                \
     X(clients_evicted, "Connections closed because of --max-client-memory.")                                           \
     X(resp_commands, "Redis protocol commands executed.")                                                              \
-    X(resp_errors, "Redis protocol commands answered with an error.")                                                  \
-    X(unsupported_commands, "Redis protocol commands refused because Quipu does not have them.")                       \
+    X(resp_errors, "Redis protocol commands that returned an error.")                                                  \
+    X(unsupported_commands, "Redis protocol commands refused as unsupported.")                                         \
     X(non_integer_values, "Redis protocol writes refused because the value is not a 64-bit integer.")                  \
-    X(http_requests, "HTTP requests answered.")                                                                        \
-    X(http_errors, "HTTP requests answered with a status of 400 or more.")                                             \
-    X(protocol_errors, "Connections closed because of broken framing.")                                                \
+    X(http_requests, "HTTP requests served.")                                                                          \
+    X(http_errors, "HTTP responses with a status of 400 or above.")                                                    \
+    X(protocol_errors, "Connections closed because of a protocol error.")                                              \
     X(login_failures, "Logins refused for a wrong user name or password.")                                             \
     X(memory_refusals, "Writes refused because of --max-memory or a failed allocation.")                               \
     X(increments, "Increments accepted from clients.")                                                                 \
@@ -28,14 +28,14 @@
     X(bytes_in, "Bytes received from clients.")                                                                        \
     X(bytes_out, "Bytes sent to clients.")                                                                             \
     X(commits, "Commits written to the journal.")                                                                      \
-    X(commit_entries, "Own entries in those commits.")                                                                 \
+    X(commit_entries, "Local entries committed to the journal.")                                                       \
     X(journal_bytes, "Bytes written to the journal.")                                                                  \
-    X(journal_syncs, "Times the journal was synced to disk.")                                                          \
-    X(journal_holes, "Damaged places found in the journal at the start.")                                              \
+    X(journal_syncs, "Journal syncs to disk.")                                                                         \
+    X(journal_holes, "Corrupt ranges found in the journal at startup.")                                                \
     X(snapshots, "Snapshots finished.")                                                                                \
     X(peer_bytes_in, "Bytes received from peers.")                                                                     \
     X(peer_bytes_out, "Bytes sent to peers.")                                                                          \
-    X(peer_entries_in, "Entries taken in from peers.")                                                                 \
+    X(peer_entries_in, "Entries merged from peers.")                                                                   \
     X(peer_connects, "Connection attempts to peers.")                                                                  \
     X(peer_frames_bad, "Frames from peers that were refused.")
 

@@ -21,7 +21,7 @@ static void complain_status(const struct output *out, const struct question *q, 
     if (!detail) detail = ask_text(problem, "error");
     if (!detail) detail = ask_text(problem, "title");
     bool unsure = q->unsure_text && json_is_true(json_object_get(problem, "indeterminate"));
-    output_complain(out, "%s answered %u%s%s%s%s", q->node->text, answer->status, detail ? ": " : "",
+    output_complain(out, "%s returned HTTP %u%s%s%s%s", q->node->text, answer->status, detail ? ": " : "",
                     detail ? detail : "", unsure ? "; " : "", unsure ? q->unsure_text : "");
     json_decref(problem);
 }
@@ -39,7 +39,7 @@ static json_t *take_answer(const struct output *out, const struct question *q, c
     }
     json_t *value = parse(answer);
     if (!value) {
-        output_complain(out, "the answer of %s is not JSON%s%s", q->node->text, q->unsure_text ? "; " : "",
+        output_complain(out, "the response from %s is not JSON%s%s", q->node->text, q->unsure_text ? "; " : "",
                         q->unsure_text ? q->unsure_text : "");
     }
     return value;
@@ -55,7 +55,7 @@ static bool show_silence(void *context, uint32_t waited_s)
 {
     struct silence *silence = context;
     char text[128];
-    snprintf(text, sizeof text, "waiting for %.80s since %" PRIu32 " s", silence->node, waited_s);
+    snprintf(text, sizeof text, "waiting for %.80s (%" PRIu32 " s)", silence->node, waited_s);
     output_progress(text);
     return silence->is_shown = true;
 }
@@ -192,6 +192,6 @@ bool hash_read(const json_t *hash, struct counter_shown *ret_hash)
 
 int ask_misfit(const struct output *out, const struct endpoint *node)
 {
-    output_complain(out, "the answer of %s is not what this version knows", node->text);
+    output_complain(out, "unexpected response from %s; check that it runs a compatible version of Quipu", node->text);
     return 1;
 }

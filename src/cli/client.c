@@ -104,7 +104,7 @@ static enum err exchange_connect(struct exchange *x)
     snprintf(port, sizeof port, "%" PRIu16, x->call->node->port);
     int resolved = getaddrinfo(x->call->node->host, port, &hints, &addresses);
     if (resolved != 0) {
-        return fail(x, "cannot find %s: %s", x->call->node->host,
+        return fail(x, "cannot resolve %s: %s", x->call->node->host,
                     resolved == EAI_SYSTEM ? strerror(errno) : gai_strerror(resolved));
     }
     enum err err = connect_any(x, addresses);
@@ -149,7 +149,7 @@ static enum err send_all(struct exchange *x, struct bytes rest)
         } else if (sent < 0 && errno != EAGAIN && errno != EINTR) {
             return fail(x, "cannot send to %s: %s", x->call->node->text, strerror(errno));
         } else if (!wait_until(x->fd, POLLOUT, x->deadline_ms)) {
-            return fail(x, "%s takes no request", x->call->node->text);
+            return fail(x, "timed out sending the request to %s", x->call->node->text);
         }
     }
     return ERR_OK;
@@ -199,9 +199,9 @@ static enum err take(struct exchange *x, struct bytes came)
     const char *node = x->call->node->text;
     enum err err = response_take(&x->response, came);
     if (err == ERR_OK) return ERR_OK;
-    if (err == ERR_INVALID) return fail(x, "the answer of %s is not HTTP: %s", node, response_fault(&x->response));
+    if (err == ERR_INVALID) return fail(x, "the response from %s is not HTTP: %s", node, response_fault(&x->response));
     if (err != ERR_TOO_LONG) return fail(x, "%s", err_text(err));
-    return fail(x, "the answer of %s is longer than %u bytes", node,
+    return fail(x, "the response from %s is longer than %u bytes", node,
                 x->response.in_body ? RESPONSE_BODY_BYTES_MAX : RESPONSE_HEAD_BYTES_MAX);
 }
 
@@ -227,7 +227,7 @@ static enum err receive(struct exchange *x, uint8_t input[READ_BYTES], struct by
     for (;;) {
         /* The time is looked at even when there is always something to read. */
         if (now_ms() >= x->deadline_ms || !wait_for_answer(x)) {
-            return fail(x, "no whole answer from %s within %" PRIu32 " s", node, x->call->timeout_ms / 1000);
+            return fail(x, "no complete response from %s within %" PRIu32 " s", node, x->call->timeout_ms / 1000);
         }
         if (x->response.complete) return ERR_OK;
         ssize_t len = recv(x->fd, input, READ_BYTES, 0);
@@ -246,7 +246,7 @@ static enum err hear(struct exchange *x, struct bytes *came, bool *ret_is_end)
     if (came->len == 0) return fail(x, "%s closed the connection", x->call->node->text);
     buffer_clear(&x->plain);
     if (tls_take(x->tls, *came, &x->plain) != ERR_OK)
-        return fail(x, "no answer from %s: TLS: %s", x->call->node->text, tls_reason(x->tls));
+        return fail(x, "no response from %s: TLS: %s", x->call->node->text, tls_reason(x->tls));
     *came = buffer_view(&x->plain);
     *ret_is_end = tls_has_ended(x->tls);
     return ERR_OK;
@@ -266,7 +266,7 @@ static enum err exchange_receive(struct exchange *x)
         if (r->complete || !is_end) continue;
         response_end(r);
         if (!r->complete)
-            return fail(x, "%s closed the connection before its answer was complete", x->call->node->text);
+            return fail(x, "%s closed the connection before its response was complete", x->call->node->text);
     }
     return ERR_OK;
 }
@@ -285,11 +285,11 @@ static enum err exchange_secure(struct exchange *x)
     for (;;) {
         const bool is_sound = tls_take(x->tls, came, &x->plain) == ERR_OK;
         enum err err = send_coded(x); /* also an alert */
-        if (!is_sound) return fail(x, "no TLS with %s: %s", node->text, tls_reason(x->tls));
+        if (!is_sound) return fail(x, "TLS handshake with %s failed: %s", node->text, tls_reason(x->tls));
         if (err != ERR_OK || tls_is_ready(x->tls)) return err;
         err = receive(x, input, &came);
         if (err != ERR_OK) return err;
-        if (came.len == 0) return fail(x, "no TLS with %s: it closed the connection", node->text);
+        if (came.len == 0) return fail(x, "TLS handshake with %s failed: it closed the connection", node->text);
     }
 }
 

@@ -162,7 +162,7 @@ int verb_hash_password(const struct options *o, struct output *out)
     if (err == ERR_OK)
         buffer_printf(&out->text, "%s\n", hash);
     else if (err == ERR_INVALID)
-        output_complain(out, "a password has 1 to %u bytes, none of them NUL", PASSWORD_BYTES_MAX);
+        output_complain(out, "a password must be 1 to %u bytes long and contain no NUL", PASSWORD_BYTES_MAX);
     else
         output_complain(out, "standard input: %s", err_text(err));
     return err == ERR_OK ? EXIT_OK : EXIT_FAILED;

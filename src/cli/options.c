@@ -46,7 +46,7 @@ static const struct {
     const char *name, *variable, *allowed;
 } valued[VALUES_COUNT] = {
     [VALUE_NODE] = { "--node", NULL, ENDPOINT_ALLOWED }, /* see resolve_node */
-    [VALUE_USER] = { "--user", "QUIPU_USER", "the name of a user" },
+    [VALUE_USER] = { "--user", "QUIPU_USER", "a user name" },
     [VALUE_PASSWORD_FILE] = { "--password-file", "QUIPU_PASSWORD_FILE", "a path" },
     [VALUE_TLS_CA] = { "--tls-ca", "QUIPU_TLS_CA", "a path" },
     [VALUE_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "a path" },
@@ -88,7 +88,7 @@ static enum err fail_unknown(const char *word, char ret_error[OPTIONS_ERROR_BYTE
     char shown[VALUE_SHOWN_BYTES];
     text_show(bytes_of_text(word), shown, sizeof shown);
     const char *nearest = text_nearest(word, names, sizeof names / sizeof *names);
-    return fail(ret_error, "%s: no such option; %s %s", shown, nearest ? "did you mean" : "see",
+    return fail(ret_error, "%s: unknown option; %s %s", shown, nearest ? "did you mean" : "see",
                 nearest ? nearest : "quipu --help");
 }
 
@@ -103,7 +103,7 @@ static enum err resolve_node(struct options *o, const char *given, char ret_erro
     if (!value || (!given && value[0] == '\0')) value = NODE_DEFAULT;
     if (endpoint_parse(bytes_of_text(value), &o->node) == ERR_OK) return ERR_OK;
     text_show(bytes_of_text(value), shown, sizeof shown);
-    return fail(ret_error, "%s: \"%s\" is not understood; allowed: " ENDPOINT_ALLOWED, name, shown);
+    return fail(ret_error, "%s: \"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, name, shown);
 }
 
 /* The flags beat the variables. Who has a password alone is `default`, as with Redis. */
@@ -112,8 +112,8 @@ static enum err resolve_user(struct options *o, const char *const values[VALUES_
 {
     o->user = value_or_variable(values, VALUE_USER);
     o->password_file = value_or_variable(values, VALUE_PASSWORD_FILE);
-    if (o->user && !o->password_file) return fail(ret_error, "--user: needs a password; allowed: --password-file FILE");
-    if (o->user && strchr(o->user, ':')) return fail(ret_error, "--user: no user's name has a colon");
+    if (o->user && !o->password_file) return fail(ret_error, "--user: needs a password; add --password-file FILE");
+    if (o->user && strchr(o->user, ':')) return fail(ret_error, "--user: a user name cannot contain a colon");
     if (o->password_file && !o->user) o->user = "default";
     return ERR_OK;
 }
@@ -129,7 +129,7 @@ static enum err resolve_tls(struct options *o, const char *const values[VALUES_C
     const char *ca = value_or_variable(values, VALUE_TLS_CA), *cert = value_or_variable(values, VALUE_TLS_CERT),
                *key = value_or_variable(values, VALUE_TLS_KEY);
     if (!cert != !key)
-        return fail(ret_error, "%s: needs %s as well", cert ? "--tls-cert" : "--tls-key",
+        return fail(ret_error, "%s: also requires %s", cert ? "--tls-cert" : "--tls-key",
                     cert ? "--tls-key" : "--tls-cert");
     o->tls_files = (struct tls_files){
         .cert = cert ? cert : "", .key = key ? key : "", .ca = ca ? ca : "", .believes_system = true
@@ -150,7 +150,8 @@ static enum err resolve_keys(struct options *o, const char *const values[VALUES_
     o->db = (uint32_t)db;
     o->hash = values[VALUE_HASH];
     if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
-    return fail(ret_error, "--hash: a name of %zu bytes; allowed: %s", strlen(o->hash), valued[VALUE_HASH].allowed);
+    return fail(ret_error, "--hash: the name is %zu bytes long; allowed: %s", strlen(o->hash),
+                valued[VALUE_HASH].allowed);
 }
 
 /* The words of serve are not options but settings, which it parses itself. */
@@ -207,7 +208,7 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     for (size_t i = VALUES_COUNT; i > 0; i--)
         if (values[i - 1]) misplaced = valued[i - 1].name;
     if (verb_parses_itself(&o) && misplaced)
-        return fail(ret_error, "%s: not for serve; its settings follow the word", misplaced);
+        return fail(ret_error, "%s: client options do not apply to serve; put its settings after \"serve\"", misplaced);
     for (; at < argc; at++) argv[o.words_count++] = argv[at];
     if (argc > 0) argv[o.words_count] = NULL;
     bool needs_node = o.verb && !verb_parses_itself(&o) && !o.help && !o.version;

@@ -29,35 +29,32 @@ struct verb {
 
 static const struct verb verbs[] = {
     { "serve", "[SETTING...]", "run a node", verb_serve, 0, INT_MAX },
-    { "get", "NAME...", "show the values of counters", verb_get, 1, INT_MAX },
-    { "incr", "NAME [N]", "add N, 1 if it is not given, and show the new value", verb_incr, 1, 2 },
-    { "set", "NAME N [TTL_MS]", "set a counter to N, for so many milliseconds if that is given", verb_set, 2, 3 },
+    { "get", "NAME...", "print the values of counters", verb_get, 1, INT_MAX },
+    { "incr", "NAME [N]", "add N (default: 1) and print the new value", verb_incr, 1, 2 },
+    { "set", "NAME N [TTL_MS]", "set a counter to N, optionally with a TTL in milliseconds", verb_set, 2, 3 },
     { "del", "NAME...", "delete counters", verb_del, 1, INT_MAX },
-    { "drain", "NAME", "take out what was counted on the node itself, and show how much", verb_drain, 1, 1 },
-    { "list", "[PREFIX]", "show all counters, or those whose names begin with PREFIX; PREFIX* is the same", verb_list,
-      0, 1 },
+    { "drain", "NAME", "print and reset the amount that was counted on this node", verb_drain, 1, 1 },
+    { "list", "[PREFIX]", "list all counters, or those that start with PREFIX (also written PREFIX*)", verb_list, 0,
+      1 },
     { "hashes", "[PREFIX]", "list hashes with their number of fields", verb_list, 0, 1 },
     { "del-hash", "NAME...", "delete hashes with all their fields", verb_del, 1, INT_MAX },
-    { "watch", "[NAME...]", "show counters as they change; NAME* stands for all that begin so", verb_watch, 0,
-      INT_MAX },
-    { "top", "[NAME...]", "show which counters change fastest; NAME* as with watch", verb_top, 0, INT_MAX },
-    { "import", "[FILE]",
-      "add what lines of a name, a tab and a number say, as list prints them; else from standard input", verb_import, 0,
-      1 },
-    { "peers", "", "list the nodes that the node hears", verb_peers, 0, 0 },
-    { "join", "HOST:PORT", "make the node contact another one", verb_join, 1, 1 },
-    { "leave", "", "make the node leave the cluster and stop, once its peers have all that it has", verb_leave, 0, 0 },
-    { "forget", "NODE", "strike a member off that will not come back; its counts stay", verb_forget, 1, 1 },
+    { "watch", "[NAME...]", "print counters as they change; NAME* matches a prefix", verb_watch, 0, INT_MAX },
+    { "top", "[NAME...]", "show the fastest-changing counters; NAME* matches a prefix", verb_top, 0, INT_MAX },
+    { "import", "[FILE]", "add tab-separated names and amounts, as printed by list, from FILE or standard input",
+      verb_import, 0, 1 },
+    { "peers", "", "list the node's connected peers", verb_peers, 0, 0 },
+    { "join", "HOST:PORT", "connect the node to another node and its cluster", verb_join, 1, 1 },
+    { "leave", "", "hand the node's data to its peers, remove it from the cluster and stop it", verb_leave, 0, 0 },
+    { "forget", "NODE", "remove a member that is permanently down; its counts are kept", verb_forget, 1, 1 },
     { "status", "", "show the members of the cluster as the node sees them", verb_status, 0, 0 },
     { "verify", "", "compare the counters of all members; exit status 1 if they differ", verb_verify, 0, 0 },
-    { "bench", "[http|resp]", "count as fast as the node answers, and show how fast that was", verb_bench, 0, INT_MAX },
-    { "backup", "[FILE]", "save the node's data, as it is now, to a file or, without one or with -, to standard output",
-      verb_backup, 0, 1 },
-    { "restore", "FILE DIR", "make a data directory, DIR, of a backup; - is standard input", verb_restore, 2, 2 },
-    { "check", "DIR", "read a data directory that no node uses; exit status 1 if it is damaged", verb_check, 1, 1 },
-    { "hash-password", "", "print the hash of a password on standard input, for a users file", verb_hash_password, 0,
-      0 },
-    { "help", "[VERB]", "say more about a verb", verb_help, 0, 1 },
+    { "bench", "[http|resp]", "measure increment throughput, latency and replication lag", verb_bench, 0, INT_MAX },
+    { "backup", "[FILE]", "write a backup of the node's data to FILE (default, or -: standard output)", verb_backup, 0,
+      1 },
+    { "restore", "FILE DIR", "create the data directory DIR from a backup; - is standard input", verb_restore, 2, 2 },
+    { "check", "DIR", "validate a stopped node's data directory; exit status 1 if it is corrupt", verb_check, 1, 1 },
+    { "hash-password", "", "hash a password from standard input for the users file", verb_hash_password, 0, 0 },
+    { "help", "[SUBCOMMAND]", "show help for a subcommand", verb_help, 0, 1 },
 };
 #define VERBS_COUNT (sizeof verbs / sizeof *verbs)
 
@@ -77,7 +74,7 @@ static int complain_verb(const struct output *out, const char *name)
     text_show(bytes_of_text(name), shown, sizeof shown);
     for (size_t i = 0; i < VERBS_COUNT; i++) names[i] = verbs[i].name;
     const char *nearest = text_nearest(name, names, VERBS_COUNT);
-    output_complain(out, "no such verb: \"%s\"; %s %s", shown, nearest ? "did you mean" : "see",
+    output_complain(out, "unknown subcommand \"%s\"; %s %s", shown, nearest ? "did you mean" : "see",
                     nearest ? nearest : "quipu --help");
     return EXIT_USAGE;
 }
@@ -97,26 +94,28 @@ static const char *misplaced_option(const struct verb *verb, const struct option
 static void help_options(struct output *out)
 {
     buffer_text(&out->text,
-                "  --node HOST:PORT  the node to ask (default: NODE_ID, or localhost:8000)\n"
-                "  --user NAME       who asks, where that needs a login (QUIPU_USER)\n"
-                "  --password-file FILE  has his password in its first line (QUIPU_PASSWORD_FILE)\n"
-                "  --tls             ask over TLS; the node's certificate must be good for its name (QUIPU_TLS=1)\n"
-                "  --tls-ca FILE     believe these authorities and not the system's (QUIPU_TLS_CA)\n"
-                "  --tls-cert FILE, --tls-key FILE  show this certificate (QUIPU_TLS_CERT, QUIPU_TLS_KEY)\n"
-                "  --db N            the database, 0 to 15 (default: 0)\n"
+                "  --node HOST:PORT  node to connect to (default: NODE_ID, or localhost:8000)\n"
+                "  --user NAME       user to log in as (QUIPU_USER)\n"
+                "  --password-file FILE  read the password from this file (QUIPU_PASSWORD_FILE)\n"
+                "  --tls             use TLS and verify the node's certificate and host name (QUIPU_TLS=1)\n"
+                "  --tls-ca FILE     trust these CA certificates instead of the system's (QUIPU_TLS_CA)\n"
+                "  --tls-cert FILE, --tls-key FILE  client certificate and key (QUIPU_TLS_CERT, QUIPU_TLS_KEY)\n"
+                "  --db N            database number, 0 to 15 (default: 0)\n"
                 "  --hash NAME       get, incr, set, del and list work on the fields of this hash\n"
-                "  --json            answers for programs\n"
-                "  --                what follows is no option\n"
-                "  -h, --help        this text\n"
-                "  -V, --version     the version\n");
+                "  --json            print JSON\n"
+                "  --                end of options\n"
+                "  -h, --help        show this help\n"
+                "  -V, --version     print the version\n");
 }
 
+/* Installed shell completions, also those of older releases, look for the heading "verbs:". */
 static void help_all(struct output *out)
 {
-    buffer_text(&out->text, "usage: quipu VERB [ARGUMENT...] [OPTION...]\n\n"
+    buffer_text(&out->text, "usage: quipu SUBCOMMAND [ARGUMENT...] [OPTION...]\n\n"
                             "  quipu serve              run a node on localhost:8000\n"
-                            "  quipu incr hits 5        count\n"
-                            "  quipu get hits           look\n\nverbs:\n");
+                            "  quipu incr hits 5        add 5 to a counter\n"
+                            "  quipu get hits           print its value\n\n"
+                            "verbs:\n");
     for (size_t i = 0; i < VERBS_COUNT; i++) {
         char usage[64];
         snprintf(usage, sizeof usage, "%s %s", verbs[i].name, verbs[i].arguments);
@@ -124,7 +123,7 @@ static void help_all(struct output *out)
     }
     buffer_text(&out->text, "\noptions:\n");
     help_options(out);
-    buffer_text(&out->text, "\nexit status: 0, 1 (failed), 2 (usage)\n");
+    buffer_text(&out->text, "\nexit status: 0 (success), 1 (failure), 2 (usage error)\n");
 }
 
 static void help_one(struct output *out, const struct verb *verb)
@@ -132,15 +131,15 @@ static void help_one(struct output *out, const struct verb *verb)
     buffer_printf(&out->text, "usage: quipu %s%s%s\n\n%s\n", verb->name, verb->arguments[0] ? " " : "", verb->arguments,
                   verb->help);
     if (verb->run == verb_serve) {
-        buffer_text(&out->text, "\nsettings, each with its environment variable; a flag beats it, the last of equal "
-                                "flags holds:\n");
+        buffer_text(
+            &out->text,
+            "\nsettings (a flag overrides its environment variable; if a flag is repeated, the last is used):\n");
         settings_help(&out->text);
     } else {
         buffer_text(&out->text, "\noptions:\n");
         if (verb->run == verb_bench) buffer_text(&out->text, BENCH_OPTIONS);
         if (verb->run == verb_status || verb->run == verb_verify || verb->run == verb_join)
-            buffer_text(&out->text,
-                        "  --check           exit status 1 on any warning, such as a node that is not reached\n");
+            buffer_text(&out->text, "  --check           exit status 1 on any warning, such as an unreachable node\n");
         help_options(out);
     }
 }
@@ -207,7 +206,7 @@ static int verb_serve(const struct options *o, struct output *out)
 
 static int complain_words(const struct output *out, const struct verb *verb, bool few)
 {
-    output_complain(out, "%s; usage: quipu %s%s%s", few ? "a word is missing" : "too many words", verb->name,
+    output_complain(out, "%s; usage: quipu %s%s%s", few ? "missing argument" : "too many arguments", verb->name,
                     verb->arguments[0] ? " " : "", verb->arguments);
     return EXIT_USAGE;
 }
@@ -230,7 +229,7 @@ static int run(const struct options *o, struct output *out)
         return EXIT_OK;
     }
     if (!o->verb && !o->help) {
-        output_complain(out, "a verb is missing; see quipu --help");
+        output_complain(out, "missing subcommand; see quipu --help");
         return EXIT_USAGE;
     }
     if (!o->verb) {

@@ -71,8 +71,8 @@ static enum err fail_unknown(const struct words *w, struct bytes flag)
     text_show(flag, shown, sizeof shown);
     snprintf(name, sizeof name, "%.*s", (int)flag.len, (const char *)flag.ptr);
     const char *nearest = text_nearest(name, names, ROW_COUNT);
-    if (nearest) return fail(w, "%s: no such setting; did you mean %s?", shown, nearest);
-    return fail(w, "%s: no such setting; allowed: what `quipu serve --help` lists", shown);
+    if (nearest) return fail(w, "%s: unknown setting; did you mean %s?", shown, nearest);
+    return fail(w, "%s: unknown setting; see quipu serve --help", shown);
 }
 
 static bool is_wish(const char *word, const char *name, const char *letter)
@@ -116,7 +116,8 @@ static enum err words_from_flags(struct words *w, int argc, char **argv)
             return ERR_OK;
         }
         text_show(bytes_of_text(argv[at]), shown, sizeof shown);
-        if (argv[at][0] != '-') return fail(w, "\"%s\": serve takes settings only; each begins with --", shown);
+        if (argv[at][0] != '-')
+            return fail(w, "\"%s\": unexpected argument; serve accepts only flags, which start with --", shown);
         err = words_take(w, argc, argv, at, &at);
     }
     return err;
@@ -159,7 +160,7 @@ static enum err settings_apply(struct settings *s, const struct words *w)
         if (!value) continue;
         enum err err = row->parse(row, bytes_of_text(value), s);
         if (err == ERR_NOMEM) return err;
-        if (err != ERR_OK) return fail_value(w, (enum row_id)i, "is not understood", row->allowed);
+        if (err != ERR_OK) return fail_value(w, (enum row_id)i, "is invalid", row->allowed);
     }
     return ERR_OK;
 }
@@ -191,29 +192,29 @@ static enum err check_listen(const struct settings *s, const struct words *w)
 {
     if (endpoint_is_loopback(&s->listen)) return ERR_OK;
     if (endpoint_is_loopback(&s->node)) {
-        return fail_value(w, ROW_LISTEN, "is beyond loopback but the node id is not",
-                          "a loopback address, or a node id (--node-id) that others can reach");
+        return fail_value(w, ROW_LISTEN, "is not a loopback address, but the node ID is",
+                          "a loopback address, or a node ID (--node-id) that other nodes can reach");
     }
     if (s->insecure || has_authentication(s)) return ERR_OK;
     return fail_value(
         w, w->items[ROW_LISTEN].given ? ROW_LISTEN : ROW_NODE_ID,
-        s->users_file[0] ? "would be open beyond loopback to whoever speaks as a peer"
-                         : "would be open beyond loopback without authentication",
+        s->users_file[0] ? "would accept remote peers without authentication"
+                         : "would accept remote connections without authentication",
         "a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
 }
 
 static enum err check_tls(const struct settings *s, const struct words *w)
 {
     if (s->tls_cert[0] && !s->tls_key[0])
-        return fail_value(w, ROW_TLS_CERT, "is half of it", "only together with --tls-key");
+        return fail_value(w, ROW_TLS_CERT, "cannot be used alone", "only together with --tls-key");
     if (s->tls_key[0] && !s->tls_cert[0])
-        return fail_value(w, ROW_TLS_KEY, "is half of it", "only together with --tls-cert");
+        return fail_value(w, ROW_TLS_KEY, "cannot be used alone", "only together with --tls-cert");
     if (s->tls_ca[0] && !s->tls_cert[0])
-        return fail_value(w, ROW_TLS_CA, "is of no use without a certificate", "only together with --tls-cert");
+        return fail_value(w, ROW_TLS_CA, "needs a certificate", "only together with --tls-cert");
     if (s->tls_only && !s->tls_cert[0])
         return fail_value(w, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
     if (s->tls_clients != TLS_DEMANDS_NOTHING && !s->tls_ca[0])
-        return fail_value(w, ROW_TLS_CLIENT_AUTH, "needs authorities", "no, or together with --tls-ca");
+        return fail_value(w, ROW_TLS_CLIENT_AUTH, "needs CA certificates", "no, or together with --tls-ca");
     return ERR_OK;
 }
 
@@ -221,8 +222,7 @@ static enum err check_discover(const struct settings *s, const struct words *w)
 {
     if (s->discover != DISCOVER_LAN || !endpoint_is_loopback(&s->listen)) return ERR_OK;
     return fail_value(w, ROW_DISCOVER, "would announce a node that others cannot reach",
-                      "loopback, off, or a node id "
-                      "and bind address beyond loopback");
+                      "loopback, off, or a non-loopback node ID and bind address");
 }
 
 /* Two numbers that must stand in an order: blames one that the user gave. */
@@ -235,7 +235,7 @@ static enum err check_order(const struct words *w, enum row_id low, enum row_id 
     char allowed[96];
     snprintf(allowed, sizeof allowed, "%s %s (%s)", blame_high ? relation_high : relation_low, w->items[other].value,
              w->items[other].name);
-    return fail_value(w, blamed, "does not fit", allowed);
+    return fail_value(w, blamed, "conflicts with another setting", allowed);
 }
 
 static enum err settings_check(const struct settings *s, const struct words *w)

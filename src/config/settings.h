@@ -67,7 +67,7 @@ void settings_release(struct settings *s);
 /* Of a variable, NAME=value, that is no setting and looks like one: the one that was probably meant. Else NULL. */
 const char *settings_meant(const char *variable);
 
-/* Logs a warning for each flag whose earlier value was dropped. */
+/* Logs a warning for each repeated list flag, such as --peers, whose earlier value was dropped. */
 void settings_warn_overridden(const struct settings *s);
 
 /* The table as text, for --help. */

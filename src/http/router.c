@@ -168,7 +168,7 @@ static bool check_query(struct exchange *x, const struct route *route)
         if (!route->repeats) (void)query_find(query, name, &times); /* not for each of a thousand */
         if (is_known && times == 1) continue;
         if (is_known)
-            snprintf(detail, sizeof detail, "%.*s stands twice in the query", shown, (const char *)name.ptr);
+            snprintf(detail, sizeof detail, "duplicate query parameter %.*s", shown, (const char *)name.ptr);
         else
             snprintf(detail, sizeof detail, "unknown query parameter \"%.*s\"; allowed: %s%s", shown,
                      (const char *)name.ptr,

@@ -107,7 +107,7 @@ static void send_to_networks(struct discovery *d)
     uv_interface_address_t *networks;
     int count, err = uv_interface_addresses(&networks, &count);
     if (err) {
-        log_line(LOG_WARN, "discovery: cannot find out this machine's networks: %s", loop_strerror(err));
+        log_line(LOG_WARN, "discovery: cannot list network interfaces: %s", loop_strerror(err));
         return;
     }
     for (int i = 0; i < count; i++) {
@@ -118,8 +118,7 @@ static void send_to_networks(struct discovery *d)
         if (err == UV_EADDRINUSE) err = 0; /* it has joined there */
         if (!err) err = uv_udp_set_multicast_interface(&d->socket, address);
         if (err)
-            log_line(LOG_DEBUG, "discovery: the network %s takes no multicasts: %s", networks[i].name,
-                     loop_strerror(err));
+            log_line(LOG_DEBUG, "discovery: cannot use multicast on %s: %s", networks[i].name, loop_strerror(err));
         else
             send_once(d);
     }
@@ -189,7 +188,8 @@ static void hear(struct discovery *d, const struct beacon *beacon)
 {
     if (!bytes_equal(beacon->cluster, bytes_of_text(d->cluster)) || beacon->nonce == d->nonce) return;
     if (bytes_equal(beacon->node, bytes_of_text(d->node))) {
-        log_line(LOG_WARN, "discovery: another process announces itself as %s too", d->node);
+        log_line(LOG_WARN, "discovery: another process also announces the node ID %s; give each node its own --node-id",
+                 d->node);
         return;
     }
     uint64_t now_ms = uv_now(d->loop);
@@ -226,8 +226,8 @@ static void refuse(struct discovery *d, enum err err, struct bytes datagram, con
     if (err != ERR_INVALID)
         log_line(LOG_DEBUG, "discovery: dropped a datagram of %zu bytes that is not an announcement", datagram.len);
     else if (bytes_equal(beacon->cluster, bytes_of_text(d->cluster)))
-        log_line(LOG_WARN, "discovery: %.*s is not contacted: it does not know the cluster's secret",
-                 (int)beacon->node.len, (const char *)beacon->node.ptr);
+        log_line(LOG_WARN, "discovery: ignoring %.*s: its peer secret does not match", (int)beacon->node.len,
+                 (const char *)beacon->node.ptr);
 }
 
 static void input_wanted(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
@@ -340,8 +340,8 @@ enum err discovery_start(uv_loop_t *loop, const struct discovery_options *option
     d->handles = 2;
     err = socket_open(d, options->lan, options->port);
     if (err) {
-        log_line(LOG_WARN, "discovery: cannot use UDP port %" PRIu16 " of %s: %s; going on without", options->port,
-                 options->lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, loop_strerror(err));
+        log_line(LOG_WARN, "discovery: cannot use UDP port %" PRIu16 " on %s: %s; continuing without discovery",
+                 options->port, options->lan ? GROUP_ADDRESS : BROADCAST_ADDRESS, loop_strerror(err));
         discovery_stop(d);
         return ERR_IO;
     }

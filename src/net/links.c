@@ -162,7 +162,7 @@ enum err links_connect(struct links *l, link_id id, const char *address)
     k->state = LINK_RESOLVING;
     k->is_known = true;
     enum err err = tcp_link_dial(k, address);
-    if (err == ERR_INVALID) tcp_link_end(k, "not an address");
+    if (err == ERR_INVALID) tcp_link_end(k, "invalid address");
     return err == ERR_INVALID ? ERR_OK : err;
 }
 
@@ -215,8 +215,8 @@ static void strangers_make_room(struct links *l)
 {
     if (l->stopped || l->strangers_count < LINK_STRANGERS_MAX) return;
     struct tcp_link *k = least_welcome(l);
-    log_line(LOG_WARN, "too many links on which nobody has said who it is: one from %s is ended", k->address);
-    tcp_link_end(k, "it did not say who it is");
+    log_line(LOG_WARN, "too many pending peer handshakes: closing one from %s", k->address);
+    tcp_link_end(k, "handshake not completed");
     tell_down(k);
 }
 

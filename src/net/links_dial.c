@@ -108,7 +108,7 @@ static void say_proof(struct tcp_link *k, struct buffer *said)
 
 static void on_proof_time(uv_timer_t *timer)
 {
-    tcp_link_end(timer->data, "it has not shown in time that it knows the cluster's secret");
+    tcp_link_end(timer->data, "peer authentication timed out");
 }
 
 void tcp_link_begin_proof(struct tcp_link *k)
@@ -124,7 +124,7 @@ void tcp_link_begin_proof(struct tcp_link *k)
     _Static_assert(sizeof halves == sizeof random, "two ids are as much as a proof wants");
     _Static_assert(TLS_BINDING_BYTES == PROOF_RANDOM_BYTES, "a binding is as much as a proof takes");
     if (k->tls && tls_binding(k->tls, binding) != ERR_OK) {
-        tcp_link_end(k, "TLS: the session has nothing of its own");
+        tcp_link_end(k, "TLS: channel binding is unavailable");
         return;
     }
     memcpy(random, halves, sizeof random);
@@ -143,7 +143,7 @@ struct bytes tcp_link_prove(struct tcp_link *k, struct bytes said)
     struct buffer answer = { 0 };
     const enum err err = proof_take(&k->proof, &said, &answer);
     say_proof(k, &answer);
-    if (err == ERR_INVALID) tcp_link_end(k, "it does not know the cluster's secret");
+    if (err == ERR_INVALID) tcp_link_end(k, "peer secret mismatch; check --peer-secret-file on both nodes");
     if (err == ERR_OK && k->state == LINK_PROVING) come_up(k);
     return said;
 }

@@ -165,7 +165,7 @@ static bool wants_secret(struct tcp_link *k, struct bytes said)
 void tcp_link_hear(struct tcp_link *k, struct bytes said)
 {
     if (wants_secret(k, said)) {
-        log_line(LOG_WARN, "link from %s refused: it wants a secret, and this node has no --peer-secret-file",
+        log_line(LOG_WARN, "link from %s refused: the peer uses a secret, but this node has no --peer-secret-file",
                  k->address);
         tcp_link_end(k, "no secret");
         return;
@@ -205,7 +205,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         if (tcp_link_retry_proof(k)) return;
         bool was_asked = k->state == LINK_CLOSING;
         tcp_link_end(k, was_asked       ? NULL
-                        : got == UV_EOF ? "closed by the other side, whose log may say why"
+                        : got == UV_EOF ? "closed by the peer; see its log for the reason"
                                         : loop_strerror((int)got));
         return;
     }

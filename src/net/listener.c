@@ -123,7 +123,7 @@ static enum err listen_on(struct listener *l, const struct endpoint *endpoint, c
     if (error == 0 && endpoint_is_anywhere(endpoint)) add_ipv4_wildcard(l, endpoint->port);
     if (error == 0) return ERR_OK;
     (void)snprintf(ret_error, LISTENER_ERROR_BYTES, "cannot listen on %s: %s", endpoint->text,
-                   error == EADDRINUSE ? "the port is taken by another process" : loop_strerror(-error));
+                   error == EADDRINUSE ? "the port is in use by another process" : loop_strerror(-error));
     return ERR_IO;
 }
 
@@ -200,7 +200,7 @@ static void pause_all(struct listener *l, uint64_t ms)
 /* False: nothing more can be accepted for now. */
 static bool out_of_descriptors(struct listener *l, int listening_fd, int error)
 {
-    log_line(LOG_WARN, "connections are turned away: %s", loop_strerror(-error));
+    log_line(LOG_WARN, "cannot accept connections: %s", loop_strerror(-error));
     bool has_reserve = (error == EMFILE || error == ENFILE) && l->reserve_fd >= 0;
     if (has_reserve) {
         (void)close(l->reserve_fd);

@@ -133,7 +133,7 @@ static enum err fail_status(struct tls *t, int status)
     const char *alert = was_told ? gnutls_alert_get_name(gnutls_alert_get(t->session)) : NULL;
     char told[REASON_BYTES];
     if (!was_told) (void)gnutls_alert_send_appropriate(t->session, status); /* at worst it hears nothing */
-    (void)snprintf(told, sizeof told, "the other side says: %s", alert ? alert : "an unknown error");
+    (void)snprintf(told, sizeof told, "received alert: %s", alert ? alert : "unknown error");
     return fail(t, was_told ? told : gnutls_strerror(status));
 }
 
@@ -156,9 +156,9 @@ static enum err refuse_certificate(struct tls *t, gnutls_alert_description_t ale
 {
     gnutls_datum_t text = { 0 };
     (void)gnutls_alert_send(t->session, GNUTLS_AL_FATAL, alert); /* at worst it hears nothing */
-    if (alert == GNUTLS_A_CERTIFICATE_REQUIRED) return fail(t, "it has no certificate");
+    if (alert == GNUTLS_A_CERTIFICATE_REQUIRED) return fail(t, "no certificate was presented");
     if (gnutls_certificate_verification_status_print(status, GNUTLS_CRT_X509, &text, 0) < 0)
-        return fail(t, "its certificate is not believed");
+        return fail(t, "the certificate is not trusted");
     const enum err err = fail(t, (const char *)text.data);
     gnutls_free(text.data);
     return err;
@@ -241,7 +241,7 @@ static enum err take_record(struct tls *t, struct buffer *plain)
     }
     if (got == GNUTLS_E_REHANDSHAKE) {
         (void)gnutls_alert_send(t->session, GNUTLS_AL_FATAL, GNUTLS_A_NO_RENEGOTIATION);
-        return fail(t, "it wants to negotiate anew");
+        return fail(t, "renegotiation is not supported");
     }
     const bool goes_on = got == GNUTLS_E_AGAIN || got == GNUTLS_E_INTERRUPTED || got == GNUTLS_E_WARNING_ALERT_RECEIVED;
     if (!goes_on) return fail_status(t, (int)got);
@@ -267,7 +267,7 @@ enum err tls_take(struct tls *t, struct bytes coded, struct buffer *plain)
     if (t->coded.failed) return fail(t, err_text(ERR_NOMEM));
     if (err != ERR_PARTIAL) return err;
     const bool was_said = plain->len > plain_before || t->is_ready != was_ready;
-    return is_at_length(t, coded.len, was_said) ? fail(t, "a message does not end") : ERR_OK;
+    return is_at_length(t, coded.len, was_said) ? fail(t, "message too long") : ERR_OK;
 }
 
 enum err tls_put(struct tls *t, struct bytes plain)

@@ -86,10 +86,11 @@ void tls_door_remind(struct tls_door *d, time_t now)
     tls_keys_drop(keys);
     if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
     if (end <= now)
-        log_line(LOG_ERROR, "TLS certificate %s has ended, and others refuse this node: replace it and send SIGHUP",
+        log_line(LOG_ERROR,
+                 "TLS certificate %s has expired, so peers and clients refuse this node: replace it and send SIGHUP",
                  d->files.cert);
     else
-        log_line(LOG_WARN, "TLS certificate %s ends in %d days: replace it and send SIGHUP", d->files.cert,
+        log_line(LOG_WARN, "TLS certificate %s expires in %d days: replace it and send SIGHUP", d->files.cert,
                  (int)((end - now) / DAY_S));
 }
 

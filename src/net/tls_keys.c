@@ -81,15 +81,15 @@ static enum err add_authorities(struct tls_keys *keys, const struct tls_files *f
                                 char ret_error[TLS_KEYS_ERROR_BYTES])
 {
     struct buffer text = { 0 };
-    enum err err = read_pem("TLS authorities", files->ca, &text, ret_error);
+    enum err err = read_pem("TLS CA certificates", files->ca, &text, ret_error);
     if (err != ERR_OK) return err;
     const gnutls_datum_t pem = datum(&text);
     const int count = gnutls_certificate_set_x509_trust_mem(keys->credentials, &pem, GNUTLS_X509_FMT_PEM);
     if (count > 0) keys->ca_expiry = earliest_expiry(&pem);
     buffer_release(&text);
     if (count > 0) return ERR_OK;
-    return fail(ret_error, ERR_INVALID, "TLS authorities", files->ca,
-                count < 0 ? gnutls_strerror(count) : "there is no certificate in it");
+    return fail(ret_error, ERR_INVALID, "TLS CA certificates", files->ca,
+                count < 0 ? gnutls_strerror(count) : "the file contains no certificate");
 }
 
 enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys, char ret_error[TLS_KEYS_ERROR_BYTES])
@@ -107,7 +107,8 @@ enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys
     if (err == ERR_OK && files->ca[0]) err = add_authorities(keys, files, ret_error);
     if (err == ERR_OK && !files->ca[0] && files->believes_system &&
         gnutls_certificate_set_x509_system_trust(keys->credentials) <= 0)
-        err = fail(ret_error, ERR_NOT_FOUND, "TLS authorities", "of this machine", "there are none");
+        err = fail(ret_error, ERR_NOT_FOUND, "TLS CA certificates", "in the system trust store",
+                   "none found; use --tls-ca");
     if (err == ERR_OK)
         *ret_keys = keys;
     else

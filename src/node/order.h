@@ -13,12 +13,13 @@ enum order_kind {
 
 #define ORDER_RESULT_LIST(X)                                                                                           \
     X(DONE, "done")                                                                                                    \
-    X(UNKNOWN, "there is no member of this name")                                                                      \
-    X(SELF, "that is this node itself; to take it out of the cluster, use leave")                                      \
-    X(HEARD, "this member is heard right now; stop it first, or use leave on it")                                      \
-    X(UNSAFE, "no peer that is heard has on its disk all that this node has; it stays, and takes writes again")        \
+    X(UNKNOWN, "no member has this node ID; see quipu status")                                                         \
+    X(SELF, "a node cannot forget itself; use leave to remove it from the cluster")                                    \
+    X(HEARD, "this member is still reachable; stop it first, or use leave on it")                                      \
+    X(UNSAFE,                                                                                                          \
+      "no reachable peer has all of this node's data on disk; the node remains a member and accepts writes again")     \
     X(STOPPING, "the node is shutting down")                                                                           \
-    X(FULL, "no space is left on the disk to remember it")
+    X(FULL, "cannot record the change: no space left on the disk")
 
 #define X(name, text) ORDER_RESULT_##name,
 enum order_result { ORDER_RESULT_LIST(X) ORDER_RESULT_COUNT };

@@ -291,8 +291,8 @@ void log_tell_suppressed(void)
         spinlock_give(&s->lock);
         if (suppressed == 0) continue;
         char message[160];
-        const char *place = s->place ? s->place : "one place", *slash = strrchr(place, '/');
-        snprintf(message, sizeof message, "%" PRIu64 " more lines from %s were kept back", suppressed,
+        const char *place = s->place ? s->place : "one source", *slash = strrchr(place, '/');
+        snprintf(message, sizeof message, "%" PRIu64 " more lines from %s were suppressed", suppressed,
                  slash ? slash + 1 : place);
         if (!write_line(LOG_WARN, bytes_of_text(message), NULL, 0, 0)) site_keep_back(s, suppressed);
     }

@@ -130,7 +130,7 @@ bool transaction_keeps(struct resp_session *s, const struct request *q, const st
     if (!t->is_open || c->traits & TRAIT_NOT_QUEUED) return false;
     if (bytes_with(t, q) > TRANSACTION_BYTES_MAX) {
         t->is_spoilt = true;
-        reply_errorf(&s->reply, "ERR a transaction has at most %u MiB", TRANSACTION_BYTES_MAX >> 20);
+        reply_errorf(&s->reply, "ERR transaction exceeds the limit of %u MiB", TRANSACTION_BYTES_MAX >> 20);
     } else if (!keep(t, q, c)) {
         t->is_spoilt = true;
         reply_errorf(&s->reply, "ERR %s", err_text(ERR_NOMEM));
@@ -195,7 +195,7 @@ static bool watch(struct resp_session *s, struct bytes name)
                          .name = { (uint32_t)t->names.len, (uint32_t)name.len } };
     if (is_watched(t, w.db, w.hash, name)) return true;
     if (t->watched_count == WATCHED_MAX) {
-        reply_errorf(&s->reply, "ERR a connection watches at most %u counters", WATCHED_MAX);
+        reply_errorf(&s->reply, "ERR a connection can watch at most %u keys", WATCHED_MAX);
         return false;
     }
     if (!succeeded(s, command_snapshot_key(&s->context, (struct key){ name, w.hash }, &w.seen))) return false;
@@ -297,7 +297,7 @@ static enum err preflight(void *context, struct write_limits limits)
 static bool is_too_long(struct resp_session *s, const struct command *c)
 {
     if (c->flags & COMMAND_WRITE || s->reply.out->len < s->transaction->out_len_max) return false;
-    reply_errorf(&s->reply, "ERR the replies to a transaction have at most %u MiB", TRANSACTION_REPLY_BYTES_MAX >> 20);
+    reply_errorf(&s->reply, "ERR transaction replies exceed the limit of %u MiB", TRANSACTION_REPLY_BYTES_MAX >> 20);
     return true;
 }
 

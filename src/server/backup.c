@@ -48,7 +48,7 @@ static void in_pool_read(uv_work_t *work)
     struct backup *b = work->data;
     size_t len = BACKUP_PART_BYTES;
     b->news.err = archive_read(b->archive, b->part, &len);
-    if (b->news.err != ERR_OK) log_line(LOG_ERROR, "a backup was broken off: a file of the journal cannot be read");
+    if (b->news.err != ERR_OK) log_line(LOG_ERROR, "backup aborted: cannot read a journal file");
     b->news.part = bytes_of(b->part, b->news.err == ERR_OK ? len : 0);
 }
 

@@ -52,8 +52,8 @@ static enum err refuse_unfinished(const struct settings *s, const struct boot *b
     const enum err err = b->storage.ops->list(b->storage.disk, look_for_unfinished, name);
     if (err != ERR_OK || !name[0]) return ERR_OK; /* the journal will say what is wrong */
     (void)snprintf(ret_error, BOOT_ERROR_BYTES,
-                   "data directory %s: %s: a restore was not finished; empty the directory and restore again",
-                   s->data_dir, name);
+                   "data directory %s: %s: incomplete restore; empty the directory and restore again", s->data_dir,
+                   name);
     return ERR_CORRUPT;
 }
 
@@ -101,7 +101,8 @@ static void log_holes(const struct settings *s, const struct journal_report *rep
         log_line(LOG_ERROR, "%s: %s; the file is kept", s->data_dir, text);
     }
     if (report->holes > JOURNAL_HOLES_MAX)
-        log_line(LOG_ERROR, "%s: damaged: %" PRIu64 " more places", s->data_dir, report->holes - JOURNAL_HOLES_MAX);
+        log_line(LOG_ERROR, "%s: damaged: %" PRIu64 " more corrupt ranges", s->data_dir,
+                 report->holes - JOURNAL_HOLES_MAX);
 }
 
 static enum err recover(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
@@ -119,7 +120,7 @@ static enum err recover(const struct settings *s, struct boot *b, char ret_error
     if (s->data_dir_none) return ERR_OK;
     log_holes(s, &report);
     if (report.torn_bytes > 0)
-        log_line(LOG_WARN, "%s: %" PRIu64 " bytes of an unfinished write were cut", s->data_dir, report.torn_bytes);
+        log_line(LOG_WARN, "%s: truncated an incomplete write of %" PRIu64 " bytes", s->data_dir, report.torn_bytes);
     log_line(LOG_INFO, "%s: %s, %" PRIu64 " records of %" PRIu64 " bytes in %" PRIu64 " ms", s->data_dir,
              report.fresh ? "new" : "recovered", report.records, report.bytes, (uv_hrtime() - began_ns) / 1000000);
     return ERR_OK;

@@ -70,7 +70,7 @@ struct node_thread {
 static _Noreturn void node_thread_die(const char *what, enum err err)
 {
     log_take_last_word();
-    log_line(LOG_ERROR, "this node ends: %s: %s", what, err_text(err));
+    log_line(LOG_ERROR, "fatal error, exiting: %s: %s", what, err_text(err));
     _exit(1); /* what was not answered yet never is; what was answered is in the journal */
 }
 
@@ -146,7 +146,7 @@ static void carry_out_all(struct node_thread *nt)
             continue;
         }
         enum err err = carry_out(nt, a);
-        if (err != ERR_OK) node_thread_die("an action could not be carried out", err);
+        if (err != ERR_OK) node_thread_die("cannot execute an action", err);
         action_release(a);
     }
     nt->actions.count = left;
@@ -162,7 +162,7 @@ static void step(struct node_thread *nt, struct event *event)
     event->now_ms = event->now_us / 1000;
     event->wall_ms = clock_wall_us() / 1000;
     enum err err = node_step(nt->node, event, &nt->actions);
-    if (err != ERR_OK) node_thread_die("an event could not be taken in", err);
+    if (err != ERR_OK) node_thread_die("cannot process an event", err);
     carry_out_all(nt);
 }
 
@@ -173,7 +173,7 @@ static void publish_view(struct node_thread *nt)
     const struct view *fresh = NULL;
     uint64_t version = node_view_version(nt->node), ticket = views_wanted(&nt->views);
     if (node_view(nt->node, clock_ms(), &fresh) != ERR_OK) {
-        log_line(LOG_WARN, "the view of the cluster is not up to date: out of memory");
+        log_line(LOG_WARN, "cannot update the cluster status: out of memory");
         return;
     }
     views_replace(&nt->views, fresh, ticket);
@@ -531,7 +531,8 @@ void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct by
     const bool has_room = atomic_fetch_add(&nt->inbox.peers_waiting, 1) < PEERS_WAITING_MAX;
     struct post *post = has_room ? post_new(address, first) : NULL;
     if (!post) {
-        log_line(LOG_WARN, "link from %s refused: %s", address, has_room ? err_text(ERR_NOMEM) : "too many at a time");
+        log_line(LOG_WARN, "link from %s refused: %s", address,
+                 has_room ? err_text(ERR_NOMEM) : "too many pending connections");
         atomic_fetch_sub(&nt->inbox.peers_waiting, 1);
         (void)close(fd);
         tls_free(tls);

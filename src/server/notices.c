@@ -11,36 +11,36 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_STARTED] = "node %n started with %u counters as replica %d",
     [NOTICE_PEER_UP] = "peer %n is up",
     [NOTICE_PEER_DOWN] = "peer %n is down: %d",
-    [NOTICE_PEER_INDIRECT] = "peer %n is not heard from here, but by others: %d",
-    [NOTICE_PEER_LEFT] = "%n is no member any more, known from %d",
-    [NOTICE_MEMBER_NEW] = "member %n is new, known from %d",
+    [NOTICE_PEER_INDIRECT] = "peer %n is reachable only through other members: %d",
+    [NOTICE_PEER_LEFT] = "%n is no longer a member (source: %d)",
+    [NOTICE_MEMBER_NEW] = "member %n joined (source: %d)",
     [NOTICE_RETRY] = "connect to %n failed: %d; next attempt in %u ms",
     [NOTICE_LINK_REFUSED] = "link with %n refused: %d",
     [NOTICE_LINK_BROKEN] = "link with %n broken: %d",
-    [NOTICE_ROLLBACK] = ("this data directory is an old state or a copy: others went on from write %u of it; what "
-                         "this node wrote since is kept under a new replica id: %d"),
-    [NOTICE_RESTORED] = "data directory was restored from a backup; writes after sequence %u use a new replica id: %d",
-    [NOTICE_SPLIT] = "another node's data directory was an old state or a copy: its writes since %u are kept apart: %d",
-    [NOTICE_HISTORIES] = "%n has another history of replica %d than this node has, up to write %u: counts may differ",
-    [NOTICE_CLONE] = "another process runs under this node's identity, seen at %n: %d",
-    [NOTICE_PAUSED] = "this process stood still for %u ms",
+    [NOTICE_ROLLBACK] = ("data directory was rolled back or cloned: history diverges after sequence %u; later local "
+                         "writes are kept under a new replica ID: %d"),
+    [NOTICE_RESTORED] = "data directory was restored from a backup; writes after sequence %u use a new replica ID: %d",
+    [NOTICE_SPLIT] =
+        "a peer's data directory was rolled back or cloned; its writes after sequence %u are reassigned: %d",
+    [NOTICE_HISTORIES] =
+        "%n has a divergent history of replica %d up to sequence %u: counts may differ; run quipu verify",
+    [NOTICE_CLONE] = "another process uses this node's identity, seen at %n: %d",
+    [NOTICE_PAUSED] = "this process stalled for %u ms",
     [NOTICE_WRITES_REFUSED] = "writes are refused: %d",
-    [NOTICE_WRITES_TAKEN] = "writes are taken again",
-    [NOTICE_LEAVING] = "this node is to leave: writes are refused until its peers have all of it",
-    [NOTICE_LEAVE_FAILED] = "this node does not leave: %d",
-    [NOTICE_DAMAGED] = "the journal is damaged in %u places, first in %d; what is sound is kept",
-    [NOTICE_GUESSED] =
-        ("the damage has left counts without their history; they are kept, and are right unless this data "
-         "directory was also copied or restored: then compare them"),
+    [NOTICE_WRITES_TAKEN] = "writes are accepted again",
+    [NOTICE_LEAVING] = "leaving the cluster: writes are refused while this node hands its data to its peers",
+    [NOTICE_LEAVE_FAILED] = "cannot leave the cluster: %d",
+    [NOTICE_DAMAGED] = "the journal has %u corrupt ranges, first in %d; valid records are kept",
+    [NOTICE_GUESSED] = ("corruption removed the incarnation history of some counts; they are kept, but check them if "
+                        "this data directory was also cloned or restored"),
     [NOTICE_HELD_BACK] =
         ("counts of replica %d may differ from other nodes' until member %n returns or is forgotten: no "
          "peer can tell which of them were deleted"),
     [NOTICE_FORMAT_UPGRADED] =
         "first hash or key in a database above 0: 0.2.0 and older can no longer read this data or join this cluster",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
-    [NOTICE_CLOCK_OFF] =
-        "this node's clock is %u s %d those of its peers: no counter gets a time to live until it is right",
-    [NOTICE_CLOCK_RIGHT] = "this node's clock agrees with those of its peers again",
+    [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d its peers: TTLs cannot be set until it is corrected; check NTP",
+    [NOTICE_CLOCK_RIGHT] = "this node's clock agrees with its peers again",
     [NOTICE_MERGE_REFUSED] = "link with %n refused: %d",
     [NOTICE_PEER_UNREACHED] = "configured peer %n has not been reached: %d; values served here may lack its counts",
     [NOTICE_SYNC_PROGRESS] = "initial sync: %u percent received",

@@ -46,7 +46,7 @@ static void reload_certificates(struct tls_door *tls)
 {
     char error[TLS_KEYS_ERROR_BYTES];
     if (tls_door_renew(tls, error) == ERR_OK)
-        log_line(LOG_INFO, "SIGHUP: new connections get the certificates that the files have now");
+        log_line(LOG_INFO, "SIGHUP: certificates reloaded for new connections");
     else
         log_line(LOG_ERROR, "SIGHUP: the old certificates are kept: %s", error);
 }
@@ -59,8 +59,9 @@ bool reload_has_files(const struct guards *guards)
 bool reload_files(const struct settings *settings, const struct guards *guards)
 {
     if (!reload_has_files(guards))
-        log_line(LOG_WARN, "SIGHUP: nothing is read again, as the node has no users, secrets or certificates; restart "
-                           "it to change settings");
+        log_line(
+            LOG_WARN,
+            "SIGHUP: nothing to reload: the node has no users, secrets or certificates; restart it to change settings");
     if (guards->tls) reload_certificates(guards->tls);
     if (guards->secrets) reload_secrets(settings, guards->secrets);
     return guards->users && reload_users(settings, guards->users);

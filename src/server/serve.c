@@ -126,7 +126,7 @@ static void on_found(void *context, const char *node)
 {
     struct serve *s = context;
     if (node_thread_seed(s->server.node_thread, node, true) != ERR_OK)
-        log_line(LOG_WARN, "%s was found and is not contacted: out of memory", node);
+        log_line(LOG_WARN, "cannot contact discovered node %s: out of memory", node);
 }
 
 /* The end */
@@ -149,7 +149,7 @@ static void on_deadline(uv_timer_t *timer)
 {
     struct serve *s = timer->data;
     if (s->phase == SERVE_ENDING) exit_undone(s->status); /* all is durable; a name's lookup hangs */
-    serve_die("not everything could be made durable in time");
+    serve_die("shutdown timed out before all writes were durable");
 }
 
 static void deadline_set(struct serve *s, uint64_t ms)
@@ -189,7 +189,7 @@ static void end(struct serve *s)
     (void)signal(SIGALRM, on_alarm); /* cannot fail */
     (void)alarm(END_MS / 1000);
     if (!writer_quit(server->writer)) {
-        log_line(LOG_ERROR, "not everything could be made durable");
+        log_line(LOG_ERROR, "shutdown could not make all writes durable");
         status_at_end = s->status = 1;
     }
     for (uint32_t i = 0; i < server->workers_count; i++) worker_quit(server->workers[i]);
@@ -304,7 +304,8 @@ static void doubt_variables(void)
 {
     for (char **at = environ; at && *at; at++) {
         const char *meant = settings_meant(*at);
-        if (meant) log_line(LOG_WARN, "%.*s is no setting; did you mean %s?", (int)strcspn(*at, "="), *at, meant);
+        if (meant)
+            log_line(LOG_WARN, "ignoring unknown variable %.*s; did you mean %s?", (int)strcspn(*at, "="), *at, meant);
     }
 }
 
@@ -325,7 +326,7 @@ static uint64_t raise_descriptors(void)
     raised = limit;
     raised.rlim_cur = raised.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &raised) == 0) return raised.rlim_cur;
-    log_line(LOG_WARN, "the limit on open files could not be raised");
+    log_line(LOG_WARN, "cannot raise the open file limit");
     return limit.rlim_cur;
 }
 
@@ -338,7 +339,9 @@ static void limit_clients(struct server *server, uint64_t descriptors)
     server->traffic.memory.bytes_max = server->settings->max_client_memory;
     traffic_limit(&server->traffic, descriptors > kept + CONNECTIONS_MIN ? descriptors - kept : CONNECTIONS_MIN);
     if (server->traffic.clients_max == CLIENTS_MAX) return;
-    log_line(LOG_WARN, "this process may have %" PRIu64 " files open, which is enough for %u clients and not for %u",
+    log_line(LOG_WARN,
+             "the open file limit of %" PRIu64
+             " allows %u clients instead of %u; raise it with ulimit -n or LimitNOFILE",
              descriptors, server->traffic.clients_max, CLIENTS_MAX);
 }
 
@@ -470,7 +473,7 @@ static void start_discovery(struct serve *s)
         .random_seed = entropy_u64(),
     };
     if (discovery_start(&s->loop, &options, on_found, s, &s->discovery) != ERR_OK)
-        log_line(LOG_WARN, "this node neither finds others nor is found by them, except by its list of peers");
+        log_line(LOG_WARN, "discovery is unavailable; use --peers or quipu join to connect nodes");
 }
 
 static void log_started(const struct settings *settings)
@@ -529,7 +532,7 @@ static void run(struct serve *s)
         log_line(LOG_ERROR, "cannot start: %s", err_text(ERR_NOMEM));
         handles_close(s);
     } else if (start(s) != ERR_OK) {
-        serve_die("cannot start: no more threads or file descriptors");
+        serve_die("cannot start: out of threads or file descriptors");
     } else {
         s->status = 0;
     }

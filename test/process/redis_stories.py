@@ -11,7 +11,7 @@ from redis_hash_stories import HASH_COMMANDS, HASH_STORIES
 from script_stories import SCRIPT_STORIES
 
 NOT_A_NUMBER = b"-ERR value is not an integer or out of range\r\n"
-BAD_NAME = b"-ERR name of a counter must be 1 to 1024 bytes long\r\n"
+BAD_NAME = b"-ERR key must be 1 to 1024 bytes long\r\n"
 TIMES = {"TTL": 30, "EXPIRETIME": 30, "PTTL": 30000, "PEXPIRETIME": 30000}
 LATER, LATEST, PAST = 4102444800, 4102444900, 1000000000  # 2100, a little later, 2001
 

@@ -322,7 +322,7 @@ def test_backup_to_a_file_and_to_a_pipe(cluster, archive):
     told = done("restore", "-", cluster.folder / "new", input=piped.stdout)
     assert "1 counters" in told and f"--data-dir {cluster.folder / 'new'}" in told and cluster.name in told
     assert json.loads(done("restore", "--json", archive, cluster.folder / "newer"))["counters"] == 1
-    assert "not a file" in refused("backup", "/dev/null", node=node)
+    assert "not a regular file" in refused("backup", "/dev/null", node=node)
     assert "No such file" in refused("backup", cluster.folder / "no" / "x", node=node)
 
 
@@ -332,7 +332,7 @@ def test_backup_through_a_link_goes_where_it_leads(cluster, archive):
     node.increment()
     link = cluster.folder / "latest.tar"
     link.symlink_to(archive)
-    assert "a link to nothing" in refused("backup", link, node=node)
+    assert "dangling symbolic link" in refused("backup", link, node=node)
     archive.write_text("of yesterday")
     done("backup", link, node=node)
     assert link.is_symlink() and "1 counters" in done("restore", archive, cluster.folder / "restored")
@@ -374,7 +374,7 @@ def test_no_node_starts_on_half_a_restore(cluster, archive):
     assert half_restored(cluster, archive, signal.SIGKILL) == -signal.SIGKILL
     before = sorted(path.name for path in (cluster.folder / "data").iterdir())
     other = cluster.new(data=cluster.folder / "data").start(wait=False)
-    assert other.wait_end() == 1 and "not finished" in other.log_text()
+    assert other.wait_end() == 1 and "incomplete restore" in other.log_text()
     assert sorted(path.name for path in (cluster.folder / "data").iterdir()) == before
 
 
@@ -386,7 +386,7 @@ def test_who_takes_the_backup_from_a_pipe_too_late_is_told_so(cluster):
                           env=clean_environment()) as run:
         eventually(lambda: node.log_lines("did not read its replies"), 20)
         _, complaint = run.communicate(timeout=20)
-        assert run.returncode == 1 and b"a node waits for 10; use a file" in complaint, complaint
+        assert run.returncode == 1 and b"times out after 10 s; use a file" in complaint, complaint
 
 
 def test_nothing_for_a_terminal(cluster):
@@ -462,18 +462,18 @@ def huge() -> bytes:
 
 SEGMENT = "journal-" + "0" * 15 + "1"
 HOSTILE = {
-    "empty": (b"", "ends in the middle"),
-    "nothing in it": (packed(), "nothing is in it"),
+    "empty": (b"", "truncated"),
+    "nothing in it": (packed(), "the archive is empty"),
     "garbage": (os.urandom(5000), "not a backup"),
-    "a path": (packed(("../" + SEGMENT, b"x")), "other files"),
-    "an absolute path": (packed(("/tmp/" + SEGMENT, b"x")), "other files"),
-    "a long path": (packed(("d/" * 60 + SEGMENT, b"x")), "other files"),
-    "another name": (packed(("lock", b"x")), "other files"),
-    "a name that goes on": (packed((SEGMENT + "0", b"x")), "other files"),
-    "a link": (packed((SEGMENT, b"", {"type": tarfile.SYMTYPE, "linkname": "/etc/passwd"})), "other files"),
-    "a directory": (packed((SEGMENT, b"", {"type": tarfile.DIRTYPE})), "other files"),
-    "a name twice": (packed((SEGMENT, b"x"), (SEGMENT, b"y")), "twice"),
-    "no end": (packed((SEGMENT, b"x" * 512), end=False), "ends in the middle"),
+    "a path": (packed(("../" + SEGMENT, b"x")), "unexpected file"),
+    "an absolute path": (packed(("/tmp/" + SEGMENT, b"x")), "unexpected file"),
+    "a long path": (packed(("d/" * 60 + SEGMENT, b"x")), "unexpected file"),
+    "another name": (packed(("lock", b"x")), "unexpected file"),
+    "a name that goes on": (packed((SEGMENT + "0", b"x")), "unexpected file"),
+    "a link": (packed((SEGMENT, b"", {"type": tarfile.SYMTYPE, "linkname": "/etc/passwd"})), "unexpected file"),
+    "a directory": (packed((SEGMENT, b"", {"type": tarfile.DIRTYPE})), "unexpected file"),
+    "a name twice": (packed((SEGMENT, b"x"), (SEGMENT, b"y")), "duplicate file"),
+    "no end": (packed((SEGMENT, b"x" * 512), end=False), "truncated"),
     "no journal": (packed((SEGMENT, b"")), "no journal"),
     "compressed": (gzip.compress(packed((SEGMENT, os.urandom(2048)))), "compressed"),
     "larger than any disk": (huge(), "no space left"),
@@ -556,7 +556,7 @@ def test_check(cluster, archive):
     """What it says is true, and it changes nothing."""
     node = cluster.new().start()
     count_each(node, [f"name-{number}" for number in range(100)])
-    assert "a node uses it" in refused("check", node.data)
+    assert "in use by a running node" in refused("check", node.data)
     node.kill()
     before = {path.name: path.read_bytes() for path in node.data.iterdir()}
     assert "100 counters" in done("check", node.data) and cluster.name in done("check", node.data)
@@ -673,4 +673,4 @@ def test_a_restore_that_is_killed_while_it_looks_is_not_taken_for_the_lost_node(
     is_marked = list(data.glob("restored-*")) != []  # it was done before it was killed
     other = cluster.new(data=data).start(wait=False)
     if not is_marked:
-        assert other.wait_end() == 1 and "not finished" in other.log_text()
+        assert other.wait_end() == 1 and "incomplete restore" in other.log_text()

@@ -196,7 +196,7 @@ def test_import_says_where_it_stopped(node, tmp_path):
     path.write_text(f"n1\t{2**63 - 1}\nn2000\t1\nn2\t{2**63 - 1}\n")
     run = quipu("import", path, node=node)
     assert run.returncode == 1
-    for said in (b"n1 was not added: ", b"n2 was not added: ", b"all others up to line 3 were added"):
+    for said in (b"n1 was not added: ", b"n2 was not added: ", b"all other lines up to line 3 were added"):
         assert said in run.stderr, run
     assert node.redis().get("n2000") == b"1"
 
@@ -267,13 +267,13 @@ def test_bench_says_what_it_saw_of_a_node_that_went(node):
     bench = subprocess.Popen([QUIPU, "bench", "--seconds", "60", "--node", node.id], stderr=subprocess.PIPE)
     eventually(lambda: node.count("quipu-bench:0000000001") > 0, 10)
     node.kill()
-    assert b"no answer from" in bench.communicate(timeout=20)[1] and bench.returncode == 1
+    assert b"no response from" in bench.communicate(timeout=20)[1] and bench.returncode == 1
 
 
 @pytest.mark.parametrize("words, hint", [
     (["bench", "--seconds", "0"], "1 to 86400"), (["bench", "--second", "1"], "quipu bench --help"),
     (["bench", "--pipeline"], "1 to 10000"), (["bench", "smtp"], "smtp"),
-    ([], "verb"), (["gett", "x"], "did you mean get"), (["nothing"], "see quipu --help"), (["get"], "missing"),
+    ([], "subcommand"), (["gett", "x"], "did you mean get"), (["nothing"], "see quipu --help"), (["get"], "missing"),
     (["incr"], "missing"), (["incr", "a", "1", "2"], "many"),
     (["incr", "a", "x"], "x"), (["incr", "a", "1.5"], "1.5"), (["incr", "a", "9223372036854775808"], "922"),
     (["get", ""], "0 bytes"), (["get", "n" * 1025], "1025"), (["get", "a", "--node", "nonsense"], "nonsense"),
@@ -301,7 +301,7 @@ def test_nobody_there():
     port = free_port()
     line = fails(1, "get", "a", "--node", f"localhost:{port}")
     assert f"localhost:{port}" in line and "refused" in line
-    assert "may have counted" not in fails(1, "incr", "a", "--node", f"localhost:{port}")
+    assert "may or may not" not in fails(1, "incr", "a", "--node", f"localhost:{port}")
     assert fails(1, "get", "a", "--node", "no-such-host.invalid:1")
 
 
@@ -350,9 +350,9 @@ def test_verify_says_for_whom_it_waits(cluster):
                            env=clean_environment())
     began = time.monotonic()
     terminal = Terminal("verify", node=first)
-    while f"waiting for {second.id} since 2 s" not in terminal.shown:
+    while f"waiting for {second.id} (2 s)" not in terminal.shown:
         assert terminal.read(), terminal.shown
-    assert f"waiting for {second.id} since 1 s" in terminal.shown
+    assert f"waiting for {second.id} (1 s)" in terminal.shown
     assert "of 2 members" in terminal.shown and time.monotonic() - began < 5 * SLOW
     second.thaw()
     assert terminal.read_all() == 0
@@ -365,7 +365,7 @@ def test_verify_says_for_whom_it_waits(cluster):
 def test_who_waits_for_a_node_is_told_so(node):
     node.freeze()
     terminal = Terminal("incr", "hits", node=node)
-    while f"waiting for {node.id} since 2 s" not in terminal.shown:
+    while f"waiting for {node.id} (2 s)" not in terminal.shown:
         assert terminal.read(), terminal.shown
     node.thaw()
     assert terminal.read_all() == 0 and terminal.shown.rsplit("\r\x1b[K", 1)[1].strip() == "1"
@@ -495,7 +495,7 @@ def test_hostile_server(kind):
             assert len(complaint.splitlines()) >= 1 and b"\x1b" not in complaint and b"\x07" not in complaint, complaint
             assert len(complaint) < 1000
             if words[0] == "incr" and kind in ("nothing", "silence", "cut", "garbage"):
-                assert b"may have counted" in complaint
+                assert b"may or may not" in complaint
         assert time.monotonic() - began < 8 * SLOW
 
 

@@ -28,13 +28,13 @@ def test_a_clock_that_is_off_sets_no_deadlines(cluster, ahead, side):
     good = cluster.start(2, *Cluster.QUICK)
     wrong, setting = start_with_clock(cluster, ahead, good)
     eventually(lambda: clock_of(wrong) == "off", 10, "the node has seen that its clock is wrong")
-    assert wrong.log_lines(f"clock is {abs(ahead)} s {side} those of its peers|clock is {abs(ahead) - 1} s {side}")
+    assert wrong.log_lines(f"clock is {abs(ahead)} s {side} its peers|clock is {abs(ahead) - 1} s {side}")
     assert wrong.metric("quipu_clock_off") == 1
     assert abs(wrong.metric("quipu_clock_ahead_seconds") - ahead) <= 2
     client = wrong.redis()
     assert client.incr("a") == 1
     for command in ("SET a 1 EX 10", "EXPIRE a 10", "SETEX b 10 1", "GETEX a PX 10000", "INCREX a EX 10 ENX"):
-        with pytest.raises(redis.ResponseError, match="clock is off"):
+        with pytest.raises(redis.ResponseError, match="clock is skewed"):
             client.execute_command(*command.split())
     answer = wrong.http("PUT", "/v1/counters/a", {"value": 1, "ttl_ms": 1000})
     assert answer.status == 503 and answer.json["type"] == "urn:quipu:problem:clock-skewed"
@@ -46,7 +46,7 @@ def test_a_clock_that_is_off_sets_no_deadlines(cluster, ahead, side):
     always(lambda: clock_of(good[0]) == "ok", 0.5)
     setting.write_text("0")
     eventually(lambda: clock_of(wrong) == "ok", 10, "the node has seen that its clock is right")
-    assert wrong.log_lines("agrees with those of its peers again")
+    assert wrong.log_lines("agrees with its peers again")
     assert client.set("a", 1, ex=100)
 
 

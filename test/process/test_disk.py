@@ -129,7 +129,7 @@ def sweep_over_a_full_disk(full, empty, disk, count: int) -> None:
         eventually(lambda: empty.log_lines("writes are refused"), 20, "the disk is full")
         held = empty.redis().dbsize()
         disk.free()
-        eventually(lambda: empty.log_lines("writes are taken again"), 10, "there is room again")
+        eventually(lambda: empty.log_lines("writes are accepted again"), 10, "there is room again")
         assert held < count, "all had come before the disk was full"
         eventually(lambda: empty.redis().dbsize() == count + 1, 20, "all has come")
     wait_counts([full, empty], full.count("trickle"), counter="trickle")
@@ -357,7 +357,7 @@ def replica_of(node) -> str:
 def assert_said_loudly(node, file: str, renewed: bool = True) -> None:
     """One line for the place, one for what follows from it; and the number is in the metrics."""
     assert [line for line in node.log_lines("damaged: " + file) if line.level == "error"], node.log_tail()
-    told = [line for line in node.log_lines("the journal is damaged in") if line.level == "error"]
+    told = [line for line in node.log_lines("the journal has .* corrupt ranges") if line.level == "error"]
     assert told and (not renewed or replica_of(node) in told[-1].text), node.log_tail()
     assert node.metric("quipu_journal_holes_total") >= 1
 

@@ -327,7 +327,7 @@ def test_a_node_that_is_to_stop_while_its_disk_hangs_ends_with_an_error(cluster)
             return True
 
     assert any(hangs_and_is_stopped() for _ in range(20)), "the worker never waited for the disk"
-    assert "not everything could be made durable in time" in node.log_text()
+    assert "shutdown timed out before all writes were durable" in node.log_text()
 
 
 def test_a_node_does_not_wait_for_the_end_of_a_snapshot_to_stop(cluster):

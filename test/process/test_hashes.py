@@ -43,7 +43,7 @@ def test_increments_add_up_and_survive_backup_and_restore(cluster):
     assert client.hgetall(longest) == expected and client.expiretime(longest) == 4102444800
     assert client.info("keyspace") == {"db3": {"keys": 1, "expires": 1, "avg_ttl": 0},
                                        "db4": {"keys": 1, "expires": 0, "avg_ttl": 0}}
-    with pytest.raises(redis.ResponseError, match="field of a hash must be at most 1024 bytes"):
+    with pytest.raises(redis.ResponseError, match="hash field must be at most 1024 bytes"):
         client.hincrby("h", longest + b"x")
 
 

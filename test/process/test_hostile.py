@@ -352,7 +352,7 @@ def test_silent_handshakes_do_not_keep_peers_out(cluster, node):
     for thread in floods:
         thread.start()
     try:
-        eventually(lambda: node.log_lines("nobody has said who it is"), 10)
+        eventually(lambda: node.log_lines("too many pending peer handshakes"), 10)
         for _ in range(3):
             friend.kill()
             friend.start()

@@ -171,7 +171,7 @@ def test_a_transaction_without_an_end(node, canary):
     client = Raw(node.host, node.port)
     assert client.ask("MULTI") == b"+OK\r\n"
     replies = client.ask_all([("ECHO", "x" * 1000000)] * 300, batch=5)
-    assert replies[0] == b"+QUEUED\r\n" and replies[-1].startswith(b"-ERR a transaction has at most")
+    assert replies[0] == b"+QUEUED\r\n" and replies[-1].startswith(b"-ERR transaction exceeds the limit")
     assert node.memory_bytes() - canary.memory < (288 << 20) * SLOW
     assert client.ask("EXEC").startswith(b"-EXECABORT") and client.ask("PING") == b"+PONG\r\n"
     client.close()

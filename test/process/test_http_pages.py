@@ -122,7 +122,7 @@ def test_cursor_is_good_for_one_process(cluster):
     cursor = first.http.get("/v1/counters?limit=3").json["cursor"]
     assert len(first.http.get(f"/v1/counters?cursor={cursor}").json["counters"]) == 7
     answer = second.http.get(f"/v1/counters?cursor={cursor}")
-    assert answer.status == 400 and "begin anew" in answer.json["detail"]
+    assert answer.status == 400 and "start again" in answer.json["detail"]
     first.kill()
     first.start()
     wait_mesh([first, second])

@@ -89,32 +89,32 @@ def test_dead_member_is_forgotten_everywhere_and_for_good_until_it_returns(clust
     wait_counts(nodes, 42)
     wait_digests(nodes)
     for node in rest:
-        assert len(node.log_lines(f"{dead.id} is no member any more")) == 1
+        assert len(node.log_lines(f"{dead.id} is no longer a member")) == 1
 
 
 @WAYS
 def test_what_is_not_forgotten_and_why(cluster, forget):
     nodes = cluster.start(2, *QUICK)
     heard = forget(nodes[0], nodes[1].id)
-    assert heard is not None and "this member is heard right now; stop it first, or use leave on it" in heard
+    assert heard is not None and "this member is still reachable; stop it first, or use leave on it" in heard
     itself = forget(nodes[0], nodes[0].id)
-    assert itself is not None and "that is this node itself; to take it out of the cluster, use leave" in itself
+    assert itself is not None and "a node cannot forget itself; use leave to remove it from the cluster" in itself
     for name in ("localhost:1", "nobody", "x" * 300):
         unknown = forget(nodes[0], name)
-        assert unknown is not None and "there is no member of this name" in unknown
+        assert unknown is not None and "no member has this node ID; see quipu status" in unknown
     if forget is by_http:
         assert heard.startswith("409") and itself.startswith("409") and unknown.startswith("404")
         answer = nodes[0].http("DELETE", "/v1/cluster/members/%zz")
         assert answer.status == 400 and answer.json["type"] == "urn:quipu:problem:invalid-argument"
     if forget is by_resp:
-        assert heard.startswith("this member") and unknown.startswith("there is")  # redis-py takes ERR away
+        assert heard.startswith("this member") and unknown.startswith("no member")  # redis-py takes ERR away
     if forget is by_cli:
-        assert f"{nodes[0].id} answered 409" in heard and f"{nodes[0].id} answered 404" in unknown
+        assert f"{nodes[0].id} returned HTTP 409" in heard and f"{nodes[0].id} returned HTTP 404" in unknown
         assert quipu("forget", node=nodes[0]).returncode == 2
         assert quipu("forget", "", node=nodes[0]).returncode == 2
         assert quipu("leave", "x", node=nodes[0]).returncode == 2
     wait_mesh(nodes)
-    assert all(not node.log_lines("is no member any more") for node in nodes)
+    assert all(not node.log_lines("is no longer a member") for node in nodes)
 
 
 def test_forget_says_what_it_did(cluster):
@@ -124,7 +124,7 @@ def test_forget_says_what_it_did(cluster):
     run = quipu("forget", nodes[1].id, "--json", node=nodes[0])
     assert json.loads(run.stdout) == {"node": nodes[1].id, "state": "left"}
     run = quipu("forget", nodes[1].id, node=nodes[0])
-    assert run.stdout.decode() == f"{nodes[1].id} is no member any more\n"
+    assert run.stdout.decode() == f"{nodes[1].id} is no longer a member\n"
 
 
 def test_frozen_node_that_was_forgotten_comes_back_by_itself_and_stays(cluster):
@@ -143,7 +143,7 @@ def test_frozen_node_that_was_forgotten_comes_back_by_itself_and_stays(cluster):
     wait_counts(nodes, 7)
     always(lambda: all(frozen.id in node.peers() for node in rest), 2, "it stays")
     for node in rest:
-        assert len(node.log_lines(f"{frozen.id} is no member any more")) == 1
+        assert len(node.log_lines(f"{frozen.id} is no longer a member")) == 1
 
 
 def test_forgotten_node_returns_with_increments_that_nobody_saw(cluster):
@@ -178,7 +178,7 @@ def leave_by_resp(node):
 
 def leave_by_cli(node):
     run = quipu("leave", node=node)
-    assert run.returncode == 0 and run.stdout.decode() == f"{node.id} is no member any more\n", run
+    assert run.returncode == 0 and run.stdout.decode() == f"{node.id} is no longer a member\n", run
 
 
 @pytest.mark.parametrize("leave", [leave_by_http, leave_by_resp, leave_by_cli])
@@ -195,7 +195,7 @@ def test_node_that_leaves_hands_over_all_it_has(cluster, leave, durability):
     wait_state(rest, leaver, "left", within=1)
     for i in range(200):
         wait_counts(rest, 1, counter=f"counter-{i}")
-    assert all(node.log_lines(f"{leaver.id} is no member any more") for node in rest)
+    assert all(node.log_lines(f"{leaver.id} is no longer a member") for node in rest)
     assert all(not node.log_lines(f"peer {leaver.id} is down") for node in rest)
 
     leaver.start()  # on an empty disk: as new, and another replica
@@ -232,11 +232,11 @@ def test_writes_are_refused_while_leaving_and_taken_when_it_fails(cluster):
     assert node.count() >= 7 and node.http.get("/readyz").status == 503
     asking.join(20 * SLOW)
     assert 9 <= time.monotonic() - began <= 13 * SLOW
-    assert answers[0].status == 409 and "no peer that is heard has on its disk all" in answers[0].json["detail"]
+    assert answers[0].status == 409 and "no reachable peer has all" in answers[0].json["detail"]
     before = node.count()
     assert node.increment(1) == before + 1
     assert node.http.get("/readyz").status == 200
-    assert node.log_lines("this node does not leave")
+    assert node.log_lines("cannot leave the cluster")
     assert node.stop() == 0
 
 
@@ -246,7 +246,7 @@ def test_what_is_on_a_disk_is_not_left_to_a_node_without_one(cluster):
     durable.increment(100)
     wait_counts([durable, diskless], 100)
     refused = quipu("leave", node=durable)
-    assert refused.returncode == 1 and b"on its disk" in refused.stderr, refused
+    assert refused.returncode == 1 and b"data on disk" in refused.stderr, refused
     assert durable.increment(1) == 101
 
 
@@ -299,4 +299,4 @@ def test_orders_in_a_pipeline_are_answered_in_their_place(cluster):
         received = b""
         while chunk := connection.recv(4096):
             received += chunk
-    assert received == b":1\r\n+OK\r\n:2\r\n-ERR there is no member of this name\r\n$1\r\n2\r\n+OK\r\n"
+    assert received == b":1\r\n+OK\r\n:2\r\n-ERR no member has this node ID; see quipu status\r\n$1\r\n2\r\n+OK\r\n"

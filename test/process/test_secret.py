@@ -42,7 +42,7 @@ def test_only_who_knows_the_secret_is_a_peer(cluster, secret, tmp_path, over_tls
     strangers[2].http.post("/join", {"id": strangers[1].id})  # it knows the secret, and calls who knows none
     for stranger in strangers:
         stranger.increment(100)
-    eventually(lambda: len(first.log_lines("does not know the cluster's secret")) >= 2, 10)
+    eventually(lambda: len(first.log_lines("peer secret mismatch")) >= 2, 10)
     always(lambda: first.peers() == [second.id] and not any(node.peers() for node in strangers), 2)
     assert first.count() == second.count() == 5
 
@@ -51,12 +51,12 @@ def test_who_has_no_secret_where_others_do_is_told_so(cluster, secret):
     """Both ways round: somebody forgot the setting on one machine."""
     without = cluster.new().start()
     having = cluster.new(*secret("a", OLD), peers=[without]).start()
-    eventually(lambda: without.log_lines("refused: it wants a secret, and this node has no --peer-secret-file"), 5)
+    eventually(lambda: without.log_lines("refused: the peer uses a secret, but this node has no --peer-secret-file"), 5)
     without.stop()
     without.flags[without.flags.index("--peers") + 1] = having.id
     without.start()
-    eventually(lambda: without.log_lines(f"{having.id} failed: closed by the other side, whose log may say why"), 5)
-    assert having.log_lines("does not know the cluster's secret")
+    eventually(lambda: without.log_lines(f"{having.id} failed: closed by the peer; see its log for the reason"), 5)
+    assert having.log_lines("peer secret mismatch")
 
 
 def test_secret_is_changed_while_the_cluster_goes_on(cluster, secret):
@@ -146,7 +146,7 @@ def test_nobody_calls_whom_a_stranger_announces(cluster, secret):
         stranger = cluster.new("--listen", f"127.0.0.1:{free_port()}", discover="loopback")
         stranger.flags += ["--node-id", f"localhost:{trap.getsockname()[1]}"]
         stranger.start(wait=False)
-        eventually(lambda: node.log_lines("not contacted: it does not know the cluster's secret"), 10)
+        eventually(lambda: node.log_lines("its peer secret does not match"), 10)
         trap.settimeout(2)
         with pytest.raises(socket.timeout):
             trap.accept()
@@ -182,12 +182,12 @@ def test_nobody_between_two_nodes_passes_the_proof_on(cluster, secret, tmp_path)
     with socket.create_server(("127.0.0.1", 0)) as between:
         threading.Thread(target=pass_on, args=(between, node, pair), daemon=True).start()
         other = cluster.new(*flags, "--peers", f"localhost:{between.getsockname()[1]}").start()
-        eventually(lambda: node.log_lines("does not know the cluster's secret"), 10)
+        eventually(lambda: node.log_lines("peer secret mismatch"), 10)
         assert node.peers() == other.peers() == []
 
 
 @pytest.mark.parametrize("text, reason", [("", "no secret"), ("too short\n", "at least 16 bytes"),
-                                          ("s" * 1025, "at most 1,024 bytes"), (f"{OLD}\n" * 9, "at most 8")])
+                                          ("s" * 1025, "at most 1,024 bytes"), (f"{OLD}\n" * 9, "more than 8")])
 def test_file_that_is_no_secret_ends_the_start(tmp_path, text, reason):
     path = tmp_path / "secret"
     path.write_text(text)
@@ -202,7 +202,7 @@ COMMENT, BOM = "# the secret of the cluster", "\ufeff"
 def test_a_shared_comment_is_not_a_shared_secret(cluster, secret):
     first = cluster.new(*secret("a", COMMENT, OLD)).start()
     second = cluster.new(*secret("b", COMMENT, OTHER), peers=[first]).start()
-    eventually(lambda: first.log_lines("does not know the cluster's secret"), 10)
+    eventually(lambda: first.log_lines("peer secret mismatch"), 10)
     assert first.peers() == second.peers() == []
 
 

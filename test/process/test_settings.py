@@ -101,9 +101,9 @@ def test_variable_that_is_no_setting(cluster):
     """QUIPU_PEERS is what the others are called like, and a node without peers counts alone and looks well."""
     node = cluster.new(environment={"QUIPU_PEERS": "localhost:1", "QUIPU_DATADIR": "x", "QUIPU_USER": "ann",
                                     "QUIPU_SERVICE_HOST": "10.0.0.1", "QUIPU_PORT": "tcp://10.0.0.1:8000"}).start()
-    said = [line.text for line in node.log_lines("is no setting")]
-    assert sorted(said) == ["QUIPU_DATADIR is no setting; did you mean QUIPU_DATA_DIR?",
-                            "QUIPU_PEERS is no setting; did you mean PEERS?"]
+    said = [line.text for line in node.log_lines("unknown variable")]
+    assert sorted(said) == ["ignoring unknown variable QUIPU_DATADIR; did you mean QUIPU_DATA_DIR?",
+                            "ignoring unknown variable QUIPU_PEERS; did you mean PEERS?"]
 
 
 def test_help_and_version_work_whatever_else_is_said(cluster):
@@ -144,7 +144,7 @@ def test_taken_port(cluster):
 def test_port_taken_by_somebody_else(cluster):
     node = cluster.new()
     with socket.create_server(("127.0.0.1", node.port)):
-        assert_refused(serve_as(cluster, node), str(node.port), "taken")
+        assert_refused(serve_as(cluster, node), str(node.port), "in use")
     assert not node.data.exists()
     node.start()
 

@@ -291,7 +291,7 @@ def test_quipu_asks_nobody_else_than_it_means(node, authority, stranger):
     shutil.copy(other.cert, authority.folder / "node.pem")
     shutil.copy(other.key, authority.folder / "node.key")
     node.process.signal(signal.SIGHUP)
-    eventually(lambda: node.log_lines("SIGHUP: new"), 5)
+    eventually(lambda: node.log_lines("SIGHUP: certificates reloaded"), 5)
     assert "name" in fails(1, "incr", "a", "--tls-ca", authority.ca, node=node)
 
 
@@ -324,10 +324,10 @@ def test_certificates_that_are_renewed_during_the_start(node):
     eventually(lambda: not node.connect().close(), 5)
     node.process.signal(signal.SIGHUP)
     node.wait_live()
-    eventually(lambda: node.log_lines("SIGHUP: new connections get"), 5)
+    eventually(lambda: node.log_lines("SIGHUP: certificates reloaded"), 5)
 
 
-@pytest.mark.parametrize("days, said", [(-1, "has ended"), (5, "ends in"), (30, None)])
+@pytest.mark.parametrize("days, said", [(-1, "has expired"), (5, "expires in"), (30, None)])
 def test_the_log_says_when_a_certificate_ends(cluster, authority, days, said):
     """A year after the start nobody thinks of it, and then the nodes lose each other."""
     node = cluster.new(*flags_of(authority.vouch("node", days=days))).start()
@@ -336,7 +336,7 @@ def test_the_log_says_when_a_certificate_ends(cluster, authority, days, said):
         eventually(lambda: node.log_lines(f"node.pem {said}"), 5)
         authority.vouch("node")
         node.process.signal(signal.SIGHUP)
-        eventually(lambda: node.log_lines("SIGHUP: new"), 5)
+        eventually(lambda: node.log_lines("SIGHUP: certificates reloaded"), 5)
     assert len(node.log_lines("TLS certificate")) == (1 if said else 0)
 
 
@@ -345,7 +345,7 @@ def test_a_reload_without_certificates_ends_no_node(cluster):
     node = cluster.new(prefix=["setsid"]).start()  # a service has no terminal
     assert node.redis().incr("a") == 1
     node.process.signal(signal.SIGHUP)
-    eventually(lambda: node.log_lines("SIGHUP: nothing is read again") or not node.alive, 5)
+    eventually(lambda: node.log_lines("SIGHUP: nothing to reload") or not node.alive, 5)
     assert node.alive and node.redis().incr("a") == 2
 
 
@@ -386,7 +386,7 @@ def test_who_has_no_good_certificate_is_no_peer(cluster, authority, stranger):
         [], flags_of(stranger.vouch("node")), flags_of(client), flags_of(stranger.vouch("node"), authority))]
     for other in others:
         assert node.http.post("/join", {"id": other.id}).status == 200
-    eventually(lambda: len(node.log_lines("a peer needs a certificate for servers")) >= 3, 10)
+    eventually(lambda: len(node.log_lines("a peer must present a trusted server certificate")) >= 3, 10)
     eventually(lambda: node.log_lines("failed: TLS: "), 10)
     always(lambda: node.peers() == [] and all(other.peers() == [] for other in others), 2)
 

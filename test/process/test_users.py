@@ -161,7 +161,7 @@ def test_hash_password():
 
 @pytest.mark.parametrize("line, reason", [
     ("ann writer user: secret-password", "hash"), ("ann chief * HASH", "role"), ("ann writer * HASH more", "four"),
-    ("eve reader * HASH", "earlier"), ("ann writer HASH", "four"), ("ann writer user:* HASH", "star")])
+    ("eve reader * HASH", "earlier"), ("ann writer HASH", "four"), ("ann writer user:* HASH", "contains *")])
 def test_a_bad_line_ends_the_start(cluster, users_text, line, reason):
     """With exit status 2 and one line that says where it is, and nothing that may be secret."""
     rows = users_text.splitlines()[:3]  # eve's is the last
@@ -285,7 +285,7 @@ def test_strangers_have_limits(node):
                 if reads:
                     reader.join()
             assert node.memory_bytes() - canary.memory < (32 << 20) * SLOW
-        assert len(node.log_lines("without logging in")) == 2
+        assert len(node.log_lines("too much data before authentication")) == 2
 
 
 def drain(connection: socket.socket) -> None:
@@ -327,7 +327,7 @@ def test_many_wrong_passwords(node):
         took = time.monotonic() - began
         replies = [guesser.read() for guesser in guessers]
         assert took < (time.monotonic() - began) / 3, "she waited for the others"
-        assert set(replies) <= {WRONGPASS, b"-ERR too many passwords are being checked, try again\r\n"}
+        assert set(replies) <= {WRONGPASS, b"-ERR too many concurrent logins, try again\r\n"}
         assert canary.answers - answers > 100
         for guesser in guessers:
             guesser.close()

@@ -236,7 +236,7 @@ def test_scripts_do_not_disturb_an_earlier_version(cluster, earlier):
     first.redis().script_flush()
     first.increment()
     wait_counts([old, first, second], 2)
-    assert not old.log_lines("no frame")
+    assert not old.log_lines("no frame|malformed frame")
 
 
 def test_hashes_and_databases_wait_for_the_upgrade_and_then_lock_old_versions_out(cluster, earlier):

@@ -152,7 +152,7 @@ def test_slow_reader_is_closed_and_nobody_else_notices(cluster, how):
             assert client.incr("heart") == beats
             other.until(beats)
             assert time.monotonic() - began < 2 * SLOW
-            return bool(node.log_lines("did not read what it asked to be told"))
+            return bool(node.log_lines("subscriber output buffer limit exceeded"))
 
         eventually(is_closed, 60, "the slow reader is closed")
         slow.close()

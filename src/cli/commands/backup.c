@@ -64,7 +64,7 @@ static bool take(const struct options *o, const struct output *out, struct takin
     const bool was_answered = ask_parts(out, &q);
     output_progress(NULL);
     if (!was_answered && t->longest_ms >= NODE_PATIENCE_MS)
-        output_complain(out, "whatever takes the output did not for %" PRIu64 " s, and a node waits for 10; use a file",
+        output_complain(out, "the output blocked for %" PRIu64 " s, and the node times out after 10 s; use a file",
                         t->longest_ms / 1000);
     if (!was_answered) return false;
     if (t->error != 0 && t->error != EPIPE) output_complain(out, "cannot write the backup: %s", strerror(t->error));
@@ -92,7 +92,7 @@ static int save(const struct options *o, struct output *out, const char *name)
         json_decref(saved);
     } else {
         output_shown(out, bytes_of_text(name));
-        buffer_printf(&out->text, ": %s; quipu restore makes a data directory of it\n", size);
+        buffer_printf(&out->text, ": %s; restore it with quipu restore\n", size);
     }
     return EXIT_OK;
 }
@@ -101,7 +101,7 @@ int verb_backup(const struct options *o, struct output *out)
 {
     if (o->words_count > 0 && strcmp(o->words[0], "-") != 0) return save(o, out, o->words[0]);
     if (isatty(STDOUT_FILENO) == 1) {
-        output_complain(out, "a backup is nothing for a terminal; name a file, or redirect the output");
+        output_complain(out, "cannot write a backup to a terminal; name a file, or redirect the output");
         return EXIT_USAGE;
     }
     struct taking t = { .progress = { .what = "saved", .began_ms = clock_ms() }, .fd = STDOUT_FILENO };

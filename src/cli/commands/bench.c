@@ -54,12 +54,12 @@ static bool read_number(struct output *out, char **words, int *at, uint64_t valu
         if (value && value[0] >= '0' && value[0] <= '9') values[i] = strtoull(value, &end, 10);
         if (end && *end == '\0' && values[i] >= numbers[i].min && values[i] <= numbers[i].max) return true;
         text_show(bytes_of_text(value ? value : ""), shown, sizeof shown);
-        output_complain(out, "%s: \"%s\" is not understood; allowed: %" PRIu64 " to %" PRIu64, numbers[i].name, shown,
+        output_complain(out, "%s: \"%s\" is invalid; allowed: %" PRIu64 " to %" PRIu64, numbers[i].name, shown,
                         numbers[i].min, numbers[i].max);
         return false;
     }
     text_show(bytes_of_text(word), shown, sizeof shown);
-    output_complain(out, "%s is not understood; see quipu bench --help", shown);
+    output_complain(out, "unknown argument %s; see quipu bench --help", shown);
     return false;
 }
 
@@ -102,8 +102,8 @@ static void show_progress(void *context, const struct load_result *so_far)
 {
     const struct bench *b = context;
     char text[128];
-    snprintf(text, sizeof text, "%" PRIu64 " of %u s: %.0f increments a second, p99 %.2f ms", so_far->took_us / 1000000,
-             b->load.seconds, a_second(so_far), percentile_ms(so_far, 99));
+    snprintf(text, sizeof text, "%" PRIu64 " of %u s: %.0f increments per second, p99 %.2f ms",
+             so_far->took_us / 1000000, b->load.seconds, a_second(so_far), percentile_ms(so_far, 99));
     output_progress(text);
 }
 
@@ -222,7 +222,7 @@ static void show_table(struct bench *b)
     const struct load_result *r = &b->result;
     struct sheet latency;
     buffer_printf(&b->out->text,
-                  "%" PRIu64 " increments in %.1f s: %.0f a second, by %s over %u connections, %u at once, on %" PRIu64
+                  "%" PRIu64 " increments in %.1f s: %.0f per second, %s, %u connections, pipeline %u, %" PRIu64
                   " counters\n",
                   r->counted, (double)r->took_us / 1e6, a_second(r), b->load.protocol == LOAD_HTTP ? "HTTP" : "RESP",
                   b->load.connections, b->load.pipeline, b->load.counters);
@@ -237,7 +237,7 @@ static void show_table(struct bench *b)
     if (json_array_size(b->members_json) > 0)
         sheet_end(&b->members, b->out);
     else
-        buffer_text(&b->out->text, "the node hears no other members\n");
+        buffer_text(&b->out->text, "the node has no connected peers\n");
 }
 
 /* False after a message. */
@@ -257,12 +257,12 @@ static bool delete_all(struct bench *b)
 
 int verb_bench(const struct options *o, struct output *out)
 {
-    static const char *const titles[] = { "MEMBER", "CAUGHT UP", "SHOWS ONE IN", "AT MOST" };
+    static const char *const titles[] = { "MEMBER", "CAUGHT UP", "LAG P50", "LAG MAX" };
     struct bench b = { .o = o, .out = out };
     b.load = (struct load_options){ .node = &o->node, .authorization = o->caller.authorization, .context = &b };
     if (!read_words(&b)) return EXIT_USAGE;
     if (o->caller.tls) {
-        output_complain(out, "its connections do without TLS, so the node must take clients that do; leave --tls out");
+        output_complain(out, "TLS is not supported; omit --tls and use a node that accepts plaintext clients");
         return EXIT_USAGE;
     }
     b.load.tick = show_progress;
@@ -279,7 +279,7 @@ int verb_bench(const struct options *o, struct output *out)
     if (b.result.refused > 0) {
         char shown[128];
         text_show(bytes_of_text(b.result.refusal), shown, sizeof shown);
-        output_complain(out, "%" PRIu64 " increments were refused, the first with: %s", b.result.refused, shown);
+        output_complain(out, "%" PRIu64 " increments were refused; first error: %s", b.result.refused, shown);
     }
     if (!b.keeps && is_well) is_well = delete_all(&b);
     return is_well && b.result.refused == 0 ? EXIT_OK : EXIT_FAILED;

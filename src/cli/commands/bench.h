@@ -4,10 +4,10 @@
 #define QUIPU_CLI_BENCH_H
 
 #define BENCH_OPTIONS                                                                                                  \
-    "  --connections N   (default: 50)\n"                                                                              \
-    "  --pipeline N      increments that each sends at once (default: 1)\n"                                            \
-    "  --counters N      that are incremented, at random (default: 1000)\n"                                            \
-    "  --seconds N       (default: 5)\n"                                                                               \
-    "  --keep            the counters stay; else they are deleted\n"
+    "  --connections N   concurrent connections (default: 50)\n"                                                       \
+    "  --pipeline N      pipelined increments per connection (default: 1)\n"                                           \
+    "  --counters N      number of counters, incremented at random (default: 1000)\n"                                  \
+    "  --seconds N       duration (default: 5)\n"                                                                      \
+    "  --keep            do not delete the counters afterwards\n"
 
 #endif

@@ -12,7 +12,8 @@ int contents_complain(const struct output *out, const char *directory, const str
 {
     char text[INSPECT_TEXT_BYTES];
     inspect_refusal_text(files, &contents->journal, err, text);
-    if (err == ERR_NOT_FOUND && !contents->journal.file[0]) (void)snprintf(text, sizeof text, "no journal is in it");
+    if (err == ERR_NOT_FOUND && !contents->journal.file[0])
+        (void)snprintf(text, sizeof text, "no journal found; check that this is a data directory");
     output_complain(out, "%s: %s", directory, text);
     return EXIT_FAILED;
 }
@@ -27,7 +28,7 @@ static void put_contents(struct output *out, const char *directory, const struct
     buffer_text(&out->text, "\n");
     if (report->torn_bytes > 0)
         buffer_printf(&out->text,
-                      "an unfinished write of %" PRIu64 " bytes at the end, as a crash leaves it: no damage\n",
+                      "the journal ends with an incomplete write of %" PRIu64 " bytes; this is normal after a crash\n",
                       report->torn_bytes);
 }
 
@@ -39,7 +40,7 @@ void contents_put_holes(struct output *out, const struct journal_report *report)
         buffer_printf(&out->text, "%s\n", text);
     }
     if (report->holes > JOURNAL_HOLES_MAX)
-        buffer_printf(&out->text, "damaged: %" PRIu64 " more places\n", report->holes - JOURNAL_HOLES_MAX);
+        buffer_printf(&out->text, "damaged: %" PRIu64 " more corrupt ranges\n", report->holes - JOURNAL_HOLES_MAX);
 }
 
 void contents_put_json(struct output *out, const struct contents *contents)
@@ -72,7 +73,7 @@ int verb_check(const struct options *o, struct output *out)
     errno = 0;
     enum err err = files_open_to_look(directory, &files);
     if (err != ERR_OK) {
-        const char *what = err == ERR_LOCKED ? "a node uses it; stop that first" : NULL;
+        const char *what = err == ERR_LOCKED ? "in use by a running node; stop the node first" : NULL;
         output_complain(out, "%s: %s", directory, what ? what : errno != 0 ? strerror(errno) : err_text(err));
         return EXIT_FAILED;
     }

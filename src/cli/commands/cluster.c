@@ -58,7 +58,7 @@ static int report_join(const struct options *o, const struct output *out, const 
 {
     if (ask_text_is(contact, "state", "connected") || ask_text_is(contact, "state", "self")) return EXIT_OK;
     const char *error = ask_text(contact, "error");
-    if (!error || !error[0]) error = "no answer";
+    if (!error || !error[0]) error = "no response";
     if (ask_text_is(contact, "state", "refused")) {
         output_complain(out, "cannot join %s: %s", address, error);
         return EXIT_FAILED;
@@ -93,7 +93,7 @@ int verb_join(const struct options *o, struct output *out)
     char shown[72];
     if (endpoint_parse(bytes_of_text(o->words[0]), &other) != ERR_OK) {
         text_show(bytes_of_text(o->words[0]), shown, sizeof shown);
-        output_complain(out, "\"%s\" is not understood; allowed: " ENDPOINT_ALLOWED, shown);
+        output_complain(out, "\"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, shown);
         return EXIT_USAGE;
     }
     json_t *body = json_pack("{s:s}", "id", other.text);
@@ -126,7 +126,7 @@ static int show_gone(const struct options *o, struct output *out, const char *no
         json_decref(gone);
     } else {
         output_shown(out, bytes_of_text(node));
-        buffer_text(&out->text, " is no member any more\n");
+        buffer_text(&out->text, " is no longer a member\n");
     }
     return EXIT_OK;
 }
@@ -139,7 +139,7 @@ int verb_forget(const struct options *o, struct output *out)
     buffer_u8(&path, '\0');
     int status = EXIT_FAILED;
     if (o->words[0][0] == '\0') {
-        output_complain(out, "NODE: the name of a member is missing");
+        output_complain(out, "NODE is empty; give a node ID from quipu status");
         status = EXIT_USAGE;
     } else if (buffer_end(&path) != ERR_OK) {
         output_complain(out, "%s", err_text(ERR_NOMEM));
@@ -160,6 +160,6 @@ int verb_leave(const struct options *o, struct output *out)
                           .method = "POST",
                           .path = "/v1/cluster/leave",
                           .timeout_ms = LEAVE_TIMEOUT_MS,
-                          .unsure_text = "it may have left or not" };
+                          .unsure_text = "the node may or may not have left; check quipu status on another node" };
     return ask_done(out, &q, NULL) ? show_gone(o, out, o->node.text) : EXIT_FAILED;
 }

@@ -15,7 +15,7 @@ static bool name_is_valid(const struct output *out, const char *name)
 {
     size_t len = strlen(name);
     if (len >= 1 && len <= NAME_BYTES_MAX) return true;
-    output_complain(out, "a name of %zu bytes; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
+    output_complain(out, "the name is %zu bytes long; allowed: 1 to %u", len, (unsigned)NAME_BYTES_MAX);
     return false;
 }
 
@@ -120,8 +120,7 @@ static bool read_number(const struct output *out, const char *called, const char
     if (bytes_to_int64(bytes_of_text(word), ret_number) == ERR_OK) return true;
     char shown[72];
     text_show(bytes_of_text(word), shown, sizeof shown);
-    output_complain(out, "%s: \"%s\" is not understood; allowed: a whole number of 64 bits with its sign", called,
-                    shown);
+    output_complain(out, "%s: \"%s\" is invalid; allowed: a signed 64-bit integer", called, shown);
     return false;
 }
 
@@ -164,7 +163,9 @@ int verb_incr(const struct options *o, struct output *out)
     if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
     if (o->words_count > 1 && !read_number(out, "N", o->words[1], &delta)) return EXIT_USAGE;
     json_t *body = json_pack("{s:I}", "delta", (json_int_t)delta);
-    const struct question q = { .method = "POST", .body = body, .unsure_text = "it may have counted or not" };
+    const struct question q = { .method = "POST",
+                                .body = body,
+                                .unsure_text = "the increment may or may not have been applied" };
     const int status = change_one(o, out, &q, "/increment", "value");
     json_decref(body);
     return status;
@@ -178,7 +179,9 @@ int verb_set(const struct options *o, struct output *out)
     if (is_mortal && !read_number(out, "TTL_MS", o->words[2], &ttl_ms)) return EXIT_USAGE;
     json_t *body = is_mortal ? json_pack("{s:I,s:I}", "value", (json_int_t)value, "ttl_ms", (json_int_t)ttl_ms)
                              : json_pack("{s:I}", "value", (json_int_t)value);
-    const struct question q = { .method = "PUT", .body = body, .unsure_text = "it may have been set or not" };
+    const struct question q = { .method = "PUT",
+                                .body = body,
+                                .unsure_text = "the value may or may not have been set" };
     const int status = change_one(o, out, &q, "", "value");
     json_decref(body);
     return status;
@@ -188,7 +191,9 @@ int verb_drain(const struct options *o, struct output *out)
 {
     if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
     json_t *body = json_object();
-    const struct question q = { .method = "POST", .body = body, .unsure_text = "it may have been drained or not" };
+    const struct question q = { .method = "POST",
+                                .body = body,
+                                .unsure_text = "the counter may or may not have been drained" };
     const int status = change_one(o, out, &q, "/drain", "drained");
     json_decref(body);
     return status;
@@ -210,7 +215,7 @@ int verb_del(const struct options *o, struct output *out)
                                         .db = o->db,
                                         .path = (const char *)path.ptr,
                                         .may_be_missing = true,
-                                        .unsure_text = "it may have been deleted or not" };
+                                        .unsure_text = "the deletion may or may not have been applied" };
             is_done = ask_done(out, &q, &missing);
         }
         if (missing) show_missing(o, out, o->words[i]);

@@ -57,7 +57,7 @@ static bool take_line(struct import *m, struct bytes line)
     if (!is_read) {
         char shown[72];
         text_show(line, shown, sizeof shown);
-        output_complain(m->out, "%s, line %" PRIu64 ": \"%s\" is not understood; allowed: a name, a tab and a number",
+        output_complain(m->out, "%s, line %" PRIu64 ": \"%s\" is invalid; allowed: a name, a tab and an integer",
                         m->name, m->line, shown);
         return false;
     }
@@ -89,7 +89,7 @@ static bool check_results(struct import *m, const json_t *answer)
     }
     if (refused == 0) return true;
     m->sent = 0; /* this says it all */
-    output_complain(m->out, "all others up to line %" PRIu64 " were added", m->line);
+    output_complain(m->out, "all other lines up to line %" PRIu64 " were added", m->line);
     return false;
 }
 
@@ -103,7 +103,7 @@ static bool send_items(struct import *m)
                                 .path = "/v1/increments",
                                 .db = m->o->db,
                                 .body = m->items,
-                                .unsure_text = "the lines behind those may have counted or not" };
+                                .unsure_text = "the last batch may or may not have been applied" };
     json_t *answer = ask(m->out, &q, &missing);
     const bool is_well = answer && check_results(m, answer);
     json_decref(answer);
@@ -155,7 +155,8 @@ int verb_import(const struct options *o, struct output *out)
     const bool is_well = m.items && import_all(&m);
     output_progress(NULL);
     if (!is_well && m.sent > 0)
-        output_complain(out, "lines 1 to %" PRIu64 " were added; go on behind them, or they count twice", m.sent);
+        output_complain(out, "lines 1 to %" PRIu64 " were added; resume after them to avoid counting them twice",
+                        m.sent);
     if (is_well && o->json)
         buffer_printf(&out->text, "{\"added\":%" PRIu64 "}\n", m.added);
     else if (is_well)

@@ -87,7 +87,7 @@ static void show_progress(const struct list *l)
 {
     char text[64];
     if (time(NULL) - l->began_s < 2) return;
-    snprintf(text, sizeof text, "%" PRIu64 " found, still looking", l->count);
+    snprintf(text, sizeof text, "scanning: %" PRIu64 " found", l->count);
     output_progress(text);
 }
 
@@ -98,7 +98,7 @@ int verb_list(const struct options *o, struct output *out)
     l.prefix = bytes_of_text(o->words_count > 0 ? o->words[0] : "");
     if (l.prefix.len > 0 && l.prefix.ptr[l.prefix.len - 1] == '*') l.prefix.len--; /* as in watch and top */
     if (l.prefix.len > NAME_BYTES_MAX) {
-        output_complain(out, "a prefix of %zu bytes; allowed: up to %u", l.prefix.len, (unsigned)NAME_BYTES_MAX);
+        output_complain(out, "the prefix is %zu bytes long; allowed: up to %u", l.prefix.len, (unsigned)NAME_BYTES_MAX);
         return EXIT_USAGE;
     }
     do {

@@ -211,13 +211,13 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     struct load *l = c->load;
     if (got == 0 || l->has_ended) return;
     if (got < 0) {
-        fail(l, "no answer from", got == UV_EOF ? "it closed the connection" : loop_strerror((int)got));
+        fail(l, "no response from", got == UV_EOF ? "it closed the connection" : loop_strerror((int)got));
         return;
     }
     if (l->options->protocol == LOAD_RESP)
         replies_take(&c->replies, bytes_of(buf->base, (size_t)got));
     else if (llhttp_execute(&c->parser, buf->base, (size_t)got) != HPE_OK)
-        fail(l, "no answer from", "what it says is not HTTP");
+        fail(l, "no response from", "the data received is not HTTP");
     if (!l->has_ended && c->waiting == 0 && !c->is_writing) send_batch(c);
 }
 
@@ -235,7 +235,7 @@ static void on_tick(uv_timer_t *timer)
     l->result->took_us = clock_us() - l->began_us;
     l->silent_s = answers == l->answers_before ? l->silent_s + 1 : 0;
     l->answers_before = answers;
-    if (l->silent_s >= SILENCE_S) fail(l, "no answer from", "it has been silent for 10 s");
+    if (l->silent_s >= SILENCE_S) fail(l, "no response from", "timed out after 10 s");
     if (!l->has_ended && l->options->tick) l->options->tick(l->options->context, l->result);
 }
 

@@ -70,7 +70,7 @@ static bool read_exactly(struct restoring *r, size_t len)
         ssize_t got = read(r->fd, r->part + done, len - done);
         if (got < 0 && errno == EINTR) continue;
         if (got < 0) return fail(r, strerror(errno));
-        if (got == 0) return fail(r, "it ends in the middle: not all of the backup is there");
+        if (got == 0) return fail(r, "the backup is truncated");
         done += (size_t)got;
     }
     progress_add(&r->progress, len);
@@ -95,7 +95,7 @@ static bool restore_file(struct restoring *r, const struct tar_file *from)
 {
     struct restored restored = { .is_named = false };
     struct storage_file *file = NULL;
-    if (!journal_reads(from->name)) return fail(r, "it has other files than a backup");
+    if (!journal_reads(from->name)) return fail(r, "not a backup: the archive contains an unexpected file");
     const size_t len = strlen(from->name);
     memcpy(restored.name, from->name, len + 1);
     memcpy(restored.unnamed, from->name, len);
@@ -103,7 +103,7 @@ static bool restore_file(struct restoring *r, const struct tar_file *from)
     buffer_bytes(&r->restored, bytes_of(&restored, sizeof restored));
     enum err err = buffer_end(&r->restored);
     if (err == ERR_OK) err = r->storage.ops->create(r->storage.disk, restored.unnamed, from->bytes, &file);
-    if (err == ERR_EXISTS) return fail(r, "it has a file twice");
+    if (err == ERR_EXISTS) return fail(r, "the archive contains a duplicate file");
     if (err != ERR_OK) return fail_disk(r, err);
     const bool is_written = write_file(r, file, from->bytes);
     r->storage.ops->close(file);
@@ -125,12 +125,12 @@ static bool restore_files(struct restoring *r)
         if (!read_exactly(r, TAR_BLOCK_BYTES)) return false;
         enum err err = tar_get_head(r->part, &file);
         if (err == ERR_STALE) break;
-        if (err == ERR_CORRUPT) return fail(r, "not a backup, or a damaged or compressed one");
-        if (err == ERR_INVALID) return fail(r, "it has other files than a backup");
+        if (err == ERR_CORRUPT) return fail(r, "not a backup, or corrupt; if it is compressed, decompress it first");
+        if (err == ERR_INVALID) return fail(r, "not a backup: the archive contains an unexpected file");
         if (!restore_file(r, &file)) return false;
     }
     read_rest(r);
-    return restored_count(r) > 0 || fail(r, "nothing is in it");
+    return restored_count(r) > 0 || fail(r, "the archive is empty");
 }
 
 /* Naming */
@@ -188,7 +188,7 @@ static bool is_free(const struct output *out, const char *path, bool *ret_is_the
         *ret_is_locked |= is_lock;
         is_free = is_lock || strcmp(item->d_name, ".") == 0 || strcmp(item->d_name, "..") == 0 ||
                   strcmp(item->d_name, "lost+found") == 0;
-        if (!is_free) output_complain(out, "%s: not empty: %s is in it; nothing was changed", path, item->d_name);
+        if (!is_free) output_complain(out, "%s: not empty: it contains %s; nothing was changed", path, item->d_name);
     }
     closedir(directory);
     return is_free;
@@ -207,7 +207,8 @@ static void leave_as_it_was(const char *path, bool was_there, bool was_locked)
 static void put_outcome(const struct restoring *r, struct output *out, const struct contents *contents)
 {
     output_shown(out, bytes_of_text(r->directory));
-    buffer_printf(&out->text, ": %" PRIu64 " counters; go on with: quipu serve --data-dir ", contents->counters);
+    buffer_printf(&out->text, ": %" PRIu64 " counters; start the node with: quipu serve --data-dir ",
+                  contents->counters);
     output_shown(out, bytes_of_text(r->directory));
     if (contents->cluster[0] && strcmp(contents->cluster, "quipu") != 0) {
         buffer_text(&out->text, " --cluster ");
@@ -226,7 +227,8 @@ static int tell(const struct restoring *r, struct output *out, const struct cont
     else
         put_outcome(r, out, contents);
     if (!is_whole)
-        output_complain(out, "%s: damaged: what could be read was restored, and some is missing", r->archive);
+        output_complain(out, "%s: the backup is corrupt: the readable data was restored, but some is missing",
+                        r->archive);
     return is_whole ? EXIT_OK : EXIT_FAILED;
 }
 

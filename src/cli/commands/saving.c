@@ -103,7 +103,7 @@ static bool find_name(const struct output *out, const char *name, char ret_name[
     struct stat about;
     if (realpath(name, ret_name)) return true;
     if (errno == ENOENT && lstat(name, &about) == 0) {
-        output_complain(out, "%s: a link to nothing", name);
+        output_complain(out, "%s: dangling symbolic link", name);
         return false;
     }
     const int len = snprintf(ret_name, PATH_MAX, "%s", name);
@@ -123,7 +123,7 @@ bool saved_file_open(const struct output *out, const char *name, struct saved_fi
         return fail(out, name);
     }
     if (stat(name, &about) == 0 && !S_ISREG(about.st_mode)) {
-        output_complain(out, "%s: not a file", name);
+        output_complain(out, "%s: not a regular file", name);
         return false;
     }
     ret_file->fd = mkostemp(ret_file->name_now, O_CLOEXEC); /* for its owner alone */

@@ -127,7 +127,7 @@ static void put_json(struct top *t, uint32_t lines, double seconds)
 
 static void put_rows(struct top *t, uint32_t lines, double seconds)
 {
-    static const char *const titles[] = { "NAME", "VALUE", "A SECOND" };
+    static const char *const titles[] = { "NAME", "VALUE", "PER SECOND" };
     struct sheet sheet;
     sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
     for (uint32_t i = 0; i < lines; i++) {
@@ -207,7 +207,7 @@ int verb_top(const struct options *o, struct output *out)
     }
     if (t.is_misfit) (void)ask_misfit(out, &o->node);
     const bool has_shown = t.is_over && !t.is_misfit;
-    if (is_well && !has_shown && !t.is_misfit) output_complain(out, "%s has ended the connection", o->node.text);
+    if (is_well && !has_shown && !t.is_misfit) output_complain(out, "%s closed the connection", o->node.text);
     buffer_release(&t.events.line);
     buffer_release(&path);
     json_decref(t.places);

@@ -59,7 +59,7 @@ static bool show_waiting(void *context, uint32_t waited_s)
     const struct verify *v = context;
     char node[NODE_SHOWN_BYTES], text[PROGRESS_BYTES];
     text_show(bytes_of_text(v->node), node, sizeof node);
-    snprintf(text, sizeof text, "asked %zu of %zu members; waiting for %s since %" PRIu32 " s", v->members_done,
+    snprintf(text, sizeof text, "queried %zu of %zu members; waiting for %s (%" PRIu32 " s)", v->members_done,
              v->members_count, node, waited_s);
     output_progress(text);
     return true;
@@ -83,7 +83,7 @@ static void ask_digest(struct verify *v, const char *node)
     int64_t counters = 0;
     json_t *answer = NULL;
     if (endpoint_parse(bytes_of_text(node), &endpoint) != ERR_OK) {
-        output_complain(v->out, "a member's name is no address: %s", node);
+        output_complain(v->out, "a member's node ID is not a valid address: %s", node);
     } else {
         if (needs_given_address(v, node, &endpoint)) endpoint = v->o->node;
         struct question q = { .node = &endpoint,
@@ -115,7 +115,7 @@ static void show_progress(const struct verify *v, const struct timespec *began)
     char text[PROGRESS_BYTES];
     clock_gettime(CLOCK_MONOTONIC, &now);
     if (now.tv_sec - began->tv_sec <= PROGRESS_AFTER_S) return;
-    snprintf(text, sizeof text, "asked %zu of %zu members", v->members_done, v->members_count);
+    snprintf(text, sizeof text, "queried %zu of %zu members", v->members_done, v->members_count);
     output_progress(text);
 }
 

@@ -37,7 +37,7 @@ static void put_counter(void *context, const json_t *counter)
 static void complain_missed(void *context)
 {
     const struct watch *w = context;
-    output_complain(w->out, "some changes were missed; names without a * are shown as they are now");
+    output_complain(w->out, "some changes were missed; showing current values for names without a *");
 }
 
 static bool take_part(void *context, struct bytes part)
@@ -73,7 +73,7 @@ int verb_watch(const struct options *o, struct output *out)
         w.is_misfit |= was_let_in && w.events.id[0] == '\0'; /* whatever that was */
         goes_on = w.events.id[0] != '\0' && !w.is_misfit && !w.is_over;
         if (was_let_in) pause.tv_sec = RETRY_S;
-        if (goes_on && was_let_in) output_complain(out, "%s has ended the connection; trying again", o->node.text);
+        if (goes_on && was_let_in) output_complain(out, "%s closed the connection; reconnecting", o->node.text);
         if (goes_on) (void)nanosleep(&pause, NULL);
         if (pause.tv_sec < RETRY_S_MAX) pause.tv_sec *= 2;
     }

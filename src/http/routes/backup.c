@@ -36,13 +36,13 @@ static void refuse(struct exchange *x, enum err err)
     if (err == ERR_CLOSED)
         answer_fail(x->answer, FAULT_CLOSING, NULL);
     else if (err == ERR_NOT_FOUND)
-        answer_fail(x->answer, FAULT_NO_DATA, "it was started with --data-dir none; ask another node");
+        answer_fail(x->answer, FAULT_NO_DATA, "the node runs with --data-dir none; back up another node");
     else if (err == ERR_NOMEM)
         answer_fail(x->answer, FAULT_MEMORY, NULL);
     else
         answer_fail(x->answer, FAULT_BACKUP,
-                    err == ERR_LOCKED ? "others are being made, and only so many at a time"
-                                      : "its files cannot be read");
+                    err == ERR_LOCKED ? "too many backups are in progress; retry later"
+                                      : "cannot read the node's data files; back up another node");
 }
 
 /* Its length is known. */

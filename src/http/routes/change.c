@@ -38,18 +38,18 @@ static bool fail_unknown(struct wish *w, struct bytes key, uint32_t allowed)
         len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", len > 0 ? ", " : "", members[i].name);
     }
     const int shown = key.len < 40 ? (int)key.len : 40;
-    return fail(w, "unknown member \"%.*s\"; allowed: %s", shown, (const char *)key.ptr, len > 0 ? names : "none");
+    return fail(w, "unknown field \"%.*s\"; allowed: %s", shown, (const char *)key.ptr, len > 0 ? names : "none");
 }
 
 static bool set_name(struct wish *w, struct bytes text, bool is_base64)
 {
     enum err err = ERR_OK;
-    if (w->given & (MEMBER_NAME | MEMBER_NAME_BASE64)) return fail(w, "name and name_base64 exclude each other");
+    if (w->given & (MEMBER_NAME | MEMBER_NAME_BASE64)) return fail(w, "name and name_base64 are mutually exclusive");
     if (is_base64)
         err = base64_read(text, w->name.ptr, NAME_BYTES_MAX, &w->name.len);
     else
         err = name_set(&w->name, text);
-    if (err == ERR_INVALID) return fail(w, "name_base64 is not base64 with padding");
+    if (err == ERR_INVALID) return fail(w, "name_base64 must be padded base64");
     if (err != ERR_OK) return fail(w, "the counter's name is longer than 1,024 bytes");
     return w->name.len > 0 || fail(w, "the counter's name is empty");
 }
@@ -116,8 +116,8 @@ bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *
     if (allowed & MEMBER_NAME && !(w->given & (MEMBER_NAME | MEMBER_NAME_BASE64)))
         return fail(w, "the counter's name is missing");
     if (allowed & MEMBER_VALUE && !(w->given & MEMBER_VALUE)) return fail(w, "value is missing");
-    if (w->lower > w->upper) return fail(w, "lower must not be above upper");
-    if (w->only_new && !(w->given & MEMBER_TTL_MS)) return fail(w, "only_new says when ttl_ms is set, and needs it");
+    if (w->lower > w->upper) return fail(w, "lower must not exceed upper");
+    if (w->only_new && !(w->given & MEMBER_TTL_MS)) return fail(w, "only_new requires ttl_ms");
     return true;
 }
 

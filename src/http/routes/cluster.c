@@ -117,7 +117,7 @@ void cluster_forget(struct exchange *x)
 void cluster_leave(struct exchange *x)
 {
     if (x->request->body.len > 0)
-        answer_fail(x->answer, FAULT_INVALID, "there is nothing to say in a body");
+        answer_fail(x->answer, FAULT_INVALID, "this route takes no parameters; send an empty body");
     else
         order_give(x, ORDER_LEAVE, bytes_of(NULL, 0));
 }
@@ -158,7 +158,7 @@ void ready_get(struct exchange *x)
     const struct view *view = x->service->ops->view(x->service->server);
     enum err refused = status_writes_refused(x->service);
     const char *reason = "ok";
-    if (!view->ready) reason = "not ready: recovering, or no peer met yet";
+    if (!view->ready) reason = "not ready: recovering, or no peer reached yet";
     if (!view->ready && view->sync_state == SYNC_LOADING) reason = "not ready: initial sync in progress";
     if (refused != ERR_OK) reason = "not ready: writes are refused";
     if (view->stopping) reason = "not ready: shutting down";

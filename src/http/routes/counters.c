@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-#define DETAIL_RANGE "the value would leave the range of signed 64-bit integers; nothing was changed"
+#define DETAIL_RANGE "the value would overflow a signed 64-bit integer; nothing was changed"
 #define DETAIL_MISSING "there is no such counter"
 
 bool read_wish(struct exchange *x, uint32_t allowed, struct wish *ret_wish)
@@ -155,7 +155,7 @@ static bool item_read(json_t *item, struct wish *ret_wish)
 {
     struct json_object object;
     if (json_read_object(item, &object) == ERR_OK) return wish_read(&object, MEMBERS_ITEM, ret_wish);
-    snprintf(ret_wish->wrong, sizeof ret_wish->wrong, "not an object of known members");
+    snprintf(ret_wish->wrong, sizeof ret_wish->wrong, "must be a JSON object with known fields only");
     return false;
 }
 
@@ -163,7 +163,7 @@ static bool item_read(json_t *item, struct wish *ret_wish)
 static bool batch_check(struct exchange *x, json_t *items)
 {
     if (!json_is_array(items)) {
-        answer_fail(x->answer, FAULT_INVALID, "the body is not an array");
+        answer_fail(x->answer, FAULT_INVALID, "the body must be a JSON array");
         return false;
     }
     for (size_t at = 0; at < json_array_size(items); at++) {

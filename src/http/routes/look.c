@@ -62,7 +62,7 @@ static bool page_read(struct exchange *x, struct page *page)
     const struct bytes cursor = query_find(query, bytes_of_text("cursor"), &times);
     if (cursor.len == 0 || cursor_read(x->service, cursor, &page->scan.cursor)) return true;
     answer_fail(x->answer, FAULT_INVALID,
-                "cursor must be one that this node gave since it was started; begin anew without one");
+                "cursor is invalid, from another node or from before a restart; start again without it");
     return false;
 }
 

@@ -60,29 +60,29 @@ static void write_service(struct buffer *out, const struct service *service)
 {
     struct service_info info = { 0 };
     service->ops->info(service->server, &info);
-    write_head(out, "quipu_build_info", "gauge", "The version of this node, always 1.");
+    write_head(out, "quipu_build_info", "gauge", "Always 1; the label gives this node's version.");
     buffer_text(out, "quipu_build_info{version=");
     write_label(out, info.version);
     buffer_text(out, "} 1\n");
-    write_gauge(out, "quipu_connected_clients", info.clients, "Clients that are connected now.");
-    write_gauge(out, "quipu_clients_memory_bytes", info.client_bytes, "Memory held for client buffers.");
+    write_gauge(out, "quipu_connected_clients", info.clients, "Open client connections.");
+    write_gauge(out, "quipu_clients_memory_bytes", info.client_bytes, "Memory used by client buffers.");
     write_gauge(out, "quipu_clients_memory_limit_bytes", info.client_bytes_max,
                 "Memory at which the largest clients are disconnected.");
     write_gauge(out, "quipu_workers", info.workers, "Worker threads.");
-    write_gauge(out, "quipu_counters", status_key_count(service), "Counters that exist.");
-    write_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory held for counters.");
+    write_gauge(out, "quipu_counters", status_key_count(service), "Number of counters.");
+    write_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory used by counters.");
     write_gauge(out, "quipu_counters_memory_limit_bytes", info.max_memory,
                 "Memory at which new counters are refused, 0 for no limit.");
     write_gauge(out, "quipu_journal_disk_bytes", info.journal_bytes, "Size of the journal on disk.");
     write_gauge(out, "quipu_snapshot_disk_bytes", info.snapshot_bytes, "Size of the newest snapshot on disk.");
-    write_head(out, "quipu_journal_sync_p99_seconds", "gauge", "Time that 99 of 100 journal syncs stay below.");
+    write_head(out, "quipu_journal_sync_p99_seconds", "gauge", "99th percentile of journal sync latency.");
     buffer_text(out, "quipu_journal_sync_p99_seconds");
     write_fraction(out, (struct fraction){ info.journal_sync_p99_us, 1000000 });
-    write_head(out, "process_cpu_seconds_total", "counter", "Processor time used, by user and system.");
+    write_head(out, "process_cpu_seconds_total", "counter", "User and system CPU time.");
     buffer_text(out, "process_cpu_seconds_total");
     write_fraction(out, (struct fraction){ info.cpu_user_us + info.cpu_system_us, 1000000 });
     write_gauge(out, "process_resident_memory_bytes", info.memory_bytes, "Resident memory.");
-    write_gauge(out, "process_start_time_seconds", info.started_at_s, "Start of the process since 1970.");
+    write_gauge(out, "process_start_time_seconds", info.started_at_s, "Process start time as a Unix timestamp.");
 }
 
 /* One metric with a line for each other member. */
@@ -113,11 +113,12 @@ static struct fraction read_heard(const struct view_member *m)
 }
 
 static const struct peer_metric peer_metrics[] = {
-    { "quipu_peer_up", "Whether the peer is heard directly.", read_up },
-    { "quipu_replication_lag_entries", "Own entries that the peer has not confirmed on its disk.", read_lag_entries },
-    { "quipu_replication_lag_seconds", "Age of the oldest entry that the peer has not confirmed.", read_lag },
-    { "quipu_peer_round_trip_seconds", "Last measured round trip to the peer, 0 while unknown.", read_rtt },
-    { "quipu_peer_silence_seconds", "Time since the peer was heard.", read_heard },
+    { "quipu_peer_up", "Whether the peer is directly reachable.", read_up },
+    { "quipu_replication_lag_entries", "Local entries that the peer has not acknowledged as durable.",
+      read_lag_entries },
+    { "quipu_replication_lag_seconds", "Age of the oldest entry that the peer has not acknowledged.", read_lag },
+    { "quipu_peer_round_trip_seconds", "Last measured round-trip time to the peer, 0 if unknown.", read_rtt },
+    { "quipu_peer_silence_seconds", "Time since the last message from the peer.", read_heard },
 };
 
 static void write_peer_metric(struct buffer *out, const struct view *view, const struct peer_metric *metric)
@@ -155,17 +156,18 @@ static void write_cluster(struct buffer *out, const struct service *service)
     uint64_t up = 0;
     for (uint32_t i = 0; i < view->members_count; i++) up += view_member_is_peer(&view->members[i]);
     bool accepts = status_writes_refused(service) == ERR_OK;
-    write_gauge(out, "quipu_ready", view->ready && !view->stopping && accepts, "Whether /readyz would say 200.");
+    write_gauge(out, "quipu_ready", view->ready && !view->stopping && accepts, "Whether /readyz returns 200.");
     write_gauge(out, "quipu_writes_refused", !accepts, "Whether writes are refused: disk full or shutting down.");
     write_gauge(out, "quipu_loading", status_is_loading(service), "Whether reads wait for the initial sync.");
     write_head(out, "quipu_initial_sync_ratio", "gauge", "Progress of the initial sync, 1 if none is pending.");
     buffer_text(out, "quipu_initial_sync_ratio");
     write_fraction(out, (struct fraction){ (uint64_t)view->sync_percent * 10, 1000 });
-    write_gauge(out, "quipu_clock_off", view->clock_is_off, "Whether deadlines are refused, as this clock is wrong.");
-    write_head(out, "quipu_clock_ahead_seconds", "gauge", "How far this clock is ahead of what most peers say.");
+    write_gauge(out, "quipu_clock_off", view->clock_is_off, "Whether setting a TTL is refused because of clock skew.");
+    write_head(out, "quipu_clock_ahead_seconds", "gauge",
+               "How far this node's clock is ahead of the majority of its peers.");
     buffer_printf(out, "quipu_clock_ahead_seconds %" PRId64 "\n", view->clock_ahead_ms / 1000);
-    write_gauge(out, "quipu_peers_up", up, "Peers that are heard directly.");
-    write_gauge(out, "quipu_replicas", view->replicas_count, "Replica ids that this node knows of.");
+    write_gauge(out, "quipu_peers_up", up, "Directly reachable peers.");
+    write_gauge(out, "quipu_replicas", view->replicas_count, "Replica IDs known to this node.");
     for (size_t i = 0; i < sizeof peer_metrics / sizeof peer_metrics[0]; i++) {
         write_peer_metric(out, view, &peer_metrics[i]);
     }

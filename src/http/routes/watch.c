@@ -97,8 +97,7 @@ static bool watch_read(struct exchange *x, struct watch *w)
         answer_fail(x->answer, FAULT_MEMORY, NULL);
         return false;
     }
-    if (w->count == 0)
-        answer_fail(x->answer, FAULT_INVALID, "say what to watch: ?name= or ?prefix=, or several of them");
+    if (w->count == 0) answer_fail(x->answer, FAULT_INVALID, "at least one name or prefix query parameter is required");
     return w->count > 0;
 }
 

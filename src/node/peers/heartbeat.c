@@ -16,7 +16,7 @@ void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token)
 {
     struct beat beat;
     if (token.len != BEAT_BYTES) {
-        link_broken(n, l, "a damaged heartbeat");
+        link_broken(n, l, "malformed heartbeat");
         return;
     }
     if (beat_read(token, &beat) == ERR_OK && !skew_is_old(n, l)) {
@@ -35,7 +35,7 @@ void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes token)
 {
     struct beat beat;
     if (beat_read(token, &beat) != ERR_OK) {
-        link_broken(n, l, "a damaged heartbeat");
+        link_broken(n, l, "malformed heartbeat");
         return;
     }
     l->rtt_us = beat_age_us(&beat, n->now_us);

@@ -11,7 +11,7 @@
 #include "cluster/message.h"
 
 #define MERGE_REFUSAL                                                                                                  \
-    "it would merge two separate clusters; correct --peers, or run `quipu join` to merge them for good"
+    "it would merge two separate clusters; correct --peers, or run `quipu join` to merge them permanently"
 #define MERGE_REFUSED_MAX 4u
 
 /* The name hashes of the nodes refused last. They go into this node's samples, so that two nodes that list each other

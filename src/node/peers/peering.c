@@ -46,7 +46,7 @@ void link_up(struct node *n, link_id id, const char *address)
     l = link_new(n, id, address);
     if (!l) return;
     l->stage = LINK_OPENING;
-    if (opening >= HANDSHAKES_MAX || FORCE(HANDSHAKE_REFUSED)) link_close(n, l, "too many handshakes at a time");
+    if (opening >= HANDSHAKES_MAX || FORCE(HANDSHAKE_REFUSED)) link_close(n, l, "too many concurrent handshakes");
     if (n->stopping) link_close(n, l, "this node is stopping");
 }
 
@@ -71,12 +71,12 @@ static void refuse(struct node *n, struct peer_link *l, const struct hello *hell
 /* Why two nodes may not talk; the text goes to the other side and to the log. */
 #define OBJECTION_LIST(X)                                                                                              \
     X(NONE, "")                                                                                                        \
-    X(SELF, "it is this node itself")                                                                                  \
-    X(CLUSTER, "it belongs to another cluster")                                                                        \
-    X(VERSION, "it speaks another version of the protocol")                                                            \
-    X(FEATURES, "it needs features that this version does not have")                                                   \
+    X(SELF, "the address is this node's own")                                                                          \
+    X(CLUSTER, "it belongs to another cluster; check --cluster")                                                       \
+    X(VERSION, "incompatible peer protocol version")                                                                   \
+    X(FEATURES, "it requires features that this version lacks; upgrade this node")                                     \
     X(FORMAT, FORMAT_REFUSAL)                                                                                          \
-    X(NAME, "another process runs under the same node id")                                                             \
+    X(NAME, "another process uses the same node ID; give each node its own --node-id")                                 \
     X(COPY, "another process runs on a copy of the same data directory")
 
 #define X(name, text) OBJECTION_##name,
@@ -172,8 +172,9 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     uint32_t member;
     enum err err = roster_admit(n, l, hello, &member);
     if (err == ERR_NOMEM) n->failed = true;
-    if (err == ERR_TOO_LONG) refuse(n, l, hello, "there are too many members");
-    if (err == ERR_RANGE) refuse(n, l, hello, "a node of this name has left for good; take another one");
+    if (err == ERR_TOO_LONG) refuse(n, l, hello, "the cluster has too many members");
+    if (err == ERR_RANGE)
+        refuse(n, l, hello, "this node ID was permanently removed from the cluster; use another --node-id");
     if (err != ERR_OK) return;
     struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
     if (contact) contact->member = member;
@@ -186,7 +187,7 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     struct peer_link *old = link_find(n, n->members.members[member].link);
     if (old && old != l) {
         if (old_link_stays(n, old, l, hello)) {
-            link_close(n, l, "there is a link already");
+            link_close(n, l, "already connected");
             return;
         }
         link_close(n, old, "replaced by a newer link");
@@ -215,7 +216,7 @@ static void frame_before_talk(struct node *n, struct peer_link *l, const struct 
     if (frame->kind == FRAME_REFUSE)
         refused(n, l, frame->body);
     else if (frame->kind != FRAME_HELLO || hello_read(frame->body, &hello) != ERR_OK)
-        link_broken(n, l, "a handshake that is not understood");
+        link_broken(n, l, "malformed handshake");
     else
         hello_taken(n, l, &hello);
 }
@@ -275,7 +276,7 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
     case FRAME_REFUSE:
         break;
     }
-    link_broken(n, l, "a second handshake");
+    link_broken(n, l, "duplicate handshake");
 }
 
 static void heard(struct node *n, struct peer_link *l)
@@ -306,7 +307,7 @@ static size_t take_frames(struct node *n, struct peer_link *l, struct bytes inpu
         if (l->stage != LINK_TALKING && here > HANDSHAKE_BYTES_MAX) err = ERR_CORRUPT;
         if (err == ERR_PARTIAL) return taken;
         if (err != ERR_OK) {
-            link_broken(n, l, "bytes that are no frame");
+            link_broken(n, l, "malformed frame");
             return input.len;
         }
         heard(n, l);
@@ -357,7 +358,7 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason)
 
 void link_down(struct node *n, struct peer_link *l, const char *reason)
 {
-    const char *why = l->why[0] ? l->why : reason ? reason : "the connection ended";
+    const char *why = l->why[0] ? l->why : reason ? reason : "connection closed";
     if (l->dialled) dial_ended(n, l, why);
     if (l->member != MEMBER_NOBODY && n->members.members[l->member].link == l->id) {
         uint64_t delay = membership_unlinked(&n->members, l->member, n->now_ms);

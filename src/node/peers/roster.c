@@ -11,7 +11,7 @@ static void close_links(struct node *n, const struct member *m)
         struct peer_link *l = n->links[i];
         bool opening = l->dialled && (l->stage == LINK_DIALLING || l->stage == LINK_OPENING);
         bool unwanted = opening && !membership_contact_of(&n->members, l->id);
-        if (l->id == m->link || unwanted) link_close(n, l, "it is no member any more");
+        if (l->id == m->link || unwanted) link_close(n, l, "it is no longer a member");
     }
 }
 
@@ -57,7 +57,7 @@ enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct 
     if (n->members.told_as == before) return ERR_OK;
     const struct member *m = &n->members.members[index];
     bool agrees = m->epoch == said.epoch && member_counts(m) == !said.left;
-    take_news(n, index, news, l && agrees ? l->id : 0, l ? link_name(n, l) : "a command here");
+    take_news(n, index, news, l && agrees ? l->id : 0, l ? link_name(n, l) : "a local command");
     return ERR_OK;
 }
 
@@ -105,7 +105,7 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
     while (l->stage == LINK_TALKING && (err = member_next(&items, &item)) != ERR_STALE) {
         /* No node can know more, and each costs a search. */
         if (err == ERR_CORRUPT || ++count > MEMBERS_MAX) {
-            link_broken(n, l, "a damaged list of members");
+            link_broken(n, l, "malformed member list");
             return;
         }
         if (bytes_equal(item.node, bytes_of_text(n->name))) {
@@ -127,7 +127,7 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
 void roster_ask(struct node *n, struct peer_link *l, struct bytes body)
 {
     if (!address_is_valid(body)) {
-        link_broken(n, l, "a damaged question");
+        link_broken(n, l, "malformed probe request");
         return;
     }
     if (!node_may_answer(l)) return;
@@ -147,7 +147,7 @@ void roster_heard(struct node *n, struct peer_link *l, struct bytes body)
     struct bytes name;
     bool heard;
     if (heard_read(body, &name, &heard) != ERR_OK) {
-        link_broken(n, l, "a damaged answer");
+        link_broken(n, l, "malformed probe reply");
         return;
     }
     if (!heard) return;
@@ -158,12 +158,12 @@ void roster_heard(struct node *n, struct peer_link *l, struct bytes body)
 void roster_goodbye(struct node *n, struct peer_link *l, struct bytes body)
 {
     if (body.len > 0) {
-        link_broken(n, l, "a damaged goodbye");
+        link_broken(n, l, "malformed shutdown message");
         return;
     }
     membership_goodbye(&n->members, l->member, n->now_ms);
-    node_notice(n, NOTICE_PEER_DOWN, link_name(n, l), 0, "it said goodbye");
-    link_close(n, l, "it said goodbye");
+    node_notice(n, NOTICE_PEER_DOWN, link_name(n, l), 0, "it shut down");
+    link_close(n, l, "it shut down");
 }
 
 /* For good. What others know of its name and this node does not, it may know itself. */
@@ -172,7 +172,7 @@ void roster_leave(struct node *n, struct peer_link *l, struct bytes body)
     struct member *m = &n->members.members[l->member];
     struct member_item item = { bytes_of_text(m->name), m->replica, 0, true };
     if (leave_read(body, &item.epoch) != ERR_OK) {
-        link_broken(n, l, "a damaged farewell");
+        link_broken(n, l, "malformed leave message");
         return;
     }
     if (item.epoch < m->epoch) item.epoch = m->epoch;
@@ -205,17 +205,16 @@ static void judge(struct node *n, uint32_t index)
     struct member *m = &n->members.members[index];
     bool indirect = verdict == VERDICT_INDIRECT;
     node_notice(n, indirect ? NOTICE_PEER_INDIRECT : NOTICE_PEER_DOWN, m->name, n->now_ms - m->heard_ms,
-                indirect ? "nothing was heard from it, but another member hears it" : "nothing was heard from it");
+                indirect ? "heartbeat timeout, but another member can reach it" : "heartbeat timeout");
     struct peer_link *l = link_find(n, m->link);
-    if (l) link_close(n, l, "nothing was heard on it");
+    if (l) link_close(n, l, "heartbeat timeout on this link");
 }
 
 static void tend_link(struct node *n, struct peer_link *l)
 {
     bool opening = l->stage == LINK_DIALLING || l->stage == LINK_OPENING;
-    if (opening && n->now_ms - l->opened_ms > n->members.peer_timeout_ms) link_close(n, l, "no answer");
-    if (l->outstanding > LINK_UNREAD_BYTES_MAX || FORCE(LINK_CLOSES))
-        link_close(n, l, "it does not read what it is sent");
+    if (opening && n->now_ms - l->opened_ms > n->members.peer_timeout_ms) link_close(n, l, "no response");
+    if (l->outstanding > LINK_UNREAD_BYTES_MAX || FORCE(LINK_CLOSES)) link_close(n, l, "the peer has stopped reading");
     if (l->stage != LINK_TALKING || n->now_ms - l->ping_ms < n->heartbeat_ms) return;
     l->ping_ms = n->now_ms;
     /* Where nothing leaves any more, another heartbeat would only lie in the queue. */

@@ -50,18 +50,18 @@ void behind_floors(struct node *n, struct peer_link *l, struct bytes body)
     struct floor_item item;
     bool is_news = false;
     if (floors_read(body, &items) != ERR_OK) {
-        link_broken(n, l, "damaged floors");
+        link_broken(n, l, "malformed GC horizon");
         return;
     }
     while (floor_next(&items, &item)) {
         uint32_t replica;
         if (item.floor > OWN_SEQ_MAX) {
-            link_broken(n, l, "floors that no node can have reached");
+            link_broken(n, l, "GC horizon out of range");
             return;
         }
         enum err err = replicas_intern(n->replicas, &item.replica, &replica);
         if (err == ERR_NOMEM) n->failed = true;
-        if (err != ERR_OK && err != ERR_NOMEM) link_broken(n, l, "floors of no replica");
+        if (err != ERR_OK && err != ERR_NOMEM) link_broken(n, l, "GC horizon for an invalid replica");
         struct replica_sync *sync = err == ERR_OK ? sync_of(n, replica) : NULL;
         if (sync && digest_note_floor(&l->digest, replica, item.floor) != ERR_OK) n->failed = true;
         if (!sync || n->failed) return;

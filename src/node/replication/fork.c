@@ -262,7 +262,7 @@ void fork_trail(struct node *n, struct peer_link *l, struct bytes body)
         trail_release(&theirs);
         err = ERR_CORRUPT;
     }
-    if (err == ERR_CORRUPT) link_broken(n, l, "a damaged trail");
+    if (err == ERR_CORRUPT) link_broken(n, l, "malformed incarnation history");
     if (err != ERR_OK) return;
     uint32_t replica = replicas_find(n->replicas, &item.replica);
     if (replica != REPLICA_NONE) {
@@ -496,7 +496,7 @@ static void close_links(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         const bool has_said = l->stage == LINK_OPENING && l->dialled && !l->to_copy; /* its former id, in a HELLO */
-        if (l->stage == LINK_TALKING || has_said) link_close(n, l, "a replica was split");
+        if (l->stage == LINK_TALKING || has_said) link_close(n, l, "writes were reassigned to a new replica ID");
     }
 }
 

@@ -87,12 +87,12 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
     struct replica_sync *sync = err == ERR_OK ? sync_of(n, item.replica) : NULL;
     if (!sync) {
         if (err == ERR_NOMEM) n->failed = true;
-        const char *what = err == ERR_TOO_LONG ? "more replicas than fit" : "a damaged block of entries";
+        const char *what = err == ERR_TOO_LONG ? "too many replicas" : "malformed entry block";
         if (!n->failed) link_broken(n, l, what);
         return;
     }
     if (sync->accepted == 0 && is_taken_for_step(n, item.replica)) {
-        link_broken(n, l, "a replica with a made-up id");
+        link_broken(n, l, "invalid replica ID");
         return;
     }
     if (sync_holds_back(sync, item.head.to)) {
@@ -117,7 +117,7 @@ void gossip_compressed(struct node *n, struct peer_link *l, struct bytes body)
     struct buffer block = { 0 };
     const enum err err = frame_expand(body, &block);
     if (err == ERR_OK) gossip_block(n, l, buffer_view(&block));
-    if (err == ERR_CORRUPT) link_broken(n, l, "a damaged block of entries");
+    if (err == ERR_CORRUPT) link_broken(n, l, "malformed entry block");
     if (err == ERR_NOMEM) n->failed = true;
     buffer_release(&block);
 }
@@ -161,8 +161,8 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     bool first = !l->digest.heard_whole;
     enum err err = digest_take(&l->digest, n->replicas, body);
     if (err == ERR_NOMEM) n->failed = true;
-    if (err == ERR_CORRUPT) link_broken(n, l, "a damaged digest");
-    if (err == ERR_TOO_LONG) link_broken(n, l, "more replicas than fit");
+    if (err == ERR_CORRUPT) link_broken(n, l, "malformed digest");
+    if (err == ERR_TOO_LONG) link_broken(n, l, "too many replicas");
     if (err != ERR_OK) return;
     struct member *member = &n->members.members[l->member];
     const bool fits = claims_fit(n, l, body);
@@ -188,7 +188,7 @@ void gossip_wants(struct node *n, struct peer_link *l, struct bytes body)
     struct reader items;
     struct want want;
     if (wants_read(body, &items) != ERR_OK) {
-        link_broken(n, l, "a damaged request");
+        link_broken(n, l, "malformed range request");
         return;
     }
     while (want_next(&items, &want)) {

@@ -179,7 +179,7 @@ void salvage_notice(struct node *n)
     if (s->replica_before != REPLICA_NONE) id128_hex(replicas_id(n->replicas, s->replica_before), before);
     id128_hex(replicas_id(n->replicas, n->own), now);
     struct buffer text = { 0 };
-    buffer_printf(&text, "%s; its replica was %s, now it is %s", s->where, before, now);
+    buffer_printf(&text, "%s; replica ID changed from %s to %s", s->where, before, now);
     buffer_u8(&text, 0);
     if (buffer_end(&text) == ERR_OK)
         node_notice(n, NOTICE_DAMAGED, n->name, s->holes, (const char *)text.ptr);

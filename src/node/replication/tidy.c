@@ -117,7 +117,7 @@ void tidy_spread(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct spread_to spread;
     if (spread_read(body, &spread) != ERR_OK) {
-        link_broken(n, l, "a damaged spread");
+        link_broken(n, l, "malformed stability watermark (SPREAD)");
         return;
     }
     const uint32_t replica = link_replica(n, l);
@@ -228,7 +228,7 @@ void tidy_cut(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct cut cut;
     if (cut_read(body, &cut) != ERR_OK) {
-        link_broken(n, l, "a damaged cut");
+        link_broken(n, l, "malformed stability watermark (CUT)");
         return;
     }
     cuts_reach(n, l);

@@ -92,7 +92,7 @@ void sharing_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader r;
     reader_init(&r, body);
-    if (!n->scripts.cache || !receive(n, &l->scripts, &r)) link_broken(n, l, "an invalid script message");
+    if (!n->scripts.cache || !receive(n, &l->scripts, &r)) link_broken(n, l, "malformed script message");
 }
 
 void sharing_order(struct node *n, const struct event *event)

@@ -50,7 +50,7 @@ void quipu_join(struct resp_session *s, const struct request *q)
     if (err == ERR_OK) {
         quipu_peers(s, q);
     } else if (err == ERR_INVALID) {
-        reply_errorf(&s->reply, "ERR '%.*s' is not an address, host:port is expected", reply_shown(address, 128),
+        reply_errorf(&s->reply, "ERR invalid address '%.*s', expected host:port", reply_shown(address, 128),
                      (const char *)address.ptr);
     } else {
         reply_errorf(&s->reply, "ERR %s", err_text(err));

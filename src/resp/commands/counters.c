@@ -9,7 +9,7 @@
 
 static void reply_bad_name(struct resp_session *s)
 {
-    reply_error(&s->reply, "ERR name of a counter must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
+    reply_error(&s->reply, "ERR key must be 1 to " TEXT(NAME_BYTES_MAX) " bytes long");
 }
 
 const char *refusal_text(enum err err)
@@ -24,7 +24,7 @@ const char *refusal_text(enum err err)
     case ERR_WRONG_TYPE:
         return "WRONGTYPE Operation against a key holding the wrong kind of value";
     case ERR_TOO_LONG:
-        return "a field of a hash must be at most " TEXT(NAME_BYTES_MAX) " bytes long";
+        return "hash field must be at most " TEXT(NAME_BYTES_MAX) " bytes long";
     case ERR_CLOSED:
         return "Server is shutting down, writes are refused.";
     case ERR_FULL:

@@ -264,7 +264,7 @@ static void listen(struct resp_session *s, const struct request *q, enum audienc
 {
     for (uint32_t i = 1; i < q->argc; i++) {
         if (request_arg(q, i).len <= CHANNEL_BYTES_MAX) continue;
-        reply_errorf(&s->reply, "ERR a channel's name is longer than %u bytes", CHANNEL_BYTES_MAX);
+        reply_errorf(&s->reply, "ERR channel name is longer than %u bytes", CHANNEL_BYTES_MAX);
         return;
     }
     enum err err = ears_open(s);
@@ -274,9 +274,11 @@ static void listen(struct resp_session *s, const struct request *q, enum audienc
         if (err == ERR_OK) put_count(s, what, &name);
     }
     if (err == ERR_TOO_LONG && kind == AUDIENCE_PATTERN)
-        reply_errorf(&s->reply, "ERR the patterns of a connection have at most %u bytes together", PATTERNS_BYTES_MAX);
+        reply_errorf(&s->reply, "ERR subscribed patterns exceed the limit of %u bytes per connection",
+                     PATTERNS_BYTES_MAX);
     else if (err == ERR_TOO_LONG)
-        reply_errorf(&s->reply, "ERR the channels of a connection take at most %u MiB", CHANNELS_BYTES_MAX >> 20);
+        reply_errorf(&s->reply, "ERR subscribed channels exceed the limit of %u MiB per connection",
+                     CHANNELS_BYTES_MAX >> 20);
     else if (err != ERR_OK)
         reply_errorf(&s->reply, "ERR %s", err_text(err));
 }
@@ -362,7 +364,7 @@ void listen_punsubscribe(struct resp_session *s, const struct request *q)
 void listen_publish(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    reply_error(&s->reply, "ERR PUBLISH is not supported: channels only tell which counters have changed");
+    reply_error(&s->reply, "ERR PUBLISH is not supported: channels carry only keyspace notifications");
 }
 
 static void put_channel(void *context, struct bytes channel)

@@ -8,7 +8,7 @@
 #include "resp/shared.h"
 #include "resp/transaction.h"
 
-static const char too_many[] = "ERR too many passwords are being checked, try again";
+static const char too_many[] = "ERR too many concurrent logins, try again";
 static const char wrong_pass[] = "WRONGPASS invalid username-password pair or user is disabled.";
 
 /* NULL: nobody. */

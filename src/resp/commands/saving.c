@@ -7,7 +7,7 @@
 static bool can_save(struct resp_session *s)
 {
     if (session_has_disk(s)) return true;
-    reply_error(&s->reply, "ERR nothing is saved: this node keeps all in memory (--data-dir none)");
+    reply_error(&s->reply, "ERR cannot save: this node has no data directory (--data-dir none)");
     return false;
 }
 

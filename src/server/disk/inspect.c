@@ -82,7 +82,7 @@ enum err inspect(struct files *files, struct contents *ret_contents)
 
 void inspect_hole_text(const struct journal_hole *hole, char ret_text[INSPECT_TEXT_BYTES])
 {
-    char what[64] = "what should follow is gone";
+    char what[64] = "the data after this point is missing";
     if (hole->bytes > 0) (void)snprintf(what, sizeof what, "%" PRIu64 " bytes cannot be read", hole->bytes);
     (void)snprintf(ret_text, INSPECT_TEXT_BYTES, "damaged: %s at byte %" PRIu64 ": %s", hole->file, hole->offset, what);
 }
@@ -94,8 +94,8 @@ void inspect_refusal_text(const struct files *files, const struct journal_report
     const int number = files ? files_last_error(files) : 0;
     if (report->file[0]) (void)snprintf(place, sizeof place, "%s at byte %" PRIu64 ": ", report->file, report->offset);
     const char *what = err == ERR_IO && number != 0 ? loop_strerror(-number) : err_text(err);
-    if (err == ERR_CORRUPT) what = "not what this program wrote there";
+    if (err == ERR_CORRUPT) what = "corrupt, or not a Quipu file";
     if (err == ERR_NEWER) what = "written by a newer version of quipu";
-    if (err == ERR_INVALID) what = "it belongs to another cluster";
+    if (err == ERR_INVALID) what = "it belongs to another cluster; check --cluster";
     (void)snprintf(ret_text, INSPECT_TEXT_BYTES, "%s%s", place, what);
 }

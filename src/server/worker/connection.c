@@ -25,8 +25,8 @@ static const struct refusal too_many_clients = {
     .resp = "ERR max number of clients reached",
     .http_status = "503 Service Unavailable",
     .http_fields = "Retry-After: 1\r\n",
-    .problem = "{\"type\":\"urn:quipu:problem:too-many-clients\","
-               "\"title\":\"The node has as many clients as it takes\",\"status\":503,\"indeterminate\":false}",
+    .problem = "{\"type\":\"urn:quipu:problem:too-many-clients\",\"title\":\"The node has reached its client "
+               "limit\",\"status\":503,\"indeterminate\":false}",
 };
 
 static const struct refusal tls_required = {
@@ -165,11 +165,14 @@ static void hand_over_peer(struct connection *c, struct bytes first)
 static const char *objection(const struct connection *c, enum sniff kind)
 {
     const struct tls_door *door = c->set->options.tls;
-    if (kind == SNIFF_TLS) return c->tls ? "TLS within TLS" : "TLS needs a certificate of this node (--tls-cert)";
+    if (kind == SNIFF_TLS)
+        return c->tls ? "TLS within TLS" : "it uses TLS, but this node has no certificate (--tls-cert)";
     if (!c->tls && tls_door_is_tls_only(door)) return "it does not use TLS (--tls-only)";
-    if (kind == SNIFF_PEER && c->is_writing) return "it did not wait for the end of the handshake";
-    if (kind == SNIFF_PEER && !tls_door_lets_peer(door, c->tls)) return "a peer needs a certificate for servers";
-    if (kind != SNIFF_PEER && !tls_door_lets_client(door, c->tls)) return "a client needs TLS and a certificate";
+    if (kind == SNIFF_PEER && c->is_writing) return "it sent data before the handshake finished";
+    if (kind == SNIFF_PEER && !tls_door_lets_peer(door, c->tls))
+        return "a peer must present a trusted server certificate";
+    if (kind != SNIFF_PEER && !tls_door_lets_client(door, c->tls))
+        return "a client must use TLS and present a certificate";
     return NULL;
 }
 
@@ -345,7 +348,7 @@ static void on_wake(void *context)
 {
     struct connection *c = context;
     if (c->phase == PHASE_OPEN && c->listens && connection_unread_bytes(c) > UNREAD_BYTES_MAX) {
-        log_line(LOG_INFO, "connection from %s closed: it did not read what it asked to be told", c->peer.address);
+        log_line(LOG_INFO, "connection from %s closed: subscriber output buffer limit exceeded", c->peer.address);
         connection_close(c);
     }
     if (c->phase == PHASE_CLOSED) { /* what has begun may have waited for this very call */
@@ -392,7 +395,7 @@ static void mind_stranger(struct connection *c, size_t got)
     }
     if (c->protocol == PROTOCOL_RESP) c->stranger_bytes += got;
     if (c->stranger_bytes <= STRANGER_BYTES_MAX && connection_unread_bytes(c) <= STRANGER_BYTES_MAX) return;
-    log_line(LOG_INFO, "connection from %s closed: it goes on without logging in", c->peer.address);
+    log_line(LOG_INFO, "connection from %s closed: too much data before authentication", c->peer.address);
     connection_close(c);
 }
 

@@ -165,8 +165,7 @@ static void make_room(struct connections *set)
 {
     struct connection *oldest = set->silent;
     if (!oldest || atomic_load(&set->options.traffic->open) <= set->options.traffic->quiet_max) return;
-    log_line(LOG_INFO, "connection from %s closed: others came, and it did not say which protocol",
-             oldest->peer.address);
+    log_line(LOG_INFO, "connection from %s closed: it sent no request and its slot was needed", oldest->peer.address);
     connection_close(oldest);
 }
 
@@ -174,7 +173,7 @@ void connections_take(struct connections *set, int fd, const struct sockaddr_sto
 {
     struct connection *c = connection_new(set);
     if (!c || uv_tcp_init(set->options.loop, &c->tcp) != 0) {
-        log_line(LOG_WARN, "a connection was closed at once: out of memory");
+        log_line(LOG_WARN, "connection rejected: out of memory");
         if (c) connection_recycle(c);
         (void)close(fd);
         atomic_fetch_sub(&set->options.traffic->open, 1);
@@ -346,11 +345,11 @@ static const char *patience_ends(struct connection *c, uint64_t now_ms)
     if (is_revoked(c)) return "logged in while its user was being removed or changed";
     if (is_stalled(c, now_ms)) return "did not read its replies";
     if (is_late_to_log_in(c, now_ms)) return "did not log in";
-    if (is_gone(c, now_ms)) return "ended while it waited for an answer";
+    if (is_gone(c, now_ms)) return "disconnected while waiting for a reply";
     if (c->phase != PHASE_OPEN || c->is_paused) return NULL;
     if (c->protocol == PROTOCOL_UNKNOWN && may_stay_silent(c)) c->since_ms = now_ms;
-    if (c->protocol == PROTOCOL_UNKNOWN && now_ms - c->since_ms >= PATIENCE_MS) return "did not say which protocol";
-    if (c->head_since_ms > 0 && now_ms - c->head_since_ms >= PATIENCE_MS) return "did not complete its request head";
+    if (c->protocol == PROTOCOL_UNKNOWN && now_ms - c->since_ms >= PATIENCE_MS) return "sent no request";
+    if (c->head_since_ms > 0 && now_ms - c->head_since_ms >= PATIENCE_MS) return "did not complete its request headers";
     if (c->body_since_ms > 0 && now_ms - c->body_since_ms >= BODY_MS) return "did not complete its request body";
     return NULL;
 }

@@ -53,12 +53,12 @@ static const struct {
     { "a:b writer * " ANNS_HASH, 1, "without a colon" },
     { "ann Writer * " ANNS_HASH, 1, "reader, writer, admin" },
     { "ann root * " ANNS_HASH, 1, "reader, writer, admin" },
-    { "ann writer user:* " ANNS_HASH, 1, "star" },
-    { "ann writer a,* " ANNS_HASH, 1, "star" },
+    { "ann writer user:* " ANNS_HASH, 1, "contains *" },
+    { "ann writer a,* " ANNS_HASH, 1, "contains *" },
     { "ann writer a,,b " ANNS_HASH, 1, "empty" },
     { "ann writer a, " ANNS_HASH, 1, "empty" },
     { "ann writer a\x01 " ANNS_HASH, 1, "control" },
-    { "ann admin user: " ANNS_HASH, 1, "all names" },
+    { "ann admin user: " ANNS_HASH, 1, "limited to prefixes" },
     { "ann writer * secret", 1, "hash" },
     { "ann writer * $6$salt$hash", 1, "$y$" },
     { "ann writer * " ANNS_HASH "B", 1, "hash" },
@@ -143,7 +143,7 @@ static void test_limits_of_a_line(void **state)
     buffer_text(&text, "ann reader ");
     for (size_t i = 0; i < 1025; i++) buffer_u8(&text, 'p');
     buffer_text(&text, " " ANNS_HASH);
-    expect_wrong(buffer_view(&text), 1, "longer than a counter's name");
+    expect_wrong(buffer_view(&text), 1, "longer than 1,024 bytes");
     buffer_release(&text);
 }
 

@@ -28,12 +28,12 @@ static void test_secrets_are_lines(void **state)
     (void)state;
     secrets_free(secrets_of(FIRST));
     secrets_free(secrets_of("\n" FIRST "\r\n\n" SECOND "\n"));
-    expect_refused("", "there is no secret in it");
-    expect_refused("\n\n", "there is no secret in it");
-    expect_refused(FIRST "\nfifteen bytes..\n", "a secret has at least 16 bytes");
+    expect_refused("", "the file contains no secret");
+    expect_refused("\n\n", "the file contains no secret");
+    expect_refused(FIRST "\nfifteen bytes..\n", "a secret must be at least 16 bytes long");
 #define FOUR FIRST "\n" FIRST "\n" FIRST "\n" FIRST "\n"
     secrets_free(secrets_of(FOUR FOUR));
-    expect_refused(FOUR FOUR FIRST, "at most 8 secrets hold at a time");
+    expect_refused(FOUR FOUR FIRST, "the file has more than 8 secrets; remove unused ones");
 }
 
 struct side {
@@ -114,7 +114,7 @@ static void test_comments_are_not_secrets(void **state)
     meet(BOM " " COMMENT FIRST, BOM " " COMMENT SECOND, 100, ERR_INVALID);
     meet(HASHED, HASHED "\n" SECOND, 100, ERR_INVALID);
     meet(COMMENT FIRST "\n# end", FIRST, 100, ERR_OK);
-    expect_refused(COMMENT, "there is no secret in it, only comments; if a secret starts with #, write \\#");
+    expect_refused(COMMENT, "the file contains no secret, only comments; if a secret starts with #, write \\#");
 }
 
 static void test_secret_may_start_with_a_hash_sign(void **state)

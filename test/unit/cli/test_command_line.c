@@ -118,19 +118,19 @@ static void test_what_is_not_understood_is_said_in_one_line(void **state)
     static const struct {
         const char *line, *error;
     } cases[] = {
-        { "get a --jsno", "--jsno: no such option; did you mean --json" },
-        { "get a --zzzzzzzzzz", "--zzzzzzzzzz: no such option; see quipu --help" },
-        { "get a -x", "-x: no such option" },
+        { "get a --jsno", "--jsno: unknown option; did you mean --json" },
+        { "get a --zzzzzzzzzz", "--zzzzzzzzzz: unknown option; see quipu --help" },
+        { "get a -x", "-x: unknown option" },
         { "get a --node", "--node: a value is missing" },
-        { "get a --node nowhere", "--node: \"nowhere\" is not understood" },
-        { "get a --node=", "--node: \"\" is not understood" },
-        { "--json serve", "--json: not for serve" },
-        { "--node h:1 serve", "--node: not for serve" },
-        { "--tls serve", "--tls: not for serve" },
+        { "get a --node nowhere", "--node: \"nowhere\" is invalid" },
+        { "get a --node=", "--node: \"\" is invalid" },
+        { "--json serve", "--json: client options do not apply to serve" },
+        { "--node h:1 serve", "--node: client options do not apply to serve" },
+        { "--tls serve", "--tls: client options do not apply to serve" },
         { "get a --tls-ca", "--tls-ca: a value is missing; allowed: a path" },
-        { "get a --tls-cert c", "--tls-cert: needs --tls-key as well" },
-        { "get a --tls-key=k", "--tls-key: needs --tls-cert as well" },
-        { "get --\x1b[31m", "--\\x1b[31m: no such option" },
+        { "get a --tls-cert c", "--tls-cert: also requires --tls-key" },
+        { "get a --tls-key=k", "--tls-key: also requires --tls-cert" },
+        { "get --\x1b[31m", "--\\x1b[31m: unknown option" },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct parsed p;

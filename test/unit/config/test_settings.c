@@ -187,7 +187,7 @@ static const struct {
       "",
       { "http://localhost:3000", "http://a,https://b:1" },
       { "*", "null", "a", "http://a/", "http://a,b" },
-      "a comma-separated list of scheme://host:port without the scheme's own port, or none" },
+      "a comma-separated list of scheme://host[:port] (omit a default port), or none" },
     { "--allow-host",
       "QUIPU_ALLOW_HOST",
       "",
@@ -257,11 +257,11 @@ static void test_each_bad_value_is_named_with_what_is_allowed(void **state)
         {
             text_show(bytes_of_text(rows[i].bad[bad]), shown, sizeof shown);
             snprintf(words, sizeof words, "%s=%s", rows[i].flag, rows[i].bad[bad]);
-            snprintf(expected, sizeof expected, "%s: \"%s\" is not understood; allowed: %s", rows[i].flag, shown,
+            snprintf(expected, sizeof expected, "%s: \"%s\" is invalid; allowed: %s", rows[i].flag, shown,
                      rows[i].allowed);
             refuse(words, "", expected);
             snprintf(words, sizeof words, "%s=%s", rows[i].variable, rows[i].bad[bad]);
-            snprintf(expected, sizeof expected, "%s: \"%s\" is not understood; allowed: %s", rows[i].variable, shown,
+            snprintf(expected, sizeof expected, "%s: \"%s\" is invalid; allowed: %s", rows[i].variable, shown,
                      rows[i].allowed);
             refuse("", words, expected);
         }
@@ -276,7 +276,7 @@ static void test_empty_variable_counts_as_unset_and_empty_flag_is_a_value(void *
         snprintf(words, sizeof words, "%s=", rows[i].variable);
         if (rows[i].fallback) expect("", words, rows[i].flag, rows[i].fallback);
         snprintf(words, sizeof words, "%s=", rows[i].flag);
-        snprintf(expected, sizeof expected, "%s: \"\" is not understood; allowed: %s", rows[i].flag, rows[i].allowed);
+        snprintf(expected, sizeof expected, "%s: \"\" is invalid; allowed: %s", rows[i].flag, rows[i].allowed);
         if (!rows[i].fallback || rows[i].fallback[0]) {
             refuse(words, "", expected);
             continue;
@@ -292,12 +292,13 @@ static void test_missing_value_and_unknown_flag_are_named(void **state)
     (void)state;
     refuse("--workers", "", "--workers: a value is missing; allowed: 1 to 64");
     refuse("--insecure|--log-level", "", "--log-level: a value is missing; allowed: error, warn, info, debug");
-    refuse("--wrokers=3", "", "--wrokers: no such setting; did you mean --workers?");
-    refuse("--frobnicate|1", "", "--frobnicate: no such setting; allowed: what `quipu serve --help` lists");
-    refuse("--a\nb", "", "--a\\x0ab: no such setting; allowed: what `quipu serve --help` lists");
-    refuse("localhost:8000", "", "\"localhost:8000\": serve takes settings only; each begins with --");
-    refuse("--peers|a:1|b:1", "", "\"b:1\": serve takes settings only; each begins with --");
-    refuse("-", "", "-: no such setting; allowed: what `quipu serve --help` lists");
+    refuse("--wrokers=3", "", "--wrokers: unknown setting; did you mean --workers?");
+    refuse("--frobnicate|1", "", "--frobnicate: unknown setting; see quipu serve --help");
+    refuse("--a\nb", "", "--a\\x0ab: unknown setting; see quipu serve --help");
+    refuse("localhost:8000", "",
+           "\"localhost:8000\": unexpected argument; serve accepts only flags, which start with --");
+    refuse("--peers|a:1|b:1", "", "\"b:1\": unexpected argument; serve accepts only flags, which start with --");
+    refuse("-", "", "-: unknown setting; see quipu serve --help");
 }
 
 static void test_variables_of_similar_names_are_others(void **state)
@@ -366,15 +367,15 @@ static void test_listening_beyond_loopback_must_be_asked_for(void **state)
     (void)state;
     refuse(
         "--node-id|10.0.0.1:8000", "",
-        "--node-id: \"10.0.0.1:8000\" would be open beyond loopback without authentication; "
+        "--node-id: \"10.0.0.1:8000\" would accept remote connections without authentication; "
         "allowed: a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
     refuse(
         "", "NODE_ID=db.example:1|QUIPU_LISTEN=[::]:1",
-        "QUIPU_LISTEN: \"[::]:1\" would be open beyond loopback without authentication; "
+        "QUIPU_LISTEN: \"[::]:1\" would accept remote connections without authentication; "
         "allowed: a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
     refuse(
         "--node-id|10.0.0.1:8000|--users-file|x", "",
-        "--node-id: \"10.0.0.1:8000\" would be open beyond loopback to whoever speaks as a peer; "
+        "--node-id: \"10.0.0.1:8000\" would accept remote peers without authentication; "
         "allowed: a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
     expect("--listen|0.0.0.0:1", "NODE_ID=db.example:1|QUIPU_INSECURE=1", "--listen", "0.0.0.0:1");
 }
@@ -388,11 +389,11 @@ static void test_whoever_authenticates_all_may_listen_beyond_loopback(void **sta
     expect("--node-id|10.0.0.1:8000|--users-file|u|--peer-secret-file|s", "", "--listen", "10.0.0.1:8000");
     refuse(
         FAR "|--tls-ca|a|--tls-client-auth|optional", "",
-        "--node-id: \"10.0.0.1:8000\" would be open beyond loopback without authentication; "
+        "--node-id: \"10.0.0.1:8000\" would accept remote connections without authentication; "
         "allowed: a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
     refuse(
         FAR "|--users-file|u", "",
-        "--node-id: \"10.0.0.1:8000\" would be open beyond loopback to whoever speaks as a peer; "
+        "--node-id: \"10.0.0.1:8000\" would accept remote peers without authentication; "
         "allowed: a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
 #undef FAR
 }
@@ -400,45 +401,44 @@ static void test_whoever_authenticates_all_may_listen_beyond_loopback(void **sta
 static void test_tls_is_whole_or_not_there(void **state)
 {
     (void)state;
-    refuse("--tls-cert|c", "", "--tls-cert: \"c\" is half of it; allowed: only together with --tls-key");
-    refuse("", "QUIPU_TLS_KEY=k", "QUIPU_TLS_KEY: \"k\" is half of it; allowed: only together with --tls-cert");
-    refuse("--tls-ca|a", "",
-           "--tls-ca: \"a\" is of no use without a certificate; allowed: only together with --tls-cert");
+    refuse("--tls-cert|c", "", "--tls-cert: \"c\" cannot be used alone; allowed: only together with --tls-key");
+    refuse("", "QUIPU_TLS_KEY=k", "QUIPU_TLS_KEY: \"k\" cannot be used alone; allowed: only together with --tls-cert");
+    refuse("--tls-ca|a", "", "--tls-ca: \"a\" needs a certificate; allowed: only together with --tls-cert");
     refuse("--tls-cert|c|--tls-key|k|--tls-client-auth|optional", "",
-           "--tls-client-auth: \"optional\" needs authorities; allowed: no, or together with --tls-ca");
+           "--tls-client-auth: \"optional\" needs CA certificates; allowed: no, or together with --tls-ca");
 }
 
 static void test_loopback_name_cannot_stand_for_a_public_address(void **state)
 {
     (void)state;
     refuse("--listen|0.0.0.0:8000|--insecure", "",
-           "--listen: \"0.0.0.0:8000\" is beyond loopback but the node id is not; "
-           "allowed: a loopback address, or a node id (--node-id) that others can reach");
+           "--listen: \"0.0.0.0:8000\" is not a loopback address, but the node ID is; "
+           "allowed: a loopback address, or a node ID (--node-id) that other nodes can reach");
 }
 
 static void test_times_must_stand_in_order(void **state)
 {
     (void)state;
     refuse("--peer-timeout-ms|500", "",
-           "--peer-timeout-ms: \"500\" does not fit; allowed: more than 500 (--heartbeat-ms)");
+           "--peer-timeout-ms: \"500\" conflicts with another setting; allowed: more than 500 (--heartbeat-ms)");
     refuse("--heartbeat-ms|3000", "",
-           "--heartbeat-ms: \"3000\" does not fit; allowed: less than 3000 (--peer-timeout-ms)");
-    refuse("", "QUIPU_HEARTBEAT_MS=900|QUIPU_PEER_TIMEOUT_MS=800",
-           "QUIPU_PEER_TIMEOUT_MS: \"800\" does not fit; allowed: more than 900 (QUIPU_HEARTBEAT_MS)");
+           "--heartbeat-ms: \"3000\" conflicts with another setting; allowed: less than 3000 (--peer-timeout-ms)");
+    refuse(
+        "", "QUIPU_HEARTBEAT_MS=900|QUIPU_PEER_TIMEOUT_MS=800",
+        "QUIPU_PEER_TIMEOUT_MS: \"800\" conflicts with another setting; allowed: more than 900 (QUIPU_HEARTBEAT_MS)");
     refuse("--backoff-max-ms|499", "",
-           "--backoff-max-ms: \"499\" does not fit; allowed: at least 500 (--backoff-min-ms)");
+           "--backoff-max-ms: \"499\" conflicts with another setting; allowed: at least 500 (--backoff-min-ms)");
     refuse("--backoff-min-ms|30001", "",
-           "--backoff-min-ms: \"30001\" does not fit; allowed: at most 30000 (--backoff-max-ms)");
+           "--backoff-min-ms: \"30001\" conflicts with another setting; allowed: at most 30000 (--backoff-max-ms)");
     expect("--backoff-min-ms|700|--backoff-max-ms|700", "", "--backoff-max-ms", "700");
 }
 
 static void test_nobody_is_announced_whom_others_cannot_reach(void **state)
 {
     (void)state;
-    refuse(
-        "--discover|lan", "",
-        "--discover: \"lan\" would announce a node that others cannot reach; allowed: loopback, off, or a node id and "
-        "bind address beyond loopback");
+    refuse("--discover|lan", "",
+           "--discover: \"lan\" would announce a node that others cannot reach; allowed: loopback, off, or a "
+           "non-loopback node ID and bind address");
 }
 
 static void test_long_values_are_refused_and_cut_in_the_message(void **state)
@@ -449,7 +449,7 @@ static void test_long_values_are_refused_and_cut_in_the_message(void **state)
     struct settings s;
     memset(words + len, 'd', DATA_DIR_BYTES_MAX);
     assert_err(parse(words, "", &s, error), ERR_INVALID);
-    assert_non_null(strstr(error, "dddd...\" is not understood; allowed: none, or a path of at most 3071 bytes"));
+    assert_non_null(strstr(error, "dddd...\" is invalid; allowed: none, or a path of at most 3071 bytes"));
     words[len + DATA_DIR_BYTES_MAX - 1] = '\0';
     s = parse_well(words, "");
     assert_int_equal(strlen(s.data_dir), DATA_DIR_BYTES_MAX - 1);

@@ -4,9 +4,9 @@
 
 #include <inttypes.h>
 
-#define MISSING PROBLEM("not-found", "There is nothing of this name", "404", "there is no such counter")
+#define MISSING PROBLEM("not-found", "Not found", "404", "there is no such counter")
 #define INCREMENT "POST /v1/counters/a/increment"
-#define SKEWED "The node's clock is off, or it cannot tell yet whether it is right: it sets no deadlines"
+#define SKEWED "Cannot set a TTL: the node's clock is skewed or has not yet been checked against its peers"
 
 /* The fixture's clock stands at 784111777000 ms. */
 static void pass_ms(struct world *w, uint64_t ms)
@@ -75,7 +75,7 @@ static void test_increment_stays_within_its_bounds(void **state)
     /* The end of 64 bits is no bound of the client's. */
     ask(&w, INCREMENT, "{\"delta\":-9223372036854775807,\"upper\":5}",
         PROBLEM("out-of-range", "The value would not fit", "409",
-                "the value would leave the range of signed 64-bit integers; nothing was changed"));
+                "the value would overflow a signed 64-bit integer; nothing was changed"));
     ask(&w, "POST /v1/increments",
         "[{\"name\":\"b\",\"delta\":5,\"upper\":4},{\"name\":\"b\",\"delta\":5,\"upper\":4,\"saturate\":true},"
         "{\"name\":\"a\",\"delta\":-9223372036854775807,\"upper\":5}]",
@@ -95,7 +95,7 @@ static void test_drain_takes_what_was_counted_here(void **state)
     ask(&w, INCREMENT, "{\"delta\":5}", "200 {\"name\":\"a\",\"value\":5,\"value_string\":\"5\",\"applied\":5}\n");
     ask(&w, "POST /v1/counters/a/drain", "{}", "200 {\"name\":\"a\",\"drained\":5}\n");
     ask(&w, "POST /v1/counters/a/drain", NULL, "200 {\"name\":\"a\",\"drained\":0}\n");
-    ask(&w, "POST /v1/counters/a/drain", "{\"delta\":1}", INVALID("unknown member \\\"delta\\\"; allowed: none"));
+    ask(&w, "POST /v1/counters/a/drain", "{\"delta\":1}", INVALID("unknown field \\\"delta\\\"; allowed: none"));
     world_release(&w);
 }
 
@@ -109,18 +109,18 @@ static void test_bad_wishes_are_told_what_is_allowed(void **state)
         { "PUT /v1/counters/a", "{}", INVALID("value is missing") },
         { "PUT /v1/counters/a", "{\"value\":\"5\"}", INVALID("value must be an integer") },
         { "PUT /v1/counters/a", "{\"value\":1,\"delta\":5}",
-          INVALID("unknown member \\\"delta\\\"; allowed: value, ttl_ms") },
+          INVALID("unknown field \\\"delta\\\"; allowed: value, ttl_ms") },
         { "PUT /v1/counters/a", "{\"value\":1,\"ttl_ms\":0}", ttl },
         { "PUT /v1/counters/a", "{\"value\":1,\"ttl_ms\":1000000000000001}", ttl },
         { INCREMENT, "{\"ttl_ms\":-5}", ttl },
         { INCREMENT, "{\"ttl_ms\":true}", INVALID("ttl_ms must be an integer") },
         { INCREMENT, "{\"saturate\":1}", INVALID("saturate must be true or false") },
-        { INCREMENT, "{\"lower\":2,\"upper\":1}", INVALID("lower must not be above upper") },
-        { INCREMENT, "{\"only_new\":true}", INVALID("only_new says when ttl_ms is set, and needs it") },
+        { INCREMENT, "{\"lower\":2,\"upper\":1}", INVALID("lower must not exceed upper") },
+        { INCREMENT, "{\"only_new\":true}", INVALID("only_new requires ttl_ms") },
         { "GET /v1/counters?limit=0", NULL, INVALID("limit must be an integer from 1 to 1,000") },
         { "GET /v1/counters?limit=1001", NULL, INVALID("limit must be an integer from 1 to 1,000") },
         { "GET /v1/counters?limit=1.0", NULL, INVALID("limit must be an integer from 1 to 1,000") },
-        { "GET /v1/counters?limit=5&&limit=5", NULL, INVALID("limit stands twice in the query") },
+        { "GET /v1/counters?limit=5&&limit=5", NULL, INVALID("duplicate query parameter limit") },
         { "GET /v1/counters?prefx=a", NULL,
           INVALID("unknown query parameter \\\"prefx\\\"; allowed: prefix, limit, cursor, db") },
         { "GET /v1/counters?prefix=%4", NULL, INVALID("a percent sign without two hexadecimal digits") },
@@ -236,7 +236,7 @@ static void test_cursor_of_elsewhere_is_refused(void **state)
 {
     (void)state;
     static const char refusal[] =
-        INVALID("cursor must be one that this node gave since it was started; begin anew without one");
+        INVALID("cursor is invalid, from another node or from before a restart; start again without it");
     struct world w;
     world_init(&w);
     fill(&w, "%d", 2);

@@ -10,7 +10,7 @@
 #define PROBLEM(code, title, status, detail)                                                                           \
     status " {\"type\":\"urn:quipu:problem:" code "\",\"title\":\"" title "\",\"status\":" status                      \
            ",\"detail\":\"" detail "\",\"indeterminate\":false}\n"
-#define INVALID(detail) PROBLEM("invalid-argument", "A value in the request is not allowed", "400", detail)
+#define INVALID(detail) PROBLEM("invalid-argument", "Invalid argument", "400", detail)
 
 /* Sends input in pieces that end at each of the cuts: 0 for none, SIZE_MAX for one byte at a time. */
 static inline void transcript(struct bytes input, size_t cut, struct world *w)

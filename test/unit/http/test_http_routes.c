@@ -129,8 +129,7 @@ static void test_counter_is_counted_and_read(void **state)
     (void)state;
     struct world w;
     world_init(&w);
-    ask(&w, "GET /v1/counters/a", NULL,
-        PROBLEM("not-found", "There is nothing of this name", "404", "there is no such counter"));
+    ask(&w, "GET /v1/counters/a", NULL, PROBLEM("not-found", "Not found", "404", "there is no such counter"));
     ask(&w, "POST /v1/counters/a/increment", "{\"delta\":5}",
         "200 {\"name\":\"a\",\"value\":5,\"value_string\":\"5\",\"applied\":5}\n");
     ask(&w, "POST /v1/counters/a/increment", "{}",
@@ -200,8 +199,7 @@ static void test_bad_names_are_refused(void **state)
     buffer_text(&target, "/v1/counters/");
     for (size_t i = 0; i < NAME_BYTES_MAX; i++) buffer_text(&target, "%41");
     buffer_bytes(&target, bytes_of("", 1));
-    expect_get((const char *)target.ptr,
-               PROBLEM("not-found", "There is nothing of this name", "404", "there is no such counter"));
+    expect_get((const char *)target.ptr, PROBLEM("not-found", "Not found", "404", "there is no such counter"));
     target.len--;
     buffer_bytes(&target, bytes_of("A", 2));
     expect_get((const char *)target.ptr, INVALID("the counter's name is longer than 1,024 bytes"));
@@ -214,7 +212,7 @@ static void test_bad_bodies_are_problems(void **state)
     expect_post("/v1/counters/a/increment", "{\"delta\":1.5}", INVALID("delta must be an integer"));
     expect_post("/v1/counters/a/increment", "{\"delta\":\"1\"}", INVALID("delta must be an integer"));
     expect_post("/v1/counters/a/increment", "{\"name\":\"a\"}",
-                INVALID("unknown member \\\"name\\\"; allowed: delta, lower, upper, saturate, ttl_ms, only_new"));
+                INVALID("unknown field \\\"name\\\"; allowed: delta, lower, upper, saturate, ttl_ms, only_new"));
     expect_post("/v1/counters/a/increment", "{\"delta\":1,\"delta\":1}", INVALID("a member stands twice in the body"));
     expect_post("/v1/counters/a/increment", " ", INVALID(NO_JSON));
     expect_post("/v1/counters/a/increment",
@@ -232,7 +230,7 @@ static void test_deep_bodies_are_refused_without_going_down(void **state)
     world_init(&w);
     ask(&w, "POST /v1/increments", (const char *)body.ptr, INVALID("the body is nested too deep"));
     ask(&w, "POST /v1/increments", "[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]",
-        INVALID("item 0: not an object of known members; nothing was applied"));
+        INVALID("item 0: must be a JSON object with known fields only; nothing was applied"));
     ask(&w, "POST /v1/increments", "[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]", INVALID("the body is nested too deep"));
     ask(&w, "POST /increment", "{\"node_id\":\"[[[[[[[[[[[[[[[[[[[[[\\\"[\"}", "200 {\"success\":true,\"count\":1}\n");
     buffer_release(&body);
@@ -249,7 +247,7 @@ static void test_value_that_would_not_fit_changes_nothing(void **state)
     ask(&w, "POST /increment", "{}", REFUSED("409", "The value would not fit"));
     ask(&w, "POST /v1/counters/default/increment", "{}",
         PROBLEM("out-of-range", "The value would not fit", "409",
-                "the value would leave the range of signed 64-bit integers; nothing was changed"));
+                "the value would overflow a signed 64-bit integer; nothing was changed"));
     ask(&w, "GET /count", NULL, "200 {\"count\":9223372036854775807}\n");
     world_release(&w);
 }
@@ -300,14 +298,14 @@ static void test_batch_with_one_bad_item_applies_nothing(void **state)
         const char *item, *wrong;
     } cases[] = {
         { "{}", "the counter's name is missing" },
-        { "5", "not an object of known members" },
+        { "5", "must be a JSON object with known fields only" },
         { "{\"name\":\"\"}", "the counter's name is empty" },
         { "{\"name\":5}", "name must be a string" },
-        { "{\"name\":\"a\",\"name_base64\":\"YQ==\"}", "name and name_base64 exclude each other" },
-        { "{\"name_base64\":\"YQ=\"}", "name_base64 is not base64 with padding" },
+        { "{\"name\":\"a\",\"name_base64\":\"YQ==\"}", "name and name_base64 are mutually exclusive" },
+        { "{\"name_base64\":\"YQ=\"}", "name_base64 must be padded base64" },
         { "{\"name\":\"a\",\"delta\":1.0}", "delta must be an integer" },
         { "{\"name\":\"a\",\"x\":1}",
-          "unknown member \\\"x\\\"; allowed: name, name_base64, delta, lower, upper, saturate, ttl_ms, only_new" },
+          "unknown field \\\"x\\\"; allowed: name, name_base64, delta, lower, upper, saturate, ttl_ms, only_new" },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct world w;
@@ -319,7 +317,7 @@ static void test_batch_with_one_bad_item_applies_nothing(void **state)
         assert_int_equal(keyspace_count(w.service.keyspace), 0);
         world_release(&w);
     }
-    expect_post("/v1/increments", "{\"name\":\"a\"}", INVALID("the body is not an array"));
+    expect_post("/v1/increments", "{\"name\":\"a\"}", INVALID("the body must be a JSON array"));
 }
 
 static void test_batch_has_a_largest_size(void **state)
@@ -473,7 +471,7 @@ static void test_health_says_what_a_balancer_needs(void **state)
     ask(&w, "GET /livez", NULL, "200 ok\n\n");
     ask(&w, "GET /readyz", NULL, "200 ok\n\n");
     w.view.ready = false;
-    ask(&w, "GET /readyz", NULL, "503 not ready: recovering, or no peer met yet\n\n");
+    ask(&w, "GET /readyz", NULL, "503 not ready: recovering, or no peer reached yet\n\n");
     w.view.stopping = true;
     ask(&w, "GET /readyz", NULL, "503 not ready: shutting down\n\n");
     ask(&w, "GET /livez", NULL, "200 ok\n\n");
@@ -492,7 +490,7 @@ static void test_metrics_follow_the_exposition_format(void **state)
     world_send_text(&w, "GET /metrics HTTP/1.1\r\n" HOST "\r\n");
     static const char *const parts[] = {
         "\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n",
-        "# HELP quipu_build_info The version of this node, always 1.\n# TYPE quipu_build_info gauge\n"
+        "# HELP quipu_build_info Always 1; the label gives this node's version.\n# TYPE quipu_build_info gauge\n"
         "quipu_build_info{version=\"0.1.0\"} 1\n",
         "# TYPE quipu_increments_total counter\nquipu_increments_total 1\n",
         "\nquipu_counters 1\n",
@@ -567,7 +565,7 @@ static void test_page_may_run_nothing_but_itself(void **state)
 static void test_unknown_routes_and_methods_are_told_apart(void **state)
 {
     (void)state;
-    static const char no_route[] = PROBLEM("not-found", "There is nothing of this name", "404", "no such route");
+    static const char no_route[] = PROBLEM("not-found", "Not found", "404", "no such route");
     static const char *const paths[] = {
         "/countx",       "/count/",          "//count", "/v1/counters/",  "/v1/counters//increment",
         "/v1/%63luster", "/v1/counters/a/b", "/COUNT",  "/../etc/passwd", "/v1/counters/a/increment/"

@@ -201,7 +201,7 @@ static void test_a_server_of_another_name_or_authority_is_refused(void **state)
     assert_err(p.client_err, ERR_CORRUPT);
     assert_non_null(strstr(tls_reason(p.client), "name"));
     assert_err(p.server_err, ERR_CORRUPT);
-    assert_non_null(strstr(tls_reason(p.server), "the other side says: "));
+    assert_non_null(strstr(tls_reason(p.server), "received alert: "));
     pair_free(&p);
     p = pair_new("node.example", &others);
     talk(&p, 4096);
@@ -269,8 +269,8 @@ static void test_bad_files_are_named(void **state)
     refuse_files(ours.cert_path, "/nowhere", "", "TLS key /nowhere: No such file");
     refuse_files(ours.ca, ours.key_path, "", "do not match");
     refuse_files(ours.key_path, ours.key_path, "", "TLS certificate /");
-    refuse_files("", "", ours.key_path, "TLS authorities /");
-    refuse_files("", "", "/dev/null", "TLS authorities /dev/null: ");
+    refuse_files("", "", ours.key_path, "TLS CA certificates /");
+    refuse_files("", "", "/dev/null", "TLS CA certificates /dev/null: ");
 }
 
 /* A client that is not ours */
@@ -362,7 +362,7 @@ static void test_renegotiation_is_refused(void **state)
     stranger_init(&s, "NORMAL:-VERS-ALL:+VERS-TLS1.2");
     assert_ok(stranger_talk(&s, server, &plain));
     assert_err(stranger_talk(&s, server, &plain), ERR_CORRUPT);
-    assert_string_equal(tls_reason(server), "it wants to negotiate anew");
+    assert_string_equal(tls_reason(server), "renegotiation is not supported");
     stranger_release(&s);
     tls_free(server);
     buffer_release(&plain);

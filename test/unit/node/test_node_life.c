@@ -363,7 +363,7 @@ static void test_a_digest_of_too_many_replicas_ends_its_link(void **state)
     }
     assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
     assert_true(is_over(l));
-    assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "more replicas than fit");
+    assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "too many replicas");
     check_serves(s);
     stage_free(s);
 }

@@ -322,7 +322,8 @@ static void test_a_name_that_cannot_come_back_is_told_so(void **state)
     say_name(s, s->good, "bad:1", UINT32_MAX, true);
     assert_ok(lone_meet(&s->w, "bad:1", 3, &l));
     assert_true(lone_hears(l, FRAME_REFUSE, &frame));
-    assert_true(bytes_equal(frame.body, bytes_of_text("a node of this name has left for good; take another one")));
+    assert_true(bytes_equal(
+        frame.body, bytes_of_text("this node ID was permanently removed from the cluster; use another --node-id")));
     check_serves(s);
     stage_free(s);
 }

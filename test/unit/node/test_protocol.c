@@ -109,7 +109,7 @@ static void test_a_second_hello_ends_the_link(void **state)
     struct hello hello = peer_hello("bad:1", 3);
     assert_ok(lone_say_hello(&s->w, l, &hello));
     assert_true(is_over(l));
-    assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "a second handshake");
+    assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "duplicate handshake");
     check_serves(s);
     stage_free(s);
 }
@@ -136,15 +136,15 @@ static void test_who_may_not_talk_hears_why(void **state)
     (void)state;
     struct hello hello = peer_hello("bad:1", 3);
     hello.cluster = bytes_of_text("another");
-    expect_refusal(&hello, "it belongs to another cluster", false);
+    expect_refusal(&hello, "it belongs to another cluster; check --cluster", false);
     hello = peer_hello("bad:1", 3);
     hello.version = PROTOCOL_VERSION + 1;
-    expect_refusal(&hello, "it speaks another version of the protocol", false);
+    expect_refusal(&hello, "incompatible peer protocol version", false);
     hello = peer_hello("bad:1", 3);
     hello.features = 1u << 7;
-    expect_refusal(&hello, "it needs features that this version does not have", false);
+    expect_refusal(&hello, "it requires features that this version lacks; upgrade this node", false);
     hello = peer_hello(LONE_NAME, 3);
-    expect_refusal(&hello, "another process runs under the same node id", true);
+    expect_refusal(&hello, "another process uses the same node ID; give each node its own --node-id", true);
 }
 
 static void test_a_later_version_may_say_more_in_its_hello(void **state)
@@ -196,7 +196,7 @@ static void test_a_digest_that_cannot_be_ends_the_link(void **state)
         digest_item(&body, shape == 1 ? (struct id128){ 0 } : peer_id(9), 5, shape == 0 ? 6 : 5);
         assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
         assert_true(is_over(l));
-        assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "a damaged digest");
+        assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "malformed digest");
         check_serves(s);
         stage_free(s);
     }

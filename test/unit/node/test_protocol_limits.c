@@ -35,7 +35,7 @@ static void test_ten_thousand_names_are_taken_and_no_more(void **state)
     struct frame frame;
     assert_ok(lone_meet(&s->w, "late:1", 5, &late));
     assert_true(lone_hears(late, FRAME_REFUSE, &frame));
-    assert_true(bytes_equal(frame.body, bytes_of_text("there are too many members")));
+    assert_true(bytes_equal(frame.body, bytes_of_text("the cluster has too many members")));
     stage_free(s);
 }
 
@@ -202,7 +202,7 @@ static void test_more_replicas_than_fit_end_the_link_that_names_them(void **stat
     assert_ok(block_check(buffer_view(&body)));
     assert_ok(lone_say_buffer(&s->w, l, FRAME_BLOCK, &body));
     assert_true(is_over(l));
-    assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "more replicas than fit");
+    assert_string_equal(s->w.last[NOTICE_LINK_BROKEN].detail, "too many replicas");
     assert_int_equal(s->w.appended, appended);
     replicas_free(more);
     check_serves(s);

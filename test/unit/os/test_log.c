@@ -162,7 +162,7 @@ static void test_flood_from_one_place_is_kept_back_and_counted(void **state)
     size_t count = lines_in(lines);
     assert_in_range(count, LOG_BURST + 2, LOG_BURST + 2 + 10 * LOG_LINES_PER_S); /* the machine may be slow */
     assert_non_null(strstr(lines, "from another place"));
-    assert_matches(lines, " warn  [0-9]{5} more lines from test_log\\.c:[0-9]+ were kept back\n$");
+    assert_matches(lines, " warn  [0-9]{5} more lines from test_log\\.c:[0-9]+ were suppressed\n$");
 }
 
 static struct log_site shared_site = LOG_SITE_INIT;
@@ -210,7 +210,7 @@ static void test_lines_of_threads_do_not_mix(void **state)
     char *rest = (char *)(uintptr_t)catch_end(), *line;
     size_t count = 0;
     while ((line = strsep(&rest, "\n")) && *line) {
-        if (strstr(line, "kept back")) continue;
+        if (strstr(line, "were suppressed")) continue;
         const char *message = line + strlen(TIME_TEXT " info  ");
         assert_int_equal(strspn(message, (const char[]){ message[0], '\0' }), sizeof texts[0] - 1);
         count++;
@@ -269,7 +269,7 @@ static void test_what_a_full_disk_does_not_take_is_counted(void **state)
     assert_int_equal(close(full) + close(before), 0);
     catch_begin();
     log_tell_suppressed();
-    assert_matches(catch_end(), " warn  3 more lines from test_log\\.c:[0-9]+ were kept back\n$");
+    assert_matches(catch_end(), " warn  3 more lines from test_log\\.c:[0-9]+ were suppressed\n$");
 }
 
 /* One that still has room for a part of a line says so, and the rest would wait. */

@@ -21,7 +21,7 @@ struct conversation {
 #define BROKEN(text) SAYS("-ERR Protocol error: " text "\r\n"), true
 #define NOT_A_NUMBER "-ERR value is not an integer or out of range\r\n"
 #define OVERFLOW "-ERR increment or decrement would overflow\r\n"
-#define BAD_NAME "-ERR name of a counter must be 1 to 1024 bytes long\r\n"
+#define BAD_NAME "-ERR key must be 1 to 1024 bytes long\r\n"
 
 /* Sends a conversation in pieces: `cut` bytes first, then `step` bytes at a time, each time flush against an unmapped
  * page. access: as for any session. */

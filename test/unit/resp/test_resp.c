@@ -178,7 +178,7 @@ static const struct conversation administering[] = {
       false },
     { "peers", SAYS("QUIPU.PEERS\r\nquipu.join localhost:8009\r\nQUIPU.JOIN x\r\n"),
       SAYS("*1\r\n$14\r\nlocalhost:8001\r\n*1\r\n$14\r\nlocalhost:8001\r\n"
-           "-ERR 'x' is not an address, host:port is expected\r\n"),
+           "-ERR invalid address 'x', expected host:port\r\n"),
       false },
     { "forget and leave",
       SAYS("QUIPU.FORGET localhost:8002\r\nquipu.leave\r\nINCR a\r\nQUIPU.FORGET\r\n"
@@ -241,7 +241,7 @@ static void test_what_is_behind_an_order_waits_for_its_reply(void **state)
     t->f.orders.done(t->f.orders.context, ORDER_RESULT_HEARD);
     assert_int_equal(woken, 1);
     assert_true(feed_rest(t, &input).wait); /* for the second */
-    expect_out(t, ":1\r\n-ERR this member is heard right now; stop it first, or use leave on it\r\n:2\r\n");
+    expect_out(t, ":1\r\n-ERR this member is still reachable; stop it first, or use leave on it\r\n:2\r\n");
     assert_int_equal(t->f.orders.kind, ORDER_LEAVE);
     assert_int_equal(input.len, 0);
     buffer_clear(&t->o.out);

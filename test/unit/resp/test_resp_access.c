@@ -107,8 +107,7 @@ static void test_a_busy_node_says_so(void **state)
     (void)state;
     struct talk *t = talk_with_users("");
     played.is_busy = true;
-    assert_answer(t, "AUTH ann \"ann's\"\r\nPING\r\n",
-                  "-ERR too many passwords are being checked, try again\r\n" NOAUTH);
+    assert_answer(t, "AUTH ann \"ann's\"\r\nPING\r\n", "-ERR too many concurrent logins, try again\r\n" NOAUTH);
     played.is_out_of_memory = true;
     assert_answer(t, "AUTH ann \"ann's\"\r\nPING\r\n", "-ERR out of memory\r\n" NOAUTH);
     talk_end(t);

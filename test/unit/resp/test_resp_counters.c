@@ -122,7 +122,7 @@ static void test_time_passes(void **state)
     keyspace_refuse_deadlines(t->f.service.keyspace, true);
     assert_answer(
         t, "EXPIRE a 10\r\nSET a 7\r\n",
-        "-ERR this node's clock is off, or it cannot tell yet whether it is right: it sets no deadlines\r\n+OK\r\n");
+        "-ERR cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers\r\n+OK\r\n");
     talk_free(t);
 }
 

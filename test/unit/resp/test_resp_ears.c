@@ -38,7 +38,7 @@ static const struct conversation listening[] = {
       false },
     { "who is there", SAYS("PUBSUB CHANNELS\r\nPUBSUB NUMSUB\r\nPUBSUB NUMSUB a b\r\nPUBSUB NUMPAT\r\nPUBLISH a b\r\n"),
       SAYS("*0\r\n*0\r\n*4\r\n$1\r\na\r\n:0\r\n$1\r\nb\r\n:0\r\n:0\r\n"
-           "-ERR PUBLISH is not supported: channels only tell which counters have changed\r\n"),
+           "-ERR PUBLISH is not supported: channels carry only keyspace notifications\r\n"),
       false },
     { "the setting",
       SAYS("CONFIG SET notify-keyspace-events KEAm\r\nCONFIG GET notify-keyspace-events\r\n"

@@ -8,7 +8,7 @@
 
 #define ABORTED "-EXECABORT Transaction discarded because of previous errors.\r\n"
 #define QUEUED "+QUEUED\r\n"
-#define SKEWED "this node's clock is off, or it cannot tell yet whether it is right: it sets no deadlines"
+#define SKEWED "cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers"
 
 static const struct conversation conversations[] = {
     { "one after the other", SAYS("MULTI\r\nINCR a\r\nINCRBY a 5\r\nGET b\r\nEXEC\r\nGET a\r\n"),
