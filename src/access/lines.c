@@ -49,3 +49,10 @@ bool lines_are_utf16(struct bytes text)
 {
     return (starts_with(text, "\xff\xfe") || starts_with(text, "\xfe\xff")) && memchr(text.ptr, 0, text.len);
 }
+
+bool lines_are_cr_only(struct bytes text)
+{
+    struct line line;
+    return !lines_are_utf16(text) && lines_next(&text, &line) && text.len == 0 &&
+           memchr(line.text.ptr, '\r', line.text.len);
+}

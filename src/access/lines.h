@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #define LINES_UTF16_ERROR "the file is encoded as UTF-16; save it as UTF-8"
+#define LINES_CR_ERROR "the file has CR-only line endings and is read as one line; save it with LF or CRLF"
 
 enum line_kind { LINE_BLANK, LINE_COMMENT, LINE_VALUE };
 
@@ -26,5 +27,7 @@ bool lines_next(struct bytes *rest, struct line *ret_line);
 /* Whether the line's text contains no blank. */
 bool line_is_one_word(const struct line *line);
 bool lines_are_utf16(struct bytes text);
+/* Whether the text has several lines that only CR separates. lines_next returns them as one, like release 0.2.0. */
+bool lines_are_cr_only(struct bytes text);
 
 #endif

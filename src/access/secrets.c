@@ -70,12 +70,14 @@ enum err secrets_parse(struct bytes text, struct secrets **ret_secrets, const ch
     if (!s) return ERR_NOMEM;
     buffer_bytes(&s->ring.text, text);
     const char *error = s->ring.text.failed ? NULL : keyring_parse(&s->ring, ret_reason);
+    if (error) *ret_reason = error;
+    /* Only a warning if the one line is a valid secret: a running cluster may depend on it. */
+    if (!s->ring.text.failed && lines_are_cr_only(text)) *ret_reason = LINES_CR_ERROR;
     if (!s->ring.text.failed && !error) {
         *ret_secrets = s;
         return ERR_OK;
     }
     secrets_free(s);
-    *ret_reason = error;
     return error ? ERR_INVALID : ERR_NOMEM;
 }
 

@@ -177,6 +177,8 @@ enum err users_parse(struct bytes text, struct users **ret_users, struct users_c
     if (!u) return ERR_NOMEM;
     *ret_complaint = (struct users_complaint){ 0 };
     const enum err err = add_accounts(u, text, ret_complaint);
+    if (err == ERR_INVALID && lines_are_cr_only(text))
+        *ret_complaint = (struct users_complaint){ .reason = LINES_CR_ERROR };
     if (err == ERR_OK)
         *ret_users = u;
     else

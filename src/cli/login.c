@@ -58,7 +58,7 @@ static bool is_rejected(const struct options *o)
 }
 
 /* Blanks may be part of a password, and release 0.2.0 hashes the first line verbatim. If the file can be read in
- * several ways, the node decides which one is right. */
+ * several ways, the node decides which one is right. ERR_NOT_FOUND: the file is empty and the node requires a login. */
 static enum err choose_password(struct options *o, struct bytes text, struct buffer *field)
 {
     struct line line, first = { 0 };
@@ -71,7 +71,7 @@ static enum err choose_password(struct options *o, struct bytes text, struct buf
         if (!is_rejected(o)) break;
         err = set_password(o, readings[i], field);
     }
-    return err;
+    return err == ERR_OK && line.padded.len == 0 && is_rejected(o) ? ERR_NOT_FOUND : err;
 }
 
 static bool read_password(const struct output *out, struct options *o, struct buffer *ret_memory)
@@ -83,6 +83,7 @@ static bool read_password(const struct output *out, struct options *o, struct bu
     if (err == ERR_OK) err = is_utf16 ? ERR_INVALID : choose_password(o, buffer_view(&text), ret_memory);
     if (err != ERR_OK) {
         const char *reason = err == ERR_IO ? strerror(errno) : err_text(err);
+        if (err == ERR_NOT_FOUND) reason = "the file is empty; put the password on its first line";
         output_complain(out, "password file %s: %s", o->password_file, is_utf16 ? LINES_UTF16_ERROR : reason);
     }
     secret_release(&text);

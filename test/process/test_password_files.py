@@ -36,6 +36,13 @@ def test_bom_blanks_and_comments_are_ignored(cluster):
     assert "UTF-16" in fails(1, *increment_as(cluster, 0, "correct horse".encode("utf-16")), node=node)
 
 
+def test_an_empty_file_is_reported_if_the_node_requires_a_login(cluster):
+    node = start_with_passwords(cluster, QUIPU, [PASSWORD])
+    for text in (b"", b"\n\n", BOM + b"\r\n"):
+        assert "password: the file is empty" in fails(1, *increment_as(cluster, 0, text), node=node)
+    assert out(*increment_as(cluster, 0, b""), node=cluster.new().start()) == "1\n"
+
+
 @pytest.mark.parametrize("version", ["0.2.0", None])
 def test_a_file_matches_the_hash_that_was_made_of_it(cluster, version):
     texts = [*FILES, b"#word\nnotes\n", b"# two words\n", b"   \n"]

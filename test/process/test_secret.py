@@ -186,7 +186,15 @@ def test_nobody_between_two_nodes_passes_the_proof_on(cluster, secret, tmp_path)
         assert node.peers() == other.peers() == []
 
 
+def test_cr_only_file_that_is_a_valid_secret_logs_a_warning(cluster):
+    path = cluster.folder / "secret"
+    path.write_text(f"{OLD}\r{OLD}\r")
+    node = cluster.new("--peer-secret-file", path).start()
+    assert [line.level for line in node.log_lines("CR-only")] == ["warn"]
+
+
 @pytest.mark.parametrize("text, reason", [("", "no secret"), ("too short\n", "at least 16 bytes"),
+                                          (f"# comment\r{OLD}\r", "CR-only"),
                                           ("s" * 1025, "at most 1,024 bytes"), (f"{OLD}\n" * 9, "more than 8")])
 def test_file_that_is_no_secret_ends_the_start(tmp_path, text, reason):
     path = tmp_path / "secret"

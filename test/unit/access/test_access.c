@@ -47,6 +47,9 @@ static const struct {
 } wrong_files[] = {
     { "", 0, "no user" },
     { "\n# ann writer * " ANNS_HASH "\n", 0, "no user" },
+    { "# users\rann writer * " ANNS_HASH "\r", 0, "CR-only" },
+    { "ann writer * " ANNS_HASH "\rrob reader * " ANNS_HASH "\r", 0, "CR-only" },
+    { "ann\r", 1, "fewer than four" },
     { "ann", 1, "fewer than four" },
     { "\n\nann writer " ANNS_HASH, 3, "fewer than four" },
     { "ann writer * " ANNS_HASH " count", 1, "more than four" },
