@@ -127,11 +127,11 @@ def sweep_over_a_full_disk(full, empty, disk, count: int) -> None:
     with Trickle(full) as trickle:
         assert empty.http.post("/join", {"id": full.id}).status == 200
         eventually(lambda: empty.log_lines("writes are refused"), 20, "the disk is full")
-        held = empty.redis().dbsize()
+        held = empty.metric("quipu_counters")  # DBSIZE waits for the initial sync
         disk.free()
         eventually(lambda: empty.log_lines("writes are accepted again"), 10, "there is room again")
         assert held < count, "all had come before the disk was full"
-        eventually(lambda: empty.redis().dbsize() == count + 1, 20, "all has come")
+        eventually(lambda: empty.metric("quipu_counters") == count + 1, 20, "all has come")
     wait_counts([full, empty], full.count("trickle"), counter="trickle")
     assert full.count("trickle") == trickle.answered
     wait_digests([full, empty])
