@@ -27,8 +27,10 @@ uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct s
         *ret_shares = all.shares;
         return all.count;
     }
-    *ret_shares = c->full->shares;
-    return c->full->count;
+    static struct counter_room room;
+    const struct counter_view view = shard_view(&k->shards[ref >> 32], (uint32_t)ref, &room);
+    *ret_shares = view.shares;
+    return view.count;
 }
 
 static uint64_t bases_sum(const struct replicas *replicas, const struct base_list *list, uint64_t seed)

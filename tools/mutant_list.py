@@ -231,8 +231,8 @@ MUTANTS = (
         "read_after_the_end",
         "a read judges deadlines by the clock as it is",
         "src/keyspace/store/keyspace_shard.c",
-        "    if (!full_is_fresh(f, by)) shard_pass(k, s, number, by);\n",
-        "    if (!full_is_fresh(f, by) && number == 0) shard_pass(k, s, number, by);\n"),
+        "    if (!full_is_fresh(f, by)) {\n",
+        "    if (!full_is_fresh(f, by) && number == 0) {\n"),
     Mutant(
         "set_keeps_the_deadline",
         "SET takes the deadline away unless told otherwise",

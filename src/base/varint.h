@@ -27,6 +27,19 @@ static inline uint8_t *varint_put(uint8_t *to, uint64_t value)
     return to;
 }
 
+/* Of bytes that this process wrote: nothing is checked. */
+static inline uint64_t varint_get_trusted(const uint8_t **at)
+{
+    uint64_t value = *(*at)++;
+    if (value < 0x80) return value;
+    value &= 0x7f;
+    for (uint32_t shift = 7;; shift += 7) {
+        const uint8_t byte = *(*at)++;
+        value |= (uint64_t)(byte & 0x7f) << shift;
+        if (byte < 0x80) return value;
+    }
+}
+
 /* Of bytes from outside: one of up to 63 bits in its shortest form, which ends before `end`. False for any other, sound
  * or not; *at has not moved then. */
 static inline bool varint_get(const uint8_t **at, const uint8_t *end, uint64_t *ret_value)

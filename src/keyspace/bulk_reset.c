@@ -18,7 +18,8 @@
 static enum err shard_end_life(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
 {
     static const struct reset_to nothing = { 0 };
-    const struct counter_view view = shard_view(s, number);
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, number, &room);
     const struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
     return w.runs && w.last.at_ms < DEADLINE_NEVER ? shard_reset(k, s, number, by, &nothing) : ERR_OK;
 }

@@ -19,7 +19,7 @@ static enum err explain_shares(void *context, struct counter_view view)
     const struct explaining *x = context;
     const struct keyspace *k = x->keyspace;
     struct explanation *e = x->result;
-    struct extras room;
+    struct counter_room room;
     e->parts = mem_alloc(view.count * sizeof *e->parts);
     if (!e->parts) return ERR_NOMEM;
     for (uint32_t i = 0; i < view.count; i++) {

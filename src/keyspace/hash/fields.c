@@ -177,7 +177,8 @@ static bool is_self_contained(const struct keyspace *k, struct shard *s, uint32_
     struct seen seen;
     if (number == 0 || shard_index(k, s)->shadowed > 0) return false;
     shard_see(k, s, number, by, &seen);
-    const struct counter_view view = shard_view(s, number);
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, number, &room);
     for (uint32_t i = 0; i < view.count; i++)
         if (view.shares[i].entry.extras && view.shares[i].entry.extras->is_over) return false;
     return seen.exists;

@@ -43,7 +43,8 @@ static bool revive_lapsed(const struct open_hash *o, struct counter_view view)
 static bool field_has_lapsed(const struct open_hash *o, uint32_t number)
 {
     if (!o->ttl.exists) return false;
-    const struct counter_view view = shard_view(o->s, number);
+    struct counter_room room;
+    const struct counter_view view = shard_view(o->s, number, &room);
     if (!revive_lapsed(o, view)) return false;
     const bool would_exist = shares_exist(o->by.replicas, view.shares, view.count);
     (void)window_judge(o->by.replicas, view.shares, view.count, view_ms(o->by));
@@ -82,7 +83,7 @@ static bool field_was_written_here(const struct open_hash *o, uint32_t number)
 {
     const struct cell *c = shard_cell(o->s, number);
     if (c->open || cell_has_local_counts(o->k, o->s, c)) return true;
-    struct extras room;
+    struct counter_room room;
     const struct entry own = cell_entry(o->s, c, atomic_load_explicit(&o->k->own, memory_order_relaxed), &room);
     return own.extras && own.extras->assigned.has_value;
 }

@@ -180,7 +180,10 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
         if (err != ERR_OK) return err;
         s->taken = records[i]->next[taking->commit % 2];
         c->kind &= (uint8_t)~listed_bit(taking->commit);
-        if (records[i]->in_flight == 0) shard_settle(s, c);
+        if (records[i]->in_flight > 0) continue;
+        const uint32_t number = records[i]->cell;
+        shard_settle(s, c);
+        shard_fold(k, s, number);
     }
     return ERR_OK;
 }

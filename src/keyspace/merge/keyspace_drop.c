@@ -37,6 +37,7 @@ static enum err shard_drop(struct keyspace *k, struct shard *s, uint32_t number,
     shard_note_entry(k, replica, &dropped, &nothing);
     older_retain(keyspace_older(k, s), number, replica, NULL, 0);
     extras_free(dropped.extras);
+    shard_fold(k, s, number);
     return ERR_OK;
 }
 

@@ -30,11 +30,12 @@ static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t numbe
     const struct reader_view by = keyspace_view(k, s);
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK; /* a split may be near; keyspace_follow_all comes later */
     if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
-    if (!view_find(shard_view(s, number), replica)) return ERR_OK;
+    struct counter_room room;
+    if (!view_find(shard_view(s, number, &room), replica)) return ERR_OK;
     struct seen seen;
     shard_see(k, s, number, by, &seen); /* should a deadline have passed: whoever listens is told */
     if (!seen.exists) return ERR_OK;
-    const struct counter_view view = shard_view(s, number);
+    const struct counter_view view = shard_view(s, number, &room);
     struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
     w.later_ms = by.later_ms;
     const uint32_t at = (uint32_t)(view_find(view, replica) - view.shares);
@@ -42,6 +43,8 @@ static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t numbe
     struct own_change own;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
+    w = window_judge(by.replicas, own.shares, own.count, view_ms(by)); /* the view may have been a copy */
+    w.later_ms = by.later_ms;
     err = window_follow(&w, own.shares, own.count, own.seq_open, &own.has_changed);
     shard_end_own(k, s, number, &own);
     return err;

@@ -58,7 +58,8 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
     const uint64_t seq = entry->seq;
     struct seen seen = { 0 };
     struct entry old = { 0 };
-    struct extras room;
+    struct counter_room room;
+    if (*number > 0 && shard_expand(s, *number) != ERR_OK) return ERR_NOMEM;
     if (*number > 0) old = cell_entry(s, shard_cell(s, *number), replica, &room);
     const uint64_t before = old.seq;
     *ret_is_new = seq > before;
@@ -87,7 +88,6 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
         shard_tell_joined(k, s, *number, by, &seen, events);
     else
         shard_tell_nobody(s, *number);
-    shard_fold(k, s, *number);
     return ERR_OK;
 }
 
@@ -101,6 +101,7 @@ static enum err shard_join_versions(struct keyspace *k, struct shard *s, uint32_
     enum err err = older_rows_make(k, s, *number, replica, older, older_count, &rows);
     if (err == ERR_OK) err = shard_join_any(k, s, replica, hash, name, entry, number, &is_new, ret_retired);
     if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), *number, replica, &rows);
+    if (err == ERR_OK) shard_fold(k, s, *number);
     if (err == ERR_OK) shard_arrange(k, s);
     older_rows_drop(&rows, older);
     for (uint32_t i = 0; i < older_count && err == ERR_OK; i++) {
@@ -141,7 +142,7 @@ enum err keyspace_join(struct keyspace *k, uint32_t replica, uint64_t hash, stru
 /* The version of that seq: the durable entry, whose extras may be in *room, or one that is kept beside it. seq 0: there
  * is none. */
 static struct entry cell_version(const struct keyspace *k, const struct shard *s, cell_ref ref, uint32_t replica,
-                                 uint64_t seq, struct extras *room)
+                                 uint64_t seq, struct counter_room *room)
 {
     const struct cell *c = cell_ref_cell(s, ref);
     const struct entry now = cell_entry(s, c, replica, room);
@@ -155,7 +156,7 @@ bool keyspace_put_entry(struct keyspace *k, cell_ref cell, uint32_t replica, uin
     struct shard *s = cell_ref_shard(k, cell);
     spinlock_take(&s->lock);
     struct entry entry = { 0 };
-    struct extras room;
+    struct counter_room room;
     if ((uint32_t)cell <= s->cells.used)
         entry = cell_version(k, s, cell, replica, seq, &room); /* else it is long gone */
     if (entry.seq > 0) {

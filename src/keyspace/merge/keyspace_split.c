@@ -159,7 +159,7 @@ static enum err cell_split(const struct split *split, struct shard *s, uint32_t 
                            const struct entry *entry)
 {
     struct older *o = keyspace_older(split->k, s);
-    struct extras room;
+    struct counter_room room;
     const struct entry there = cell_entry(s, c, split->to, &room);
     const uint64_t to_before = there.seq;
     const bool was_bare = entry_is_bare(entry), to_was_bare = entry_is_bare(&there);
@@ -190,6 +190,7 @@ static enum err bases_split(const struct split *split, struct shard *s, uint32_t
 {
     enum err err = shard_write_steps(split->k, s, number);
     if (err == ERR_OK && split->k->has_steps) err = ends_reserve(keyspace_ends(split->k, s));
+    if (err == ERR_OK && split->k->has_steps) err = shard_expand(s, number);
     const struct fork fork = { split->from, split->fork };
     if (err == ERR_OK) shard_read_steps(split->k, s, number, keyspace_view(split->k, s), &fork);
     return err;
@@ -202,10 +203,9 @@ static enum err shard_split_cell(const struct split *split, struct shard *s, uin
     enum err err = bases_split(split, s, number);
     if (err != ERR_OK) return err;
     if (split->is_own) shard_disown(s, c);
-    struct extras room;
+    struct counter_room room;
     const struct entry entry = cell_entry(s, c, split->from, &room);
-    if (entry.seq <= split->fork) return ERR_OK;
-    err = cell_split(split, s, number, c, &entry);
+    if (entry.seq > split->fork) err = cell_split(split, s, number, c, &entry);
     if (err == ERR_OK) shard_fold(split->k, s, number);
     return err;
 }
@@ -237,7 +237,7 @@ enum err keyspace_split(struct keyspace *k, uint32_t replica, uint64_t fork, uin
 static uint64_t entry_seq(const void *shard, uint32_t cell, uint32_t replica)
 {
     const struct shard *s = shard;
-    struct extras room;
+    struct counter_room room;
     return cell_entry(s, shard_cell(s, cell), replica, &room).seq;
 }
 

@@ -19,7 +19,7 @@ static void cell_put_stale(const struct keyspace *k, const struct shard *s, stru
     const bool is_marked = c->kind & CELL_MARKED;
     c->kind &= (uint8_t)~CELL_MARKED;
     if (is_marked || cell_is_free(c)) return;
-    struct extras room;
+    struct counter_room room;
     const struct entry there = cell_entry(s, c, replica, &room);
     if (there.seq == 0 || there.seq > upto || entry_is_bare(&there)) return;
     struct extras bare = { .add_seq = there.seq, .self_base = { .seq = there.seq + 1 } };

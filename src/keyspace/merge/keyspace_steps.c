@@ -117,9 +117,10 @@ void shard_read_steps(struct keyspace *k, struct shard *s, uint32_t number, stru
 
 static bool shard_has_steps(const struct shard *s, uint32_t number)
 {
-    const struct counter_edit edit = shard_begin_edit(s, number);
-    bool has_steps = extras_have_steps(edit.durable);
-    for (uint32_t i = 0; i < edit.view.count; i++) has_steps |= extras_have_steps(edit.view.shares[i].entry.extras);
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, number, &room);
+    bool has_steps = extras_have_steps(shard_begin_edit(s, number).durable);
+    for (uint32_t i = 0; i < view.count; i++) has_steps |= extras_have_steps(view.shares[i].entry.extras);
     return has_steps;
 }
 
@@ -129,6 +130,7 @@ static enum err shard_read_again(struct keyspace *k, struct shard *s, uint32_t n
     static const struct fork none;
     if (!shard_has_steps(s, number)) return ERR_OK;
     enum err err = ends_reserve(keyspace_ends(k, s));
+    if (err == ERR_OK) err = shard_expand(s, number);
     if (err != ERR_OK) return err;
     const struct reader_view by = keyspace_view(k, s);
     struct seen seen;
@@ -136,6 +138,7 @@ static enum err shard_read_again(struct keyspace *k, struct shard *s, uint32_t n
     shard_read_steps(k, s, number, by, &none);
     shard_tell_joined(k, s, number, by, &seen, 0);
     *ret_has_steps |= shard_has_steps(s, number);
+    shard_fold(k, s, number);
     return ERR_OK;
 }
 

@@ -12,8 +12,8 @@ MUST_USE enum err shard_write_steps(struct keyspace *k, struct shard *s, uint32_
 /* What the own entry is about to take over must be of its own history: passes over bases of others' that are not, and
  * tells whether there were any. */
 bool view_doubt(struct keyspace *k, struct counter_view view, uint32_t own);
-/* When an entry is about to come to the cell (0: there is none yet), or a share of it to be split. ends_reserve was
- * called before. */
+/* When an entry is about to come to the cell (0: there is none yet), or a share of it to be split. ends_reserve and
+ * shard_expand were called before. */
 void shard_read_steps(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                       const struct fork *fork);
 void entry_read_steps(struct keyspace *k, const struct entry *entry);

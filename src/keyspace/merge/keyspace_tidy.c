@@ -62,7 +62,8 @@ static bool shard_drop(struct keyspace *k, struct shard *s, uint32_t number, voi
 {
     const struct bytes name = cell_name(shard_cell(s, number));
     if (!table_erase(k, s, keyspace_hash(k, name), number, ret_retired)) return false;
-    const struct counter_view view = shard_view(s, number);
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, number, &room);
     for (uint32_t i = 0; i < view.count; i++) note_gone(k, s, number, &view.shares[i]);
     shard_free_counter(k, s, number);
     return true;
@@ -120,6 +121,17 @@ static bool cell_had_more(const struct keyspace *k, const struct shard *s, uint3
     return false;
 }
 
+/* Whether cell_doubt or cell_shed has anything to look at. */
+static bool view_needs_edit(struct counter_view view, uint32_t own)
+{
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct entry *entry = &view.shares[i].entry;
+        if (view.shares[i].replica == own || !entry->extras) continue;
+        if (entry->extras->bases.count > 0 || entry_is_bare(entry)) return true;
+    }
+    return false;
+}
+
 static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, struct tidying *t,
                           enum outcome *ret_outcome, void **ret_retired)
 {
@@ -130,7 +142,8 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     const enum err unrenewed = hash_maintain(k, s, number, by);
     if (unrenewed != ERR_OK || c->open) return unrenewed == ERR_NOMEM ? ERR_NOMEM : ERR_OK;
     shard_see(k, s, number, by, &seen); /* as it is now, should a deadline have passed */
-    struct counter_view view = shard_view(s, number);
+    struct counter_room room;
+    struct counter_view view = shard_view(s, number, &room);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     if (tidy_is_bare(view.shares, view.count)) {
         const bool may_go = t->may_drop && tidy_may_go(view.shares, view.count, own, &t->spread) &&
@@ -138,10 +151,12 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
         if (may_go) *ret_outcome = shard_drop(k, s, number, ret_retired) ? OUTCOME_GONE : OUTCOME_AGAIN;
         return ERR_OK;
     }
-    enum err err = cell_doubt(k, s, number, own);
-    if (err != ERR_OK) return err;
-    const uint32_t waiting = cell_shed(k, s, number, own, by, t);
-    view = shard_view(s, number);
+    uint32_t waiting = 0;
+    if (view_needs_edit(view, own)) {
+        if (shard_expand(s, number) != ERR_OK || cell_doubt(k, s, number, own) != ERR_OK) return ERR_NOMEM;
+        waiting = cell_shed(k, s, number, own, by, t);
+        view = shard_view(s, number, &room);
+    }
     const struct share *share = view_find(view, own);
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
@@ -153,7 +168,7 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     if (u.until_ms > t->until_ms) t->until_ms = u.until_ms;
     if (u.is_due || u.waits) *ret_outcome = OUTCOME_WAITS;
     if (!is_due || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
-    err = cell_rewrite(k, s, number, by, &spread, &u);
+    const enum err err = cell_rewrite(k, s, number, by, &spread, &u);
     if (c->open || err != ERR_OK) *ret_outcome = OUTCOME_WAITS;
     t->written += c->open != 0;
     return err;
@@ -189,6 +204,7 @@ static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *
         err = cell_tidy(k, s, number, t, &outcome, ret_retired);
         t->dropped += outcome == OUTCOME_GONE;
         if (outcome == OUTCOME_WAITS) gc_queue_push(s, &u->waiting, number);
+        if (outcome == OUTCOME_WAITS) shard_fold(k, s, number);
         if (outcome == OUTCOME_DONE) gc_queue_dismiss(k, s, number);
         if (outcome != OUTCOME_AGAIN) continue;
         gc_queue_push(s, &u->now, number);

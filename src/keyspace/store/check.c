@@ -37,22 +37,27 @@ static const char *check_shares(const struct keyspace *k, const struct share *sh
 static const char *check_full(const struct keyspace *k, const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
-    const struct full *f = c->full;
+    struct full head = { 0 };
+    struct counter_room room;
+    const struct full *f = cell_head(c, &head);
+    const struct counter_view view = shard_view(s, number, &room);
     const struct ends *heap = keyspace_ends(k, s);
     if (cell_is_packed(c) || f->count > f->cap) return "a counter's encoding is malformed";
     if (f->open != (c->open > 0) || (f->open && f->own >= f->count))
         return "a counter and its cell disagree on pending writes";
-    if ((f->end > 0) != (f->until_ms < DEADLINE_NEVER) || f->end > heap->count)
+    if ((c->heap_place > 0) != (f->until_ms < DEADLINE_NEVER) || c->heap_place > heap->count)
         return "a counter's place in the expiry heap is wrong";
-    if (f->end > 0 && (heap->items[f->end - 1].cell != number || heap->items[f->end - 1].at_ms != f->until_ms))
+    if (c->heap_place > 0 &&
+        (heap->items[c->heap_place - 1].cell != number || heap->items[c->heap_place - 1].at_ms != f->until_ms))
         return "an item of the expiry heap differs from its counter";
-    const char *violation = check_shares(k, f->shares, f->count);
+    const char *violation = check_shares(k, view.shares, view.count);
     if (violation) return violation;
     /* A commit may set a baseline aside without re-evaluating the counter (base_list_doubt). */
-    for (uint32_t i = 0; i < f->count; i++) {
-        if (f->shares[i].entry.extras && f->shares[i].entry.extras->bases.has_parts) return NULL;
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].entry.extras && view.shares[i].entry.extras->bases.has_parts) return NULL;
     }
-    return f->shown == shares_value(k->replicas, f->shares, f->count) ? NULL : "a cached value differs from the shares";
+    return f->shown == shares_value(k->replicas, view.shares, view.count) ? NULL
+                                                                          : "a cached value differs from the shares";
 }
 
 static const char *check_packed(const struct keyspace *k, const struct cell *c)
@@ -95,9 +100,9 @@ static void totals_add(struct totals *t, const struct shard *s, const struct cel
 {
     t->free += cell_is_free(c);
     t->packed += cell_is_packed(c);
-    t->existing += cell_is_full(c) ? c->full->exists : !cell_is_free(c);
-    t->expiring += cell_is_full(c) && c->full->end > 0;
-    t->queued += cell_is_full(c) && c->full->is_untidy;
+    t->existing += cell_exists(c);
+    t->expiring += cell_is_full(c) && c->heap_place > 0;
+    t->queued += cell_is_full(c) && c->is_queued;
     t->heap_bytes += cell_heap_bytes(c);
     t->dirty += (c->kind & dirty_bit(s->number)) != 0;
     for (uint64_t commit = 0; commit < 2; commit++) t->listed[commit] += (c->kind & listed_bit(commit)) != 0;
@@ -133,8 +138,8 @@ static bool gc_queue_is_valid(const struct shard *s, const struct untidy_cells *
         for (uint32_t number = heads[i]; number > 0; left--) {
             if (left == 0 || !is_cell(s, number)) return false;
             const struct cell *c = shard_cell(s, number);
-            if (!cell_is_full(c) || !c->full->is_untidy) return false;
-            number = c->full->untidy_next;
+            if (!cell_is_full(c) || !c->is_queued) return false;
+            number = c->queue_next;
         }
     }
     return left == 0;

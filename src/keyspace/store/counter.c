@@ -10,29 +10,16 @@
 
 /* Reading */
 
-struct share *view_find(struct counter_view view, uint32_t replica)
+struct counter_view shard_view(const struct shard *s, uint32_t number, struct counter_room *room)
 {
-    for (uint32_t i = 0; i < view.count; i++) {
-        if (view.shares[i].replica == replica) return &view.shares[i];
-    }
-    return NULL;
-}
-
-static struct counter_view full_view(struct full *f)
-{
-    return (struct counter_view){ f->shares, f->count };
-}
-
-struct counter_view shard_view(const struct shard *s, uint32_t number)
-{
-    const struct cell *c = shard_cell(s, number);
-    return cell_is_full(c) ? full_view(c->full) : (struct counter_view){ 0 };
+    return cell_view(shard_cell(s, number), room);
 }
 
 enum err cell_read_current(const struct keyspace *k, const struct shard *s, const struct cell *c, counter_reader *read,
                            void *context)
 {
-    if (cell_is_full(c)) return read(context, full_view(c->full));
+    struct counter_room room;
+    if (cell_is_full(c)) return read(context, cell_view(c, &room));
     struct full *f;
     enum err err = cell_unfold(k, s, c, &f);
     if (err != ERR_OK) return err;
@@ -45,7 +32,7 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
                         void *context)
 {
     struct unpacked all;
-    if (cell_is_full(c)) {
+    if (cell_is_expanded(c)) {
         visit->count = full_turn(c->full);
         visit->shares = c->full->shares;
     } else {
@@ -54,13 +41,14 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
         visit->count = all.count;
     }
     visitor(context, visit);
-    if (cell_is_full(c)) (void)full_turn(c->full);
+    if (cell_is_expanded(c)) (void)full_turn(c->full);
     visit->shares = NULL;
 }
 
 int128 cell_exact_value(const struct cell *c)
 {
-    return cell_is_full(c) ? c->full->shown : c->net;
+    struct full room;
+    return cell_is_full(c) ? cell_head(c, &room)->shown : c->net;
 }
 
 /* Writes and edits */
@@ -79,7 +67,7 @@ enum err own_change_may_add(const struct own_change *change, int64_t delta)
 struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
-    if (!cell_is_full(c)) return (struct counter_edit){ 0 };
+    if (!cell_is_expanded(c)) return (struct counter_edit){ 0 };
     return (struct counter_edit){ full_view(c->full), c->full->durable.extras, full_weight(c->full) };
 }
 
@@ -114,7 +102,7 @@ static enum err shard_join_full(const struct keyspace *k, struct shard *s, uint3
                                 struct reader_view by, struct entry *entry)
 {
     struct cell *c = shard_cell(s, number);
-    enum err err = cell_is_full(c) ? ERR_OK : shard_spill(k, s, c);
+    enum err err = shard_spill(k, s, c);
     if (err != ERR_OK) return err;
     const struct weight before = full_weight(c->full);
     if (!full_find(c->full, replica)) {
@@ -173,7 +161,7 @@ bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint
 static enum err shard_promote(const struct keyspace *k, struct shard *s, struct cell *c)
 {
     const enum err err = ends_reserve(keyspace_ends(k, s));
-    return err == ERR_OK && !cell_is_full(c) ? shard_spill(k, s, c) : err;
+    return err == ERR_OK ? shard_spill(k, s, c) : err;
 }
 
 enum err shard_split_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t from,
@@ -216,7 +204,8 @@ void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct e
 static void cell_release(struct shard *s, struct cell *c)
 {
     s->heap_bytes -= cell_heap_bytes(c);
-    if (cell_is_full(c)) full_free(c->full);
+    if (cell_is_serialized(c)) mem_free(c->serialized);
+    if (cell_is_expanded(c)) full_free(c->full);
     slab_unpack(&s->cells, c);
     if (cell_has_long_name(c)) mem_free(c->name_long.bytes);
 }
@@ -224,7 +213,7 @@ static void cell_release(struct shard *s, struct cell *c)
 void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    REQUIRE(!c->open && !c->full->exists && c->full->end == 0);
+    REQUIRE(!c->open && !cell_exists(c) && c->heap_place == 0);
     index_remove_cell(k, s, number);
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };

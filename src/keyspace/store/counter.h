@@ -18,9 +18,13 @@ struct counter_view {
 
 /* The replica's share, or NULL. */
 struct share *view_find(struct counter_view view, uint32_t replica);
-/* The shares, including pending changes. May be empty instead, if the counter has no TTL, no baseline for another
- * replica and is not queued for garbage collection. */
-struct counter_view shard_view(const struct shard *s, uint32_t number);
+/* Where shares and entries are decoded. Large: do not initialize it. */
+struct counter_room {
+    struct unpacked decoded;
+};
+/* The shares, including pending changes; possibly a copy in *room. May be empty instead, if the counter has no TTL, no
+ * baseline for another replica and is not queued for garbage collection. */
+struct counter_view shard_view(const struct shard *s, uint32_t number, struct counter_room *room);
 /* Calls `read` once with the shares of any counter, including pending changes. Returns its result, or ERR_NOMEM. */
 typedef enum err counter_reader(void *context, struct counter_view view);
 MUST_USE enum err cell_read_current(const struct keyspace *k, const struct shard *s, const struct cell *c,
@@ -32,7 +36,7 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
  * *room. */
 struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room);
 /* The durable entry that the cell has of this replica; seq 0: none. The same for its extras. */
-struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct extras *room);
+struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room);
 /* Whether increments of this node, under its current or a former replica id, are part of the value. */
 bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c);
 /* The value that shard_see has just reported, before it was clamped to 64 bits. */
@@ -73,8 +77,11 @@ MUST_USE enum err own_change_may_add(const struct own_change *change, int64_t de
 
 /* --- Editing any share in place --- */
 
+/* Makes the shares editable until shard_fold. Those of a counter with a pending write always are. ERR_NOMEM. */
+MUST_USE enum err shard_expand(struct shard *s, uint32_t number);
+
 struct counter_edit {
-    struct counter_view view; /* as shard_view */
+    struct counter_view view; /* as shard_view, but empty unless the shares are editable */
     struct extras *durable;   /* of the own entry's durable version while a change is pending; or NULL */
     struct weight before;     /* private to the store */
 };
@@ -95,7 +102,7 @@ static inline bool shard_is_plain(const struct keyspace *k, const struct shard *
     return !feed_is_on(k->feed) && keyspace_older(k, s)->live == 0;
 }
 
-/* Replaces `old`, the replica's entry so far, with a newer one, and takes over its extras. */
+/* Replaces `old`, the replica's entry so far, with a newer one, and takes over its extras. After shard_expand. */
 MUST_USE enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
                              struct reader_view by, const struct entry *old, struct entry *entry);
 /* The same for a counter without a cell; *ret_retired as in shard_create. */
@@ -179,6 +186,7 @@ static inline bool shard_points_much(const struct shard *s)
 /* What to prefetch of the shares, beyond the cell; may be empty. */
 static inline struct bytes cell_shares_memory(const struct cell *c)
 {
+    if (cell_is_serialized(c)) return bytes_of(c->serialized, c->serialized_len);
     return cell_has_shares_outside(c) ? bytes_of(c->outside, SHARES_ROOM_MIN) : (struct bytes){ 0 };
 }
 

@@ -75,10 +75,12 @@ static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t num
                                struct reader_view by, struct seen *ret_seen)
 {
     const struct cell *c = shard_cell(s, number);
+    if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
     const struct full *f = cell_is_full(c) ? c->full : NULL;
     const bool is_plain = !f || !f->has_extras || (f->is_steady && full_is_fresh(f, by));
     enum err err = is_plain ? shard_add_plainly(k, s, number, delta, own) : shard_add_slowly(k, s, number, delta, by);
     shard_see(k, s, number, by, ret_seen);
+    if (err != ERR_OK) shard_fold(k, s, number);
     return err;
 }
 

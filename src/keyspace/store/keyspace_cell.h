@@ -18,6 +18,7 @@
 #include "base/bytes.h"
 #include "keyspace/store/keyspace_full.h"
 #include "keyspace/store/keyspace_packed.h"
+#include "keyspace/store/serialized.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -29,7 +30,7 @@
 enum cell_kind {
     CELL_DIRTY_EVEN = 1, /* has changes for an even commit number that no commit has encoded */
     CELL_DIRTY_ODD = 2,
-    CELL_FULL = 4,         /* `full` holds the counter; seq and replica mean nothing */
+    CELL_FULL = 4,         /* `full` or `serialized` holds the counter */
     CELL_PACKED = 8,       /* cell_packed has the shares */
     CELL_LISTED_EVEN = 16, /* on the dirty list of an even commit number */
     CELL_LISTED_ODD = 32,
@@ -46,9 +47,16 @@ struct cell {
     union {
         int64_t net; /* with everything pending; of a free cell the number of the next */
         struct full *full;
+        struct serialized *serialized;
     };
-    uint32_t open;    /* the number of its open record; 0: nothing is pending */
-    uint16_t replica; /* of a packed one: the own one if it has a share, else REPLICA_NONE */
+    uint32_t open; /* the number of its open record; 0: nothing is pending */
+    union {
+        uint16_t replica; /* of a packed one: the own one if it has a share, else REPLICA_NONE */
+        struct {          /* of a full one */
+            uint16_t serialized_len : SERIALIZED_LEN_BITS; /* 0: it is expanded, as always while a write is pending */
+            uint16_t is_queued : 1;                        /* for garbage collection */
+        };
+    };
     uint8_t kind;
     uint8_t name_len; /* or NAME_IS_LONG; 0: the cell is free */
     union {
@@ -60,8 +68,12 @@ struct cell {
         } name_long;
     };
     union {
-        uint64_t seq;           /* durable; 0: nothing is */
-        struct packed *outside; /* shares that are inside begin here, too */
+        uint64_t seq;            /* durable; 0: nothing is */
+        struct packed *outside;  /* shares that are inside begin here, too */
+        struct {                 /* of a full one */
+            uint32_t heap_place; /* in the expiry heap, from 1; 0: none */
+            uint32_t queue_next; /* the next cell in its list of the GC queue */
+        };
     };
 };
 _Static_assert(sizeof(struct cell) == 40, "a cell is what most of the memory goes to");
@@ -85,6 +97,24 @@ static inline bool cell_is_full(const struct cell *c)
     return c->kind & CELL_FULL;
 }
 
+static inline bool cell_is_serialized(const struct cell *c)
+{
+    return cell_is_full(c) && c->serialized_len > 0;
+}
+
+static inline bool cell_is_expanded(const struct cell *c)
+{
+    return cell_is_full(c) && c->serialized_len == 0;
+}
+
+/* A full cell's cached evaluation; see serialized_read_head for the fields. */
+static inline const struct full *cell_head(const struct cell *c, struct full *room)
+{
+    if (!cell_is_serialized(c)) return c->full;
+    serialized_read_head(c->serialized, room);
+    return room;
+}
+
 static inline bool cell_is_packed(const struct cell *c)
 {
     return c->kind & CELL_PACKED;
@@ -98,6 +128,7 @@ static inline bool cell_is_free(const struct cell *c)
 /* As of its last evaluation. */
 static inline bool cell_exists(const struct cell *c)
 {
+    if (cell_is_serialized(c)) return c->serialized->exists;
     return cell_is_full(c) ? c->full->exists : !cell_is_free(c);
 }
 
@@ -136,10 +167,18 @@ static inline struct bytes cell_name(const struct cell *c)
     return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len) : bytes_of(c->name, c->name_len);
 }
 
+/* What glibc's malloc takes for a small request: a header, in steps of 16. */
+static inline size_t allocated_bytes(size_t requested)
+{
+    return requested <= 24 ? 32 : (requested + 8 + 15) / 16 * 16;
+}
+
 /* The cell's part of its shard's heap_bytes. */
 static inline size_t cell_heap_bytes(const struct cell *c)
 {
-    return (cell_is_full(c) ? full_bytes(c->full) : 0) + (cell_has_long_name(c) ? c->name_long.len : 0u);
+    const size_t name = cell_has_long_name(c) ? c->name_long.len : 0u;
+    if (cell_is_serialized(c)) return name + allocated_bytes(c->serialized_len);
+    return name + (cell_is_full(c) ? full_bytes(c->full) : 0);
 }
 
 #endif

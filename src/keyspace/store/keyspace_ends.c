@@ -18,7 +18,7 @@ size_t ends_bytes(const struct ends *e)
 enum err ends_reserve(struct ends *e)
 {
     if (e->count < e->cap) return ERR_OK;
-    const uint32_t cap = e->cap > 0 ? 2 * e->cap : 4;
+    const uint32_t cap = e->cap + e->cap / 4 + 4;
     struct end *items = mem_resize(e->items, cap * sizeof *items);
     if (!items) return ERR_NOMEM;
     e->items = items;
@@ -29,7 +29,7 @@ enum err ends_reserve(struct ends *e)
 static void ends_put(struct ends *e, const struct shard *s, uint32_t at, struct end end)
 {
     e->items[at] = end;
-    shard_cell(s, end.cell)->full->end = at + 1;
+    shard_cell(s, end.cell)->heap_place = at + 1;
 }
 
 /* Lets an item find its place from this one on, up or down. */
@@ -50,16 +50,17 @@ static void ends_place(struct ends *e, const struct shard *s, uint32_t at, struc
 
 void ends_update(struct ends *e, const struct shard *s, uint32_t cell)
 {
-    struct full *f = shard_cell(s, cell)->full;
-    if (f->end > 0 && e->items[f->end - 1].at_ms == f->until_ms) return;
+    struct cell *c = shard_cell(s, cell);
+    const struct full *f = c->full;
+    if (c->heap_place > 0 && e->items[c->heap_place - 1].at_ms == f->until_ms) return;
     if (f->until_ms < DEADLINE_NEVER) {
-        REQUIRE(f->end > 0 || e->count < e->cap);
-        const uint32_t at = f->end > 0 ? f->end - 1 : e->count++;
+        REQUIRE(c->heap_place > 0 || e->count < e->cap);
+        const uint32_t at = c->heap_place > 0 ? c->heap_place - 1 : e->count++;
         ends_place(e, s, at, (struct end){ f->until_ms, cell });
-    } else if (f->end > 0) {
-        const uint32_t at = f->end - 1;
+    } else if (c->heap_place > 0) {
+        const uint32_t at = c->heap_place - 1;
         const struct end last = e->items[--e->count];
-        f->end = 0;
+        c->heap_place = 0;
         if (at < e->count) ends_place(e, s, at, last);
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* ends: which of a shard's counters changes next by the clock alone, as deadlines pass. Private to the keyspace; always
- * used under the shard's lock. A heap, where each counter that has a time to come stands once, at full->end - 1. */
+ * used under the shard's lock. A heap, where each counter that has a time to come stands once, at heap_place - 1. */
 #ifndef QUIPU_COUNT_KEYSPACE_ENDS_H
 #define QUIPU_COUNT_KEYSPACE_ENDS_H
 
@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct end {
+struct __attribute__((packed, aligned(4))) end {
     uint64_t at_ms;
     uint32_t cell;
 };
@@ -27,7 +27,7 @@ void ends_release(struct ends *e);
 size_t ends_bytes(const struct ends *e);
 /* After ERR_OK the next ends_update cannot lack room. */
 MUST_USE enum err ends_reserve(struct ends *e);
-/* The cell, a full one, has another until_ms now. */
+/* The cell, an expanded one, has another until_ms now. */
 void ends_update(struct ends *e, const struct shard *s, uint32_t cell);
 /* The cell that changes first, if its time has come; else 0. */
 static inline uint32_t ends_due(const struct ends *e, uint64_t now_ms)

@@ -10,6 +10,21 @@
 
 /* Reading */
 
+struct share *view_find(struct counter_view view, uint32_t replica)
+{
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].replica == replica) return &view.shares[i];
+    }
+    return NULL;
+}
+
+struct counter_view cell_view(const struct cell *c, struct counter_room *room)
+{
+    if (!cell_is_serialized(c)) return cell_is_full(c) ? full_view(c->full) : (struct counter_view){ 0 };
+    serialized_read_shares(c->serialized, c->serialized_len, &room->decoded);
+    return (struct counter_view){ room->decoded.shares, room->decoded.count };
+}
+
 struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room)
 {
     struct entry entry = { .seq = c->seq };
@@ -21,20 +36,28 @@ struct entry cell_durable(const struct shard *s, const struct cell *c, struct ex
     return entry;
 }
 
-struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct extras *room)
+struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room)
 {
     struct entry entry = { 0 };
+    if (cell_is_serialized(c)) {
+        const struct share *share = view_find(cell_view(c, room), replica);
+        return share ? share->entry : entry;
+    }
     if (cell_is_full(c)) {
         const struct share *share = full_find(c->full, replica);
         return share ? full_durable(c->full, (uint32_t)(share - c->full->shares)) : entry;
     }
-    if (!cell_is_packed(c)) return c->replica == replica ? cell_durable(s, c, room) : entry;
-    (void)packed_find(cell_packed(c), replica, room, &entry);
+    if (!cell_is_packed(c)) return c->replica == replica ? cell_durable(s, c, NULL) : entry;
+    (void)packed_find(cell_packed(c), replica, room->decoded.extras, &entry);
     return entry;
 }
 
 void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret_unpacked)
 {
+    if (cell_is_serialized(c)) {
+        serialized_read_shares(c->serialized, c->serialized_len, ret_unpacked);
+        return;
+    }
     if (cell_is_packed(c)) {
         packed_read(cell_packed(c), false, ret_unpacked);
         return;
@@ -103,15 +126,37 @@ enum err cell_unfold(const struct keyspace *k, const struct shard *s, const stru
 
 void shard_set_full(struct shard *s, struct cell *c, struct full *f)
 {
-    if (cell_is_full(c)) s->heap_bytes -= full_bytes(c->full);
+    REQUIRE(!cell_is_full(c));
     slab_unpack(&s->cells, c);
+    c->heap_place = c->queue_next = 0;
+    c->serialized_len = 0;
+    c->is_queued = false;
     c->full = f;
     c->kind |= CELL_FULL;
     s->heap_bytes += full_bytes(f);
 }
 
+static enum err cell_expand(struct shard *s, struct cell *c)
+{
+    if (!cell_is_serialized(c)) return ERR_OK;
+    struct full *f;
+    const enum err err = serialized_expand(c->serialized, c->serialized_len, &f);
+    if (err != ERR_OK) return err;
+    s->heap_bytes += full_bytes(f) - allocated_bytes(c->serialized_len);
+    mem_free(c->serialized);
+    c->full = f;
+    c->serialized_len = 0;
+    return ERR_OK;
+}
+
+enum err shard_expand(struct shard *s, uint32_t number)
+{
+    return cell_expand(s, shard_cell(s, number));
+}
+
 enum err shard_spill(const struct keyspace *k, struct shard *s, struct cell *c)
 {
+    if (cell_is_full(c)) return cell_expand(s, c);
     struct full *f = NULL;
     enum err err = cell_unfold(k, s, c, &f);
     if (err == ERR_OK) shard_set_full(s, c, f);
@@ -120,9 +165,22 @@ enum err shard_spill(const struct keyspace *k, struct shard *s, struct cell *c)
 
 /* From a full one */
 
-static bool full_folds(const struct full *f)
+static enum err cell_serialize(struct shard *s, struct cell *c)
 {
-    return f->exists && f->was_there && !f->is_untidy && f->end == 0 && f->until_ms == DEADLINE_NEVER &&
+    struct full *f = c->full;
+    uint16_t len;
+    const enum err err = serialized_new(f, &c->serialized, &len);
+    if (err != ERR_OK) return err;
+    c->serialized_len = len & ((1u << SERIALIZED_LEN_BITS) - 1);
+    s->heap_bytes += allocated_bytes(len) - full_bytes(f);
+    full_free(f);
+    return ERR_OK;
+}
+
+static bool cell_may_pack(const struct cell *c)
+{
+    const struct full *f = c->full;
+    return f->exists && f->was_there && !c->is_queued && c->heap_place == 0 && f->until_ms == DEADLINE_NEVER &&
            net_is_narrow(f->shown);
 }
 
@@ -148,16 +206,15 @@ static enum err shard_pack_full(const struct keyspace *k, struct shard *s, uint3
     return err == ERR_OK ? shard_pack(k, s, number, &draft, (int64_t)f->shown) : err;
 }
 
-void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
+/* To a compact or packed cell. ERR_TOO_LONG and ERR_NOMEM change nothing. */
+static enum err shard_demote(const struct keyspace *k, struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    if (!cell_is_full(c) || c->open || !full_folds(c->full) || FORCE(SPILL)) return;
     struct full *f = c->full;
     const struct share only = f->shares[0];
     const bool is_compact = f->count == 1 && !only.entry.extras && net_is_narrow(only.entry.net);
     enum err err = is_compact ? ERR_OK : shard_pack_full(k, s, number, f);
-    if (err == ERR_NOMEM) mem_forgive();
-    if (err != ERR_OK) return;
+    if (err != ERR_OK) return err;
     s->heap_bytes -= full_bytes(f);
     c->kind &= (uint8_t)~CELL_FULL;
     if (is_compact) {
@@ -166,6 +223,16 @@ void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
         c->replica = (uint16_t)only.replica;
     }
     full_free(f);
+    return ERR_OK;
+}
+
+void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
+{
+    struct cell *c = shard_cell(s, number);
+    if (!cell_is_expanded(c) || c->open || FORCE(SPILL)) return;
+    enum err err = cell_may_pack(c) ? shard_demote(k, s, number) : ERR_TOO_LONG;
+    if (err == ERR_TOO_LONG) err = cell_serialize(s, c);
+    if (err == ERR_NOMEM) mem_forgive();
 }
 
 /* Between the others */
@@ -255,7 +322,7 @@ static bool shares_have_local_counts(const struct keyspace *k, const struct shar
 
 bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c)
 {
-    if (cell_is_full(c)) return shares_have_local_counts(k, c->full->shares, c->full->count);
+    if (cell_is_expanded(c)) return shares_have_local_counts(k, c->full->shares, c->full->count);
     if (c->open) return true; /* only increments can be pending in the other encodings */
     struct unpacked all;
     cell_read(s, c, &all);

@@ -6,7 +6,14 @@
 
 #include "keyspace/store/counter.h"
 
-/* All durable entries of a compact or packed cell. */
+static inline struct counter_view full_view(struct full *f)
+{
+    return (struct counter_view){ f->shares, f->count };
+}
+
+/* See shard_view. */
+struct counter_view cell_view(const struct cell *c, struct counter_room *room);
+/* All durable entries of a cell that is not expanded. */
 void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret_unpacked);
 
 /* Whether the cell has a plain entry of the replica that is quickly found. The net of a compact cell is the one with
@@ -21,7 +28,7 @@ static inline bool cell_find_plain(const struct cell *c, uint32_t replica, struc
 /* A full counter that says what the cell's does, which stays as it is. ERR_NOMEM. */
 MUST_USE enum err cell_unfold(const struct keyspace *k, const struct shard *s, const struct cell *c,
                               struct full **ret_full);
-/* Makes the cell a full one. ERR_NOMEM changes nothing. */
+/* Makes any cell a full, expanded one. ERR_NOMEM changes nothing. */
 MUST_USE enum err shard_spill(const struct keyspace *k, struct shard *s, struct cell *c);
 /* A cell that was given no entry so far becomes a full one without any. */
 void shard_set_full(struct shard *s, struct cell *c, struct full *f);

@@ -23,16 +23,13 @@ struct full {
     int128 shown;
     struct entry durable;
     uint64_t since_ms, until_ms, expires_ms;
-    uint32_t end;         /* where it is in keyspace_ends.h */
-    uint32_t untidy_next; /* the next cell on the list of keyspace_tidy.c */
     uint16_t count, cap;
     uint16_t own; /* where the own share is; unknown until the first own change */
     bool open, exists;
     bool was_there;  /* existed by what the feed was told; shard_tell_own */
     bool has_extras; /* some share has; with none the value is a plain sum */
     bool is_steady;  /* an own increment adds to the value, and that is all */
-    bool is_untidy;  /* on that list */
-    bool is_quiet;   /* what is pending was written by that, and is nobody's news */
+    bool is_quiet;   /* what is pending was written by garbage collection, and is nobody's news */
     struct share shares[];
 };
 

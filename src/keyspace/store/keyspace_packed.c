@@ -27,25 +27,13 @@ static uint8_t *put_number(uint8_t *to, uint64_t value, uint32_t width)
     return to;
 }
 
-static inline uint64_t get_number(const uint8_t **at)
-{
-    uint64_t value = *(*at)++;
-    if (value < 0x80) return value;
-    value &= 0x7f;
-    for (uint32_t shift = 7;; shift += 7) {
-        const uint8_t byte = *(*at)++;
-        value |= (uint64_t)(byte & 0x7f) << shift;
-        if (byte < 0x80) return value;
-    }
-}
-
-/* The same, with the first bytes at once. */
+/* Reads the first bytes at once. */
 static inline uint64_t get_seq(const uint8_t **at)
 {
     const uint64_t bits = little_endian_load(*at, SEQ_WIDTH_MIN);
     const uint64_t low = (bits & 0x7f) | (bits >> 1 & 0x7f << 7) | (bits >> 2 & 0x7f << 14) | (bits >> 3 & 0x7f << 21);
     *at += SEQ_WIDTH_MIN;
-    return bits >> 31 ? low | get_number(at) << 28 : low;
+    return bits >> 31 ? low | varint_get_trusted(at) << 28 : low;
 }
 
 static inline uint8_t *put_seq(uint8_t *to, uint64_t seq, uint32_t width)
@@ -79,15 +67,15 @@ static inline void skip_seq(const uint8_t **at)
 static const uint8_t *get_extras(const uint8_t *at, struct extras *x)
 {
     const uint8_t extra = *at++;
-    *x = (struct extras){ .add_seq = get_number(&at), .after = extra & IS_AFTER };
+    *x = (struct extras){ .add_seq = varint_get_trusted(&at), .after = extra & IS_AFTER };
     if (extra & HAS_BASE) {
-        x->self_base.seq = get_number(&at);
-        x->self_base.net = unzigzag(get_number(&at));
+        x->self_base.seq = varint_get_trusted(&at);
+        x->self_base.net = unzigzag(varint_get_trusted(&at));
     }
     if (extra & HAS_VALUE) {
-        x->assigned.stamp.time = get_number(&at);
-        x->assigned.stamp.replica = (uint32_t)get_number(&at);
-        x->assigned.value = unzigzag(get_number(&at));
+        x->assigned.stamp.time = varint_get_trusted(&at);
+        x->assigned.stamp.replica = (uint32_t)varint_get_trusted(&at);
+        x->assigned.value = unzigzag(varint_get_trusted(&at));
         x->assigned.has_value = true;
     }
     return at;
@@ -95,10 +83,10 @@ static const uint8_t *get_extras(const uint8_t *at, struct extras *x)
 
 static const uint8_t *get_share(const uint8_t *at, struct extras *room, struct share *ret_share)
 {
-    const uint64_t head = get_number(&at);
+    const uint64_t head = varint_get_trusted(&at);
     ret_share->replica = (uint32_t)(head >> 1);
     ret_share->entry = (struct entry){ .seq = get_seq(&at) };
-    ret_share->entry.net = unzigzag(get_number(&at));
+    ret_share->entry.net = unzigzag(varint_get_trusted(&at));
     if (!(head & 1)) return at;
     ret_share->entry.extras = room;
     return get_extras(at, room);
@@ -139,7 +127,7 @@ static uint32_t find_place(const struct packed *p, uint32_t replica, struct plac
     uint32_t before = 0;
     for (; at < end; before++) {
         const uint32_t from = (uint32_t)(at - p->bytes);
-        const uint64_t head = get_number(&at);
+        const uint64_t head = varint_get_trusted(&at);
         struct place place = { .from = from, .seq = skip_number(&at) };
         place.net = skip_number(&at);
         if (head & 1) {
@@ -176,7 +164,7 @@ bool packed_find_plain(const struct packed *p, uint32_t replica, struct plain_sh
 {
     const uint8_t *at = p->bytes, *end = p->bytes + p->len;
     while (at < end) {
-        const uint64_t head = get_number(&at);
+        const uint64_t head = varint_get_trusted(&at);
         if (head & 1) return false;
         if (head >> 1 != replica) {
             skip_seq(&at);
@@ -186,7 +174,7 @@ bool packed_find_plain(const struct packed *p, uint32_t replica, struct plain_sh
         const uint8_t *const seq_at = at;
         ret_share->seq = get_seq(&at);
         const uint8_t *const net_at = at;
-        ret_share->net = unzigzag(get_number(&at));
+        ret_share->net = unzigzag(varint_get_trusted(&at));
         ret_share->at = (uint8_t)(seq_at - p->bytes);
         ret_share->seq_width = (uint8_t)(net_at - seq_at);
         ret_share->net_width = (uint8_t)(at - net_at);
@@ -329,7 +317,7 @@ int128 packed_value(const struct packed *p)
     while (at < end && !(*at & 1)) { /* plain ones, the short way */
         (void)skip_number(&at);
         skip_seq(&at);
-        value += unzigzag(get_number(&at));
+        value += unzigzag(varint_get_trusted(&at));
     }
     while (at < end) {
         struct share share;

@@ -86,9 +86,13 @@ bool packed_is_durable(const struct packed *p);
 /* The value without what is pending. */
 int128 packed_value(const struct packed *p);
 
+#define UNPACKED_BASES_MAX 96u
+
+/* Room to decode a packed or serialized counter. */
 struct unpacked {
     struct share shares[PACKED_SHARES_MAX];
     struct extras extras[PACKED_SHARES_MAX]; /* that some of them point to */
+    struct replica_base bases[UNPACKED_BASES_MAX];
     uint32_t count;
 };
 /* Those with an entry; all: the others too. */

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/short.h"
 #include "crdt/block.h"
+#include "crdt/window.h"
 #include "keyspace/hash/key_index.h"
 #include "keyspace/keyspace_change.h"
 #include "keyspace/store/keyspace_form.h"
@@ -68,6 +69,12 @@ void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t nu
     shard_note(k, s, number, events);
 }
 
+static void cell_set_was_there(const struct cell *c, bool was_there)
+{
+    if (cell_is_serialized(c)) c->serialized->was_there = was_there;
+    if (cell_is_expanded(c)) c->full->was_there = was_there;
+}
+
 void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                        const struct seen *before, uint32_t events)
 {
@@ -77,7 +84,7 @@ void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t numbe
     const bool begins = after.exists && !before->exists, ends = before->exists && !after.exists;
     if (begins) events |= FEED_NEW;
     if (ends) events |= FEED_DEL;
-    if (cell_is_full(c) && (begins || ends)) c->full->was_there = begins;
+    if (begins || ends) cell_set_was_there(c, begins);
     const bool is_same = after.value == before->value && after.expires_ms == before->expires_ms;
     if (begins || ends || !is_same) shard_note(k, s, number, events);
 }
@@ -85,7 +92,7 @@ void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t numbe
 void shard_tell_nobody(const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
-    if (cell_is_full(c)) c->full->was_there = c->full->exists;
+    cell_set_was_there(c, cell_exists(c));
 }
 
 static void shard_tell_passed(const struct keyspace *k, const struct shard *s, uint32_t number, bool existed)
@@ -113,20 +120,34 @@ static uint64_t shard_commit_of(const struct shard *s, const struct cell *c)
     return widen(shard_open_record(s, c->open)->commit, s->number);
 }
 
-/* A deadline of the counter has passed; or the clock was set back, and it has one to come again. Without memory for
- * that it stays as it was shown. */
-static void shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+/* A deadline of the counter has passed; or the clock was set back, and it has one to come again. False: there is no
+ * memory to record that, and nothing has changed. */
+static bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
 {
-    const struct weight before = full_weight(shard_cell(s, number)->full);
-    if (shard_cell(s, number)->full->end == 0 && ends_reserve(keyspace_ends(k, s)) != ERR_OK) {
-        mem_forgive();
-        return;
-    }
-    shard_changed(k, s, number, by, before);
     const struct cell *c = shard_cell(s, number);
+    const bool was_serialized = cell_is_serialized(c);
+    if ((c->heap_place == 0 && ends_reserve(keyspace_ends(k, s)) != ERR_OK) || shard_expand(s, number) != ERR_OK) {
+        mem_forgive();
+        return false;
+    }
+    const struct weight before = full_weight(c->full);
+    shard_changed(k, s, number, by, before);
     if (before.exists && !c->full->exists && name_decode(cell_name(c)).kind != NAME_FIELD)
         keyspace_ends(k, s)->passed++;
     shard_tell_passed(k, s, number, before.exists);
+    if (was_serialized) shard_fold(k, s, number); /* otherwise the caller may be using the shares */
+    return true;
+}
+
+/* Evaluates a copy of a serialized counter, so that it expires on time even without memory. */
+static void cell_see_copy(const struct cell *c, struct reader_view by, struct seen *seen)
+{
+    struct counter_room room;
+    const struct counter_view view = cell_view(c, &room);
+    const struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
+    seen->value = value_shown(shares_value(by.replicas, view.shares, view.count));
+    seen->exists = shares_exist(by.replicas, view.shares, view.count);
+    seen->expires_ms = seen->exists ? window_expires_ms(&w, view.shares, view.count) : 0;
 }
 
 void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, struct seen *ret_seen)
@@ -134,8 +155,15 @@ void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struc
     const struct cell *c = shard_cell(s, number);
     *ret_seen = (struct seen){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
     if (!cell_is_full(c)) return;
-    const struct full *f = c->full;
-    if (!full_is_fresh(f, by)) shard_pass(k, s, number, by);
+    struct full room;
+    const struct full *f = cell_head(c, &room);
+    if (!full_is_fresh(f, by)) {
+        if (!shard_pass(k, s, number, by) && cell_is_serialized(c)) {
+            cell_see_copy(c, by, ret_seen);
+            return;
+        }
+        f = cell_head(c, &room); /* still a full one, since it is queued for garbage collection */
+    }
     ret_seen->value = value_shown(f->shown);
     ret_seen->exists = f->exists;
     ret_seen->expires_ms = f->expires_ms;
@@ -147,7 +175,7 @@ uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells
     const struct reader_view by = keyspace_view(k, s);
     uint32_t ended = 0;
     for (uint32_t cell; ended < cells_max && (cell = ends_due(ends, view_ms(by))) > 0; ended++)
-        shard_pass(k, s, cell, by);
+        if (!shard_pass(k, s, cell, by)) break;
     return ended;
 }
 
@@ -247,7 +275,7 @@ void shard_open(struct shard *s, uint32_t number, struct cell *c)
 enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c, uint32_t own)
 {
     enum err err = c->open ? ERR_OK : shard_open_reserve(s);
-    if (err == ERR_OK && !cell_is_full(c)) err = shard_spill(k, s, c);
+    if (err == ERR_OK && !cell_is_expanded(c)) err = shard_spill(k, s, c);
     if (err != ERR_OK) return err;
     if (!c->full->open) {
         const struct weight before = full_weight(c->full);
@@ -260,7 +288,8 @@ enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t num
 
 void shard_disown(struct shard *s, const struct cell *c)
 {
-    if (!cell_is_full(c)) return;
+    if (cell_is_serialized(c)) c->serialized->is_steady = false;
+    if (!cell_is_expanded(c)) return;
     const struct weight before = full_weight(c->full);
     full_disown(c->full);
     shard_resized(s, c->full, before);

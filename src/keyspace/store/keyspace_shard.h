@@ -71,7 +71,7 @@ struct drained {
 
 /* Of a shard: the lists, and cells to be used again. */
 struct untidy_cells {
-    uint32_t changed, now, waiting; /* linked by untidy_next */
+    uint32_t changed, now, waiting; /* linked by queue_next */
     uint32_t free_count;
     uint64_t round; /* those that wait were looked at in */
     bool is_changed_next;

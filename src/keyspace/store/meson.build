@@ -15,4 +15,5 @@ keyspace_sources += files(
   'keyspace_slab.c',
   'keyspace_table.c',
   'seal.c',
+  'serialized.c',
 )

@@ -24,5 +24,6 @@ unit_tests = {
   'keyspace_twins': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'older': { 'link': keyspace, 'threaded': false },
   'packed': { 'link': keyspace, 'threaded': false },
+  'serialized': { 'link': keyspace, 'threaded': false },
   'slab': { 'link': keyspace, 'threaded': false },
 }

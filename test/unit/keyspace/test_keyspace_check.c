@@ -3,6 +3,7 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/keyspace_change.h"
+#include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_table.h"
 
 static void expect_violation(const struct keyspace *k, const char *words)
@@ -40,7 +41,11 @@ static void test_each_kind_of_corruption_is_reported(void **state)
 
     struct shard *s = k->shards;
     struct cell *shared = cell_named(&f, "shared"), *pending = cell_named(&f, "pending");
-    struct full *expiring = cell_named(&f, "expiring")->full;
+    struct cell *timed = cell_named(&f, "expiring");
+    assert_true(cell_is_serialized(timed));
+    EXPECT_CAUGHT(k, timed->serialized->bytes[0], 1, "item of the expiry heap");
+    assert_ok(shard_expand(s, table_find(s, hash_of(&f, name), name)));
+    struct full *expiring = timed->full;
     const uint32_t to_same_replica = expiring->shares[0].replica ^ expiring->shares[1].replica;
     EXPECT_CAUGHT(k, shared->name[0], 1, "by its name");
     EXPECT_CAUGHT(k, shared->net, 1, "cached value");
@@ -53,9 +58,9 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     EXPECT_CAUGHT(k, expiring->shown, 1, "cached value");
     EXPECT_CAUGHT(k, expiring->shares[0].replica, to_same_replica, "two shares");
     EXPECT_CAUGHT(k, expiring->open, true, "pending writes");
-    EXPECT_CAUGHT(k, expiring->end, 1, "place in the expiry heap");
+    EXPECT_CAUGHT(k, timed->heap_place, 1, "place in the expiry heap");
     EXPECT_CAUGHT(k, expiring->until_ms, 1, "item of the expiry heap");
-    EXPECT_CAUGHT(k, expiring->untidy_next, 2, "GC queue");
+    EXPECT_CAUGHT(k, timed->queue_next, 2, "GC queue");
     EXPECT_CAUGHT(k, s->existing, 1, "number of counters");
     EXPECT_CAUGHT(k, s->heap_bytes, 8, "memory accounting");
     EXPECT_CAUGHT(k, s->cells_free, 1, "free list");

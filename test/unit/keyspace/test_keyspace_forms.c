@@ -56,12 +56,16 @@ static void check_sums(const struct keyspace *k)
         const struct cell *c = shard_cell(s, number);
         vacant += cell_is_free(c);
         if (cell_is_free(c)) continue;
-        if (cell_has_long_name(c)) heap += c->name_long.len;
         packed += cell_is_packed(c);
-        if (cell_is_full(c)) heap += full_bytes(c->full);
-        existing += !cell_is_full(c) || c->full->exists;
+        heap += cell_heap_bytes(c);
+        existing += cell_exists(c);
         opens += c->open > 0;
-        if (cell_is_full(c)) check_full(c->full, keyspace_view(k, s));
+        if (cell_is_expanded(c)) check_full(c->full, keyspace_view(k, s));
+        if (!cell_is_serialized(c)) continue;
+        struct full *copy;
+        assert_ok(serialized_expand(c->serialized, c->serialized_len, &copy));
+        check_full(copy, keyspace_view(k, s));
+        full_free(copy);
     }
     opens += (uint32_t)__builtin_popcountll(s->opens_free.at_hand);
     for (uint32_t chunk = s->opens_free.list; chunk > 0; chunk = s->opens.chunks[chunk - 1]->head.next)

@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Serialized counters: nothing is lost, and counters with a TTL stay small. */
+#include "test/unit/keyspace/keyspace_fixture.h"
+
+#include "base/alloc.h"
+#include "base/random.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/store/counter.h"
+
+static struct random generator;
+
+static bool coin(void)
+{
+    return random_below(&generator, 2);
+}
+
+/* Of any length and sign, and often 0. */
+static uint64_t number(void)
+{
+    if (coin()) return 0;
+    const uint64_t bits = random_u64(&generator), value = bits >> random_below(&generator, 64);
+    return coin() ? value : ~value;
+}
+
+static struct base_list random_list(uint32_t count)
+{
+    struct base_list list = { mem_alloc(count * sizeof *list.items), count, coin(), coin() };
+    for (uint32_t i = 0; i < count; i++)
+        list.items[i] =
+            (struct replica_base){ (uint32_t)number(), (uint32_t)number(), number(), { number(), (int64_t)number() } };
+    return list;
+}
+
+static struct extras *random_extras(void)
+{
+    struct extras *x = mem_alloc(sizeof *x);
+    *x = (struct extras){ .add_seq = number(), .after = coin(), .fresh = coin(), .is_over = coin() };
+    x->self_base = (struct base){ number(), (int64_t)number() };
+    x->assigned = (struct assignment){ { number(), (uint32_t)number() }, coin(), (int64_t)number() };
+    x->due = (struct deadline){ { number(), (uint32_t)number() }, number() };
+    x->bases = random_list(coin());
+    x->later = random_list(2u * coin());
+    return x;
+}
+
+static struct full *random_counter(uint32_t count)
+{
+    struct full *f = full_new(count);
+    *f = (struct full){ .cap = f->cap,
+                        .shown = (int64_t)number(),
+                        .since_ms = number(),
+                        .until_ms = number(),
+                        .expires_ms = number(),
+                        .exists = coin(),
+                        .was_there = coin(),
+                        .has_extras = coin(),
+                        .is_steady = coin() };
+    while (f->count < count)
+        f->shares[f->count++] =
+            (struct share){ (uint32_t)number(), { number() | 1, coin() ? random_extras() : NULL, (int64_t)number() } };
+    return f;
+}
+
+#define SAME(field) assert_true(a->field == b->field)
+
+static void assert_same_list(const struct base_list *a, const struct base_list *b)
+{
+    SAME(count), SAME(has_steps), SAME(has_parts);
+    for (uint32_t i = 0; i < a->count; i++) {
+        SAME(items[i].replica), SAME(items[i].part), SAME(items[i].boot);
+        SAME(items[i].base.seq), SAME(items[i].base.net);
+    }
+}
+
+static void assert_same_extras(const struct extras *a, const struct extras *b)
+{
+    assert_true(!a == !b);
+    if (!a || !b) return;
+    SAME(add_seq), SAME(after), SAME(fresh), SAME(is_over), SAME(self_base.seq), SAME(self_base.net);
+    SAME(assigned.stamp.time), SAME(assigned.stamp.replica), SAME(assigned.has_value), SAME(assigned.value);
+    SAME(due.set.time), SAME(due.set.replica), SAME(due.at_ms);
+    assert_same_list(&a->bases, &b->bases);
+    assert_same_list(&a->later, &b->later);
+}
+
+/* Frees the counter. */
+static enum err round_trip(struct full *a)
+{
+    struct serialized *z;
+    struct full *b = NULL;
+    uint16_t len;
+    const enum err err = serialized_new(a, &z, &len);
+    if (err == ERR_OK) {
+        assert_ok(serialized_expand(z, len, &b));
+        SAME(shown), SAME(since_ms), SAME(until_ms), SAME(expires_ms), SAME(count);
+        SAME(exists), SAME(was_there), SAME(has_extras), SAME(is_steady);
+        for (uint32_t i = 0; i < a->count; i++) {
+            SAME(shares[i].replica), SAME(shares[i].entry.seq), SAME(shares[i].entry.net);
+            assert_same_extras(a->shares[i].entry.extras, b->shares[i].entry.extras);
+        }
+        mem_free(z);
+    }
+    full_free(a);
+    full_free(b);
+    return err;
+}
+
+static void test_every_field_survives(void **state)
+{
+    (void)state;
+    for (uint32_t run = 0; run < 3000; run++) assert_ok(round_trip(random_counter(1 + run % PACKED_SHARES_MAX)));
+}
+
+static struct full *counter_with_bases(uint32_t count)
+{
+    struct full *f = full_new(1);
+    f->shares[f->count++] = (struct share){ 1, { .seq = 1, .extras = mem_alloc_zero(1, sizeof(struct extras)) } };
+    f->shares[0].entry.extras->bases = random_list(1);
+    f->shares[0].entry.extras->later = random_list(count - 1);
+    return f;
+}
+
+static void test_what_does_not_fit_is_refused(void **state)
+{
+    (void)state;
+    assert_int_equal(round_trip(random_counter(PACKED_SHARES_MAX + 1)), ERR_TOO_LONG);
+    assert_ok(round_trip(counter_with_bases(UNPACKED_BASES_MAX)));
+    assert_int_equal(round_trip(counter_with_bases(UNPACKED_BASES_MAX + 1)), ERR_TOO_LONG);
+    for (uint32_t i = 0; i < 5; i++) {
+        struct full *f = counter_with_bases(2);
+        struct extras *x = f->shares[0].entry.extras;
+        int128 *nets[] = { &f->shown, &f->shares[0].entry.net, &x->self_base.net, &x->bases.items->base.net,
+                           &x->later.items->base.net };
+        *nets[i] = (int128)INT64_MAX + 1;
+        assert_int_equal(round_trip(f), ERR_TOO_LONG);
+    }
+}
+
+static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void **state)
+{
+    (void)state;
+    const uint64_t now_ms = UINT64_C(1800000000000), hour_ms = 3600000;
+    const struct bytes name = bytes_of_text("hits");
+    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = hour_ms };
+    struct fixture f;
+    struct changed changed;
+    assert_ok(fixture_new(1, &f));
+    keyspace_set_clock(f.keyspace, now_ms * 1000);
+    for (int64_t hits = 1; hits <= 3; hits++) {
+        (void)add(&f, "hits", 1);
+        assert_ok(keyspace_change(f.keyspace, hash_of(&f, name), name, &expire, &changed));
+        commit_all(&f);
+        assert_int_equal(get(&f, "hits").value, hits);
+        assert_int_equal(get(&f, "hits").expires_ms, now_ms + hour_ms);
+        assert_int_equal(f.keyspace->shards->heap_bytes, 32);
+    }
+    keyspace_set_clock(f.keyspace, (now_ms + hour_ms) * 1000);
+    for (uint64_t nth = 1; nth <= 2; nth++) {
+        mem_fail_at(nth);
+        assert_false(get(&f, "hits").exists);
+        assert_true(mem_was_forgiven());
+    }
+    mem_fail_at(0);
+    assert_false(get(&f, "hits").exists);
+    assert_int_equal(f.keyspace->shards->existing, 0);
+    assert_true(cell_is_serialized(shard_cell(f.keyspace->shards, 1)));
+    fixture_release(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_every_field_survives),
+        cmocka_unit_test(test_what_does_not_fit_is_refused),
+        cmocka_unit_test(test_a_counter_with_a_ttl_is_small_and_expires_without_memory),
+    };
+    random_init(&generator, 1);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
