@@ -83,11 +83,12 @@ COMMAND_LAYER_ONLY = re.compile(
 # --- Only the store knows how counters are encoded.
 
 STORE = "src/keyspace/store/"
-ENCODING_HEADER = re.compile(r"keyspace/store/keyspace_(cell|form|full|packed|slab)\.h")
+ENCODING_HEADER = re.compile(r"keyspace/store/(keyspace_(cell|form|full|packed|slab)|serialized)\.h")
 ENCODING_NAME = (r"\b(?:full|packed|slab)_\w+(?=\s*\()|\bstruct (?:full|packed\w*|unpacked|plain_share|weight)\b"
-                 r"|\b(?:cell_is_(?:full|packed|compact)|cell_packed|cell_has_shares_outside|net_durable"
+                 r"|\b(?:cell_is_(?:full|packed|compact|serialized|expanded)|cell_(?:packed|head)"
+                 r"|cell_has_shares_outside|net_durable"
                  r"|shard_(?:changed|resized|open_full)|CELL_(?:FULL|PACKED|INSIDE))\b|(?:->|\.)full->")
-ENCODING_FIELD = r"->(?:full|net|seq|replica|outside)\b"  # of a cell
+ENCODING_FIELD = r"->(?:full|net|seq|replica|outside|serialized\w*)\b"  # of a cell
 
 # --- Sizes.
 
