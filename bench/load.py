@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Load generators: redis-benchmark, wrk, and a loader that creates each key once."""
+"""Load generators: redis-benchmark, wrk, and a client for sequences of commands."""
 import contextlib
 import re
 import shlex
 import socket
 import subprocess
 import tempfile
+from typing import Sequence
 
 from servers import DIE_WITH_PARENT, HOST, TIMEOUT_S, BenchError, Server, wait_replicated, writable
 
@@ -27,19 +28,41 @@ def run_together(commands: list[list[str]]) -> list[str]:
     return outputs
 
 
+def send_batch(connection: socket.socket, commands: str, numbers: Sequence[int]) -> None:
+    """Sends commands, separated by ';', once for each number in place of {n}, and then a PING."""
+    encoded = "".join(
+        f"*{len(words)}\r\n" + "".join(f"${len(word.replace('{n}', '0' * 12))}\r\n{word}\r\n" for word in words)
+        for words in map(str.split, commands.split(";")))
+    parts = encoded.encode().split(b"{n}")
+    connection.sendall(b"".join((b"%012d" % number).join(parts) for number in numbers) + b"PING\r\n")
+
+
+def await_batch(server: Server, connection: socket.socket, commands: str) -> None:
+    replies = b"\n"
+    while not replies.endswith(b"+PONG\r\n"):
+        replies += connection.recv(65536) or b"\n-connection closed\r"
+        if error := re.search(rb"\n-(.*)\r", replies):
+            raise BenchError(f"{server.product.name} failed '{commands}': {error[1].decode()}")
+
+
+def spread(servers: list[Server], commands: str, numbers: Sequence[int], pipeline: int, connections: int) -> None:
+    """Runs the commands once for each number. The connections are divided among the servers."""
+    with contextlib.ExitStack() as stack:
+        clients = [(server, stack.enter_context(socket.create_connection((HOST, server.port), TIMEOUT_S)))
+                   for server in servers * (connections // len(servers))]
+        batches = range(0, len(numbers), pipeline)
+        for turn in range(len(batches) + len(clients)):
+            server, connection = clients[turn % len(clients)]
+            if turn >= len(clients):
+                await_batch(server, connection, commands)
+            if turn < len(batches):
+                send_batch(connection, commands, numbers[batches[turn]:batches[turn] + pipeline])
+
+
 def fill(servers: list[Server], commands: str, numbers: range) -> None:
-    """Runs commands, separated by ';', on every writable server, once for each number in place of {n}."""
-    parts = (commands.replace(";", "\r\n") + "\r\n").encode().split(b"{n}")
+    """Runs the commands on every writable server, once for each number."""
     for server in writable(servers):
-        with socket.create_connection((HOST, server.port), TIMEOUT_S) as connection:
-            for at in range(0, len(numbers), FILL_BATCH):
-                batch = b"".join((b"%012d" % number).join(parts) for number in numbers[at:at + FILL_BATCH])
-                connection.sendall(batch + b"PING\r\n")
-                replies = b"\n"
-                while not replies.endswith(b"+PONG\r\n"):
-                    replies += connection.recv(65536) or b"\n-connection closed\r"
-                    if error := re.search(rb"\n-(.*)\r", replies):
-                        raise BenchError(f"{server.product.name} failed '{commands}': {error[1].decode()}")
+        spread([server], commands, numbers, FILL_BATCH, 1)
     wait_replicated(servers)
 
 

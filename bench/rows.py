@@ -3,7 +3,7 @@
 
 Defaults: one node, one worker, async durability, 50 connections, pipelines of 64, and --counters keys of 14 bytes."""
 from servers import Config
-from workloads import Http, InitialSync, Memory, Restart, Throughput, Visibility, Workload
+from workloads import Hits, Http, InitialSync, Memory, Restart, Throughput, Visibility, Workload
 
 SYNC, CLUSTER = Config(sync=True), Config(nodes=3)
 WITH_TTL = "INCR k:{n}; EXPIRE k:{n} 3600"
@@ -11,8 +11,22 @@ FIELD, SMALL = "HINCRBY h {n} 1", "HINCRBY {n} f 1"
 LIMITER = """local n = redis.call('INCR', KEYS[1])
 if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return {n, redis.call('PTTL', KEYS[1])}"""
+SYNC_CLUSTER = Config(nodes=3, sync=True)
+HIT_EXPIRE = "INCR {key}; EXPIRE {key} 3600"
+HIT_MULTI = "MULTI; INCR {key}; EXPIRE {key} 3600 NX; EXEC"
+HIT_SCRIPT = "EVALSHA {sha} 1 {key} 3600000"
 
 ROWS: list[Workload] = [
+    Hits("hit-incr", "INCR, sync", SYNC),
+    Hits("hit-expire", "INCR, EXPIRE, sync", SYNC, hit=HIT_EXPIRE),
+    Hits("hit-multi", "MULTI, INCR, EXPIRE NX, EXEC, sync", SYNC, hit=HIT_MULTI),
+    Hits("hit-set-nx", "SET 0 EX NX, INCR, PTTL, sync", SYNC, hit="SET {key} 0 EX 3600 NX; INCR {key}; PTTL {key}"),
+    Hits("hit-set", "SET, sync", SYNC, hit="SET {key} 42"),
+    Hits("hit-script", "script: INCR, PEXPIRE if 1, PTTL, sync", SYNC, hit=HIT_SCRIPT, script=LIMITER),
+    Hits("hit-expire-3", "INCR, EXPIRE, sync, 3 nodes", SYNC_CLUSTER, hit=HIT_EXPIRE),
+    Hits("hit-multi-3", "MULTI, INCR, EXPIRE NX, EXEC, sync, 3 nodes", SYNC_CLUSTER, hit=HIT_MULTI),
+    Throughput("hit-single", "the script, no pipeline, sync", SYNC, setup=WITH_TTL, script=LIMITER,
+               command="EVALSHA {sha} 1 k:{n} 3600000", pipeline=1, connections=24),
     Throughput("hot", "INCR, one key", keys=1),
     Throughput("random", "INCR, random keys"),
     Throughput("random-ttl", "INCR, random keys with a TTL", setup=WITH_TTL),

@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass
 from typing import Iterator, Optional
 
-from load import CONNECTIONS, fill, redis_benchmark, wrk
+from load import CONNECTIONS, fill, redis_benchmark, spread, wrk
 from servers import Config, Server, running, wait_replicated, writable
 
 Results = Iterator[dict[str, float]]  # values by unit
@@ -27,10 +27,38 @@ class Workload:
     name: str
     title: str
     config: Config = Config()
-    setup: str = INCR  # creates key number {n}; see load.fill
+    setup: str = INCR  # creates key number {n}; see load.send_batch
 
     def measure(self, servers: list[Server], size: Size) -> Results:
         raise NotImplementedError
+
+
+def with_script(servers: list[Server], command: str, script: str) -> str:
+    for server in writable(servers) if script else []:
+        command = command.replace("{sha}", server.call("SCRIPT LOAD", script))
+    return command
+
+
+@dataclass(frozen=True)
+class Hits(Workload):
+    """A rate limiter: each run hits every key once, in random order, on 24 connections with 32 hits per pipeline.
+    Uses 40 % of --counters. Memory is the growth of one node's resident set, buffers included."""
+    hit: str = "INCR {key}"  # commands, separated by ';'; {key} has 35 bytes
+    script: str = ""
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        def usage() -> tuple[float, float]:
+            return sum(s.cpu_seconds() for s in servers), statistics.mean(s.resident_bytes() for s in servers)
+
+        commands = with_script(servers, self.hit, self.script).replace("{key}", "rate-limit:api:account:{n}")
+        numbers, order = list(range(max(1, size.counters * 2 // 5))), random.Random(1)
+        cpu, empty = usage()
+        while True:
+            order.shuffle(numbers)
+            spread(writable(servers), commands, numbers, 32, 24)
+            wait_replicated(servers)
+            before, (cpu, resident) = cpu, usage()
+            yield {"CPU µs/hit": (cpu - before) * 1e6 / len(numbers), "bytes/key": (resident - empty) / len(numbers)}
 
 
 @dataclass(frozen=True)
@@ -42,10 +70,8 @@ class Throughput(Workload):
     connections: int = CONNECTIONS
 
     def measure(self, servers: list[Server], size: Size) -> Results:
-        keys, command = self.keys or size.counters, self.command
+        keys, command = self.keys or size.counters, with_script(servers, self.command, self.script)
         fill(servers, self.setup, range(keys))
-        for server in writable(servers) if self.script else []:
-            command = command.replace("{sha}", server.call("SCRIPT LOAD", self.script))
 
         def run(requests: float) -> tuple[int, float, float]:
             result = redis_benchmark(writable(servers), command, keys, self.pipeline, self.connections, requests)

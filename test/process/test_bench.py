@@ -13,7 +13,8 @@ def bench(*arguments):
 
 
 def test_selected_rows_have_a_column_for_every_server():
-    result = bench("random-ttl", "memory-tt?", "--baseline", QUIPU, "--rival", "Other=redis-server --hz 20")
+    result = bench("hit-script", "random-ttl", "memory-tt?", "--baseline", QUIPU,
+                   "--rival", "Other=redis-server --hz 20")
     assert result.returncode == 0, result.stderr
     header, _, *lines = [line for line in result.stdout.splitlines() if line.startswith("|")]
     assert re.findall(r"Quipu / (\w+)", header) == ["Redis", "Other", "baseline"]
