@@ -83,7 +83,7 @@ NOTIFIED = lines(f"""
     EXPIRE d 0
     INCR d
     PEXPIREAT d 1
-    SET e 1 PX 50
+    SET e 1 PX 50000
 """)
 
 
@@ -106,13 +106,12 @@ def test_same_notifications(cluster, redis_port, version, classes):
         server.ask("FLUSHALL")
         heard = [server.ask("CONFIG", "SET", "notify-keyspace-events", classes),
                  server.ask("CONFIG", "GET", "notify-keyspace-events"), listener.ask("PSUBSCRIBE", "__key*__:*")]
-        for command in NOTIFIED:
+        for number, command in enumerate(NOTIFIED):
             server.ask(*command)
-            mark = ("SET", "mark", "1") if "g" not in classes else ("EXPIRE", "mark", "100")
+            mark = f"mark-{number}"  # unique, since one mark can cause several messages
             heard.append(command)
-            if "g" in classes:
-                server.ask("SET", "mark", "1")
-            heard += [message for message in told(server, listener, mark, b"mark") if b"mark" not in message]
+            messages = told(server, listener, ("SET", mark, "1", "EX", "100"), mark.encode())
+            heard += [message for message in messages if b"mark" not in message]
         streams.append(heard)
         server.close()
         listener.close()
