@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Versions side by side: each released one is built from its commit, forms a cluster with this one, and both start on
 the other's directories. docs/VERSIONS.md has the list and the promise."""
+import fcntl
 import io
 import re
 import shutil
@@ -26,6 +27,11 @@ SEGMENT_VERSION = struct.Struct("<8xI")  # behind the magic, in every version
 
 def listed_versions() -> list[tuple[str, str]]:
     return re.findall(r"^(\d+\.\d+\.\d+) (\w+)$", VERSIONS.read_text(), re.MULTILINE)
+
+
+def listed_formats() -> list[tuple[str, str]]:
+    """Commits that pin a format version which no release has yet."""
+    return re.findall(r"^(format-\d+) (\w+)$", VERSIONS.read_text(), re.MULTILINE)
 
 
 def git(*words: str) -> Optional[bytes]:
@@ -59,7 +65,7 @@ def run_quietly(*words: object) -> None:
 
 def unlisted_builds() -> list[Path]:
     """Those of earlier newest commits of main."""
-    listed = {commit_of(name) for _, name in listed_versions()}
+    listed = {commit_of(name) for _, name in listed_versions() + listed_formats()}
     return [folder for folder in BUILT.glob("*") if folder.name not in listed]
 
 
@@ -75,6 +81,13 @@ def llhttp_options(folder: Path) -> list[str]:
 
 
 def build(commit: str) -> Path:
+    """Test files run in parallel, and several need the same release."""
+    with open(BUILT.with_suffix(".lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return build_locked(commit)
+
+
+def build_locked(commit: str) -> Path:
     """The program of that commit. Only what src/ needs, from git's archive: no worktree is left behind in .git."""
     folder = BUILT / commit
     program = folder / "build" / "src" / "quipu"
@@ -87,8 +100,8 @@ def build(commit: str) -> Path:
     folder.mkdir(parents=True)
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         tar.extractall(folder)  # git made it from our own tree
-    run_quietly("/usr/bin/meson", "setup", folder / "build", folder, "-Doptimization=2", "-Dtests=disabled",
-                *llhttp_options(folder))
+    run_quietly("/usr/bin/meson", "setup", folder / "build", folder, "-Doptimization=1", "-Dtests=disabled",
+                "-Ddebug=false", "-Dwerror=false", *llhttp_options(folder))
     run_quietly("ninja", "-C", folder / "build", "src/quipu")
     return program
 
