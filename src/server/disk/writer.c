@@ -28,7 +28,7 @@ struct writer {
     struct writer_options options;
     struct flusher flush;
     struct snapshotter snapshotter;
-    uv_mutex_t journal_lock, sleep_lock;
+    uv_mutex_t journal_lock, turnstile, sleep_lock;
     struct writer_thread threads[THREADS_MAX];
     uint32_t started;
     atomic_bool is_quitting;
@@ -45,6 +45,15 @@ static void exit_on_error(const struct writer *w, const char *what, enum err err
     _exit(1);
 }
 
+/* A mutex is not fair. Without the turnstile, a busy writer thread retakes the lock before a waiting snapshot or backup
+ * has woken up, sync after sync. */
+static void lock_journal(struct writer *w)
+{
+    uv_mutex_lock(&w->turnstile);
+    uv_mutex_lock(&w->journal_lock);
+    uv_mutex_unlock(&w->turnstile);
+}
+
 /* Under `sync` the lock stays held: a concurrent sync of the same file could consume this one's error. */
 static void complete_sync(struct writer *w)
 {
@@ -53,7 +62,7 @@ static void complete_sync(struct writer *w)
     const uint64_t began_us = clock_us();
     exit_on_error(w, "fdatasync", flush_sync(&w->flush));
     const uint64_t us = clock_us() - began_us;
-    if (is_async) uv_mutex_lock(&w->journal_lock);
+    if (is_async) lock_journal(w);
     flush_sync_end(&w->flush);
     histogram_add(&w->sync_times, us);
     if (w->options.latency && latency_is_spike(w->options.latency, us))
@@ -65,12 +74,12 @@ static void complete_snapshot(struct writer *w)
 {
     uv_mutex_unlock(&w->journal_lock);
     enum err result = snapshotter_write(&w->snapshotter);
-    uv_mutex_lock(&w->journal_lock);
+    lock_journal(w);
     if (result == ERR_CLOSED) return; /* not a failure to report; writer_free removes the file */
     if (result == ERR_OK) exit_on_error(w, "fdatasync", flush_snapshot_finish(&w->flush, &result));
     uv_mutex_unlock(&w->journal_lock);
     if (result == ERR_OK) snapshotter_remove_replaced(&w->snapshotter);
-    uv_mutex_lock(&w->journal_lock);
+    lock_journal(w);
     flush_snapshot_end(&w->flush, result);
 }
 
@@ -78,7 +87,7 @@ static void complete_snapshot(struct writer *w)
 static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
 {
     if (role != FLUSH_WORKER)
-        uv_mutex_lock(&w->journal_lock);
+        lock_journal(w);
     else if (uv_mutex_trylock(&w->journal_lock) != 0)
         return false;
     enum flush_task task;
@@ -151,7 +160,8 @@ enum err writer_new(const struct writer_options *options, struct writer **ret_wr
     if (options->files && files_are_copy_on_write(options->files)) w->options.flush.is_space_low = files_space_is_low;
     flush_init(&w->flush, &w->options.flush);
     /* On Linux, initializing a mutex or a condition variable cannot fail. */
-    REQUIRE(uv_mutex_init(&w->journal_lock) == 0 && uv_mutex_init(&w->sleep_lock) == 0);
+    REQUIRE(uv_mutex_init(&w->journal_lock) == 0 && uv_mutex_init(&w->turnstile) == 0);
+    REQUIRE(uv_mutex_init(&w->sleep_lock) == 0);
     for (enum flush_role role = 0; role < THREADS_MAX; role++) {
         w->threads[role] = (struct writer_thread){ .writer = w, .role = role };
         REQUIRE(uv_cond_init(&w->threads[role].wake) == 0);
@@ -186,6 +196,7 @@ void writer_free(struct writer *w)
     flush_release(&w->flush);
     for (uint32_t i = 0; i < THREADS_MAX; i++) uv_cond_destroy(&w->threads[i].wake);
     uv_mutex_destroy(&w->sleep_lock);
+    uv_mutex_destroy(&w->turnstile);
     uv_mutex_destroy(&w->journal_lock);
     free(w);
 }
@@ -212,7 +223,7 @@ uint64_t writer_sync_p99_us(const struct writer *w)
 
 void writer_files(struct writer *w, journal_file_visitor *visitor, void *context)
 {
-    uv_mutex_lock(&w->journal_lock);
+    lock_journal(w);
     journal_files(w->options.flush.journal, visitor, context);
     uv_mutex_unlock(&w->journal_lock);
 }

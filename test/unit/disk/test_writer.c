@@ -5,6 +5,8 @@
 #include "server/disk/writer.h"
 
 #include <errno.h>
+#include <linux/sched.h>
+#include <sched.h>
 #include <semaphore.h>
 
 static struct writer *w;
@@ -33,13 +35,20 @@ static enum err sync_when_allowed(struct storage_file *file)
     return ERR_OK;
 }
 
-static void begin(bool is_sync)
+static void begin_with(bool is_sync, void (*report)(void *context, enum flush_role role), void *context)
 {
-    const struct writer_options options = { .flush = open_journal(is_sync), .gate = &gate, .progress = on_progress };
+    const struct writer_options options = {
+        .flush = open_journal(is_sync), .gate = &gate, .progress = report, .context = context
+    };
     atomic_store(&gate.released, 0);
     assert_ok(writer_new(&options, &w));
     assert_ok(writer_start(w));
     queue = writer_queue(w);
+}
+
+static void begin(bool is_sync)
+{
+    begin_with(is_sync, on_progress, NULL);
 }
 
 static bool quit(void)
@@ -108,6 +117,52 @@ static void test_quitting_flushes_the_queue_or_says_that_it_could_not(void **sta
     }
 }
 
+static enum err sync_slowly(struct storage_file *file)
+{
+    (void)file;
+    REQUIRE(sem_post(&sync_began) == 0);
+    for (const uint64_t until_ns = uv_hrtime() + 500000; uv_hrtime() < until_ns;) continue;
+    return ERR_OK;
+}
+
+/* As under steady load: the next commit is ready as soon as the last one is durable. */
+static void submit_next(void *is_loaded, enum flush_role role)
+{
+    (void)role;
+    const struct flush_state s = flush_state(queue);
+    if (atomic_load((atomic_bool *)is_loaded) && s.synced == s.submitted) submit(queue, s.submitted + 1, 1);
+}
+
+static void note_commit(void *ret_commit, const char *name, const char *name_damaged, uint64_t bytes)
+{
+    (void)name, (void)name_damaged, (void)bytes;
+    *(uint64_t *)ret_commit = gate_released(&gate);
+}
+
+static void test_back_to_back_syncs_do_not_starve_a_backup(void **state)
+{
+    (void)state;
+    static atomic_bool is_loaded = true;
+    begin_with(true, submit_next, &is_loaded);
+    disk_ops.sync = sync_slowly;
+    submit(queue, 1, 1);
+    writer_wake(w);
+    /* A woken thread that preempts the writer wins the lock anyway. If this call fails, the test only detects less. */
+    (void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){ 0 });
+    uint32_t overtaken = 0;
+    for (int i = 0; i < 40 && overtaken <= 4; i++) {
+        while (sem_trywait(&sync_began) == 0) continue;
+        await(&sync_began);
+        const uint64_t asked = gate_released(&gate);
+        uint64_t served = 0;
+        writer_files(w, note_commit, &served);
+        overtaken += served > asked + 2;
+    }
+    atomic_store(&is_loaded, false);
+    assert_true(quit());
+    assert_in_range(overtaken, 0, 4); /* this thread may be preempted just before it asks */
+}
+
 static void test_disk_errors_that_libuv_does_not_know_have_a_message(void **state)
 {
     (void)state;
@@ -124,6 +179,7 @@ int main(void)
         cmocka_unit_test(test_async_writes_are_acknowledged_while_a_sync_hangs),
         cmocka_unit_test(test_the_writer_retries_what_a_worker_found_no_room_for),
         cmocka_unit_test(test_quitting_flushes_the_queue_or_says_that_it_could_not),
+        cmocka_unit_test(test_back_to_back_syncs_do_not_starve_a_backup),
         cmocka_unit_test(test_disk_errors_that_libuv_does_not_know_have_a_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
