@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* audit: client actions that the operator's log records, with the user and the client's address. Each kind has its own
- * rate limit, so that a flood of failed logins cannot hide a FLUSHALL. A new kind needs a row in server/audit_log.c. */
+ * rate limit, so that a flood of failed logins cannot hide a FLUSHALL. A new kind needs a row in
+ * server/ops/audit_log.c. */
 #ifndef QUIPU_COMMAND_AUDIT_H
 #define QUIPU_COMMAND_AUDIT_H
 

@@ -115,7 +115,7 @@ struct service {
     struct herald *values, *events; /* who tells what has changed: the latest value of each counter; each change */
     struct resp_shared *resp;       /* what sessions of the Redis protocol have in common; resp/shared.h */
     const struct site *site;        /* whom HTTP sessions answer; http/site.h */
-    struct tally *tally;            /* of this worker's commands; resp/tally.h */
+    struct tally *tally;            /* of this worker's commands; resp/diagnostics/tally.h */
     struct key_locks *locks;        /* NULL: this is the only worker */
     struct stats *stats;
     struct random *random;

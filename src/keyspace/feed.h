@@ -45,7 +45,7 @@ struct feed {
     struct spinlock lock;
     _Atomic(uint64_t) last;                /* the number of the newest record */
     _Atomic(struct feed_record *) records; /* NULL: nobody has listened so far */
-    atomic_uint classes; /* resp/commands/notify.h: what subscribers are told, for the whole process */
+    atomic_uint classes;                   /* resp/pubsub/notify.h: what subscribers are told, for the whole process */
 };
 
 void feed_release(struct feed *f);

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 resp_sources = files(
-  'audience.c',
   'call.c',
   'chore.c',
   'clients.c',
@@ -12,9 +11,9 @@ resp_sources = files(
   'shared.c',
   'sieve.c',
   'table.c',
-  'tally.c',
   'transaction.c',
 )
 subdir('commands')
 subdir('diagnostics')
+subdir('pubsub')
 subdir('script')

@@ -9,12 +9,12 @@
 #include "base/alloc.h"
 #include "command/fields.h"
 #include "resp/call.h"
-#include "resp/commands/ears.h"
 #include "resp/commands/login.h"
 #include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/loading.h"
 #include "resp/locking.h"
+#include "resp/pubsub/ears.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 

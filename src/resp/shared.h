@@ -4,13 +4,13 @@
 #define QUIPU_RESP_SHARED_H
 
 #include "access/access.h"
-#include "resp/audience.h"
 #include "resp/clients.h"
-#include "resp/commands/slowlog.h"
 #include "resp/diagnostics/latency.h"
 #include "resp/diagnostics/monitor.h"
+#include "resp/diagnostics/slowlog.h"
+#include "resp/diagnostics/tally.h"
+#include "resp/pubsub/audience.h"
 #include "resp/script/engine.h"
-#include "resp/tally.h"
 
 struct resp_shared {
     const struct access *access; /* NULL: there are no users; does not change while there are sessions */

@@ -1,10 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 server_sources = files(
-  'audit_log.c',
-  'backup.c',
   'boot.c',
-  'loading_wait.c',
-  'node_call.c',
   'node_thread.c',
   'notices.c',
   'reload.c',
@@ -15,4 +11,5 @@ server_sources = files(
   'views.c',
 )
 subdir('disk')
+subdir('ops')
 subdir('worker')

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* CLIENT: what is known of connections. */
-#include "resp/commands/ears.h"
 #include "resp/handler.h"
+#include "resp/pubsub/ears.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 

@@ -3,8 +3,8 @@
 #include "command/admin.h"
 #include "command/glob.h"
 #include "resp/call.h"
-#include "resp/commands/notify.h"
 #include "resp/handler.h"
+#include "resp/pubsub/notify.h"
 #include "resp/shared.h"
 
 struct setting {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The commands about the connection itself; login.c has those about its user. */
 #include "resp/commands/counter.h"
-#include "resp/commands/ears.h"
 #include "resp/commands/login.h"
 #include "resp/handler.h"
+#include "resp/pubsub/ears.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 

@@ -3,9 +3,9 @@
  */
 #include "node/counters.h"
 #include "node/view.h"
-#include "resp/audience.h"
 #include "resp/call.h"
 #include "resp/handler.h"
+#include "resp/pubsub/audience.h"
 #include "resp/shared.h"
 
 #include <inttypes.h>

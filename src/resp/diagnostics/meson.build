@@ -3,5 +3,7 @@ resp_sources += files(
   'latency.c',
   'monitor.c',
   'monitor_client.c',
+  'slowlog.c',
+  'tally.c',
   'unsupported.c',
 )

@@ -4,7 +4,7 @@
 #include "test/unit/resp/resp_talk.h"
 
 #include "keyspace/feed.h"
-#include "resp/commands/notify.h"
+#include "resp/pubsub/notify.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "resp/audience.h"
+#include "resp/pubsub/audience.h"
 
 #include "base/alloc.h"
 #include "base/lock.h"

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "resp/commands/ears.h"
+#include "resp/pubsub/ears.h"
 
 #include "base/alloc.h"
 #include "command/glob.h"
 #include "command/herald.h"
-#include "resp/commands/notify.h"
+#include "resp/pubsub/notify.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "resp/tally.h"
+#include "resp/diagnostics/tally.h"
 
 #include "base/alloc.h"
 

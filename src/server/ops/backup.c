@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "server/backup.h"
+#include "server/ops/backup.h"
 
 #include "base/alloc.h"
 #include "os/clock.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "server/loading_wait.h"
+#include "server/ops/loading_wait.h"
 
 #include "base/alloc.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "resp/commands/slowlog.h"
+#include "resp/diagnostics/slowlog.h"
 
 #include "base/alloc.h"
 #include "resp/commands/counter.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "server/audit_log.h"
+#include "server/ops/audit_log.h"
 
 #include "os/log.h"
 

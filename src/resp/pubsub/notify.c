@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "resp/commands/notify.h"
+#include "resp/pubsub/notify.h"
 
 #include "node/counters.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "server/node_call.h"
+#include "server/ops/node_call.h"
 
 #include "base/alloc.h"
 #include "server/service.h"

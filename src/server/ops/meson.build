@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: Apache-2.0
+server_sources += files(
+  'audit_log.c',
+  'backup.c',
+  'loading_wait.c',
+  'node_call.c',
+)
