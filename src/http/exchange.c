@@ -70,7 +70,7 @@ bool exchange_decode(struct exchange *x, struct bytes encoded, bool plus_is_spac
     while (!wrong && reader_left(&r) > 0) {
         int byte = decode_byte(&r, plus_is_space);
         if (byte < 0) {
-            wrong = "a percent sign without two hexadecimal digits";
+            wrong = "invalid percent-encoding; write a literal % as %25";
         } else if (ret_name->len == NAME_BYTES_MAX) {
             wrong = "the counter's name is longer than 1,024 bytes";
         } else {
@@ -85,7 +85,7 @@ bool exchange_permits(struct exchange *x, struct bytes name)
 {
     const bool is_his = command_authorize_key(x->context, name);
     if (!is_his) x->answer->style = STYLE_PROBLEM;
-    if (!is_his) answer_fail(x->answer, FAULT_FORBIDDEN, "the user may not work with counters of this name");
+    if (!is_his) answer_fail(x->answer, FAULT_FORBIDDEN, "the key is outside the user's allowed prefixes");
     return is_his;
 }
 
@@ -99,7 +99,7 @@ bool exchange_read_object(struct exchange *x, struct json_object *ret_object, js
 {
     *ret_root = NULL;
     if (json_read_plain(x->request->body, ret_object)) return true;
-    const char *detail = "the body is not an object of known members";
+    const char *detail = "the body must be a JSON object with known fields only";
     json_t *root = NULL;
     enum err err = json_read_tree(x->request->body, &root, &detail);
     if (err == ERR_OK) err = json_read_object(root, ret_object);

@@ -9,36 +9,36 @@
 #define FAULT_LIST(X)                                                                                                  \
     X(MALFORMED, 400, "malformed-request", "The request is not well-formed HTTP")                                      \
     X(INVALID, 400, "invalid-argument", "Invalid argument")                                                            \
-    X(STRANGER, 401, "unauthenticated", "The name and password of a user are needed")                                  \
-    X(FORBIDDEN, 403, "forbidden", "The user may not do this")                                                         \
+    X(STRANGER, 401, "unauthenticated", "A user name and password are required")                                       \
+    X(FORBIDDEN, 403, "forbidden", "Permission denied")                                                                \
     X(HOST, 403, "unknown-host", "The Host header is not allowed")                                                     \
     X(ORIGIN, 403, "unknown-origin", "The Origin header is not allowed")                                               \
     X(NOT_FOUND, 404, "not-found", "Not found")                                                                        \
-    X(METHOD, 405, "method-not-allowed", "This resource does not take this method")                                    \
-    X(RANGE, 409, "out-of-range", "The value would not fit")                                                           \
+    X(METHOD, 405, "method-not-allowed", "Method not allowed")                                                         \
+    X(RANGE, 409, "out-of-range", "The value would overflow")                                                          \
     X(WRONG_TYPE, 409, "wrong-type", "The key holds another type: a hash instead of a counter, or the reverse")        \
     X(CONFLICT, 409, "conflict", "The request conflicts with the state of the cluster")                                \
     X(NO_DATA, 409, "no-data-directory", "The node has no data directory")                                             \
-    X(LENGTH, 411, "length-required", "A body is needed")                                                              \
+    X(LENGTH, 411, "length-required", "A body is required")                                                            \
     X(PRECONDITION, 412, "precondition-failed", "The condition in If-Match or If-None-Match is false")                 \
     X(BODY_LARGE, 413, "body-too-large", "The body is too large")                                                      \
     X(TARGET_LONG, 414, "target-too-long", "The request target is too long")                                           \
     X(MEDIA, 415, "unsupported-media-type", "Unsupported media type")                                                  \
     X(EXPECTATION, 417, "expectation-failed", "The expectation cannot be met")                                         \
-    X(LOGINS, 429, "too-many-logins", "Too many passwords are being checked at this moment")                           \
+    X(LOGINS, 429, "too-many-logins", "Too many concurrent logins; try again")                                         \
     X(HEAD_LARGE, 431, "head-too-large", "The header fields are too large")                                            \
-    X(UNKNOWN_METHOD, 501, "unknown-method", "The method is not known")                                                \
-    X(CODING, 501, "unknown-transfer-coding", "The transfer coding is not known")                                      \
+    X(UNKNOWN_METHOD, 501, "unknown-method", "Unknown method")                                                         \
+    X(CODING, 501, "unknown-transfer-coding", "Unsupported transfer coding")                                           \
     X(CLOSING, 503, "shutting-down", "The node is shutting down")                                                      \
     X(LOADING, 503, "loading", "The node is loading its data")                                                         \
     X(BACKUP, 503, "no-backup-now", "Backup is temporarily unavailable")                                               \
-    X(FENCED, 503, "fenced", "The node's data directory is an old state or a copy")                                    \
+    X(FENCED, 503, "fenced", "The node's data directory was rolled back or cloned; use another node")                  \
     X(OLD_MEMBER, 503, "old-member", "Hashes and databases above 0 cannot be used yet")                                \
     X(SKEWED, 503, "clock-skewed",                                                                                     \
       "Cannot set a TTL: the node's clock is skewed or has not yet been checked against its peers")                    \
-    X(VERSION, 505, "version-not-supported", "The version of HTTP is not supported")                                   \
+    X(VERSION, 505, "version-not-supported", "Unsupported HTTP version")                                               \
     X(DISK_FULL, 507, "disk-full", "No space is left on the disk")                                                     \
-    X(MEMORY, 507, "out-of-memory", "No memory is left: --max-memory is reached, or an allocation failed")
+    X(MEMORY, 507, "out-of-memory", "Out of memory: --max-memory is reached, or an allocation failed")
 
 #define X(name, status, code, title) FAULT_##name,
 enum fault { FAULT_NONE, FAULT_LIST(X) FAULT_COUNT };

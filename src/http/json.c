@@ -95,7 +95,7 @@ static const char *tree_too_large(struct bytes body)
         } else if (byte == '"') {
             in_text = !in_text;
         } else if (!in_text && (byte == '[' || byte == '{')) {
-            if (++depth > JSON_DEPTH_MAX) return "the body is nested too deep";
+            if (++depth > JSON_DEPTH_MAX) return "the body is nested too deeply";
             if (items++ > JSON_ITEMS_MAX) return "the body has more than 10,000 items";
         } else if (!in_text && (byte == ']' || byte == '}') && depth > 0) {
             depth--;
@@ -152,13 +152,13 @@ enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_d
     }
     switch (json_error_code(&error)) {
     case json_error_duplicate_key:
-        *ret_detail = "a member stands twice in the body";
+        *ret_detail = "duplicate field in the body";
         break;
     case json_error_numeric_overflow:
         *ret_detail = "a number is out of range";
         break;
     case json_error_null_byte_in_key: /* JSON, but no key here has one */
-        *ret_detail = "the name of a member has a NUL byte";
+        *ret_detail = "a field name contains a NUL byte";
         break;
     default:
         *ret_detail = not_json;

@@ -16,21 +16,21 @@ static enum fault request_refuse(struct request *r, enum fault fault, const char
 
 static enum fault take_host(struct request *r, struct bytes value)
 {
-    if (r->hosts++ > 0) return request_refuse(r, FAULT_MALFORMED, "more than one Host");
+    if (r->hosts++ > 0) return request_refuse(r, FAULT_MALFORMED, "duplicate Host header");
     r->host = value;
-    return host_is_valid(value) ? FAULT_NONE : request_refuse(r, FAULT_MALFORMED, "Host is not a host name");
+    return host_is_valid(value) ? FAULT_NONE : request_refuse(r, FAULT_MALFORMED, "invalid Host header");
 }
 
 static enum fault take_origin(struct request *r, struct bytes value)
 {
-    if (r->origin.len > 0) return request_refuse(r, FAULT_MALFORMED, "more than one Origin");
+    if (r->origin.len > 0) return request_refuse(r, FAULT_MALFORMED, "duplicate Origin header");
     r->origin = value;
     return FAULT_NONE;
 }
 
 static enum fault take_authorization(struct request *r, struct bytes value)
 {
-    if (r->authorization.len > 0) return request_refuse(r, FAULT_MALFORMED, "more than one Authorization");
+    if (r->authorization.len > 0) return request_refuse(r, FAULT_MALFORMED, "duplicate Authorization header");
     r->authorization = value;
     return FAULT_NONE;
 }
@@ -40,7 +40,7 @@ static enum fault take_length(struct request *r, struct bytes value)
 {
     int64_t length;
     bool is_number = bytes_to_int64(value, &length) == ERR_OK && length >= 0;
-    if (r->has_length || !is_number) return request_refuse(r, FAULT_MALFORMED, "Content-Length is not one number");
+    if (r->has_length || !is_number) return request_refuse(r, FAULT_MALFORMED, "invalid or duplicate Content-Length");
     r->has_length = true;
     r->length = (uint64_t)length;
     return FAULT_NONE;
@@ -50,7 +50,7 @@ static enum fault take_coding(struct request *r, struct bytes value)
 {
     if (r->is_chunked || value.len == 0) return request_refuse(r, FAULT_MALFORMED, "not one Transfer-Encoding");
     r->is_chunked = bytes_equal_folded(value, "chunked");
-    return r->is_chunked ? FAULT_NONE : request_refuse(r, FAULT_CODING, "Transfer-Encoding can only be chunked");
+    return r->is_chunked ? FAULT_NONE : request_refuse(r, FAULT_CODING, "Transfer-Encoding must be chunked");
 }
 
 /* charset is the one parameter that could change what the bytes mean. */
@@ -71,7 +71,7 @@ static bool parameters_are_utf8(struct bytes parameters)
 
 static enum fault take_media(struct request *r, struct bytes value)
 {
-    if (r->has_media) return request_refuse(r, FAULT_MALFORMED, "more than one Content-Type");
+    if (r->has_media) return request_refuse(r, FAULT_MALFORMED, "duplicate Content-Type header");
     r->has_media = true;
     const uint8_t *end = value.len > 0 ? memchr(value.ptr, ';', value.len) : NULL;
     size_t len = end ? (size_t)(end - value.ptr) : value.len;
@@ -94,7 +94,7 @@ static enum fault take_encoding(struct request *r, struct bytes value)
 static enum fault take_expectation(struct request *r, struct bytes value)
 {
     if (!bytes_equal_folded(value, "100-continue")) {
-        return request_refuse(r, FAULT_EXPECTATION, "only 100-continue can be expected");
+        return request_refuse(r, FAULT_EXPECTATION, "Expect must be 100-continue");
     }
     r->expects_continue = true;
     return FAULT_NONE;
@@ -222,7 +222,7 @@ static enum fault check_head(struct request *r)
     const llhttp_t *parser = &r->parser;
     if (parser->http_major != 1 || parser->http_minor > 1) return FAULT_VERSION;
     r->old_version = parser->http_minor == 0;
-    if (r->hosts == 0 && !r->old_version) return request_refuse(r, FAULT_MALFORMED, "Host is missing");
+    if (r->hosts == 0 && !r->old_version) return request_refuse(r, FAULT_MALFORMED, "missing Host header");
     if (r->is_chunked && r->has_length) {
         return request_refuse(r, FAULT_MALFORMED, "Content-Length and Transfer-Encoding together");
     }
@@ -367,7 +367,7 @@ static enum fault request_split_target(struct request *r)
     struct bytes target = r->target;
     bool in_order = target.len > 0 && (target.ptr[0] == '/' || bytes_equal(target, bytes_of_text("*")));
     if (!in_order && !target_to_origin(&target)) {
-        return request_refuse(r, FAULT_MALFORMED, "the target is neither a path nor an address");
+        return request_refuse(r, FAULT_MALFORMED, "the request target must be a path or an absolute URL");
     }
     const uint8_t *mark = target.len > 0 ? memchr(target.ptr, '?', target.len) : NULL;
     size_t len = mark ? (size_t)(mark - target.ptr) : target.len;

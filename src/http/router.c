@@ -233,9 +233,9 @@ static bool check_caller(struct exchange *x, const struct route *route)
     x->answer->origin = caller->origin;
     x->answer->has_users = x->service->site->access != NULL;
     if (!host_is_right)
-        (void)refuse(x, FAULT_HOST, "use its node id, its address, or a name that it was started with: --allow-host");
+        (void)refuse(x, FAULT_HOST, "this host name is not allowed; use an IP address or add it to --allow-host");
     else if (!caller->origin_is_known)
-        (void)refuse(x, FAULT_ORIGIN, "other sites than its own are those that it was started with: --allow-origin");
+        (void)refuse(x, FAULT_ORIGIN, "this origin is not allowed; add it to --allow-origin");
     return host_is_right && caller->origin_is_known;
 }
 

@@ -173,7 +173,7 @@ def test_json_is_read_strictly(node):
 
 def test_json_test_suite(node):
     """All of its 318 documents. They are texts there, so what is no UTF-8 is in the tables above only."""
-    objections = ("the body is not valid JSON", "the body is nested too deep", "a number is out of range")
+    objections = ("the body is not valid JSON", "the body is nested too deeply", "a number is out of range")
     suite = json.loads(run_node_js(node.cluster.folder, "json_test_suite.js"))
     seen = {"y": 0, "n": 0, "i": 0}
     for case in suite:

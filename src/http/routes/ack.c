@@ -23,7 +23,7 @@ bool ack_read(struct exchange *x)
     const char *wrong = NULL;
     if (!read_number(query, "ack", UINT32_MAX, &peers, &x->ack->is_given)) wrong = "ack must be a number of peers";
     if (!read_number(query, "timeout_ms", UINT32_MAX, &timeout_ms, &has_timeout))
-        wrong = "timeout_ms must be a number of milliseconds below 2^32; 0 waits for ever";
+        wrong = "timeout_ms must be a number of milliseconds below 2^32; 0 waits indefinitely";
     if (wrong) answer_fail(x->answer, FAULT_INVALID, wrong);
     x->ack->wanted = (struct ack_wanted){ .peers = (uint32_t)peers, .timeout_ms = (uint64_t)timeout_ms };
     return !wrong;

@@ -42,10 +42,10 @@ static bool key_is(const struct json_field *field, const char *key)
 /* Asks for contact with what the object names. Returns what is wrong with it, or NULL. */
 static const char *join(struct exchange *x, const struct json_object *object)
 {
-    if (object->count != 1 || !key_is(&object->fields[0], "id")) return "id must be there, and nothing else";
-    if (object->fields[0].kind != JSON_KIND_TEXT) return "id is not a string";
+    if (object->count != 1 || !key_is(&object->fields[0], "id")) return "the body must have exactly one field, id";
+    if (object->fields[0].kind != JSON_KIND_TEXT) return "id must be a string";
     enum err err = command_join(x->context, object->fields[0].text);
-    if (err == ERR_INVALID) return "id is not host:port";
+    if (err == ERR_INVALID) return "id must be host:port";
     if (err == ERR_OK) {
         write_peers(x);
     } else {
@@ -71,7 +71,7 @@ static bool query_read_counter(struct exchange *x, struct name *ret_name)
     if (x->request->query.len == 0) return true;
     uint32_t times;
     const struct bytes encoded = query_find(x->request->query, bytes_of_text("counter"), &times);
-    if (times > 1) answer_fail(x->answer, FAULT_INVALID, "counter stands twice in the query");
+    if (times > 1) answer_fail(x->answer, FAULT_INVALID, "duplicate query parameter counter");
     return times == 0 || (times == 1 && exchange_decode(x, encoded, true, ret_name));
 }
 
@@ -116,13 +116,13 @@ static const char *increment_set(struct original_increment *i, const struct json
         bool is_count = field->kind == JSON_KIND_INTEGER && field->integer != 0;
         return is_count ? NULL : "increment_count must be an integer other than 0";
     }
-    if (key_is(field, "node_id")) return field->kind == JSON_KIND_TEXT ? NULL : "node_id is not a string";
+    if (key_is(field, "node_id")) return field->kind == JSON_KIND_TEXT ? NULL : "node_id must be a string";
     if (key_is(field, "counter")) {
         i->counter = field->text;
         bool is_name = field->kind == JSON_KIND_TEXT && key_name_is_valid(field->text);
         return is_name ? NULL : "counter must be a string of 1 to 1,024 bytes";
     }
-    return "unknown member";
+    return "unknown field; allowed: counter, increment_count, node_id";
 }
 
 static const char *increment(struct exchange *x, const struct json_object *object)

@@ -8,17 +8,15 @@
 #define ROB "Authorization: basic  cm9iOnJvYidz\r\n"
 #define EVE "Authorization: BASIC ZXZlOmV2ZSdz\r\n"
 #define ANN_WITH_ROBS "Authorization: Basic YW5uOnJvYidz\r\n"
-#define UNAUTHENTICATED(detail) PROBLEM("unauthenticated", "The name and password of a user are needed", "401", detail)
-#define STRANGER UNAUTHENTICATED("The name and password of a user are needed")
+#define UNAUTHENTICATED(detail) PROBLEM("unauthenticated", "A user name and password are required", "401", detail)
+#define STRANGER UNAUTHENTICATED("A user name and password are required")
 #define WRONG UNAUTHENTICATED("The user name or password is wrong")
 #define NOT_BASIC UNAUTHENTICATED("Authorization must be Basic, with a user name and password")
-#define FORBIDDEN PROBLEM("forbidden", "The user may not do this", "403", "The user may not do this")
-#define NOT_HIS                                                                                                        \
-    PROBLEM("forbidden", "The user may not do this", "403", "the user may not work with counters of this name")
+#define FORBIDDEN PROBLEM("forbidden", "Permission denied", "403", "Permission denied")
+#define NOT_HIS PROBLEM("forbidden", "Permission denied", "403", "the key is outside the user's allowed prefixes")
 
 #define TOO_MANY                                                                                                       \
-    PROBLEM("too-many-logins", "Too many passwords are being checked at this moment", "429",                           \
-            "Too many passwords are being checked at this moment")
+    PROBLEM("too-many-logins", "Too many concurrent logins; try again", "429", "Too many concurrent logins; try again")
 
 static struct site site = { .origins = "https://app.example.org" };
 
@@ -188,7 +186,7 @@ static void test_a_login_does_not_help_a_foreign_page(void **state)
     struct world w;
     begin(&w);
     ask_with(&w, "POST /increment", ANN "Origin: https://evil.example\r\n", "{\"counter\":\"user:1\"}",
-             "403 {\"success\":false,\"error\":\"other sites than its own are those that it was started with: "
+             "403 {\"success\":false,\"error\":\"this origin is not allowed; add it to "
              "--allow-origin\"}\n");
     assert_int_equal(played.asked, 0);
     assert_null(find_text(buffer_view(&w.out), "Access-Control"));

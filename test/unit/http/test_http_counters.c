@@ -74,14 +74,14 @@ static void test_increment_stays_within_its_bounds(void **state)
         "200 {\"name\":\"a\",\"value\":-5,\"value_string\":\"-5\",\"applied\":-15}\n");
     /* The end of 64 bits is no bound of the client's. */
     ask(&w, INCREMENT, "{\"delta\":-9223372036854775807,\"upper\":5}",
-        PROBLEM("out-of-range", "The value would not fit", "409",
+        PROBLEM("out-of-range", "The value would overflow", "409",
                 "the value would overflow a signed 64-bit integer; nothing was changed"));
     ask(&w, "POST /v1/increments",
         "[{\"name\":\"b\",\"delta\":5,\"upper\":4},{\"name\":\"b\",\"delta\":5,\"upper\":4,\"saturate\":true},"
         "{\"name\":\"a\",\"delta\":-9223372036854775807,\"upper\":5}]",
         "200 {\"results\":[{\"name\":\"b\",\"value\":0,\"value_string\":\"0\",\"applied\":0},"
         "{\"name\":\"b\",\"value\":4,\"value_string\":\"4\",\"applied\":4},"
-        "{\"name\":\"a\",\"error\":\"The value would not fit\"}]}\n");
+        "{\"name\":\"a\",\"error\":\"The value would overflow\"}]}\n");
     world_release(&w);
 }
 
@@ -123,7 +123,7 @@ static void test_bad_wishes_are_told_what_is_allowed(void **state)
         { "GET /v1/counters?limit=5&&limit=5", NULL, INVALID("duplicate query parameter limit") },
         { "GET /v1/counters?prefx=a", NULL,
           INVALID("unknown query parameter \\\"prefx\\\"; allowed: prefix, limit, cursor, db") },
-        { "GET /v1/counters?prefix=%4", NULL, INVALID("a percent sign without two hexadecimal digits") },
+        { "GET /v1/counters?prefix=%4", NULL, INVALID("invalid percent-encoding; write a literal % as %25") },
         { "GET /v1/counters/a/explain", NULL, MISSING },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -134,7 +134,7 @@ static void test_bad_wishes_are_told_what_is_allowed(void **state)
         world_release(&w);
     }
     expect_request("PUT /v1/counters/a", "", NULL,
-                   PROBLEM("length-required", "A body is needed", "411", "A body is needed") "closed\n");
+                   PROBLEM("length-required", "A body is required", "411", "A body is required") "closed\n");
 }
 
 /* Lists */
@@ -352,7 +352,7 @@ static void test_only_what_was_written_is_waited_for(void **state)
     expect_post("/v1/counters/a/increment?ack=-1", "{}", INVALID("ack must be a number of peers"));
     expect_post("/v1/counters/a/increment?ack=", "{}", INVALID("ack must be a number of peers"));
     expect_post("/v1/counters/a/increment?ack=1&timeout_ms=1s", "{}",
-                INVALID("timeout_ms must be a number of milliseconds below 2^32; 0 waits for ever"));
+                INVALID("timeout_ms must be a number of milliseconds below 2^32; 0 waits indefinitely"));
 }
 
 /* The server feeds a session again when there is more input, and else when it is woken, for which it has to wait. */

@@ -8,7 +8,7 @@
 #define REFUSED(status, error) status " {\"success\":false,\"error\":\"" error "\"}\n"
 
 #define NO_JSON "the body is not valid JSON"
-#define NO_OBJECT "the body is not an object of known members"
+#define NO_OBJECT "the body must be a JSON object with known fields only"
 
 /* The original's routes */
 
@@ -51,10 +51,10 @@ static void test_join_is_passed_on(void **state)
 static void test_bad_join_is_refused(void **state)
 {
     (void)state;
-    expect_post("/join", "{\"id\":\"localhost\"}", REFUSED("400", "id is not host:port"));
-    expect_post("/join", "{\"id\":7}", REFUSED("400", "id is not a string"));
-    expect_post("/join", "{}", REFUSED("400", "id must be there, and nothing else"));
-    expect_post("/join", "{\"id\":\"a:1\",\"x\":1}", REFUSED("400", "id must be there, and nothing else"));
+    expect_post("/join", "{\"id\":\"localhost\"}", REFUSED("400", "id must be host:port"));
+    expect_post("/join", "{\"id\":7}", REFUSED("400", "id must be a string"));
+    expect_post("/join", "{}", REFUSED("400", "the body must have exactly one field, id"));
+    expect_post("/join", "{\"id\":\"a:1\",\"x\":1}", REFUSED("400", "the body must have exactly one field, id"));
     expect_post("/join", "", REFUSED("400", NO_JSON));
 }
 
@@ -76,7 +76,7 @@ static void test_bad_increments_are_refused(void **state)
         { "{\"increment_count\":-0}", count },
         { "{\"increment_count\":9223372036854775808}", "a number is out of range" },
         { "{\"increment_count\":1e999}", "a number is out of range" },
-        { "{\"increment_count\":1,\"increment_count\":100}", "a member stands twice in the body" },
+        { "{\"increment_count\":1,\"increment_count\":100}", "duplicate field in the body" },
         { "{\"increment_count\":01}", NO_JSON },
         { "{\"increment_count\":+1}", NO_JSON },
         { "{\"increment_count\":0x1}", NO_JSON },
@@ -91,11 +91,11 @@ static void test_bad_increments_are_refused(void **state)
         { "[]", NO_OBJECT },
         { "5", NO_OBJECT },
         { "null", NO_OBJECT },
-        { "{\"node_id\":5}", "node_id is not a string" },
+        { "{\"node_id\":5}", "node_id must be a string" },
         { "{\"counter\":\"\"}", "counter must be a string of 1 to 1,024 bytes" },
         { "{\"counter\":5}", "counter must be a string of 1 to 1,024 bytes" },
-        { "{\"count\":5}", "unknown member" },
-        { "{\"Increment_count\":5}", "unknown member" },
+        { "{\"count\":5}", "unknown field; allowed: counter, increment_count, node_id" },
+        { "{\"Increment_count\":5}", "unknown field; allowed: counter, increment_count, node_id" },
         { "{\"\\u0069ncrement_count\":0}", count },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -117,8 +117,8 @@ static void test_original_routes_can_name_a_counter(void **state)
     ask(&w, "GET /count", NULL, "200 {\"count\":0}\n");
     ask(&w, "GET /count?counter=", NULL, REFUSED("400", "the counter's name is empty"));
     ask(&w, "GET /count?counter", NULL, REFUSED("400", "the counter's name is empty"));
-    ask(&w, "GET /count?counter=%4", NULL, REFUSED("400", "a percent sign without two hexadecimal digits"));
-    ask(&w, "GET /count?counter=a&counter=a", NULL, REFUSED("400", "counter stands twice in the query"));
+    ask(&w, "GET /count?counter=%4", NULL, REFUSED("400", "invalid percent-encoding; write a literal % as %25"));
+    ask(&w, "GET /count?counter=a&counter=a", NULL, REFUSED("400", "duplicate query parameter counter"));
     world_release(&w);
 }
 
@@ -190,7 +190,7 @@ static void test_every_byte_of_a_name_may_be_escaped(void **state)
 static void test_bad_names_are_refused(void **state)
 {
     (void)state;
-    static const char percent[] = INVALID("a percent sign without two hexadecimal digits");
+    static const char percent[] = INVALID("invalid percent-encoding; write a literal % as %25");
     expect_get("/v1/counters/%", percent);
     expect_get("/v1/counters/a%2", percent);
     expect_get("/v1/counters/%zz", percent);
@@ -213,7 +213,7 @@ static void test_bad_bodies_are_problems(void **state)
     expect_post("/v1/counters/a/increment", "{\"delta\":\"1\"}", INVALID("delta must be an integer"));
     expect_post("/v1/counters/a/increment", "{\"name\":\"a\"}",
                 INVALID("unknown field \\\"name\\\"; allowed: delta, lower, upper, saturate, ttl_ms, only_new"));
-    expect_post("/v1/counters/a/increment", "{\"delta\":1,\"delta\":1}", INVALID("a member stands twice in the body"));
+    expect_post("/v1/counters/a/increment", "{\"delta\":1,\"delta\":1}", INVALID("duplicate field in the body"));
     expect_post("/v1/counters/a/increment", " ", INVALID(NO_JSON));
     expect_post("/v1/counters/a/increment",
                 "{\"a\": true, \"b\": [ null,9999999999999999999999999999999999999999999999912345678901234567]}",
@@ -228,10 +228,10 @@ static void test_deep_bodies_are_refused_without_going_down(void **state)
     buffer_u8(&body, 0);
     struct world w;
     world_init(&w);
-    ask(&w, "POST /v1/increments", (const char *)body.ptr, INVALID("the body is nested too deep"));
+    ask(&w, "POST /v1/increments", (const char *)body.ptr, INVALID("the body is nested too deeply"));
     ask(&w, "POST /v1/increments", "[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]",
         INVALID("item 0: must be a JSON object with known fields only; nothing was applied"));
-    ask(&w, "POST /v1/increments", "[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]", INVALID("the body is nested too deep"));
+    ask(&w, "POST /v1/increments", "[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]", INVALID("the body is nested too deeply"));
     ask(&w, "POST /increment", "{\"node_id\":\"[[[[[[[[[[[[[[[[[[[[[\\\"[\"}", "200 {\"success\":true,\"count\":1}\n");
     buffer_release(&body);
     world_release(&w);
@@ -244,9 +244,9 @@ static void test_value_that_would_not_fit_changes_nothing(void **state)
     world_init(&w);
     ask(&w, "POST /increment", "{\"increment_count\":9223372036854775807}",
         "200 {\"success\":true,\"count\":9223372036854775807}\n");
-    ask(&w, "POST /increment", "{}", REFUSED("409", "The value would not fit"));
+    ask(&w, "POST /increment", "{}", REFUSED("409", "The value would overflow"));
     ask(&w, "POST /v1/counters/default/increment", "{}",
-        PROBLEM("out-of-range", "The value would not fit", "409",
+        PROBLEM("out-of-range", "The value would overflow", "409",
                 "the value would overflow a signed 64-bit integer; nothing was changed"));
     ask(&w, "GET /count", NULL, "200 {\"count\":9223372036854775807}\n");
     world_release(&w);
@@ -287,7 +287,7 @@ static void test_batch_is_answered_in_order(void **state)
     expect_post("/v1/increments", "[{\"name\":\"a\",\"delta\":9223372036854775807},{\"name\":\"a\"},{\"name\":\"b\"}]",
                 "200 {\"results\":[{\"name\":\"a\",\"value\":9223372036854775807,\"value_string\":"
                 "\"9223372036854775807\",\"applied\":9223372036854775807},"
-                "{\"name\":\"a\",\"error\":\"The value would not fit\"},"
+                "{\"name\":\"a\",\"error\":\"The value would overflow\"},"
                 "{\"name\":\"b\",\"value\":1,\"value_string\":\"1\",\"applied\":1}]}\n");
 }
 
@@ -572,8 +572,7 @@ static void test_unknown_routes_and_methods_are_told_apart(void **state)
     };
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) expect_get(paths[i], no_route);
     expect_request("DELETE /nothing", "", NULL, no_route);
-    static const char unknown[] =
-        PROBLEM("unknown-method", "The method is not known", "501", "The method is not known");
+    static const char unknown[] = PROBLEM("unknown-method", "Unknown method", "501", "Unknown method");
     expect_request("PURGE /v1/cluster", "", NULL, unknown);
     expect_status("FOO /count HTTP/1.1\r\n" HOST "\r\n", "501 closed");
     expect_status("get /count HTTP/1.1\r\n" HOST "\r\n", "501 closed");
@@ -644,9 +643,9 @@ static void test_media_other_than_json_is_refused(void **state)
 static void test_missing_body_is_asked_for(void **state)
 {
     (void)state;
-    expect_request("POST /increment", "", NULL, REFUSED("411", "A body is needed") "closed\n");
+    expect_request("POST /increment", "", NULL, REFUSED("411", "A body is required") "closed\n");
     expect_request("POST /v1/increments", "", NULL,
-                   PROBLEM("length-required", "A body is needed", "411", "A body is needed") "closed\n");
+                   PROBLEM("length-required", "A body is required", "411", "A body is required") "closed\n");
 }
 
 static void test_unknown_query_parameters_are_refused(void **state)
