@@ -6,7 +6,7 @@
 
 const char *err_text(enum err err)
 {
-#define X(name, text) [ERR_##name] = text,
+#define X(name, text) [ERR_##name] = (text),
     static const char *const texts[] = { ERR_LIST(X) };
 #undef X
     return (unsigned)err < ERR_COUNT ? texts[err] : "unknown error";
