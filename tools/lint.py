@@ -78,7 +78,7 @@ SYSTEM_IN_CORE = {"src/base/alloc.c", "src/base/err.c"}  # these two may call th
 
 PROTOCOLS = {"resp", "http"}
 COMMAND_LAYER_ONLY = re.compile(
-    r"\b(?:keyspace(?:_\w+)?|user_may|user_has_name|users_find|ops\s*->\s*(?:ack|alone|join|order|stop|verify))\b")
+    r"\b(?:keyspace(?:_\w+)?|user_may|user_has_name|log_in_cancel|ops\s*->\s*(?:ack|alone|join|order|stop|verify))\b")
 
 # --- Only the store knows how counters are encoded.
 
