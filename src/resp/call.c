@@ -76,7 +76,8 @@ static void execute(struct resp_session *s, const struct request *q, const struc
 void command_call(struct resp_session *s, const struct request *q, const struct command *c)
 {
     /* As in Redis, monitors see a script before its commands, and any other command once it has run. */
-    if (s->is_monitored && c->traits & TRAIT_RUNS_SCRIPT) monitor_publish(s, q, c);
+    const bool is_shown = s->is_monitored && (s->is_script_call || !s->has_synced_scripts); /* not a retry */
+    if (is_shown && c->traits & TRAIT_RUNS_SCRIPT) monitor_publish(s, q, c);
     execute(s, q, c);
-    if (s->is_monitored && !(c->traits & (TRAIT_RUNS_SCRIPT | TRAIT_RUNS_QUEUE))) monitor_publish(s, q, c);
+    if (is_shown && !(c->traits & (TRAIT_RUNS_SCRIPT | TRAIT_RUNS_QUEUE))) monitor_publish(s, q, c);
 }

@@ -54,3 +54,12 @@ def test_node_with_scripts_off_still_takes_their_effects(cluster):
     wait_counts([off], 1)
     for command in (("EVAL", "return 1", 0), ("EVALSHA_RO", sha, 0), ("SCRIPT", "LOAD", "return 1")):
         assert b"--scripts off" in Raw(off.host, off.port).ask(*command)
+
+
+def test_monitor_shows_commands_that_consult_peers_once(cluster):
+    node, _ = cluster.start(2)
+    monitor = Raw(node.host, node.port)
+    monitor.ask("MONITOR")
+    commands = [("SCRIPT", "LOAD", "return 1"), ("EVALSHA", "0" * 40, 0), ("SCRIPT", "EXISTS", "0" * 40), ("PING",)]
+    Raw(node.host, node.port).ask_all(commands)
+    assert [monitor.read().decode().split('"')[1] for _ in commands] == [command[0] for command in commands]
