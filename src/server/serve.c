@@ -110,13 +110,22 @@ static bool has_room(void *context)
     return atomic_load(&s->server.traffic.open) < s->server.traffic.open_max;
 }
 
+/* Round robin, but past workers in a long script: the connection may be a health probe or bring SCRIPT KILL. */
+static struct worker *next_worker(struct serve *s)
+{
+    const struct server *server = &s->server;
+    for (uint32_t skipped = 0;; skipped++) {
+        struct worker *w = server->workers[s->worker_next++ % server->workers_count];
+        if (skipped == server->workers_count || !scripting_is_busy(&server->resp->scripting, w)) return w;
+    }
+}
+
 static void on_accepted(void *context, int fd, const struct sockaddr_storage *from)
 {
     struct serve *s = context;
     struct server *server = &s->server;
     atomic_fetch_add(&server->traffic.open, 1);
-    struct worker *w = server->workers[s->worker_next++ % server->workers_count];
-    if (worker_take(w, fd, from) == ERR_OK) return;
+    if (worker_take(next_worker(s), fd, from) == ERR_OK) return;
     atomic_fetch_sub(&server->traffic.open, 1);
     stats_add(&server->main_stats, STAT_connections_refused, 1);
     (void)close(fd);

@@ -168,3 +168,13 @@ def test_acknowledged_effects_survive_a_crash(cluster):
     node.kill()
     count, ttl = node.start().redis().eval(LIMITER, 1, "a", 1)
     assert count == 2 and ttl > 1
+
+
+def test_new_connections_avoid_the_worker_of_an_endless_script(cluster):
+    busy, _ = two_workers(cluster, 60000)
+    [node] = cluster.nodes
+    busy.send("EVAL", "for i = 1, 1e8 do end redis.log(redis.LOG_WARNING, 'spinning') while true do end", 0)
+    eventually(lambda: node.log_lines("spinning"), 30)
+    assert [node.new_http().get("/livez").status for _ in range(4)] == [200] * 4
+    assert Raw(node.host, node.port).ask("SCRIPT", "KILL") == b"+OK\r\n"
+    assert b"killed by user" in busy.read()

@@ -279,6 +279,13 @@ enum err scripting_kill(struct scripting *scripting)
     return err;
 }
 
+bool scripting_is_busy(const struct scripting *scripting, const void *worker)
+{
+    const struct engine *e = scripting->engines;
+    while (e && e->service->worker != worker) e = e->next;
+    return e && vm_is_busy(e->vm);
+}
+
 void scripting_release(struct scripting *scripting)
 {
     for (struct engine *e = scripting->engines, *next; e; e = next) {

@@ -23,6 +23,8 @@ struct scripting {
 void scripting_release(struct scripting *scripting);
 /* Aborts the running scripts that have not written. ERR_NOT_FOUND: none is running. ERR_LOCKED: all have written. */
 MUST_USE enum err scripting_kill(struct scripting *scripting);
+/* Any thread. Whether this worker (service.worker) is in a long script. */
+bool scripting_is_busy(const struct scripting *scripting, const void *worker);
 
 /* Checks that the source compiles. False after an error reply. */
 bool engine_compile(struct resp_session *s, const struct script_id *id, struct bytes source);

@@ -33,6 +33,7 @@ struct vm {
     sigjmp_buf exit;
     volatile sig_atomic_t ticks_left, deferrals, outcome;
     atomic_int activity;
+    atomic_uint ticks_used; /* by the current run */
 };
 
 static _Thread_local struct vm *volatile running;
@@ -79,6 +80,7 @@ static void on_tick(int number)
     struct vm *vm = running;
     if (!vm) return;
     vm_defer_aborts();
+    atomic_fetch_add(&vm->ticks_used, 1);
     if (--vm->ticks_left < 0) vm->outcome = VM_TIMED_OUT;
     if (atomic_load(&vm->activity) == VM_DYING) vm->outcome = VM_KILLED;
     vm_allow_aborts();
@@ -94,6 +96,11 @@ static enum vm_activity stop_reading(struct vm *vm, enum vm_activity next)
 enum vm_activity vm_kill(struct vm *vm)
 {
     return stop_reading(vm, VM_DYING);
+}
+
+bool vm_is_busy(const struct vm *vm)
+{
+    return atomic_load(&vm->ticks_used) > 1; /* the first tick can come at once */
 }
 
 bool vm_begin_writes(void)
@@ -214,6 +221,7 @@ enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_Stat
         running = NULL;
     }
     atomic_store_explicit(&vm->activity, VM_IDLE, memory_order_relaxed);
+    atomic_store_explicit(&vm->ticks_used, 0, memory_order_relaxed);
     if (vm->outcome != VM_OK) vm_reset(vm);
     return (enum vm_outcome)vm->outcome;
 }

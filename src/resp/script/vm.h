@@ -38,6 +38,8 @@ size_t vm_bytes(const struct vm *vm);
 enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_State *lua, void *context));
 /* Any thread. Aborts the current run unless it has written, and returns what it was doing. */
 enum vm_activity vm_kill(struct vm *vm);
+/* Any thread. Whether the current run has used a whole timer period of CPU time. */
+bool vm_is_busy(const struct vm *vm);
 
 /* These act on the calling thread's current run. Deferrals nest. */
 void vm_defer_aborts(void);
