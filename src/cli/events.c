@@ -5,9 +5,10 @@
 
 #define LINE_BYTES_MAX (16u << 10) /* a name in JSON has at most 6 KiB */
 
-static void take_data(const struct events *e, const char *data, size_t len)
+static void take_data(struct events *e, const char *data, size_t len)
 {
     if (strcmp(e->event, "resync") == 0 && e->resync) e->resync(e->context);
+    e->skipped_hash |= strcmp(e->event, "hash") == 0;
     if (strcmp(e->event, "value") != 0) return;
     json_t *counter = json_loadb(data, len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
     e->value(e->context, counter);

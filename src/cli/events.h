@@ -8,12 +8,14 @@
 #include <stdbool.h>
 
 #define EVENT_ID_BYTES_MAX 64u
+#define SKIPPED_HASH_TEXT "hashes are not shown; read one with quipu list --hash NAME"
 
 struct events {
     void (*value)(void *context, const json_t *counter); /* NULL: the data was no JSON */
     void (*resync)(void *context);                       /* some changes were missed; NULL: nobody cares */
     void *context;
     char id[EVENT_ID_BYTES_MAX]; /* of the last event, for Last-Event-ID; empty: there was none */
+    bool skipped_hash;           /* an event was about a hash, and so had no value */
     char event[16];
     struct buffer line; /* the one that is coming in; the caller's to release */
 };

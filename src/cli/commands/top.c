@@ -105,8 +105,8 @@ static void put_members(struct top *t)
         up += state && strcmp(state, "alive") == 0;
     }
     output_shown(t->out, bytes_of_text(t->o->node.text));
-    buffer_printf(&t->out->text, ": %" PRIu32 " of %zu members are up; %" PRIu32 " counters have changed\n\n", up,
-                  json_array_size(members), t->count);
+    buffer_printf(&t->out->text, ": %" PRIu32 " of %zu members are up; %" PRIu32 " counters have changed\n%s\n", up,
+                  json_array_size(members), t->count, t->events.skipped_hash ? SKIPPED_HASH_TEXT : "");
     json_decref(cluster);
 }
 
@@ -205,6 +205,7 @@ int verb_top(const struct options *o, struct output *out)
     } else {
         output_complain(out, "%s", err_text(ERR_NOMEM));
     }
+    if (t.events.skipped_hash) output_complain(out, SKIPPED_HASH_TEXT);
     if (t.is_misfit) (void)ask_misfit(out, &o->node);
     const bool has_shown = t.is_over && !t.is_misfit;
     if (is_well && !has_shown && !t.is_misfit) output_complain(out, "%s closed the connection", o->node.text);

@@ -43,7 +43,9 @@ static void complain_missed(void *context)
 static bool take_part(void *context, struct bytes part)
 {
     struct watch *w = context;
+    const bool has_warned = w->events.skipped_hash;
     w->is_misfit |= !events_take(&w->events, part);
+    if (w->events.skipped_hash && !has_warned) output_complain(w->out, SKIPPED_HASH_TEXT);
     w->is_over = !output_flush(w->out);
     return !w->is_misfit && !w->is_over;
 }
