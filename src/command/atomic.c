@@ -14,8 +14,10 @@ static enum err check_limits(const struct keyspace *keyspace, write_preflight *p
     const enum err refused = keyspace_writes_refused(keyspace);
     if (refused != ERR_OK) return refused;
     const struct write_limits limits = { .refuses_ttls = keyspace_deadlines_refused(keyspace),
-                                         .refuses_new_keys = keyspace_is_full(keyspace) };
-    return limits.refuses_ttls || limits.refuses_new_keys ? preflight(context, limits) : ERR_OK;
+                                         .refuses_new_keys = keyspace_is_full(keyspace),
+                                         .refuses_scoped = keyspace_refuses_scoped(keyspace) };
+    const bool has_limit = limits.refuses_ttls || limits.refuses_new_keys || limits.refuses_scoped;
+    return has_limit ? preflight(context, limits) : ERR_OK;
 }
 
 enum err command_atomic_begin_writes(struct command_context *c, write_preflight *preflight, void *context)
@@ -23,7 +25,7 @@ enum err command_atomic_begin_writes(struct command_context *c, write_preflight 
     if (c->has_atomic_writes) return ERR_OK;
     keyspace_begin_work(c->service->keyspace);
     const enum err err = check_limits(c->service->keyspace, preflight, context);
-    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err != ERR_OK) command_audit_refusal(c, err);
     if (err != ERR_OK) keyspace_end_work(c->service->keyspace);
     c->has_atomic_writes = err == ERR_OK;
     return err;

@@ -13,6 +13,7 @@ enum audit_kind {
     AUDIT_LOGIN_FAILED,
     AUDIT_ADMIN_COMMAND,
     AUDIT_OUT_OF_MEMORY,
+    AUDIT_OLD_MEMBER,
     AUDIT_SCRIPT_ABORTED,
     AUDIT_SCRIPT_DEBUG,
     AUDIT_SCRIPT_NOTICE,
@@ -32,7 +33,7 @@ struct audit_event {
 void command_audit(const struct command_context *c, enum audit_kind kind, const struct bytes *words, uint32_t count);
 /* claimed is NULL for an unknown name. Such a name is not logged, because it may be a misplaced password. */
 void command_audit_login_failure(const struct command_context *c, const struct user *claimed);
-/* A write was refused with ERR_NOMEM. */
-void command_audit_out_of_memory(const struct command_context *c) __attribute__((cold));
+/* A write failed. Logs the reasons that the operator must act on. */
+void command_audit_refusal(const struct command_context *c, enum err err) __attribute__((cold));
 
 #endif

@@ -32,7 +32,7 @@ enum err command_apply(struct command_context *c, struct key key, const struct c
     struct name_buffer room;
     key = stored_key(c, key, &room);
     err = keyspace_change(c->service->keyspace, key.hash, key.name, change, ret_changed);
-    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err != ERR_OK) command_audit_refusal(c, err);
     if (ret_changed->done && change->kind == CHANGE_ADD) stats_add(c->service->stats, STAT_increments, 1);
     if (!result_reveals_key(err)) return err;
     command_depend_on(c, ret_changed->before.commit);
@@ -66,7 +66,7 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     struct named_amount *stored = with_stored_names(c->db, items, count);
     err = stored ? keyspace_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit) : ERR_NOMEM;
     mem_free(stored);
-    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err != ERR_OK) command_audit_refusal(c, err);
     command_depend_on(c, commit);
     return err;
 }
@@ -81,7 +81,7 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
     if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit);
-    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err != ERR_OK) command_audit_refusal(c, err);
     command_depend_on(c, commit);
     return err;
 }

@@ -108,7 +108,7 @@ __attribute__((always_inline)) MUST_USE static inline enum err command_add(struc
     if (err != ERR_OK) return err;
     err = command_key_is_plain(c, key) ? keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen)
                                        : command_add_encoded(c, key.name, key.hash, delta, ret_seen);
-    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err != ERR_OK) command_audit_refusal(c, err);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, 1);
     if (result_reveals_key(err)) command_depend_on(c, ret_seen->commit);
     return err;

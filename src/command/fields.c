@@ -39,7 +39,7 @@ enum err command_fields_scan(struct command_context *c, struct key key, uint32_t
 
 static enum err record_write(struct command_context *c, enum err err, const struct seen *seen, uint32_t increments)
 {
-    if (err == ERR_NOMEM) command_audit_out_of_memory(c);
+    if (err != ERR_OK) command_audit_refusal(c, err);
     if (err == ERR_OK) stats_add(c->service->stats, STAT_increments, increments);
     if (result_reveals_key(err)) command_depend_on(c, seen->commit);
     return err;

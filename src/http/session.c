@@ -8,6 +8,7 @@
 
 #include "base/alloc.h"
 #include "command/audit.h"
+#include "command/loading.h"
 #include "http/credentials.h"
 #include "http/exchange.h"
 #include "http/grammar.h"
@@ -199,6 +200,7 @@ static void session_execute(struct http_session *s, struct feeding *f)
     struct exchange x = session_exchange(s);
     handler *handle = router_find(&x);
     if (handle && x.is_admin) audit(s);
+    x.needs_data |= x.context->db > 0 && status_refuses_scoped(x.service);
     if (handle && (!x.needs_data || exchange_is_loaded(&x))) handle(&x);
     if (x.is_deferred) {
         session_defer(s, f);

@@ -126,6 +126,11 @@ void keyspace_allow_scoped(struct keyspace *k, bool is_allowed)
     if (keyspace_allows_scoped(k) != is_allowed) atomic_store(&k->refuses_scoped, !is_allowed);
 }
 
+bool keyspace_refuses_scoped(const struct keyspace *k)
+{
+    return !keyspace_allows_scoped(k);
+}
+
 bool keyspace_has_scoped(const struct keyspace *k)
 {
     return atomic_load(&k->has_scoped);

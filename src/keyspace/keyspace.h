@@ -75,6 +75,7 @@ void keyspace_refuse_writes(struct keyspace *k, enum err reason);
 MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
 /* While scoped names are not allowed, clients' writes to them fail with ERR_OLD_MEMBER. */
 void keyspace_allow_scoped(struct keyspace *k, bool is_allowed);
+bool keyspace_refuses_scoped(const struct keyspace *k);
 /* Whether a scoped name was ever stored. */
 bool keyspace_has_scoped(const struct keyspace *k);
 /* What has changed, for those who want to be told; as long as the keyspace. */

@@ -25,6 +25,7 @@ static bool may_set_ttl(struct resp_session *s, const struct request *q)
 
 bool loading_forbids(struct resp_session *s, const struct request *q, const struct command *c)
 {
+    if (command_creates_scoped(c, s->context.db) && status_refuses_scoped(s->service)) return true;
     if (c->traits & TRAIT_INCREMENTS) return c->arity < 0 && has_condition(q);
     if (c->traits & TRAIT_SETS_TTL && !(c->flags & COMMAND_DENYOOM)) return !may_set_ttl(s, q); /* not SETEX */
     return command_scope(c) != SCOPE_NONE;

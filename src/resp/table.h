@@ -76,6 +76,7 @@ enum command_trait {
     TRAIT_NOT_AUDITED = 1 << 8,      /* needs an admin, but only reads, and monitoring tools poll it */
     TRAIT_AUDIT_NO_VALUES = 1 << 9,  /* only its first argument is logged; the others may be passwords */
     TRAIT_RUNS_SCRIPT = 1 << 10,     /* its keys follow a count, and it may read or write anything */
+    TRAIT_SELECTS_DB = 1 << 11,      /* decides where later commands write */
 };
 
 struct command {
@@ -124,5 +125,11 @@ uint32_t command_categories(const struct command *c);
 #define COMMAND_FULL_NAME_BYTES_MAX (2 * COMMAND_NAME_BYTES_MAX + 2)
 void command_full_name(const struct command *parent, const struct command *c,
                        char ret_name[COMMAND_FULL_NAME_BYTES_MAX]);
+
+/* Whether it can create a hash field or a key outside database 0 (status_refuses_scoped). */
+static inline bool command_creates_scoped(const struct command *c, uint32_t db)
+{
+    return c->flags & COMMAND_DENYOOM && (db > 0 || c->categories & CATEGORY_HASH);
+}
 
 #endif

@@ -264,7 +264,7 @@ static bool sets_deadline(const struct request *q)
 static void follow_select(struct resp_session *s, const struct request *q)
 {
     int64_t db;
-    if (!arg_is(request_arg(q, 0), "select") || bytes_to_int64(request_arg(q, 1), &db) != ERR_OK) return;
+    if (!(q->command->traits & TRAIT_SELECTS_DB) || bytes_to_int64(request_arg(q, 1), &db) != ERR_OK) return;
     if (db >= 0 && db < DATABASES) s->context.db = (uint32_t)db;
 }
 
@@ -284,6 +284,8 @@ static enum err preflight(void *context, struct write_limits limits)
             err = ERR_SKEWED;
         else if (limits.refuses_new_keys && request_would_create(s, &q))
             err = ERR_NOMEM;
+        else if (limits.refuses_scoped && command_creates_scoped(q.command, s->context.db))
+            err = ERR_OLD_MEMBER;
         follow_select(s, &q);
     }
     s->context.db = db;
@@ -296,7 +298,8 @@ static enum err preflight(void *context, struct write_limits limits)
  * always executed. */
 static bool is_too_long(struct resp_session *s, const struct command *c)
 {
-    if (c->flags & COMMAND_WRITE || s->reply.out->len < s->transaction->out_len_max) return false;
+    if (c->flags & COMMAND_WRITE || c->traits & TRAIT_SELECTS_DB) return false;
+    if (s->reply.out->len < s->transaction->out_len_max) return false;
     reply_errorf(&s->reply, "ERR transaction replies exceed the limit of %u MiB", TRANSACTION_REPLY_BYTES_MAX >> 20);
     return true;
 }
@@ -308,7 +311,8 @@ static void run(struct resp_session *s)
     t->is_running = true;
     while (t->next < t->kept_count && !s->pause.waits) {
         const struct kept *kept = &t->kept[t->next++];
-        if (s->is_abandoned && !may_write(kept->run) && !(kept->run->flags & COMMAND_ADMIN)) continue;
+        const bool affects_data = may_write(kept->run) || kept->run->traits & TRAIT_SELECTS_DB;
+        if (s->is_abandoned && !affects_data && !(kept->run->flags & COMMAND_ADMIN)) continue;
         const bool is_cut = is_too_long(s, kept->run);
         if (is_cut && !may_write(kept->run)) continue;
         const size_t out_len = s->reply.out->len;

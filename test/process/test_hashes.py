@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Hashes and databases beyond single replies, which test_same_as_redis.py compares: clusters, disks, HTTP, the CLI."""
 import shutil
+import socket
+import struct
 import subprocess
+import threading
 
 import pytest
 import redis
@@ -138,3 +141,71 @@ def test_the_memory_limit_refuses_only_new_fields(cluster):
         with pytest.raises(redis.ResponseError, match="maxmemory"):
             write("unknown")
     assert client.hgetall("h") == {b"old": b"3"}
+
+
+def test_watch_and_top_say_that_they_omit_hashes(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    node.redis().hincrby("h", "f")
+    for verb in ("watch", "top"):
+        with subprocess.Popen(["timeout", "30", QUIPU, verb, "h", "--node", node.id], stderr=subprocess.PIPE,
+                              env=clean_environment()) as process:
+            warning = process.stderr.readline()
+            process.terminate()
+        assert b"hashes are not shown" in warning
+
+
+def test_transaction_follows_select_after_its_client_disconnects(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    client = Raw(node.host, node.port)
+    client.ask("EVAL", "for i = 1, 20000 do redis.call('incr', i) end", 0)
+    client.ask_all([("MULTI",), ("INCR", "begun"), *[("KEYS", "none*")] * 500, ("SELECT", 1), ("FLUSHDB",),
+                    ("INCR", "ended")])
+    client.send("EXEC")
+    eventually(lambda: node.redis().exists("begun"), 10)
+    client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    client.close()
+    eventually(lambda: any(node.redis(db=db).exists("ended") for db in (0, 1)), 60)
+    assert [node.redis(db=db).dbsize() for db in (0, 1)] == [20001, 1]
+
+
+def test_transaction_follows_select_beyond_its_reply_limit(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    echoes = [("ECHO", b"x" * 2**20)] * 65
+    Raw(node.host, node.port).ask_all([("MULTI",), *echoes, ("SELECT", 1), ("INCR", "a"), ("EXEC",)])
+    assert [node.redis(db=db).get("a") for db in (0, 1)] == [None, b"1"]
+
+
+@pytest.mark.parametrize("increment", [
+    lambda node: node.redis().hincrby("h", "f"),
+    lambda node: node.redis(db=1).incr("a"),
+    lambda node: node.http.post("/v1/hashes/h/fields/f/increment").json["value"],
+    lambda node: node.http.post("/v1/counters/a/increment?db=1").json["value"],
+])
+def test_first_increment_waits_for_the_peers_of_a_new_node(cluster, increment):
+    def attempt():
+        peer = cluster.new("--data-dir", "none").start()
+        peer.freeze()
+        node = cluster.new("--data-dir", "none", peers=[peer]).start()
+        thaw = threading.Timer(0.2, peer.thaw)
+        thaw.start()
+        try:
+            return increment(node) == 1
+        except (redis.RedisError, KeyError):
+            return False  # on a busy machine, the peer can answer after the node has stopped waiting
+        finally:
+            thaw.join()
+    assert any(attempt() for _ in range(5))
+
+
+def test_first_use_with_a_member_down_is_refused_whole_and_logged(cluster):
+    node, down = cluster.start(2)
+    node.increment()
+    down.kill()
+    node.stop()
+    client = Raw(node.host, node.start().port)
+    for commands in ([("HINCRBY", "h", "f", 1)], [("SELECT", 1), ("INCR", "a")]):
+        reply = client.ask_all([("MULTI",), ("INCR", "a"), *commands, ("EXEC",)])[-1]
+        assert reply.startswith(b"-EXECABORT") and b"cannot be used yet" in reply
+    assert b"cannot be used yet" in client.ask("EVAL", "redis.call('incr', 'a') redis.call('hset', 'h', 'f', 1)", 0)
+    assert client.ask("EVAL", "return redis.call('incr', 'a')", 0) == b":1\r\n"
+    eventually(lambda: node.log_lines("write refused: the first hash"))

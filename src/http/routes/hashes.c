@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Hashes: /v1/hashes/{name} and its fields. A field is represented like a counter, with the TTL of its hash. */
 #include "command/fields.h"
+#include "command/loading.h"
 #include "http/precondition.h"
 #include "http/routes/change.h"
 
@@ -73,7 +74,8 @@ static void change_field(struct exchange *x, uint32_t members)
 {
     struct target t;
     struct wish wish;
-    if (!target_read(x, &t) || !read_wish(x, members, &wish) || (wish.only_new && !exchange_is_loaded(x))) return;
+    if (!target_read(x, &t) || !read_wish(x, members, &wish)) return;
+    if ((wish.only_new || status_refuses_scoped(x->service)) && !exchange_is_loaded(x)) return;
     const struct change change = wish_change(&wish);
     t.field.value = change.amount;
     const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = wish.only_new };

@@ -19,6 +19,10 @@ static struct audit_channel {
     [AUDIT_OUT_OF_MEMORY] = { LOG_WARN,
                               "write refused: out of memory; raise --max-memory or delete counters",
                               { .place = "refused writes" } },
+    [AUDIT_OLD_MEMBER] = { LOG_WARN,
+                           "write refused: the first hash or key outside database 0 needs every member "
+                           "connected and newer than 0.2.0; see quipu status",
+                           { .place = "refused hash and database writes" } },
     [AUDIT_SCRIPT_ABORTED] = { LOG_WARN, "script aborted by a limit or SCRIPT KILL", { .place = "aborted scripts" } },
     [AUDIT_SCRIPT_DEBUG] = { LOG_DEBUG, "redis.log", { .place = "script debug messages" } },
     [AUDIT_SCRIPT_NOTICE] = { LOG_INFO, "redis.log", { .place = "script notices" } },
