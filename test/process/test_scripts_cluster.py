@@ -17,7 +17,8 @@ def test_script_loaded_on_one_node_runs_at_once_on_another(cluster):
         assert clients[(number + 2) % 3].pipeline().evalsha(sha, 1, "default").execute() == [number]
     wait_counts(nodes, 180)
     [sha] = clients[0].pipeline().script_load("return 'from a transaction'").execute()
-    assert clients[1].script_exists(sha, "0" * 40) == [True, False]
+    for client in reversed(clients):  # each miss completes an exchange; a copy still in flight would survive the flush
+        assert client.script_exists(sha, "0" * 40) == [True, False]
     clients[2].script_flush()
     for client in clients:
         with pytest.raises(redis.exceptions.NoScriptError):
