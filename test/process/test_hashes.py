@@ -209,3 +209,22 @@ def test_first_use_with_a_member_down_is_refused_whole_and_logged(cluster):
     assert b"cannot be used yet" in client.ask("EVAL", "redis.call('incr', 'a') redis.call('hset', 'h', 'f', 1)", 0)
     assert client.ask("EVAL", "return redis.call('incr', 'a')", 0) == b":1\r\n"
     eventually(lambda: node.log_lines("write refused: the first hash"))
+
+
+def test_recreated_hash_does_not_inherit_the_ttl_of_the_deleted_one(cluster):
+    """The peer merges a field, in which a deleted entry has expired, before the deletion of the hash's TTL."""
+    nodes = cluster.start(2)
+    for node in nodes:
+        node.wait_ready()
+    keys = ("HINCRBY", "HSET")  # each is named after the command that writes it
+
+    def run(node, *commands):
+        batch = [command.format(key, write=key).split() for key in keys for command in commands]
+        assert Raw(node.host, node.port).ask_all([*batch, ("WAIT", 1, 20000)])[-1] == b":1\r\n"
+    run(nodes[1], "{write} {} f 1", "HSET {} other 1", "PEXPIRE {} 1000", "SET timer 1 PX 1000")
+    run(nodes[0], "HDEL {} f", "EXPIRE {} 1000")
+    eventually(lambda: not nodes[0].redis().exists("timer"))
+    run(nodes[0], "HLEN {}")
+    run(nodes[0], "DEL {}", "{write} {} f 1")
+    wait_digests(nodes)
+    assert [node.redis().ttl(key) for node in nodes for key in keys] == [-1] * 4

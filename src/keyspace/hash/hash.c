@@ -47,8 +47,14 @@ static bool field_has_lapsed(const struct open_hash *o, uint32_t number)
     const struct counter_view view = shard_view(o->s, number, &room);
     if (!revive_lapsed(o, view)) return false;
     const bool would_exist = shares_exist(o->by.replicas, view.shares, view.count);
-    (void)window_judge(o->by.replicas, view.shares, view.count, view_ms(o->by));
-    return would_exist;
+    const int128 revived_value = shares_value(o->by.replicas, view.shares, view.count);
+    const struct window window = window_judge(o->by.replicas, view.shares, view.count, view_ms(o->by));
+    /* A field without a TTL may belong to a later hash of the same name, and have arrived before the deletion of this
+     * TTL counter. Renewing entries that add nothing would only give it the old hash's TTL. */
+    const bool may_be_recreated = o->ttl.expires_ms > 0 && shares_exist(o->by.replicas, view.shares, view.count) &&
+                                  window_expires_ms(&window, view.shares, view.count) == 0 &&
+                                  shares_value(o->by.replicas, view.shares, view.count) == revived_value;
+    return would_exist && !may_be_recreated;
 }
 
 /* An EXPIRE of the field that observes its lapsed entries, which makes them count again on every node. */
