@@ -5,10 +5,6 @@
 #include "keyspace/hash/key_index.h"
 #include "keyspace/store/keyspace_table.h"
 
-/* EXPIRE is never refused, since the counter would then live forever. A TTL takes 44 bytes, which nearly doubles a
- * counter. Counting this much in advance keeps the total within 1.5 times the limit. */
-#define TTL_RESERVE_BYTES UINT64_C(24)
-
 struct held *held_new(const struct keyspace_options *options)
 {
     const size_t shards = options->shards;
@@ -19,12 +15,6 @@ struct held *held_new(const struct keyspace_options *options)
     return held;
 }
 
-static uint64_t ttl_reserve(const struct keyspace *k, const struct shard *s)
-{
-    const uint64_t with_ttl = keyspace_ends(k, s)->count;
-    return keyspace_bytes_limit(k) > 0 && s->existing > with_ttl ? (s->existing - with_ttl) * TTL_RESERVE_BYTES : 0;
-}
-
 void held_weigh(const struct keyspace *k, const struct shard *s)
 {
     uint64_t *weighed = &k->held->shards[s - k->shards];
@@ -33,7 +23,7 @@ void held_weigh(const struct keyspace *k, const struct shard *s)
     const uint64_t spare = vacant > 0 ? vacant * (slab_cells_bytes(&s->cells) / s->cells.used + sizeof(uint32_t)) : 0;
     const uint64_t bytes = slab_bytes(&s->cells) + pool_bytes(&s->opens) + table_bytes(s) + s->heap_bytes +
                            older_bytes(keyspace_older(k, s)) + ends_bytes(keyspace_ends(k, s)) +
-                           index_bytes(shard_index(k, s)) + ttl_reserve(k, s) - spare;
+                           index_bytes(shard_index(k, s)) - spare;
     if (bytes == *weighed) return;
     atomic_fetch_add_explicit(&k->held->bytes, bytes - *weighed, memory_order_relaxed);
     *weighed = bytes;

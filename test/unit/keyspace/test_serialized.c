@@ -7,8 +7,6 @@
 #include "keyspace/keyspace_change.h"
 #include "keyspace/store/counter.h"
 
-#include <stdio.h>
-
 static struct random generator;
 
 static bool coin(void)
@@ -169,41 +167,12 @@ static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void *
     fixture_release(&f);
 }
 
-static void test_a_full_node_can_give_every_counter_a_ttl(void **state)
-{
-    (void)state;
-    const uint64_t limit = 1u << 20;
-    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 3600000 };
-    struct fixture f;
-    struct changed changed;
-    char name[16];
-    uint32_t count = 0;
-    assert_ok(fixture_new(1, &f));
-    keyspace_set_clock(f.keyspace, UINT64_C(1800000000000000));
-    keyspace_limit_bytes(f.keyspace, limit);
-    for (; !keyspace_is_full(f.keyspace); count++) {
-        snprintf(name, sizeof name, "%u", count);
-        (void)add(&f, name, 1);
-        if (count % 64 == 0) commit_all(&f);
-    }
-    while (count-- > 0) {
-        snprintf(name, sizeof name, "%u", count);
-        const struct bytes bytes = bytes_of_text(name);
-        assert_ok(keyspace_change(f.keyspace, hash_of(&f, bytes), bytes, &expire, &changed));
-        assert_true(changed.done);
-        if (count % 64 == 0) commit_all(&f);
-    }
-    assert_in_range(keyspace_bytes(f.keyspace), limit, limit * 14 / 10);
-    fixture_release(&f);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_field_survives),
         cmocka_unit_test(test_what_does_not_fit_is_refused),
         cmocka_unit_test(test_a_counter_with_a_ttl_is_small_and_expires_without_memory),
-        cmocka_unit_test(test_a_full_node_can_give_every_counter_a_ttl),
     };
     random_init(&generator, 1);
     return cmocka_run_group_tests(tests, NULL, NULL);

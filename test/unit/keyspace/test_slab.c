@@ -198,7 +198,6 @@ static void test_cells_stay_narrow_where_wide_ones_would_break_the_limit(void **
     struct fixture f;
     assert_ok(fixture_new(1, &f));
     for (uint32_t i = 0; i < CELLS; i++) join(&f, 2, name_of(i), 1 + i, 1);
-    keyspace_limit_bytes(f.keyspace, UINT64_MAX); /* with any limit, the reserve for TTLs is counted */
     const uint64_t limit = keyspace_bytes(f.keyspace) + CELLS / 2 * SHARES_ROOM_MIN;
     keyspace_limit_bytes(f.keyspace, limit);
     for (uint32_t i = 0; i < CELLS / 3; i++) join(&f, 3, name_of(i), 1 + i, 1);
