@@ -131,6 +131,11 @@ bool keyspace_refuses_scoped(const struct keyspace *k)
     return !keyspace_allows_scoped(k);
 }
 
+void keyspace_defer_renewals(struct keyspace *k, bool defers)
+{
+    atomic_store(&k->defers_renewals, defers);
+}
+
 bool keyspace_has_scoped(const struct keyspace *k)
 {
     return atomic_load(&k->has_scoped);

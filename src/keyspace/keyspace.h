@@ -76,6 +76,9 @@ MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
 /* While scoped names are not allowed, clients' writes to them fail with ERR_OLD_MEMBER. */
 void keyspace_allow_scoped(struct keyspace *k, bool is_allowed);
 bool keyspace_refuses_scoped(const struct keyspace *k);
+/* While set, only a client's use of a hash renews its fields: a restarted node's TTL counters may be out of date.
+ * Run keyspace_follow_all after clearing it. */
+void keyspace_defer_renewals(struct keyspace *k, bool defers);
 /* Whether a scoped name was ever stored. */
 bool keyspace_has_scoped(const struct keyspace *k);
 /* What has changed, for those who want to be told; as long as the keyspace. */

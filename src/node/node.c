@@ -142,6 +142,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->commits.gate = 1;
     begin_append(n);
     initial_sync_start(n);
+    keyspace_defer_renewals(n->keyspace, n->has_scoped_names && !membership_is_alone(&n->members));
     format_update_gate(n);
     roster_tick(n);
     skew_judge(n);
@@ -268,6 +269,8 @@ static void judge_readiness(struct node *n)
     bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS;
     if (n->ready || n->commits.synced < 1 || !(alone || n->caught_up || waited)) return;
     n->ready = true;
+    keyspace_defer_renewals(n->keyspace, false);
+    if (n->has_scoped_names) deadlines_follow(n);
     format_update_gate(n);
     n->view_version++;
 }

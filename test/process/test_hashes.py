@@ -228,3 +228,19 @@ def test_recreated_hash_does_not_inherit_the_ttl_of_the_deleted_one(cluster):
     run(nodes[0], "DEL {}", "{write} {} f 1")
     wait_digests(nodes)
     assert [node.redis().ttl(key) for node in nodes for key in keys] == [-1] * 4
+
+
+def test_restarted_node_does_not_renew_fields_by_an_outdated_ttl(cluster):
+    nodes = up, down = cluster.start(2)
+    down.wait_ready()
+    commands = [command for key in ("kept", "recreated", "shortened")
+                for command in (("HINCRBY", key, "f", 5), ("PEXPIRE", key, 1000), ("EXPIRE", key, 1000))]
+    assert Raw(down.host, down.port).ask_all([("MULTI",), *commands, ("EXEC",), ("WAIT", 1, 20000)])[-1] == b":1\r\n"
+    down.kill()
+    client = up.redis()
+    client.pipeline().delete("recreated").hincrby("recreated", "f").pexpire("shortened", 1000).execute()
+    eventually(lambda: not client.exists("shortened"))
+    down.start().wait_ready()
+    wait_digests(nodes)
+    for client in (node.redis() for node in nodes):
+        assert (client.hget("kept", "f"), client.ttl("recreated"), client.exists("shortened")) == (b"5", -1, 0)

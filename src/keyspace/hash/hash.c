@@ -133,6 +133,11 @@ static void refresh(struct open_hash *o)
     if (o->hash && align_fields(o, false) == ERR_NOMEM) mem_forgive();
 }
 
+bool hash_is_deferred(const struct keyspace *k, const struct shard *s, uint32_t number)
+{
+    return atomic_load(&k->defers_renewals) && name_decode(cell_name(shard_cell(s, number))).kind != NAME_COUNTER;
+}
+
 enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
 {
     if (shard_index(k, s)->count == 0) return ERR_OK;
@@ -147,6 +152,7 @@ enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t number, str
 
 uint32_t hash_maintain_due(struct keyspace *k, struct shard *s, uint32_t cells_max)
 {
+    if (atomic_load(&k->defers_renewals)) return 0;
     struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k, s) };
     uint64_t cells = 0;
     while (cells < cells_max && may_maintain(&o) == ERR_OK && (o.hash = index_pop_due(shard_index(k, s)))) {

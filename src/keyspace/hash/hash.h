@@ -50,6 +50,8 @@ MUST_USE enum err hash_delete(struct open_hash *o);
 /* at_ms is in the future, or DEADLINE_NEVER. */
 MUST_USE enum err hash_set_ttl(struct open_hash *o, uint64_t at_ms);
 
+/* Whether background work must leave this cell alone for now (keyspace_defer_renewals). */
+bool hash_is_deferred(const struct keyspace *k, const struct shard *s, uint32_t number);
 /* Restores rules (1) and (2) for a cell of any kind: after a merge, and before its expiry is made permanent. ERR_NOMEM,
  * or the reason why writes are refused. */
 MUST_USE enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by);

@@ -29,6 +29,7 @@ static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t numbe
     const uint32_t replica = atomic_load_explicit(&k->own, memory_order_relaxed);
     const struct reader_view by = keyspace_view(k, s);
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK; /* a split may be near; keyspace_follow_all comes later */
+    if (hash_is_deferred(k, s, number)) return ERR_OK;
     if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
     struct counter_room room;
     if (!view_find(shard_view(s, number, &room), replica)) return ERR_OK;
