@@ -346,6 +346,22 @@ static void test_a_pending_reset_knows_of_the_split(void **state)
     fixture_release(&f);
 }
 
+static void count_bases(void *context, const struct visit *visit)
+{
+    uint32_t *count = context;
+    for (uint32_t i = 0; i < visit->count; i++) {
+        if (visit->shares[i].entry.extras) *count += visit->shares[i].entry.extras->bases.count;
+    }
+}
+
+static uint32_t bases_and_steps(struct fixture *f)
+{
+    uint32_t count = 0;
+    struct walk walk = { 0 };
+    while (keyspace_walk(f->keyspace, &walk, 10, count_bases, &count)) continue;
+    return count;
+}
+
 static void test_steps_go_when_their_boot_is_firm(void **state)
 {
     (void)state;
@@ -354,12 +370,12 @@ static void test_steps_go_when_their_boot_is_firm(void **state)
     begin(&f);
     hear(&f, X);
     join_block(&f, &block);
-    const uint64_t bytes = keyspace_bytes(f.keyspace);
+    const uint32_t before = bases_and_steps(&f);
     assert_ok(keyspace_read_steps(f.keyspace));
-    assert_int_equal(keyspace_bytes(f.keyspace), bytes);
+    assert_int_equal(bases_and_steps(&f), before);
     trail_set_firm(replicas_trail(f.replicas, B), FORK + 1);
     assert_ok(keyspace_read_steps(f.keyspace));
-    assert_int_equal(keyspace_bytes(f.keyspace), bytes - sizeof(struct replica_base));
+    assert_int_equal(bases_and_steps(&f), before - 1);
     assert_shows(&f, 0);
     buffer_release(&block);
     fixture_release(&f);

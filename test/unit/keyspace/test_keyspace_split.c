@@ -590,6 +590,12 @@ static void shares_visit(void *context, const struct visit *visit)
     struct shares *s = context;
     s->count = visit->count;
     memcpy(s->items, visit->shares, visit->count * sizeof *visit->shares);
+    static struct extras *copies[REPLICAS + 8]; /* the visit's own are gone when it returns */
+    for (uint32_t i = 0; i < s->count; i++) {
+        extras_free(copies[i]);
+        assert_ok(extras_copy(s->items[i].entry.extras, &copies[i]));
+        s->items[i].entry.extras = copies[i];
+    }
 }
 
 static struct extras *extras_of(uint64_t add_seq, uint64_t base_seq, int128 base_net)
