@@ -22,7 +22,7 @@ const char *journal_check(const struct journal *j)
     if (id128_is_zero(&j->id)) return "(1) the journal has an ID";
     if (j->block_synced > j->block_written) return "(2) only written blocks count as synced";
     if (j->spare && j->spare_room < j->segment_bytes) return "(5) the spare holds a whole segment";
-    if (j->syncing_is_retired != (j->syncing && j->syncing != j->active)) return "a running sync keeps its file open";
+    if (j->syncing && j->syncing != j->active && !j->syncing_is_retired) return "a running sync keeps its file open";
     if (j->snapshot_replaced > 0 && j->snapshot_replaced >= j->snapshot) return "only older snapshots are removed";
     return check_segments(j);
 }

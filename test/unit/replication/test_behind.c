@@ -296,7 +296,7 @@ static void test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catche
         mem_fail_at(0);
         assert_true(err == ERR_OK || (err == ERR_NOMEM && requests >= nth));
         if (err == ERR_OK) {
-            forgiven += requests >= nth;
+            forgiven += requests >= nth && !mem_was_forgiven();
             assert_int_equal(value(s, "old3"), 0);
             assert_int_equal(value(s, "new3"), 1);
         }
