@@ -4,6 +4,7 @@
 #   threaded  it starts threads, so `./dev test` runs it under ThreadSanitizer as well
 
 threads = dependency('threads')
+threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
 
 foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim', 'access',
     'command', 'resp', 'http', 'os', 'config', 'net', 'disk', 'server', 'cli']
@@ -18,5 +19,8 @@ foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'rep
       protocol: 'tap',
       env: ['CMOCKA_MESSAGE_OUTPUT=TAP'],
       timeout: 300)
+    threaded_programs += how['threaded'] ? [test_program] : []
   endforeach
 endforeach
+
+alias_target('threaded-tests', threaded_programs)
