@@ -154,6 +154,18 @@ def test_watch_and_top_say_that_they_omit_hashes(cluster):
         assert b"hashes are not shown" in warning
 
 
+def test_list_says_when_it_omits_hashes(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    node.redis().pipeline().hincrby("h", "f").incr("c").execute()
+    warning = "hashes are not shown"
+    for words, output, warns in (("list", "c\t1\n", True), ("list h --json", "", True), ("list c", "c\t1\n", False),
+                                 ("list --db 1", "", False), ("list --hash h", "f\t1\n", False),
+                                 ("hashes", "h\t1\n", False)):
+        run = subprocess.run([QUIPU, *words.split(), "--node", node.id], capture_output=True, text=True,
+                             env=clean_environment(), timeout=60, check=True)
+        assert (run.stdout, run.stderr.count(warning)) == (output, warns), words
+
+
 def test_transaction_follows_select_after_its_client_disconnects(cluster):
     node = cluster.new("--data-dir", "none").start()
     client = Raw(node.host, node.port)

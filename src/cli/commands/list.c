@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* list, hashes: all counters, fields or hashes, page by page; each page is written before the next is asked for. */
 #include "cli/ask.h"
+#include "cli/events.h"
 #include "cli/verbs.h"
 
 #include <inttypes.h>
@@ -19,8 +20,8 @@ struct list {
     time_t began_s;
 };
 
-/* The answer to the next page, or NULL after a message. */
-static json_t *ask_page(const struct list *l)
+/* The answer to the next page, or NULL after a message. With ret_missing, a 404 sets that instead. */
+static json_t *ask_page(const struct list *l, bool *ret_missing)
 {
     const struct options *o = l->options;
     struct buffer path = { 0 };
@@ -33,10 +34,13 @@ static json_t *ask_page(const struct list *l)
     client_escape(&path, bytes_of_text(l->cursor));
     buffer_u8(&path, '\0');
     if (buffer_end(&path) == ERR_OK) {
-        const struct question q = {
-            .node = &o->node, .caller = &o->caller, .method = "GET", .db = o->db, .path = (const char *)path.ptr
-        };
-        page = ask(l->out, &q, NULL);
+        const struct question q = { .node = &o->node,
+                                    .caller = &o->caller,
+                                    .method = "GET",
+                                    .db = o->db,
+                                    .path = (const char *)path.ptr,
+                                    .may_be_missing = ret_missing != NULL };
+        page = ask(l->out, &q, ret_missing);
     } else {
         output_complain(l->out, "%s", err_text(ERR_NOMEM));
     }
@@ -61,16 +65,23 @@ static bool put_counter(struct list *l, struct sheet *sheet, const json_t *count
     return true;
 }
 
+static bool take_cursor(struct list *l, const json_t *page)
+{
+    const json_t *cursor = json_object_get(page, "cursor");
+    const char *next = cursor ? json_string_value(cursor) : "";
+    if (!next || strlen(next) >= sizeof l->cursor) return false;
+    if (cursor && strcmp(next, l->cursor) == 0) return false; /* it would go round for ever */
+    memcpy(l->cursor, next, strlen(next) + 1);
+    return true;
+}
+
 /* Also takes the cursor, which is empty after the last page. False: the answer is not what it should be. */
 static bool put_page(struct list *l, const json_t *page)
 {
     const char *const titles[] = { "NAME", l->lists_hashes ? "FIELDS" : "VALUE" };
     const char *member = l->lists_hashes ? "hashes" : l->options->hash ? "fields" : "counters";
-    const json_t *counters = json_object_get(page, member), *cursor = json_object_get(page, "cursor");
-    const char *next = cursor ? json_string_value(cursor) : "";
-    if (!json_is_array(counters) || !next || strlen(next) >= sizeof l->cursor) return false;
-    if (cursor && strcmp(next, l->cursor) == 0) return false; /* it would go round for ever */
-    memcpy(l->cursor, next, strlen(next) + 1);
+    const json_t *counters = json_object_get(page, member);
+    if (!json_is_array(counters) || !take_cursor(l, page)) return false;
     struct sheet sheet;
     sheet_init(&sheet, titles, 2);
     bool is_sound = true;
@@ -91,6 +102,20 @@ static void show_progress(const struct list *l)
     output_progress(text);
 }
 
+/* The counters are complete by now, so a failure here is reported but does not change the exit status. */
+static void warn_of_hashes(const struct options *o, struct output *out, struct bytes prefix)
+{
+    struct list l = { .options = o, .out = out, .prefix = prefix, .lists_hashes = true };
+    for (bool has_more = true; has_more;) {
+        bool is_old_node = false; /* 0.2.0 has neither hashes nor their route */
+        json_t *page = ask_page(&l, &is_old_node);
+        const bool has_hash = json_array_size(json_object_get(page, "hashes")) > 0;
+        if (has_hash) output_complain(out, SKIPPED_HASH_TEXT);
+        has_more = page && !has_hash && take_cursor(&l, page) && l.cursor[0] != '\0';
+        json_decref(page);
+    }
+}
+
 int verb_list(const struct options *o, struct output *out)
 {
     struct list l = { .options = o, .out = out, .lists_hashes = strcmp(o->verb, "hashes") == 0, .began_s = time(NULL) };
@@ -102,7 +127,7 @@ int verb_list(const struct options *o, struct output *out)
         return EXIT_USAGE;
     }
     do {
-        json_t *page = ask_page(&l);
+        json_t *page = ask_page(&l, NULL);
         if (!page)
             status = EXIT_FAILED;
         else if (!put_page(&l, page))
@@ -112,5 +137,6 @@ int verb_list(const struct options *o, struct output *out)
         if (!output_flush(out)) status = EXIT_FAILED;
         if (status == EXIT_OK && l.cursor[0] != '\0') show_progress(&l);
     } while (status == EXIT_OK && l.cursor[0] != '\0');
+    if (status == EXIT_OK && !o->hash && !l.lists_hashes) warn_of_hashes(o, out, l.prefix);
     return status;
 }
