@@ -256,3 +256,30 @@ def test_restarted_node_does_not_renew_fields_by_an_outdated_ttl(cluster):
     wait_digests(nodes)
     for client in (node.redis() for node in nodes):
         assert (client.hget("kept", "f"), client.ttl("recreated"), client.exists("shortened")) == (b"5", -1, 0)
+
+
+def test_concurrent_renewal_does_not_expire_a_recreated_hash(cluster):
+    """The nodes run in turns, so one renews the old hash without knowing that the other has replaced it."""
+    nodes = writer, renewer = cluster.start(2)
+    for node in nodes:
+        node.wait_ready()
+    keys = ("incremented", "set", "expiring", "deleted")
+    commands = [command for key in keys
+                for command in (("HSET", key, "f", 5), ("PEXPIRE", key, 1500), ("EXPIRE", key, 1000))]
+    batch = [("MULTI",), *commands, ("SET", "timer", 1, "PX", 1500), ("EXEC",), ("WAIT", 1, 20000)]
+    assert Raw(renewer.host, renewer.port).ask_all(batch)[-1] == b":1\r\n"
+    renewer.kill()
+    pipeline = writer.redis().pipeline().delete(*keys).hincrby("incremented", "f", 7).hset("set", "f", 7)
+    pipeline.hincrby("expiring", "f", 7).expire("expiring", 2000).execute()
+    writer.kill()
+    client = renewer.start().redis()
+    eventually(lambda: not client.exists("timer"))
+    assert [client.hget(key, "f") for key in keys] == [b"5"] * 4
+    client.hincrby("deleted", "f", 7)  # survives the DEL, and must still expire
+    writer.start().wait_ready()
+    for client in (node.redis() for node in nodes):
+        eventually(lambda: [client.ttl(key) for key in keys[:2]] == [-1, -1])
+    wait_digests(nodes)
+    for client in (node.redis() for node in nodes):
+        assert [client.hget(key, "f") for key in keys] == [b"7"] * 4
+        assert 0 < client.ttl("deleted") <= 1000 < client.ttl("expiring")

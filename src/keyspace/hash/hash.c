@@ -64,13 +64,43 @@ static enum err field_take_ttl(struct open_hash *o, uint32_t number)
     enum err err = may_maintain(o);
     if (err == ERR_OK) err = shard_begin_own(o->k, o->s, number, o->by, &own);
     if (err != ERR_OK) return err;
-    (void)revive_lapsed(o, (struct counter_view){ own.shares, own.count });
+    if (o->ttl.exists) (void)revive_lapsed(o, (struct counter_view){ own.shares, own.count });
     err = window_renew(o->by.replicas, &own.shares[own.count - 1], own.seq_open, &own.has_changed);
-    const struct deadline due = { shard_stamp(o->k, &own, true), expiry_of(&o->ttl) };
+    const struct deadline due = { shard_stamp(o->k, &own, true), o->ttl.exists ? expiry_of(&o->ttl) : DEADLINE_NEVER };
     if (err == ERR_OK) err = window_set(own.shares, own.count, own.seq_open, due);
     own.has_changed |= err == ERR_OK;
     shard_end_own(o->k, o->s, number, &own);
     return err;
+}
+
+/* The timestamp of the DEL that removed a TTL ending at at_ms, or 0. The tombstone of the TTL counter has both. */
+static uint64_t ttl_deletion_time(const struct open_hash *o, uint64_t at_ms)
+{
+    if (o->ttl.exists || o->hash->ttl_cell == 0) return 0;
+    struct counter_room room;
+    const struct counter_view view = shard_view(o->s, o->hash->ttl_cell, &room);
+    const uint64_t latest = shares_latest_stamp(view.shares, view.count);
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct extras *x = view.shares[i].entry.extras;
+        if (x && x->fresh && x->due.at_ms == at_ms && x->assigned.stamp.time == latest) return latest;
+    }
+    return 0;
+}
+
+/* This node wrote the field without a TTL, and a peer that had missed a DEL then renewed it with the deleted TTL. */
+static bool field_has_deleted_ttl(const struct open_hash *o, uint32_t number, const struct seen *field)
+{
+    const uint64_t deleted = field->exists && field->expires_ms > 0 ? ttl_deletion_time(o, field->expires_ms) : 0;
+    if (deleted == 0) return false;
+    struct counter_room room;
+    const struct counter_view view = shard_view(o->s, number, &room);
+    const struct share *own = view_find(view, atomic_load_explicit(&o->k->own, memory_order_relaxed));
+    if (!own) return false;
+    (void)window_judge(o->by.replicas, view.shares, view.count, view_ms(o->by));
+    const struct extras *x = own->entry.extras;
+    if (x && !x->fresh && x->due.set.time > 0 && x->due.at_ms < DEADLINE_NEVER) return false;
+    return share_exists(view.shares, view.count, (uint32_t)(own - view.shares)) ||
+           (x && x->assigned.has_value && x->assigned.stamp.time >= deleted);
 }
 
 enum err hash_see_field(struct open_hash *o, uint32_t number, struct seen *ret_seen)
@@ -147,7 +177,9 @@ enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t number, str
     struct seen field;
     o.hash = index_find(k, s, &o.key);
     see(&o, o.hash->ttl_cell, &o.ttl);
-    return number == o.hash->ttl_cell ? align_fields(&o, false) : hash_see_field(&o, number, &field);
+    if (number == o.hash->ttl_cell) return align_fields(&o, false);
+    const enum err err = hash_see_field(&o, number, &field);
+    return err == ERR_OK && field_has_deleted_ttl(&o, number, &field) ? field_take_ttl(&o, number) : err;
 }
 
 uint32_t hash_maintain_due(struct keyspace *k, struct shard *s, uint32_t cells_max)
