@@ -158,7 +158,7 @@ def test_route_that_is_not_described_is_found(tmp_path):
         "src/http/router.c": SPDX + '{ "/a/{}", STYLE_X, .get = a, .put = b },\n{ "/b", STYLE_X, .post = c },\n',
         "src/http/routes/openapi.json":
             '{"paths": {"/a/{name}": {"parameters": 0, "get": 0}, "/b": {"post": 0, "get": 0}}}',
-    }) == ["src/http/routes/openapi.json:1: openapi", "src/http/router.c:2: openapi"]
+    }) == ["src/http/router.c:2: openapi", "src/http/routes/openapi.json:1: openapi"]
 
 
 def test_exception_excuses_its_rule_in_its_file_only(tmp_path):

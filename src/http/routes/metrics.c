@@ -75,7 +75,7 @@ static void write_service(struct buffer *out, const struct service *service)
                 "Memory at which new counters are refused, 0 for no limit.");
     write_gauge(out, "quipu_journal_disk_bytes", info.journal_bytes, "Size of the journal on disk.");
     write_gauge(out, "quipu_snapshot_disk_bytes", info.snapshot_bytes, "Size of the newest snapshot on disk.");
-    write_head(out, "quipu_journal_sync_p99_seconds", "gauge", "99th percentile of journal sync latency.");
+    write_head(out, "quipu_journal_sync_p99_seconds", "gauge", "Journal sync latency, 99th percentile.");
     buffer_text(out, "quipu_journal_sync_p99_seconds");
     write_fraction(out, (struct fraction){ info.journal_sync_p99_us, 1000000 });
     write_head(out, "process_cpu_seconds_total", "counter", "User and system CPU time.");
