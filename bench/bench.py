@@ -107,7 +107,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--list", action="store_true", help="list the rows")
     parser.add_argument("--counters", type=int, default=1_000_000, metavar="N", help="number of keys (%(default)s)")
     parser.add_argument("--runs", type=int, default=5, metavar="N", help="runs per row and server (%(default)s)")
-    parser.add_argument("--seconds", type=float, default=1.5, metavar="S", help="length of a run (%(default)s)")
+    parser.add_argument("--seconds", type=float, default=1.0, metavar="S", help="length of a run (%(default)s)")
     parser.add_argument("--program", default=str(BUILD / "quipu"), metavar="QUIPU", help="the binary to measure")
     parser.add_argument("--baseline", metavar="QUIPU", help="another Quipu binary to compare with")
     parser.add_argument("--rival", type=rival, action="append", default=[], metavar="NAME=COMMAND",
