@@ -22,6 +22,10 @@ struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role
         if (can_sync && !s->durability_sync)
             return (struct flush_plan){ FLUSH_SYNC, s->sync_began_us + FLUSH_SYNC_PERIOD_US };
         break;
+    case FLUSH_SYNCING_WORKER:
+        if (can_sync && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
+        if (can_write && !s->needs_segment && !s->is_full) return (struct flush_plan){ FLUSH_WRITE, 0 };
+        break;
     case FLUSH_WORKER:
         if (can_write && !s->durability_sync && !s->needs_segment && !s->is_full && !is_slow)
             return (struct flush_plan){ FLUSH_WRITE, 0 };
@@ -213,7 +217,7 @@ enum err flush_step(struct flusher *f, enum flush_role role, uint64_t now_us, en
     if (task == FLUSH_SNAPSHOT) s->wants_snapshot = false;
     spinlock_give(&f->lock);
     *ret_task = task;
-    if (task == FLUSH_WRITE) return write_append(f, role != FLUSH_WORKER);
+    if (task == FLUSH_WRITE) return write_append(f, role == FLUSH_WRITER);
     if (task == FLUSH_RETRY) return retry(f, is_stuck);
     if (task == FLUSH_ROTATE) return rotate(f);
     if (task == FLUSH_SYNC) start_sync(f, now_us);

@@ -8,7 +8,8 @@
  *      or snapshot outstanding, which bounds the queue.
  *  (2) Under `sync` each write is synced at once. Under `async` syncs run beside later writes, and start at least
  *      FLUSH_SYNC_PERIOD_US apart.
- *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk.
+ *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk. Only a
+ *      syncing worker does so under `sync`, and syncs it too.
  *  (4) On a full disk the records are kept, and the write is retried every FLUSH_RETRY_US. Any error that these
  *      functions return is fatal: the process must exit without acknowledging anything more.
  *  (5) Where reserved space is not guaranteed, free space is polled at that same period, and the disk counts as full
@@ -26,8 +27,8 @@
 #define FLUSH_NEVER UINT64_MAX
 #define FLUSH_EVENTS_MAX 4
 
-/* The kind of thread that asks for work. */
-enum flush_role { FLUSH_WRITER, FLUSH_SNAPSHOTTER, FLUSH_SYNCER, FLUSH_WORKER };
+/* The kind of thread that asks for work. A syncing worker has left its event loop to the standby thread. */
+enum flush_role { FLUSH_WRITER, FLUSH_SNAPSHOTTER, FLUSH_SYNCER, FLUSH_WORKER, FLUSH_SYNCING_WORKER };
 enum flush_task { FLUSH_NOTHING, FLUSH_WRITE, FLUSH_RETRY, FLUSH_ROTATE, FLUSH_SYNC, FLUSH_SNAPSHOT };
 
 struct flush_state {

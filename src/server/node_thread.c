@@ -224,7 +224,7 @@ static bool has_news(struct node_thread *nt)
 }
 
 /* Steps the node on the calling thread. The node thread has priority, and takes over if news keeps arriving. */
-static void step_inline(struct node_thread *nt)
+static void step_inline(struct node_thread *nt, enum flush_role role)
 {
     for (uint32_t i = 0; has_news(nt); i++) {
         if (i == INLINE_STEPS_MAX) {
@@ -242,7 +242,7 @@ static void step_inline(struct node_thread *nt)
                                       node_takes_bytes(nt->node) != nt->takes_bytes;
         uv_mutex_unlock(&nt->lock);
         if (is_thread_wanted) loop_wake(&nt->async);
-        if (has_submitted) writer_try_flush(nt->writer);
+        if (has_submitted) writer_try_flush(nt->writer, i == 0 ? role : FLUSH_WORKER);
         nt->options.changed(nt->options.context);
     }
 }
@@ -484,10 +484,10 @@ void node_thread_note_dirty(struct node_thread *nt)
     if (!atomic_exchange(&nt->inbox.dirty, true)) loop_wake(&nt->async);
 }
 
-void node_thread_commit(struct node_thread *nt)
+void node_thread_commit(struct node_thread *nt, enum flush_role role)
 {
     atomic_store(&nt->inbox.dirty, true);
-    step_inline(nt);
+    step_inline(nt, role);
 }
 
 /* A worker is inside step_inline already. The sync thread must not be late for its next sync. */
@@ -496,8 +496,8 @@ void node_thread_note_progress(void *node_thread, enum flush_role role)
     struct node_thread *nt = node_thread;
     atomic_store(&nt->inbox.has_progress, true);
     if (role == FLUSH_WRITER)
-        step_inline(nt);
-    else if (role != FLUSH_WORKER)
+        step_inline(nt, FLUSH_WORKER);
+    else if (role < FLUSH_WORKER)
         loop_wake(&nt->async);
 }
 

@@ -43,7 +43,7 @@ void node_thread_free(struct node_thread *nt);
 /* Some counter has uncommitted changes. The first wakes the node thread; the second commits inline if it can, and may
  * have raised the gate when it returns. */
 void node_thread_note_dirty(struct node_thread *nt);
-void node_thread_commit(struct node_thread *nt);
+void node_thread_commit(struct node_thread *nt, enum flush_role role);
 /* `progress` of struct writer_options. */
 void node_thread_note_progress(void *node_thread, enum flush_role role);
 /* A peer that connected; takes over fd and tls (NULL: it speaks without). */

@@ -24,6 +24,7 @@
 #include "server/reload.h"
 #include "server/service.h"
 #include "server/startup.h"
+#include "server/worker/stand_in.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -446,6 +447,7 @@ static enum err make_threads(struct serve *s)
     }
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
     if (err == ERR_OK) err = serving_new(wanted, &server->serving);
+    if (err == ERR_OK && server->settings->durability_sync) err = stand_in_new(&server->stand_in);
     if (err == ERR_OK) err = make_node_thread_and_writer(s);
     server->workers = mem_alloc_zero(wanted, sizeof(struct worker *));
     server->gate.waiters = aligned_alloc(_Alignof(struct gate_waiter), wanted * sizeof(struct gate_waiter));
@@ -521,6 +523,7 @@ static void release(struct serve *s)
     mem_free(server->workers);
     logins_free(server->logins);
     resp_shared_free(server->resp);
+    stand_in_free(server->stand_in);
     serving_free(server->serving);
     free(server->gate.waiters);
     writer_free(server->writer);

@@ -33,6 +33,7 @@ struct server {
     struct access access;          /* without users: not in use */
     struct logins *logins;         /* NULL then */
     struct serving *serving;
+    struct stand_in *stand_in;           /* NULL under `async` */
     struct stats node_stats, main_stats; /* of node_step, and of the main thread */
     uint64_t started_ms, started_at_s;
     atomic_bool is_stop_asked; /* by a client; the main thread looks when report is sent */

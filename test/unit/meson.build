@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # A unit test is <folder>/test_<name>.c and one line in that folder's meson.build. Names are unique across folders.
 #   link      what it needs: node is the whole core, sim the core with the simulator, then any library of src/
+#   needs     optional: external libraries whose headers it includes
 #   threaded  it starts threads, so `./dev test` runs it under ThreadSanitizer as well
 
 threads = dependency('threads')
@@ -12,7 +13,7 @@ foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'rep
   foreach name, how : unit_tests
     test_program = executable('test_' + name, folder / ('test_' + name + '.c'),
       include_directories: root,
-      dependencies: [cmocka, threads, llhttp.partial_dependency(compile_args: true)],
+      dependencies: [cmocka, threads, llhttp.partial_dependency(compile_args: true), how.get('needs', [])],
       link_with: how['link'])
     test(name, test_program,
       suite: how['threaded'] ? ['unit', 'threaded'] : ['unit'],

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 
+#include <pthread.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -28,8 +29,9 @@ struct vm {
     void *context;
     struct allocation allocations; /* the head of a ring */
     size_t bytes;
-    void *reserve; /* freed when malloc fails, so that cjson can finish and release its own buffer */
-    timer_t timer; /* always armed, which saves two system calls per run; an idle thread gets no ticks */
+    void *reserve;    /* freed when malloc fails, so that cjson can finish and release its own buffer */
+    timer_t timer;    /* always armed, which saves two system calls per run; an idle thread gets no ticks */
+    pthread_t thread; /* the one that the timer measures and signals */
     sigjmp_buf exit;
     volatile sig_atomic_t ticks_left, deferrals, outcome;
     atomic_int activity;
@@ -147,7 +149,7 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
     return a ? a + 1 : NULL;
 }
 
-static bool start_timer(struct vm *vm)
+static bool start_timer(timer_t *ret_timer)
 {
     /* SA_NODEFER: the handler may not return, and must not leave the signal blocked. */
     const struct sigaction action = { .sa_handler = on_tick, .sa_flags = SA_RESTART | SA_NODEFER };
@@ -156,19 +158,20 @@ static bool start_timer(struct vm *vm)
     REQUIRE(sigaction(TICK_SIGNAL, &action, NULL) == 0 && pthread_sigmask(SIG_UNBLOCK, &tick, NULL) == 0);
     struct sigevent event = { .sigev_notify = SIGEV_THREAD_ID, .sigev_signo = TICK_SIGNAL };
     event.sigev_notify_thread_id = (pid_t)syscall(SYS_gettid);
-    if (timer_create(CLOCK_THREAD_CPUTIME_ID, &event, &vm->timer) != 0) return false;
+    if (timer_create(CLOCK_THREAD_CPUTIME_ID, &event, ret_timer) != 0) return false;
     const struct timespec period = { .tv_nsec = TICK_MS * 1000000L };
-    REQUIRE(timer_settime(vm->timer, 0, &(struct itimerspec){ period, period }, NULL) == 0);
+    REQUIRE(timer_settime(*ret_timer, 0, &(struct itimerspec){ period, period }, NULL) == 0);
     return true;
 }
 
 struct vm *vm_new(void (*setup)(lua_State *lua, void *context), void *context)
 {
     struct vm *vm = mem_alloc_zero(1, sizeof *vm);
-    if (!vm || !start_timer(vm)) {
+    if (!vm || !start_timer(&vm->timer)) {
         mem_free(vm);
         return NULL;
     }
+    vm->thread = pthread_self();
     vm->setup = setup;
     vm->context = context;
     vm->allocations.previous = vm->allocations.next = &vm->allocations;
@@ -200,15 +203,29 @@ size_t vm_bytes(const struct vm *vm)
     return vm->bytes;
 }
 
+/* During a slow sync, the standby thread runs a worker's scripts. */
+static bool move_timer_here(struct vm *vm)
+{
+    timer_t timer;
+    if (pthread_equal(vm->thread, pthread_self())) return true;
+    if (!start_timer(&timer)) return false;
+    REQUIRE(timer_delete(vm->timer) == 0);
+    vm->timer = timer;
+    vm->thread = pthread_self();
+    return true;
+}
+
 enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_State *lua, void *context))
 {
     REQUIRE(!running);
+    const volatile bool has_timer = move_timer_here(vm);
     vm->ticks_left = ticks_in(timeout_ms);
     vm->deferrals = 0;
     vm->outcome = VM_OK;
     atomic_store_explicit(&vm->activity, VM_READING, memory_order_relaxed);
     if (sigsetjmp(vm->exit, 0) == 0) {
         running = vm;
+        if (!has_timer) vm_abort(VM_OUT_OF_MEMORY);
         if (!vm->lua) {
             vm_defer_aborts();
             vm->reserve = resize(vm, NULL, RESERVE_BYTES);

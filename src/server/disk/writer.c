@@ -54,6 +54,14 @@ static void lock_journal(struct writer *w)
     uv_mutex_unlock(&w->turnstile);
 }
 
+static bool try_lock_journal(struct writer *w)
+{
+    if (uv_mutex_trylock(&w->turnstile) != 0) return false;
+    const bool is_locked = uv_mutex_trylock(&w->journal_lock) == 0;
+    uv_mutex_unlock(&w->turnstile);
+    return is_locked;
+}
+
 /* Under `sync` the lock stays held: a concurrent sync of the same file could consume this one's error. */
 static void complete_sync(struct writer *w)
 {
@@ -86,28 +94,31 @@ static void complete_snapshot(struct writer *w)
 /* The only route to the disk, for every thread. False: nothing was done. */
 static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
 {
-    if (role != FLUSH_WORKER)
+    if (role < FLUSH_WORKER)
         lock_journal(w);
-    else if (uv_mutex_trylock(&w->journal_lock) != 0)
+    else if (!try_lock_journal(w))
         return false;
     enum flush_task task;
     const enum err err = flush_step(&w->flush, role, now_us, &task);
     exit_on_error(w, task == FLUSH_ROTATE ? "rotation" : "write", err);
+    const bool has_worked = task != FLUSH_NOTHING;
+    if (task == FLUSH_WRITE && role == FLUSH_SYNCING_WORKER) /* before the writer thread is woken for the sync */
+        exit_on_error(w, "write", flush_step(&w->flush, role, now_us, &task));
     if (task == FLUSH_SYNC) complete_sync(w);
     if (task == FLUSH_SNAPSHOT && w->flush.snapshot) complete_snapshot(w);
     const struct flush_state state = flush_state(&w->flush);
     const uint64_t commit = flush_acknowledged(&state);
     if (commit > gate_released(w->options.gate)) gate_raise(w->options.gate, commit);
     uv_mutex_unlock(&w->journal_lock);
-    if (task == FLUSH_NOTHING) return false;
+    if (!has_worked) return false;
     writer_wake(w);
     w->options.progress(w->options.context, role);
     return true;
 }
 
-void writer_try_flush(struct writer *w)
+void writer_try_flush(struct writer *w, enum flush_role role)
 {
-    if (atomic_load(&w->is_quitting) || !flush_once(w, FLUSH_WORKER, clock_us())) writer_wake(w);
+    if (atomic_load(&w->is_quitting) || !flush_once(w, role, clock_us())) writer_wake(w);
 }
 
 /* No wake-up is lost: a thread holds sleep_lock from reading the state until it sleeps. */

@@ -39,7 +39,7 @@ struct flusher *writer_queue(struct writer *w);
 /* Wakes the threads that have a task. Never waits for the disk. */
 void writer_wake(struct writer *w);
 /* The same, but first writes on this thread if the policy lets a worker: that costs less than a wake-up. */
-void writer_try_flush(struct writer *w);
+void writer_try_flush(struct writer *w, enum flush_role role);
 void writer_hurry(struct writer *w, bool is_snapshot_awaited);
 const struct stats *writer_stats(const struct writer *w);
 uint64_t writer_sync_p99_us(const struct writer *w);

@@ -8,6 +8,7 @@ server_sources += files(
   'logins.c',
   'outbox.c',
   'serving.c',
+  'stand_in.c',
   'turns.c',
   'verifier.c',
   'waker.c',

@@ -10,13 +10,13 @@
 #include "os/loop.h"
 #include "resp/shared.h"
 #include "server/service.h"
+#include "server/worker/stand_in.h"
 #include "server/worker/turns.h"
 #include "server/worker/verifier.h"
 
 #include <stdlib.h>
 #include <unistd.h>
 
-#define STACK_BYTES (8u << 20) /* Lua nests 200 C calls with an 8 KiB buffer each, whatever ulimit -s says */
 #define SWEEP_MS 1000
 #define FINISH_MOMENT_MS 200 /* for requests that are on their way when the end is announced */
 #define FINISH_SWEEP_MS 20
@@ -153,6 +153,19 @@ static bool may_await_sync(const struct worker *w)
     return is_quick && !w->connections.answered && w->turn_bytes + w->connections.fed_bytes <= AWAIT_BYTES_MAX;
 }
 
+/* Runs between loop iterations, where the standby thread can take over the loop. Syncing here saves two wake-ups. */
+static void sync_fed(struct worker *w)
+{
+    struct server *server = w->server;
+    if (!w->connections.fed || !may_await_sync(w) || !keyspace_is_dirty(server->keyspace)) return;
+    if (!stand_in_claim(server->stand_in)) return;
+    (void)gate_look_away(w->waiter); /* the next thread to run the loop passes the gate and registers again */
+    stand_in_leave(server->stand_in, &w->async, GATE_STAND_US);
+    node_thread_commit(server->node_thread, FLUSH_SYNCING_WORKER);
+    stand_in_return(server->stand_in);
+    connections_pass_gate(&w->connections);
+}
+
 /* What was fed is committed here, where its counters are still in the cache and nobody has to be woken; then its
  * replies leave at once. */
 static void commit_fed(struct worker *w, bool is_turn_over)
@@ -172,7 +185,7 @@ static void commit_fed(struct worker *w, bool is_turn_over)
         return;
     }
     const uint64_t wanted = gate_look_away(w->waiter);
-    node_thread_commit(w->server->node_thread);
+    node_thread_commit(w->server->node_thread, FLUSH_WORKER);
     if (may_stand && wanted != GATE_NOTHING) gate_stand(&w->server->gate, w->waiter, wanted, GATE_STAND_US * 1000);
     if (!gate_wait_anew(&w->server->gate, w->waiter, wanted)) connections_pass_gate(set);
 }
@@ -233,7 +246,7 @@ static void on_async(uv_async_t *async)
 static void run(void *context)
 {
     struct worker *w = context;
-    (void)uv_run(&w->loop, UV_RUN_DEFAULT);
+    while (uv_run(&w->loop, UV_RUN_ONCE)) sync_fed(w);
 }
 
 /* Life */
@@ -336,7 +349,7 @@ failed:
 
 enum err worker_start(struct worker *w)
 {
-    const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, STACK_BYTES };
+    const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, WORKER_STACK_BYTES };
     if (uv_thread_create_ex(&w->thread, &options, run, w) != 0) return ERR_NOMEM;
     w->is_started = true;
     return ERR_OK;

@@ -44,6 +44,22 @@ static void test_sync_acknowledges_after_the_sync_and_reports_once(void **state)
     assert_int_equal(flush_events(&f, events), 0);
 }
 
+static void test_a_syncing_worker_writes_and_syncs_but_starts_no_segment(void **state)
+{
+    (void)state;
+    begin(true);
+    submit(&f, 1, 1);
+    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_SYNC);
+    assert_int_equal(flush_acknowledged(&f.state), 0);
+    flush_sync_end(&f);
+    assert_int_equal(flush_acknowledged(&f.state), 1);
+    submit(&f, 2, SEGMENT_BYTES);
+    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_WRITE);
+    assert_int_equal(step(FLUSH_SYNCING_WORKER), FLUSH_NOTHING);
+    assert_int_equal(f.state.written, 1);
+}
+
 static void test_a_write_during_a_sync_is_synced_one_period_later(void **state)
 {
     (void)state;
@@ -112,6 +128,7 @@ static void test_a_full_disk_is_retried_once_a_period(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_a_syncing_worker_writes_and_syncs_but_starts_no_segment, end),
         cmocka_unit_test_teardown(test_sync_acknowledges_after_the_sync_and_reports_once, end),
         cmocka_unit_test_teardown(test_a_write_during_a_sync_is_synced_one_period_later, end),
         cmocka_unit_test_teardown(test_a_worker_leaves_new_segments_and_slow_disks_to_the_writer, end),

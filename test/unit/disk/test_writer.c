@@ -63,7 +63,10 @@ static bool quit(void)
 static void commit(uint64_t number)
 {
     submit(queue, number, 100);
-    (number % 3 ? writer_try_flush : writer_wake)(w);
+    if (number % 3 == 0)
+        writer_wake(w);
+    else
+        writer_try_flush(w, number % 3 == 1 ? FLUSH_WORKER : FLUSH_SYNCING_WORKER);
     while (gate_released(&gate) < number) await(&progress);
 }
 
@@ -97,7 +100,7 @@ static void test_the_writer_retries_what_a_worker_found_no_room_for(void **state
     begin(false);
     atomic_store(&is_disk_full, true);
     submit(queue, 1, 1);
-    writer_try_flush(w);
+    writer_try_flush(w, FLUSH_WORKER);
     while (!flush_state(queue).is_full) await(&progress);
     atomic_store(&is_disk_full, false);
     while (gate_released(&gate) < 1) await(&progress);

@@ -7,6 +7,7 @@ unit_tests = {
   'resp_counters': { 'link': resp, 'threaded': false },
   'resp_ears': { 'link': resp, 'threaded': false },
   'script': { 'link': resp, 'threaded': false },
+  'script_vm': { 'link': resp, 'threaded': false, 'needs': lua },
   'short_ways': { 'link': resp, 'threaded': false },
   'transaction': { 'link': resp, 'threaded': false },
 }

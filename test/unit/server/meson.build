@@ -6,4 +6,5 @@ unit_tests = {
   'server_outbox': { 'link': server, 'threaded': false },
   'server_threads': { 'link': server, 'threaded': true },
   'serving': { 'link': server, 'threaded': true },
+  'stand_in': { 'link': server, 'threaded': true },
 }

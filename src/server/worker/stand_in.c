@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/worker/stand_in.h"
+
+#include "base/alloc.h"
+#include "os/loop.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+struct stand_in {
+    int timer; /* never stopped, only set anew: when it ends and nobody is away, nothing happens */
+    uv_thread_t thread;
+    atomic_bool is_claimed;
+    uv_mutex_t lock;
+    uv_cond_t handed_back;
+    /* Under the lock. */
+    uv_async_t *wake; /* of the loop that was left; NULL: none was, or it is wanted back */
+    bool has_loop, is_to_end;
+};
+
+static void timer_set(const struct stand_in *s, uint32_t us)
+{
+    const struct itimerspec once = { .it_value = { .tv_sec = us / 1000000, .tv_nsec = us % 1000000 * 1000 } };
+    REQUIRE(us > 0 && timerfd_settime(s->timer, 0, &once, NULL) == 0); /* it fails with other arguments only */
+}
+
+static void timer_wait(const struct stand_in *s)
+{
+    uint64_t times;
+    while (read(s->timer, &times, sizeof times) < 0) REQUIRE(errno == EINTR);
+}
+
+/* With the lock, which is given back for each turn. */
+static void serve(struct stand_in *s)
+{
+    uv_loop_t *loop = s->wake->loop;
+    s->has_loop = true;
+    loop_wake(s->wake);
+    for (bool is_alive = true; is_alive && s->wake;) {
+        uv_mutex_unlock(&s->lock);
+        is_alive = uv_run(loop, UV_RUN_ONCE);
+        uv_mutex_lock(&s->lock);
+    }
+    s->has_loop = false;
+    uv_cond_signal(&s->handed_back);
+}
+
+static void run(void *context)
+{
+    struct stand_in *s = context;
+    for (bool is_to_end = false; !is_to_end;) {
+        timer_wait(s);
+        uv_mutex_lock(&s->lock);
+        if (s->wake) serve(s);
+        is_to_end = s->is_to_end;
+        uv_mutex_unlock(&s->lock);
+    }
+}
+
+enum err stand_in_new(struct stand_in **ret_stand_in)
+{
+    struct stand_in *s = mem_alloc_zero(1, sizeof *s);
+    if (!s) return ERR_NOMEM;
+    s->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    if (s->timer < 0) goto failed;
+    if (uv_mutex_init(&s->lock) != 0) goto failed_timer;
+    if (uv_cond_init(&s->handed_back) != 0) goto failed_lock;
+    const uv_thread_options_t options = { UV_THREAD_HAS_STACK_SIZE, WORKER_STACK_BYTES };
+    if (uv_thread_create_ex(&s->thread, &options, run, s) != 0) goto failed_cond;
+    *ret_stand_in = s;
+    return ERR_OK;
+failed_cond:
+    uv_cond_destroy(&s->handed_back);
+failed_lock:
+    uv_mutex_destroy(&s->lock);
+failed_timer:
+    (void)close(s->timer);
+failed:
+    mem_free(s);
+    return ERR_NOMEM;
+}
+
+void stand_in_free(struct stand_in *s)
+{
+    if (!s) return;
+    uv_mutex_lock(&s->lock);
+    s->is_to_end = true;
+    uv_mutex_unlock(&s->lock);
+    timer_set(s, 1);
+    (void)uv_thread_join(&s->thread);
+    uv_cond_destroy(&s->handed_back);
+    uv_mutex_destroy(&s->lock);
+    (void)close(s->timer);
+    mem_free(s);
+}
+
+bool stand_in_claim(struct stand_in *s)
+{
+    return !atomic_exchange(&s->is_claimed, true);
+}
+
+void stand_in_leave(struct stand_in *s, uv_async_t *wake, uint32_t patience_us)
+{
+    uv_mutex_lock(&s->lock);
+    timer_set(s, patience_us);
+    s->wake = wake;
+    uv_mutex_unlock(&s->lock);
+}
+
+void stand_in_return(struct stand_in *s)
+{
+    uv_mutex_lock(&s->lock);
+    if (s->has_loop) loop_wake(s->wake);
+    s->wake = NULL;
+    while (s->has_loop) uv_cond_wait(&s->handed_back, &s->lock);
+    uv_mutex_unlock(&s->lock);
+    atomic_store(&s->is_claimed, false);
+}
