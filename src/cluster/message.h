@@ -70,11 +70,12 @@ bool want_next(struct reader *items, struct want *ret_want);
 /* A want of the replica zero asks for nothing. It says which of these the sender understands; who knows none of them
  * passes it over, as any replica that it does not know. */
 #define OPTION_TIDY 1u
-#define OPTION_LEAVING 2u  /* it is about to go for good: nothing may be left to it */
-#define OPTION_ENDS 4u     /* behind the last entry of a replica it says where that ends (lanes.c), and then CUT */
-#define OPTION_DISKLESS 8u /* what it calls durable is in its memory alone */
-#define OPTION_LZ4 16u     /* it takes FRAME_LZ4 */
-#define OPTION_SCRIPTS 64u /* it takes FRAME_SCRIPTS */
+#define OPTION_LEAVING 2u    /* it is about to go for good: nothing may be left to it */
+#define OPTION_ENDS 4u       /* behind the last entry of a replica it says where that ends (lanes.c), and then CUT */
+#define OPTION_DISKLESS 8u   /* what it calls durable is in its memory alone */
+#define OPTION_LZ4 16u       /* it takes FRAME_LZ4 */
+#define OPTION_SCRIPTS 64u   /* it takes FRAME_SCRIPTS */
+#define OPTION_FORMAT_3 128u /* the sender reads format version 3 and its frames */
 void options_put(struct buffer *out, uint64_t options);
 /* Whether the want is one; its `from` has the options. */
 bool want_is_options(const struct want *want);

@@ -15,10 +15,10 @@ static enum err recover_identity(struct node *n, struct bytes record)
     struct reader r;
     reader_init(&r, record);
     uint8_t version = reader_u8(&r);
-    if (!r.failed && version > IDENTITY_VERSION_SCOPED) return ERR_NEWER;
+    if (!r.failed && version > FORMAT_LATEST) return ERR_NEWER;
     struct id128 id = reader_id(&r);
     struct bytes cluster = reader_string(&r, CLUSTER_BYTES_MAX);
-    if (reader_end(&r) != ERR_OK || version < IDENTITY_VERSION || id128_is_zero(&id)) return ERR_CORRUPT;
+    if (reader_end(&r) != ERR_OK || version < FORMAT_1 || id128_is_zero(&id)) return ERR_CORRUPT;
     if (!bytes_equal(cluster, bytes_of_text(n->cluster))) return ERR_INVALID;
     /* Each boot says it again. Another identity is a new one: nothing was ever written or heard of it. */
     uint32_t met = replicas_find(n->replicas, &id);
@@ -29,7 +29,7 @@ static enum err recover_identity(struct node *n, struct bytes record)
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     keyspace_set_own(n->keyspace, n->own);
     n->identity_recovered = true;
-    n->has_scoped_names |= version == IDENTITY_VERSION_SCOPED;
+    if (version > n->format) n->format = version;
     return salvage_note_own(n, n->own);
 }
 
@@ -61,7 +61,9 @@ static enum err recover_members(struct node *n, struct bytes record)
         }
         err = membership_merge(&n->members, item.node, said, 0, &member, &news);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
-        n->members.members[member].replica = item.replica;
+        struct member *m = &n->members.members[member];
+        m->reads_format = id128_equal(&m->replica, &format_3_marker) ? FORMAT_3 : FORMAT_1;
+        m->replica = item.replica;
     }
     return err == ERR_STALE ? ERR_OK : err;
 }

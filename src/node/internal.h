@@ -83,8 +83,8 @@ struct node {
     bool trails_changed;                    /* a boot began or is firm: what resets saw may read otherwise, */
     uint64_t steps_at_ms;                   /* ... which is looked at from then on */
     bool identity_changed, members_changed; /* to be written to the journal */
-    bool peer_has_scoped_names;             /* a peer announced format version 2 */
-    bool has_scoped_names;                  /* format version 2: see format.h */
+    uint64_t peer_features;                 /* of every HELLO received */
+    enum format_version format;             /* of the data directory */
     struct orders orders;
     struct acks acks;
     struct script_sharing scripts;

@@ -63,6 +63,7 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
                                          .hash_seed = options->hash_seed,
                                          .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keyspace, &n->keyspace);
+    n->format = FORMAT_1;
     if (err == ERR_OK) keyspace_allow_scoped(n->keyspace, false);
     for (uint32_t i = 0; err == ERR_OK && i < options->seeds_count; i++) {
         struct bytes seed = bytes_of_text(options->seeds[i]);
@@ -113,7 +114,7 @@ static void begin_append(struct node *n)
 {
     struct commit *next = commit_prepare(n);
     if (!next) return;
-    if (keyspace_has_scoped(n->keyspace)) format_upgrade(n);
+    if (keyspace_has_scoped(n->keyspace)) format_upgrade(n, FORMAT_2);
     if (!n->failed) tidy_commit_taken(n, next);
     if (!n->failed) commit_emit(n, next);
 }
@@ -142,7 +143,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->commits.gate = 1;
     begin_append(n);
     initial_sync_start(n);
-    keyspace_defer_renewals(n->keyspace, n->has_scoped_names && !membership_is_alone(&n->members));
+    keyspace_defer_renewals(n->keyspace, n->format >= FORMAT_2 && !membership_is_alone(&n->members));
     format_update_gate(n);
     roster_tick(n);
     skew_judge(n);
@@ -270,7 +271,7 @@ static void judge_readiness(struct node *n)
     if (n->ready || n->commits.synced < 1 || !(alone || n->caught_up || waited)) return;
     n->ready = true;
     keyspace_defer_renewals(n->keyspace, false);
-    if (n->has_scoped_names) deadlines_follow(n);
+    if (n->format >= FORMAT_2) deadlines_follow(n);
     format_update_gate(n);
     n->view_version++;
 }

@@ -4,6 +4,8 @@
 #include "node/internal.h"
 #include "node/journal.h"
 
+const struct id128 format_3_marker = { "reads format 3" };
+
 static void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record)
 {
     struct shared *bytes = buffer_end(body) == ERR_OK ? shared_copy(buffer_view(body)) : NULL;
@@ -38,7 +40,7 @@ struct record records_floors(struct node *n)
 
 static void write_identity(const struct node *n, struct buffer *out)
 {
-    buffer_u8(out, n->has_scoped_names ? IDENTITY_VERSION_SCOPED : IDENTITY_VERSION);
+    buffer_u8(out, (uint8_t)n->format);
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_string(out, bytes_of_text(n->cluster));
 }
@@ -54,7 +56,9 @@ static void write_members(const struct node *n, struct buffer *out)
 {
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
-        struct member_item item = { bytes_of_text(m->name), m->replica, m->epoch, !member_counts(m) };
+        struct member_item item = { bytes_of_text(m->name), format_3_marker, m->epoch, !member_counts(m) };
+        if (m->reads_format >= FORMAT_3) member_put(out, &item);
+        item.replica = m->replica;
         member_put(out, &item);
     }
     /* Under its own name: as which it is a member. */

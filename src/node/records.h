@@ -8,9 +8,11 @@
 
 struct node;
 
-#define IDENTITY_VERSION_SCOPED 2u
-#define IDENTITY_VERSION 1u
 #define IDENTITY_RECORDS_MAX 5u
+
+/* A member that reads format version 3 is listed twice in a members record, first with this replica ID. Older releases
+ * overwrite the first item with the second. */
+extern const struct id128 format_3_marker;
 
 void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector);
 struct record records_pledges(struct node *n, uint64_t append);

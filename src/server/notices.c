@@ -37,7 +37,7 @@ static const char *const templates[NOTICE_COUNT] = {
         ("counts of replica %d may differ from other nodes' until member %n returns or is forgotten: no "
          "peer can tell which of them were deleted"),
     [NOTICE_FORMAT_UPGRADED] =
-        "first hash or key in a database above 0: 0.2.0 and older can no longer read this data or join this cluster",
+        "moved to format version %u: 0.2.0 and older can no longer read this data or join this cluster",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d its peers: TTLs cannot be set until it is corrected; check NTP",
     [NOTICE_CLOCK_RIGHT] = "this node's clock agrees with its peers again",

@@ -209,12 +209,24 @@ def test_first_increment_waits_for_the_peers_of_a_new_node(cluster, increment):
     assert any(attempt() for _ in range(5))
 
 
-def test_first_use_with_a_member_down_is_refused_whole_and_logged(cluster):
+def test_a_restarted_node_remembers_that_an_absent_member_reads_hashes(cluster):
     node, down = cluster.start(2)
-    node.increment()
+    down.increment()
+    eventually(lambda: node.count() == 1)
     down.kill()
     node.stop()
     client = Raw(node.host, node.start().port)
+    eventually(lambda: client.ask("HINCRBY", "h", "f", 1) == b":1\r\n")
+
+
+def test_first_use_with_a_member_never_met_is_refused_whole_and_logged(cluster):
+    seed, down = cluster.start(2)
+    down.increment()
+    eventually(lambda: seed.count() == 1)
+    down.kill()
+    node = cluster.new(peers=[seed]).start()
+    eventually(lambda: node.count() == 1)
+    client = Raw(node.host, node.port)
     for commands in ([("HINCRBY", "h", "f", 1)], [("SELECT", 1), ("INCR", "a")]):
         reply = client.ask_all([("MULTI",), ("INCR", "a"), *commands, ("EXEC",)])[-1]
         assert reply.startswith(b"-EXECABORT") and b"cannot be used yet" in reply

@@ -35,6 +35,7 @@ struct peer_link {
     char why[LINK_ERROR_BYTES];     /* why this side closed it */
     uint64_t nonce;                 /* of the peer's boot */
     uint64_t options;               /* OPTION_* that it understands */
+    uint8_t reads_format;           /* see format_link_reads */
     struct script_link scripts;
     struct heard_cuts cuts;
     struct spreading spreading;

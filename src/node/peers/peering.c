@@ -19,7 +19,7 @@ static void send_hello(struct node *n, struct peer_link *l)
     if (contact) merge_guard_sample(n, contact, &sample);
     body.failed = sample.failed;
     struct hello hello = { .version = PROTOCOL_VERSION,
-                           .features = n->has_scoped_names ? FEATURE_SCOPED_NAMES : 0,
+                           .features = format_features(n->format),
                            .reads_scoped = true,
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
@@ -96,8 +96,8 @@ static enum objection hello_objection(const struct node *n, const struct hello *
     bool same_name = bytes_equal(hello->node, bytes_of_text(n->name));
     if (!bytes_equal(hello->cluster, bytes_of_text(n->cluster))) return OBJECTION_CLUSTER;
     if (hello->version != PROTOCOL_VERSION) return OBJECTION_VERSION;
-    if (hello->features & ~(uint64_t)FEATURE_SCOPED_NAMES) return OBJECTION_FEATURES;
-    if (n->has_scoped_names && !hello->reads_scoped) return OBJECTION_FORMAT;
+    if (hello->features & ~format_features(FORMAT_LATEST)) return OBJECTION_FEATURES;
+    if (n->format >= FORMAT_2 && !hello->reads_scoped) return OBJECTION_FORMAT;
     if (hello->nonce == n->nonce && same_name) return OBJECTION_SELF;
     if (same_name) return OBJECTION_NAME;
     if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return OBJECTION_COPY;
@@ -180,9 +180,7 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     if (contact) contact->member = member;
     l->member = member;
     l->nonce = hello->nonce;
-    n->members.members[member].reads_scoped = hello->reads_scoped;
-    n->peer_has_scoped_names |= (hello->features & FEATURE_SCOPED_NAMES) != 0;
-    format_update_gate(n);
+    format_hello_received(n, l, hello);
     if (!l->dialled) send_hello(n, l);
     struct peer_link *old = link_find(n, n->members.members[member].link);
     if (old && old != l) {

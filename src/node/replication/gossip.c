@@ -36,7 +36,7 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
         if (err != ERR_OK) return err;
         if (left - reader_left(&reader.rest) > PEER_ENTRY_BYTES_MAX) return ERR_CORRUPT;
     }
-    if (err == ERR_STALE && reader.has_scoped) format_upgrade(n);
+    if (err == ERR_STALE && reader.has_scoped) format_upgrade(n, FORMAT_2);
     return err == ERR_STALE ? replicas_intern(n->replicas, &item->head.replica, &item->replica) : err;
 }
 
@@ -191,7 +191,7 @@ void gossip_wants(struct node *n, struct peer_link *l, struct bytes body)
         link_broken(n, l, "malformed range request");
         return;
     }
-    while (want_next(&items, &want)) {
+    while (l->stage == LINK_TALKING && want_next(&items, &want)) {
         if (want_is_options(&want)) tidy_options(n, l, want.from);
         uint32_t replica = replicas_find(n->replicas, &want.replica);
         if (replica == REPLICA_NONE) continue;

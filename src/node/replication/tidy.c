@@ -249,7 +249,8 @@ void tidy_tell_options(struct node *n, struct peer_link *l)
     const uint64_t diskless = n->is_diskless ? OPTION_DISKLESS : 0;
     const uint64_t scripts = n->scripts.cache ? OPTION_SCRIPTS : 0;
     struct buffer options = { 0 };
-    options_put(&options, OPTION_ENDS | OPTION_LZ4 | leaving | diskless | scripts | (n->tidies ? OPTION_TIDY : 0));
+    options_put(&options, OPTION_ENDS | OPTION_LZ4 | OPTION_FORMAT_3 | leaving | diskless | scripts |
+                              (n->tidies ? OPTION_TIDY : 0));
     node_send_body(n, l, FRAME_WANT, &options);
 }
 
@@ -257,6 +258,8 @@ void tidy_options(struct node *n, struct peer_link *l, uint64_t options)
 {
     if (!n->tidies) options &= ~(uint64_t)OPTION_TIDY;
     l->options = options;
+    format_options_received(n, l);
+    if (l->stage != LINK_TALKING) return;
     const bool knew_bare = l->digest.knows_bare;
     l->digest.knows_bare = options & OPTION_TIDY;
     if (l->digest.knows_bare != knew_bare && l->digest.told_whole)

@@ -211,7 +211,7 @@ static void test_records_that_this_version_could_not_have_written(void **state)
     assert_err(give(n, RECORD_PLEDGES + 1, identity, sizeof identity), ERR_CORRUPT);
     assert_err(give(n, RECORD_OWN, identity, sizeof identity), ERR_CORRUPT);
     node_free(n);
-    assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 3), ERR_NEWER);
+    assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 4), ERR_NEWER);
     assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 0), ERR_CORRUPT);
     assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 17, 4), ERR_CORRUPT); /* a byte too many */
     assert_err(give_changed(RECORD_MEMBERS, members, sizeof members, 3, 'x'), ERR_CORRUPT);   /* no port */
