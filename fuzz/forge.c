@@ -233,6 +233,14 @@ static void forge_compressed(struct random *r, struct buffer *out)
     buffer_release(&block);
 }
 
+static void forge_barrier(struct random *r, struct buffer *out)
+{
+    const uint8_t message = (uint8_t)random_below(r, 3);
+    buffer_u8(out, message);
+    buffer_u8(out, (uint8_t)random_below(r, 3));
+    for (int words = 0; words <= message; words++) buffer_u64(out, random_below(r, 3));
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -244,6 +252,9 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         break;
     case FRAME_BLOCK:
         forge_block(r, one_in(r, 16), out);
+        break;
+    case FRAME_BARRIER:
+        forge_barrier(r, out);
         break;
     case FRAME_SCRIPTS:
         buffer_u8(out, (uint8_t)random_below(r, 5));

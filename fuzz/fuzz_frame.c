@@ -13,7 +13,7 @@
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8 };
 
-#define KINDS (FRAME_SCRIPTS + 1) /* and 0, which is none */
+#define KINDS (FRAME_BARRIER + 1) /* and 0, which is none */
 
 static void count_one(struct lone *w)
 {
@@ -72,7 +72,7 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
         bool hangs_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK || frame.kind == FRAME_TRAIL ||
                                 frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4 ||
-                                frame.kind == FRAME_SCRIPTS;
+                                frame.kind == FRAME_SCRIPTS || frame.kind == FRAME_BARRIER;
         if (!hangs_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }
@@ -168,7 +168,7 @@ static void put_frame(struct buffer *out, uint8_t kind, struct bytes body)
 static void put_forged(struct random *random, struct buffer *out)
 {
     struct buffer body = { 0 };
-    enum frame_kind kind = (enum frame_kind)(1 + random_below(random, FRAME_SCRIPTS));
+    enum frame_kind kind = (enum frame_kind)(1 + random_below(random, KINDS - 1));
     if (random_below(random, 3) == 0) kind = FRAME_BLOCK;
     forge_body(random, kind, &body);
     put_frame(out, (uint8_t)kind, buffer_view(&body));

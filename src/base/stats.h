@@ -33,6 +33,10 @@
     X(journal_syncs, "Journal syncs to disk.")                                                                         \
     X(journal_holes, "Corrupt ranges found in the journal at startup.")                                                \
     X(snapshots, "Snapshots finished.")                                                                                \
+    X(barrier_waits, "Read barriers that clients waited for.")                                                         \
+    X(barrier_fallbacks, "Read barriers after which a client used the local view, because a member did not answer.")   \
+    X(barrier_rounds, "Read barrier rounds started; each serves all waiting clients.")                                 \
+    X(barrier_timeouts, "Times a peer missed --barrier-timeout-ms.")                                                   \
     X(peer_bytes_in, "Bytes received from peers.")                                                                     \
     X(peer_bytes_out, "Bytes sent to peers.")                                                                          \
     X(peer_entries_in, "Entries merged from peers.")                                                                   \

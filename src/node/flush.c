@@ -20,7 +20,8 @@ struct flush_plan flush_policy(const struct flush_state *s, enum flush_role role
         break;
     case FLUSH_SYNCER:
         if (can_sync && !s->durability_sync)
-            return (struct flush_plan){ FLUSH_SYNC, s->sync_began_us + FLUSH_SYNC_PERIOD_US };
+            return (struct flush_plan){ FLUSH_SYNC,
+                                        s->synced < s->urgent ? 0 : s->sync_began_us + FLUSH_SYNC_PERIOD_US };
         break;
     case FLUSH_SYNCING_WORKER:
         if (can_sync && s->durability_sync) return (struct flush_plan){ FLUSH_SYNC, 0 };
@@ -77,6 +78,15 @@ void flush_submit(struct flusher *f, struct action *action)
         move_records(&f->snapshot_action, action);
     }
     spinlock_give(&f->lock);
+}
+
+bool flush_expedite(struct flusher *f, uint64_t append)
+{
+    spinlock_take(&f->lock);
+    const bool has_risen = append > f->state.urgent;
+    if (has_risen) f->state.urgent = append;
+    spinlock_give(&f->lock);
+    return has_risen;
 }
 
 struct flush_state flush_state(struct flusher *f)

@@ -7,7 +7,7 @@
  *  (1) Appends and rotations happen in the order submitted. The node has at most one unwritten append and one rotation
  *      or snapshot outstanding, which bounds the queue.
  *  (2) Under `sync` each write is synced at once. Under `async` syncs run beside later writes, and start at least
- *      FLUSH_SYNC_PERIOD_US apart.
+ *      FLUSH_SYNC_PERIOD_US apart unless a peer's read barrier is waiting.
  *  (3) A worker only does a write that should not block: one that fits the active segment of a healthy disk. Only a
  *      syncing worker does so under `sync`, and syncs it too.
  *  (4) On a full disk the records are kept, and the write is retried every FLUSH_RETRY_US. Any error that these
@@ -34,6 +34,7 @@ enum flush_task { FLUSH_NOTHING, FLUSH_WRITE, FLUSH_RETRY, FLUSH_ROTATE, FLUSH_S
 struct flush_state {
     bool durability_sync;
     uint64_t submitted, written, synced; /* append numbers */
+    uint64_t urgent;                     /* appends up to this one are synced without delay */
     bool wants_rotation, wants_snapshot;
     uint64_t rotate_after; /* the last append of the old segment */
     bool needs_segment;    /* the unwritten append does not fit the active segment */
@@ -91,6 +92,8 @@ void flush_release(struct flusher *f); /* abandons a running snapshot; leaves th
 
 /* Queues ACTION_APPEND, _ROTATE or _SNAPSHOT, and takes over its records. */
 void flush_submit(struct flusher *f, struct action *action);
+/* Takes node_urgent_append. True if that has risen: the sync thread has to be woken. */
+bool flush_expedite(struct flusher *f, uint64_t append);
 struct flush_state flush_state(struct flusher *f);
 /* Progress since the last call, to be given to node_step in order. Returns the number of events. */
 uint32_t flush_events(struct flusher *f, struct event ret_events[FLUSH_EVENTS_MAX]);

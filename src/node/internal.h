@@ -17,6 +17,7 @@
  *   fork.c          divergent histories
  *   commit.c        appends, publishing, snapshots
  *   acks.c          clients that wait for replication
+ *   barrier.c       read barriers and polls
  *   records.c       metadata record encoders
  *   replica_sync.c  per-replica transfer state, outgoing digests and requests
  *   peer_link.c     the link table
@@ -87,6 +88,7 @@ struct node {
     enum format_version format;             /* of the data directory */
     struct orders orders;
     struct acks acks;
+    struct barrier barrier;
     struct script_sharing scripts;
     struct skew skew;
     struct initial_sync initial_sync;

@@ -31,6 +31,7 @@ static void take_options(struct node *n, const struct node_options *o)
     memcpy(n->name, o->name, strlen(o->name));
     memcpy(n->cluster, o->cluster, strlen(o->cluster));
     n->heartbeat_ms = o->heartbeat_ms;
+    n->barrier.timeout_ms = o->barrier_timeout_ms ? o->barrier_timeout_ms : BARRIER_TIMEOUT_MS_DEFAULT;
     n->durability_sync = o->durability_sync;
     n->is_diskless = o->is_diskless;
     n->tidies = o->tidies;
@@ -378,6 +379,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     n->acks.due |= timed;
     acks_judge(n);
     sharing_step(n);
+    barrier_step(n, timed);
     pump_links(n, event);
     judge_stop(n);
     if (timed || n->members.version != n->member_wake_version) {
@@ -415,6 +417,7 @@ uint64_t node_wake_at_ms(const struct node *n)
     if (n->gossip_at_ms < wake) wake = n->gossip_at_ms;
     if (n->pump_at_ms < wake) wake = n->pump_at_ms;
     if (n->acks.count > 0 && n->acks.wake_ms < wake) wake = n->acks.wake_ms;
+    if (n->barrier.deadline_ms > 0 && n->barrier.deadline_ms < wake) wake = n->barrier.deadline_ms;
     return wake < n->now_ms ? n->now_ms : wake;
 }
 

@@ -31,6 +31,7 @@ struct node_options {
     const char *const *seeds;   /* addresses to contact until they answer */
     uint32_t seeds_count;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
+    uint32_t barrier_timeout_ms; /* 0: the default */
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */
     bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */

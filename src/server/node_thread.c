@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "net/links.h"
 #include "net/names.h"
+#include "node/barrier_rounds.h"
 #include "os/clock.h"
 #include "os/log.h"
 #include "os/loop.h"
@@ -275,6 +276,7 @@ static void node_unlock(struct node_thread *nt)
     if (node_view_version(nt->node) != nt->view_version || views_is_wanted(&nt->views)) publish_view(nt);
     arm_wake(nt);
     writer_hurry(nt->writer, node_awaits_snapshot(nt->node));
+    if (flush_expedite(writer_queue(nt->writer), node_urgent_append(nt->node))) writer_wake(nt->writer);
     const bool takes_bytes = nt->takes_bytes = node_takes_bytes(nt->node);
     uv_mutex_unlock(&nt->lock);
     links_flush(nt->links);

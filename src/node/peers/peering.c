@@ -264,6 +264,9 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
     case FRAME_SPREAD:
         tidy_spread(n, l, frame->body);
         return;
+    case FRAME_BARRIER:
+        barrier_receive(n, l, frame->body);
+        return;
     case FRAME_SCRIPTS:
         sharing_receive(n, l, frame->body);
         return;

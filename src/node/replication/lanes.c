@@ -185,6 +185,7 @@ static void pump_fresh(struct node *n, struct peer_link *l)
     }
     /* Under `async` the syncs set the pace. To wait again would only add to the delay behind one that was slow. */
     bool may_wait = n->durability_sync && l->cursor >= n->acks.wanted_to && top - l->cursor < RECENT_OWN_BASE / 2;
+    may_wait &= !barrier_is_awaited(&l->barrier);
     if (n->now_ms / PACE_MS == l->fresh_ms / PACE_MS && may_wait) return; /* all links at the same time */
     while (l->cursor < top && link_has_room(l) && !n->failed) send_fresh(n, l);
     /* A burst ends with the last entry that there is, however often it had to wait for room: else counters that are
@@ -257,6 +258,7 @@ static void pump_sweep(struct node *n, struct peer_link *l)
 static void own_sent(struct node *n, struct peer_link *l)
 {
     acks_sent_all(n, l);
+    barrier_reply(n, l);
     tidy_tell_spread(n, l, l->cursor);
     tidy_tell_cut(n, l, l->cursor);
     if (!l->end_due || l->cursor == 0) return; /* who was linked before the first entry is to hear of its end, too */

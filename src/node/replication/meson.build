@@ -2,6 +2,7 @@
 node_sources += files(
   'acks.c',
   'apply.c',
+  'barrier.c',
   'behind.c',
   'chase.c',
   'finalize.c',

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/barrier.h"
+
+#include "keyspace/merge/keyspace_replica.h"
+#include "node/internal.h"
+
+struct barrier_rounds *node_barrier_rounds(struct node *n)
+{
+    return &n->barrier.rounds;
+}
+
+uint64_t node_urgent_append(const struct node *n)
+{
+    return n->barrier.urgent_append;
+}
+
+static void send_message(struct node *n, struct peer_link *l, enum barrier_message message, enum barrier_kind kind,
+                         uint64_t round)
+{
+    struct buffer body = { 0 };
+    buffer_u8(&body, (uint8_t)message);
+    buffer_u8(&body, (uint8_t)kind);
+    buffer_u64(&body, round);
+    if (message == BARRIER_REPLY) buffer_u64(&body, l->cursor);
+    node_send_body(n, l, FRAME_BARRIER, &body);
+}
+
+/* Answering a peer */
+
+static void take_request(struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t round)
+{
+    struct barrier_incoming *in = &l->barrier.in[kind];
+    *in = (struct barrier_incoming){ .round = round, .seq = n->own_seq };
+    if (kind == BARRIER_POLL)
+        in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || n->incoming.count > 0);
+    else if (replicas_known(n->replicas, n->own)->durable < in->seq)
+        n->barrier.urgent_append = n->commits.appended;
+}
+
+void barrier_reply(struct node *n, struct peer_link *l)
+{
+    for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {
+        struct barrier_incoming *in = &l->barrier.in[kind];
+        if (in->round == 0 || l->cursor < in->seq || n->commits.synced < in->append) continue;
+        if (kind == BARRIER_POLL) sync_send_digest(n, l, REPLICA_NONE);
+        send_message(n, l, BARRIER_REPLY, kind, in->round);
+        in->round = 0;
+    }
+}
+
+void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct reader r;
+    reader_init(&r, body);
+    const uint8_t message = reader_u8(&r), kind = reader_u8(&r);
+    const uint64_t round = reader_u64(&r), seq = message == BARRIER_REPLY ? reader_u64(&r) : 0;
+    if (reader_end(&r) != ERR_OK || message > BARRIER_REPLY || kind >= BARRIER_KINDS || round == 0) {
+        link_broken(n, l, "malformed barrier message");
+    } else if (message == BARRIER_REQUEST) {
+        take_request(n, l, kind, round);
+    } else if (round != l->barrier.out[kind].requested) {
+        link_broken(n, l, "barrier reply without a request");
+    } else {
+        l->barrier.out[kind].has_reply = n->barrier.is_due = true;
+        l->barrier.out[kind].seq = seq;
+    }
+}
+
+/* Asking peers */
+
+static bool can_ask(const struct peer_link *l)
+{
+    return l->stage == LINK_TALKING && format_link_reads(l, FORMAT_3);
+}
+
+static void ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t round)
+{
+    struct barrier_outgoing *out = &l->barrier.out[kind];
+    if (out->requested > 0) return;
+    out->requested = round;
+    out->requested_ms = n->now_ms;
+    send_message(n, l, BARRIER_REQUEST, kind, round);
+}
+
+/* Rule (3). True if this ends the open request. */
+static bool count_reply(struct node *n, struct peer_link *l, struct barrier_outgoing *out)
+{
+    if (!out->has_reply) return false;
+    const uint32_t replica = link_replica(n, l);
+    const uint64_t merged = replica == REPLICA_NONE ? 0 : replicas_known(n->replicas, replica)->known;
+    if (merged < out->seq) {
+        n->barrier.is_due = true;
+        return false;
+    }
+    out->answered = out->requested;
+    out->requested = 0;
+    out->has_reply = false;
+    return true;
+}
+
+/* Returns whether the running round has to wait for this peer. */
+static bool step_link(struct node *n, struct peer_link *l)
+{
+    const struct barrier *b = &n->barrier;
+    struct barrier_link *link = &l->barrier;
+    struct barrier_outgoing *read = &link->out[BARRIER_READ], *poll = &link->out[BARRIER_POLL];
+    if (!can_ask(l)) return false;
+    (void)count_reply(n, l, poll);
+    if (poll->answered < b->polls) ask(n, l, BARRIER_POLL, b->polls);
+    if (count_reply(n, l, read) && n->now_ms - read->requested_ms < b->timeout_ms) link->is_lagging = false;
+    const uint64_t round = atomic_load(&b->rounds.started);
+    const bool is_needed = b->deadline_ms > 0 && read->answered < round;
+    if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging) {
+        link->is_lagging = true;
+        stats_add(n->stats, STAT_barrier_timeouts, 1);
+    }
+    if (is_needed || link->is_lagging) ask(n, l, BARRIER_READ, round);
+    return is_needed && !link->is_lagging && n->members.members[l->member].state == MEMBER_ALIVE;
+}
+
+static bool step_links(struct node *n)
+{
+    bool waits = false;
+    n->barrier.is_due = false;
+    for (uint32_t i = 0; i < n->links_count; i++) waits |= step_link(n, n->links[i]);
+    return waits;
+}
+
+static bool all_members_answered(const struct node *n, enum barrier_kind kind, uint64_t round)
+{
+    uint32_t members = 0, answers = 0;
+    for (uint32_t i = 0; i < n->members.members_count; i++) members += member_counts(&n->members.members[i]);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct peer_link *l = n->links[i];
+        answers += l->stage == LINK_TALKING && l->barrier.out[kind].answered >= round;
+    }
+    return members > 0 ? answers == members : membership_is_alone(&n->members);
+}
+
+/* Whether a peer's digest has more of the replica than is merged here. */
+static bool lacks_entries(const struct node *n, uint32_t replica)
+{
+    const uint64_t known = replicas_known(n->replicas, replica)->known;
+    if (replica == n->own || n->syncs[replica].is_elsewhere || n->syncs[replica].claimed <= known) return false;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
+        if (n->links[i]->stage == LINK_TALKING && !claim.gone && claim.known > known) return true;
+    }
+    return false;
+}
+
+/* A reply does not cover a member's former replica IDs. Those arrive by anti-entropy, which is too slow to wait for. */
+static bool round_is_complete(const struct node *n, uint64_t round)
+{
+    for (uint32_t i = 1; i < n->syncs_count; i++) {
+        if (lacks_entries(n, i) && !link_of_owner(n, i)) return false;
+    }
+    return all_members_answered(n, BARRIER_READ, round);
+}
+
+static void end_round(struct node *n)
+{
+    struct barrier_rounds *rounds = &n->barrier.rounds;
+    const uint64_t round = atomic_load(&rounds->started);
+    if (round_is_complete(n, round)) atomic_store(&rounds->completed, round);
+    atomic_store(&rounds->ended, round);
+    n->barrier.deadline_ms = 0;
+}
+
+static bool start_round(struct node *n)
+{
+    struct barrier *b = &n->barrier;
+    if (b->deadline_ms > 0 || atomic_load(&b->rounds.wanted) <= atomic_load(&b->rounds.started)) return false;
+    atomic_fetch_add(&b->rounds.started, 1);
+    b->deadline_ms = n->now_ms + b->timeout_ms;
+    stats_add(n->stats, STAT_barrier_rounds, 1);
+    return true;
+}
+
+void barrier_step(struct node *n, bool timed)
+{
+    struct barrier *b = &n->barrier;
+    if (timed || n->links_count > 0) {
+        const bool is_alone = n->links_count == 0 && membership_is_alone(&n->members);
+        if (is_alone != atomic_load(&b->rounds.is_alone)) atomic_store(&b->rounds.is_alone, is_alone);
+    }
+    if (b->deadline_ms > 0 || b->is_due || timed) {
+        if (!step_links(n) && b->deadline_ms > 0) end_round(n);
+    }
+    if (start_round(n) && !step_links(n)) end_round(n);
+}
+
+struct barrier_poll barrier_poll_start(struct node *n)
+{
+    n->barrier.polls++;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (can_ask(n->links[i])) ask(n, n->links[i], BARRIER_POLL, n->barrier.polls);
+    }
+    return (struct barrier_poll){ n->barrier.polls, n->members.told_as };
+}
+
+enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll)
+{
+    if (poll.members_version != n->members.told_as) return POLL_VOID;
+    if (!all_members_answered(n, BARRIER_POLL, poll.round)) return POLL_PENDING;
+    for (uint32_t i = 1; i < n->syncs_count; i++) {
+        if (lacks_entries(n, i)) return POLL_PENDING;
+    }
+    return POLL_COMPLETE;
+}

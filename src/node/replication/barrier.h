@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* barrier: waiting until this node holds what its peers have written. Private to src/node.
+ *
+ * A read barrier serves clients (node/barrier_rounds.h) and has a timeout. A poll serves core code, and waits for every
+ * member however long that takes. For each of the two, a link carries one request at a time.
+ *
+ *  (1) A peer replies once it has synced and sent every entry that it had committed when the request arrived. That
+ *      includes all writes that it had acknowledged, in any durability mode.
+ *  (2) It replies only directly after its newest entry, because a delta omits entries superseded beyond its end.
+ *  (3) A reply counts once the entries before it are merged here.
+ *  (4) A round does not wait for a member that is disconnected, runs an older release, or is lagging. It is then
+ *      incomplete. A peer that misses the timeout is lagging until it answers a background request in time.
+ *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. */
+#ifndef QUIPU_NODE_BARRIER_H
+#define QUIPU_NODE_BARRIER_H
+
+#include "base/bytes.h"
+#include "node/barrier_rounds.h"
+
+enum barrier_kind { BARRIER_READ, BARRIER_POLL, BARRIER_KINDS };
+enum barrier_message { BARRIER_REQUEST, BARRIER_REPLY };
+
+/* This node's requests on one link. */
+struct barrier_outgoing {
+    uint64_t answered;                /* the latest round whose reply counts */
+    uint64_t requested, requested_ms; /* the round of the open request; 0: none */
+    uint64_t seq;                     /* of the peer's newest entry, if has_reply */
+    bool has_reply;
+};
+
+/* The peer's unanswered request. */
+struct barrier_incoming {
+    uint64_t round;       /* 0: none */
+    uint64_t seq, append; /* to be synced before the reply */
+};
+
+struct barrier_link {
+    struct barrier_outgoing out[BARRIER_KINDS];
+    struct barrier_incoming in[BARRIER_KINDS];
+    bool is_lagging;
+};
+
+struct barrier {
+    struct barrier_rounds rounds;
+    uint32_t timeout_ms;
+    uint64_t deadline_ms; /* of the running round; 0: none is running */
+    uint64_t polls, urgent_append;
+    bool is_due; /* barrier_step has to look at the links */
+};
+
+struct node;
+struct peer_link;
+
+void barrier_receive(struct node *n, struct peer_link *l, struct bytes body);
+void barrier_step(struct node *n, bool timed);
+/* Sends the replies that are due. Call when the peer has been sent all of this node's entries. */
+void barrier_reply(struct node *n, struct peer_link *l);
+
+/* The peer is waiting, so entries for it are not held back for batching. */
+static inline bool barrier_is_awaited(const struct barrier_link *link)
+{
+    return link->in[BARRIER_READ].round > 0;
+}
+
+struct barrier_poll {
+    uint64_t round, members_version;
+};
+
+enum poll_state {
+    POLL_PENDING,
+    POLL_COMPLETE, /* every member has replied, and this node's version vector has reached their digests */
+    POLL_VOID,     /* the member list has changed */
+};
+
+/* Call during a step. Polls may overlap and need no cleanup. */
+struct barrier_poll barrier_poll_start(struct node *n);
+enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll);
+
+#endif
