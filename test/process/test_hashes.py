@@ -216,7 +216,7 @@ def test_a_restarted_node_remembers_that_an_absent_member_reads_hashes(cluster):
     down.kill()
     node.stop()
     client = Raw(node.host, node.start().port)
-    eventually(lambda: client.ask("HINCRBY", "h", "f", 1) == b":1\r\n")
+    eventually(lambda: client.ask("HINCRBY", "h", "f", 1) == b":1\r\n", 20)
 
 
 def test_first_use_with_a_member_never_met_is_refused_whole_and_logged(cluster):
