@@ -12,6 +12,7 @@
 #include "access/access.h"
 #include "access/rules.h"
 #include "command/blocked.h"
+#include "command/consistency.h"
 #include "command/service.h"
 
 struct command_context {
@@ -27,6 +28,7 @@ struct command_context {
     uint64_t wait_commit;        /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms; /* when a wait for the initial sync last timed out */
     struct blocked blocked;
+    struct barrier_wait barrier;
 };
 
 void command_set_user(struct command_context *c, const struct user *user);

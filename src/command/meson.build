@@ -4,6 +4,7 @@ command_sources = files(
   'atomic.c',
   'audit.c',
   'blocked.c',
+  'consistency.c',
   'context.c',
   'counter.c',
   'fields.c',

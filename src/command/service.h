@@ -100,6 +100,7 @@ struct service_ops {
     void (*audit)(const struct audit_event *event);
 };
 
+struct barrier_queue;
 struct herald;
 struct key_locks;
 struct resp_shared;
@@ -117,6 +118,8 @@ struct service {
     const struct site *site;        /* whom HTTP sessions answer; http/site.h */
     struct tally *tally;            /* of this worker's commands; resp/diagnostics/tally.h */
     struct key_locks *locks;        /* NULL: this is the only worker */
+    struct barrier_queue *barriers; /* NULL: the node never has peers */
+    bool is_fresh;                  /* --consistency */
     struct stats *stats;
     struct random *random;
 };

@@ -33,6 +33,8 @@ struct settings {
     char data_dir[DATA_DIR_BYTES_MAX]; /* empty with data_dir_none */
     bool data_dir_none;                /* then durability_sync is false, whatever was asked for */
     bool durability_sync;
+    bool consistency_fresh;
+    uint32_t barrier_timeout_ms;
     uint32_t workers;
     uint64_t max_memory;             /* 0: no limit */
     uint64_t max_client_memory;      /* for the buffers of all clients together */

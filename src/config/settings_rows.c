@@ -185,6 +185,14 @@ static enum err parse_durability(const struct row *row, struct bytes value, stru
     return err;
 }
 
+static enum err parse_consistency(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    enum err err = choice(row, value, &index);
+    s->consistency_fresh = index == 1;
+    return err;
+}
+
 static enum err parse_reclaim(const struct row *row, struct bytes value, struct settings *s)
 {
     unsigned index = 0;
@@ -278,6 +286,7 @@ NUMBER_PARSER(max_memory, uint64_t)
 NUMBER_PARSER(max_client_memory, uint64_t)
 NUMBER_PARSER(discover_port, uint16_t)
 NUMBER_PARSER(script_timeout_ms, uint32_t)
+NUMBER_PARSER(barrier_timeout_ms, uint32_t)
 NUMBER_PARSER(heartbeat_ms, uint32_t)
 NUMBER_PARSER(peer_timeout_ms, uint32_t)
 NUMBER_PARSER(backoff_ms_min, uint32_t)
@@ -301,6 +310,13 @@ const struct row settings_rows[ROW_COUNT] = {
                          "when a write is acknowledged: after fdatasync (sync), or once written to the journal file "
                          "(async)",
                          parse_durability, 0, 0 },
+    [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "local", "local, fresh",
+                          "whether commands run on this node's view (local), or first wait for the writes "
+                          "that its peers have acknowledged (fresh)",
+                          parse_consistency, 0, 0 },
+    [ROW_BARRIER_TIMEOUT] = { "--barrier-timeout-ms", "QUIPU_BARRIER_TIMEOUT_MS", "MS", "250", "10 to 600000",
+                              "how long a read barrier waits for a peer before commands use the local view",
+                              parse_barrier_timeout_ms, 10, 600000 },
     [ROW_WORKERS] = { "--workers", "QUIPU_WORKERS", "N", NULL, "1 to 64",
                       "worker threads (default: the number of cores, or the cgroup CPU quota if lower)", parse_workers,
                       1, WORKERS_MAX },

@@ -17,9 +17,10 @@ struct page;
 struct answer {
     enum style style;
     unsigned status;
-    const char *media;   /* NULL: no Content-Type */
-    const char *allow;   /* the methods there are, for 405 and OPTIONS */
-    struct bytes origin; /* of another site whose page may read this; lives as long as the service */
+    const char *media;       /* NULL: no Content-Type */
+    const char *allow;       /* the methods there are, for 405 and OPTIONS */
+    const char *consistency; /* what a request for `fresh` has got; otherwise NULL */
+    struct bytes origin;     /* of another site whose page may read this; lives as long as the service */
     bool retry_after;
     bool has_users;          /* pages that may ask may log in */
     bool is_endless;         /* what follows the body comes as it happens, until the connection ends */

@@ -38,6 +38,7 @@ struct exchange {
     handler *finish;        /* set by exchange_block: the answer comes later */
     bool preconditions_met; /* a batch has tested them for all its counters, in its atomic section */
     bool needs_data;        /* set by the router: the request depends on existing values */
+    bool is_fresh;          /* set by the router: the request takes the read barrier */
     bool is_deferred;       /* set by exchange_is_loaded: the handler runs again later */
     bool streams;           /* set by a finish whose answer has a body that comes in parts, by backup_take */
     struct watch *watch;    /* set by the handler whose answer has no end */

@@ -152,30 +152,36 @@ static bool takes_acks(const struct exchange *x, const struct route *route)
     return route->has_acks && x->request->method != METHOD_GET && x->request->method != METHOD_HEAD;
 }
 
+static bool uses_counters(const struct route *route)
+{
+    return route->needs_data || route->has_acks;
+}
+
 /* The original's routes never minded what else stands there. False: answered. */
 static bool check_query(struct exchange *x, const struct route *route)
 {
     const struct bytes query = x->request->query;
     const char *allowed = takes_acks(x, route) ? "ack, timeout_ms" : route->query;
+    const char *common = route->has_db ? "db, consistency" : uses_counters(route) ? "consistency" : NULL;
     struct bytes rest = query;
     struct parameter parameter;
     char detail[160];
     while (strncmp(route->path, "/v1/", 4) == 0 && query_next(&rest, &parameter)) {
         const struct bytes name = parameter.name;
         const int shown = name.len < 40 ? (int)name.len : 40;
-        const bool is_known = is_listed(name, allowed) || (route->has_db && is_listed(name, "db"));
+        const bool is_known = is_listed(name, allowed) || is_listed(name, common);
         uint32_t times = 1;
         if (!route->repeats) (void)query_find(query, name, &times); /* not for each of a thousand */
         if (is_known && times == 1) continue;
         if (is_known)
             snprintf(detail, sizeof detail, "duplicate query parameter %.*s", shown, (const char *)name.ptr);
         else
-            snprintf(detail, sizeof detail, "unknown query parameter \"%.*s\"; allowed: %s%s", shown,
+            snprintf(detail, sizeof detail, "unknown query parameter \"%.*s\"; allowed: %s%s%s", shown,
                      (const char *)name.ptr,
-                     allowed         ? allowed
-                     : route->has_db ? "db"
-                                     : "none",
-                     allowed && route->has_db ? ", db" : "");
+                     allowed  ? allowed
+                     : common ? ""
+                              : "none",
+                     allowed && common ? ", " : "", common ? common : "");
         (void)refuse(x, FAULT_INVALID, detail);
         return false;
     }
@@ -195,6 +201,16 @@ static bool select_db(struct exchange *x)
     else
         (void)refuse(x, FAULT_INVALID, "db must be one integer from 0 to 15");
     return is_valid;
+}
+
+/* False: answered. */
+static bool select_consistency(struct exchange *x)
+{
+    uint32_t times;
+    const struct bytes text = query_find(x->request->query, bytes_of_text("consistency"), &times);
+    if (times == 0 || (times == 1 && consistency_parse(text, &x->is_fresh))) return true;
+    (void)refuse(x, FAULT_INVALID, "consistency must be given once, as fresh or local");
+    return false;
 }
 
 /* NULL: the route does not take this method. */
@@ -293,6 +309,8 @@ handler *router_find(struct exchange *x)
     if (!handle) return refuse_method(x, methods_of(route));
     if (!check_user(x, route)) return NULL;
     x->context->db = 0;
+    x->is_fresh = x->service->is_fresh && uses_counters(route);
+    if (r->query.len > 0 && uses_counters(route) && !select_consistency(x)) return NULL;
     if (r->query.len > 0 && route->has_db && !select_db(x)) return NULL;
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;
     if (r->method == METHOD_GET || r->method == METHOD_HEAD) return handle;

@@ -26,7 +26,7 @@ enum phase {
     PHASE_BODY,
     PHASE_CHUNKS,
     PHASE_TRAILER,
-    PHASE_DEFERRED, /* the request is complete, and waits for the initial sync */
+    PHASE_DEFERRED, /* the request is complete, and waits for the initial sync or a read barrier */
     PHASE_WAIT,     /* the request is complete, its answer comes later */
     PHASE_STREAM,   /* the last answer, whose body comes in parts */
     PHASE_WATCH,    /* the last answer, which has no end */
@@ -199,6 +199,13 @@ static void session_execute(struct http_session *s, struct feeding *f)
 {
     struct exchange x = session_exchange(s);
     handler *handle = router_find(&x);
+    if (handle && x.is_fresh) {
+        if (command_await_barrier(&s->context)) {
+            session_defer(s, f);
+            return;
+        }
+        s->answer.consistency = consistency_name(!s->context.barrier.fell_back);
+    }
     if (handle && x.is_admin) audit(s);
     x.needs_data |= x.context->db > 0 && status_refuses_scoped(x.service);
     if (handle && (!x.needs_data || exchange_is_loaded(&x))) handle(&x);
@@ -461,11 +468,13 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     struct feeding f = { .rest = input.len > 0 ? input : bytes_of(nothing, 0), .out = out };
     size_t out_start = out->len;
     s->context.blocked.is_awake = true;
+    barrier_note_input(&s->context.barrier, input.len);
     while (session_step(s, &f)) {
         if (out->failed || f.result.close) break; /* nothing is executed whose answer cannot leave */
         if (session_yields(s, &f, out->len - out_start)) break;
     }
     s->context.blocked.is_awake = false;
+    barrier_note_input(&s->context.barrier, f.rest.len);
     *ret_result = f.result;
     ret_result->held_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
 }

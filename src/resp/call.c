@@ -51,6 +51,12 @@ void command_record_latency(const struct resp_session *s, uint64_t us)
     if (latency_is_spike(latency, us)) latency_record(latency, LATENCY_COMMAND, session_now_us(s), us);
 }
 
+/* The command will run again after a read barrier, and is reported then. */
+static bool is_retried(const struct resp_session *s)
+{
+    return s->context.barrier.round > 0;
+}
+
 static void execute(struct resp_session *s, const struct request *q, const struct command *c)
 {
     tally_note(s, c);
@@ -63,6 +69,7 @@ static void execute(struct resp_session *s, const struct request *q, const struc
     }
     const uint64_t start_us = session_now_us(s);
     c->handler(s, q);
+    if (is_retried(s)) return;
     const uint64_t us = session_us_since(s, start_us);
     command_record_latency(s, us);
     if (s->chore.slice) { /* whose slices are timed, too */
@@ -79,5 +86,5 @@ void command_call(struct resp_session *s, const struct request *q, const struct 
     const bool is_shown = s->is_monitored && (s->is_script_call || !s->has_synced_scripts); /* not a retry */
     if (is_shown && c->traits & TRAIT_RUNS_SCRIPT) monitor_publish(s, q, c);
     execute(s, q, c);
-    if (is_shown && !(c->traits & (TRAIT_RUNS_SCRIPT | TRAIT_RUNS_QUEUE))) monitor_publish(s, q, c);
+    if (is_shown && !is_retried(s) && !(c->traits & (TRAIT_RUNS_SCRIPT | TRAIT_RUNS_QUEUE))) monitor_publish(s, q, c);
 }

@@ -3,6 +3,7 @@ resp_sources = files(
   'call.c',
   'chore.c',
   'clients.c',
+  'consistency.c',
   'loading.c',
   'locking.c',
   'parser.c',

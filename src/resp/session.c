@@ -10,6 +10,7 @@
 #include "command/fields.h"
 #include "resp/call.h"
 #include "resp/commands/login.h"
+#include "resp/consistency.h"
 #include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/loading.h"
@@ -39,6 +40,7 @@ struct resp_session *resp_session_new(const struct service *service, const struc
     s->service = service;
     s->context = (struct command_context){ .service = service, .peer = peer };
     s->reply.version = 2;
+    s->is_fresh = service->is_fresh;
     s->client.peer = peer;
     login_begin(s);
     clients_add(&service->resp->clients, &s->client);
@@ -294,6 +296,12 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
     command_prefetch(&s->context, hashes, count);
 }
 
+static bool is_deferred(struct resp_session *s, const struct request *q)
+{
+    if (s->is_loading && loading_defers(s, q)) return true;
+    return s->is_fresh && consistency_defers(s, q, transaction_length(s) >= 0);
+}
+
 /* Returns how many commands were executed. */
 static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, size_t out_len_max)
 {
@@ -304,7 +312,7 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
     while (i < p->count && !s->close && !s->pause.waits && !out->failed && out->len < out_len_max) {
         struct request *q = &p->requests[i];
         q->spans = s->parser.spans + p->first[i];
-        if (__builtin_expect(s->is_loading, 0) && loading_defers(s, q)) break;
+        if (__builtin_expect(s->may_defer, 0) && is_deferred(s, q)) break;
         i++;
         s->commands++;
         if (__builtin_expect(s->mode == REPLY_ON, 1)) {
@@ -382,12 +390,14 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     const size_t out_start = out->len;
     if (!s->chore.slice) s->context.wait_commit = 0; /* a reply depends on what all of its slices saw */
     s->input_bytes = input.len;
+    barrier_note_input(&s->context.barrier, input.len);
     s->context.blocked.is_awake = true;
     s->times_all = slowlog_wants(&s->service->resp->slowlog, 0);
     s->times_long = slowlog_wants(&s->service->resp->slowlog, UINT64_MAX) ||
                     latency_is_spike(&s->service->resp->latency, UINT64_MAX);
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->is_loading = status_is_loading(s->service);
+    s->may_defer = s->is_loading || s->is_fresh;
     s->looks_closer = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
     if (s->ears) ears_take(s);
     const bool is_sampled = s->service->tally->batches++ % TALLY_SAMPLE == 0;
@@ -407,6 +417,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     }
     if (s->monitor) monitor_deliver(s);
     s->context.blocked.is_awake = false;
+    barrier_note_input(&s->context.barrier, input.len - used);
     gate_keep(s);
     if (is_sampled && s->last_calls > 0 && s->last_calls == s->commands) /* all of one command */
         tally_add(&s->service->tally->commands[command_number(s->last)].us,

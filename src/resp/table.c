@@ -3,11 +3,15 @@
  * filled once, before main, and never change. */
 #include "resp/table.h"
 
+#include "resp/consistency.h"
 #include "resp/handler.h"
 #include "resp/script/commands.h"
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
+
+#define FOLDED_BYTES_MAX 16u /* the few longer names are found by linear search */
 
 #define CONNECTION (COMMAND_LOADING | COMMAND_STALE | COMMAND_FAST)
 #define GREETING (CONNECTION | COMMAND_NOSCRIPT | COMMAND_NO_AUTH | COMMAND_ALLOW_BUSY)
@@ -202,11 +206,11 @@ static const struct command commands[] = {
     { NAME("exists"), NEEDS(READ), .arity = -2, .flags = LOOK, .categories = CATEGORY_KEYSPACE, ALL_KEYS,
       .handler = counter_exists, ABOUT("1.0.0", "generic", "Counts how many of the given keys exist.") },
     { NAME("expire"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_KEYSPACE,
-      ONE_KEY, .traits = TRAIT_SETS_TTL, .handler = expiry_expire,
+      ONE_KEY, .traits = TRAIT_SETS_TTL | TRAIT_CHANGES_TTL, .handler = expiry_expire,
       ABOUT("1.0.0", "generic", "Sets a key's TTL in seconds.") },
     { NAME("expireat"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_FAST,
-      .categories = CATEGORY_KEYSPACE, ONE_KEY, .traits = TRAIT_SETS_TTL, .handler = expiry_expireat,
-      ABOUT("1.2.0", "generic", "Sets a key's expiry time in Unix seconds.") },
+      .categories = CATEGORY_KEYSPACE, ONE_KEY, .traits = TRAIT_SETS_TTL | TRAIT_CHANGES_TTL,
+      .handler = expiry_expireat, ABOUT("1.2.0", "generic", "Sets a key's expiry time in Unix seconds.") },
     { NAME("expiretime"), NEEDS(READ), .arity = 2, .flags = LOOK, .categories = CATEGORY_KEYSPACE, ONE_KEY,
       .handler = expiry_expiretime, ABOUT("7.0.0", "generic", "Returns a key's expiry time in Unix seconds.") },
     { NAME("flushall"), NEEDS(ADMIN), .arity = -1, .flags = COMMAND_WRITE,
@@ -220,7 +224,7 @@ static const struct command commands[] = {
     { NAME("getdel"), NEEDS(WRITE), .arity = 2, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_STRING,
       ONE_KEY, .handler = assign_getdel, ABOUT("6.2.0", "string", "Returns the value of a counter and deletes it.") },
     { NAME("getex"), NEEDS(WRITE), .arity = -2, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_STRING,
-      ONE_KEY, .traits = TRAIT_TTL_OPTION, .handler = assign_getex,
+      ONE_KEY, .traits = TRAIT_TTL_OPTION | TRAIT_CHANGES_TTL, .handler = assign_getex,
       ABOUT("6.2.0", "string", "Returns the value of a counter and changes its TTL.") },
     { NAME("getset"), NEEDS(WRITE), .arity = 3, .flags = CHANGE, .categories = CATEGORY_STRING, ONE_KEY,
       .handler = assign_getset, ABOUT("1.0.0", "string", "Sets a counter and returns its previous value.") },
@@ -292,13 +296,14 @@ static const struct command commands[] = {
       .traits = TRAIT_NOT_QUEUED, .handler = command_multi,
       ABOUT("1.2.0", "transactions", "Queues the following commands until EXEC.") },
     { NAME("persist"), NEEDS(WRITE), .arity = 2, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_KEYSPACE,
-      ONE_KEY, .handler = expiry_persist, ABOUT("2.2.0", "generic", "Removes a key's TTL.") },
+      ONE_KEY, .traits = TRAIT_CHANGES_TTL, .handler = expiry_persist,
+      ABOUT("2.2.0", "generic", "Removes a key's TTL.") },
     { NAME("pexpire"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_FAST,
-      .categories = CATEGORY_KEYSPACE, ONE_KEY, .traits = TRAIT_SETS_TTL, .handler = expiry_pexpire,
+      .categories = CATEGORY_KEYSPACE, ONE_KEY, .traits = TRAIT_SETS_TTL | TRAIT_CHANGES_TTL, .handler = expiry_pexpire,
       ABOUT("2.6.0", "generic", "Sets a key's TTL in milliseconds.") },
     { NAME("pexpireat"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_FAST,
-      .categories = CATEGORY_KEYSPACE, ONE_KEY, .traits = TRAIT_SETS_TTL, .handler = expiry_pexpireat,
-      ABOUT("2.6.0", "generic", "Sets a key's expiry time in Unix milliseconds.") },
+      .categories = CATEGORY_KEYSPACE, ONE_KEY, .traits = TRAIT_SETS_TTL | TRAIT_CHANGES_TTL,
+      .handler = expiry_pexpireat, ABOUT("2.6.0", "generic", "Sets a key's expiry time in Unix milliseconds.") },
     { NAME("pexpiretime"), NEEDS(READ), .arity = 2, .flags = LOOK, .categories = CATEGORY_KEYSPACE, ONE_KEY,
       .handler = expiry_pexpiretime, ABOUT("7.0.0", "generic", "Returns a key's expiry time in Unix milliseconds.") },
     { NAME("ping"), NEEDS(READ), .arity = -1, .flags = COMMAND_FAST, .categories = CATEGORY_CONNECTION,
@@ -324,6 +329,9 @@ static const struct command commands[] = {
       ABOUT("2.0.0", "pubsub", "Unsubscribes from patterns.") },
     { NAME("quipu.cluster"), NEEDS(READ), .arity = 1, .flags = ANYTIME, .handler = quipu_cluster,
       ABOUT("0.1.0", "server", "Shows the members of the cluster as this node sees them.") },
+    { NAME("quipu.consistency"), NEEDS(READ), .arity = -1, .flags = ANYTIME | COMMAND_NOSCRIPT | COMMAND_NO_MULTI,
+      .categories = CATEGORY_CONNECTION, .handler = quipu_consistency,
+      ABOUT("0.3.0", "connection", "Shows or sets whether this connection's commands wait for peers' writes.") },
     { NAME("quipu.drain"), NEEDS(WRITE), .arity = 2, .flags = COMMAND_WRITE | COMMAND_FAST,
       .categories = CATEGORY_STRING, ONE_KEY, .handler = quipu_drain,
       ABOUT("0.1.0", "string", "Returns and resets the amount that was counted on this node.") },
@@ -481,9 +489,18 @@ __attribute__((constructor)) static void slots_fill(void)
     }
 }
 
+__attribute__((cold, noinline)) static const struct command *find_long(struct bytes name, const struct command *list,
+                                                                       uint32_t count)
+{
+    for (const struct command *c = list; c < list + count; c++) {
+        if (c->name_len == name.len && strncasecmp(c->name, (const char *)name.ptr, name.len) == 0) return c;
+    }
+    return NULL;
+}
+
 const struct command *command_find(struct bytes name)
 {
-    if (name.len == 0 || name.len > COMMAND_NAME_BYTES_MAX) return NULL;
+    if (name.len == 0 || name.len > FOLDED_BYTES_MAX) return find_long(name, commands, COMMANDS_COUNT);
     struct folded folded = name_fold(name.ptr, name.len);
     const struct slot *slot = &slots[name_slot(folded, name.len)];
     while (slot->command && !(slot->len == name.len && folded_equal(slot->name, folded))) {
@@ -494,7 +511,8 @@ const struct command *command_find(struct bytes name)
 
 const struct command *command_find_child(const struct command *container, struct bytes name)
 {
-    if (name.len == 0 || name.len > COMMAND_NAME_BYTES_MAX) return NULL;
+    if (name.len == 0 || name.len > FOLDED_BYTES_MAX)
+        return find_long(name, container->children, container->children_count);
     struct folded folded = name_fold(name.ptr, name.len);
     for (uint32_t i = 0; i < container->children_count; i++) {
         const struct command *child = &container->children[i];

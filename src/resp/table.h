@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-#define COMMAND_NAME_BYTES_MAX 16u
+#define COMMAND_NAME_BYTES_MAX 24u
 
 struct resp_session;
 struct request;
@@ -77,6 +77,7 @@ enum command_trait {
     TRAIT_AUDIT_NO_VALUES = 1 << 9,  /* only its first argument is logged; the others may be passwords */
     TRAIT_RUNS_SCRIPT = 1 << 10,     /* its keys follow a count, and it may read or write anything */
     TRAIT_SELECTS_DB = 1 << 11,      /* decides where later commands write */
+    TRAIT_CHANGES_TTL = 1 << 12,     /* of an existing key; a miss takes the read barrier */
 };
 
 struct command {

@@ -5,8 +5,11 @@
 #include "command/atomic.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
+#include "resp/consistency.h"
 #include "resp/diagnostics/monitor.h"
 #include "resp/locking.h"
+
+#define CREATOR_DISTANCE_MAX 16u /* a longer search would make large transactions quadratic */
 
 struct kept {
     const struct command *command, *run; /* as in a request; and what to call, which may be a subcommand */
@@ -268,6 +271,43 @@ static void follow_select(struct resp_session *s, const struct request *q)
     if (db >= 0 && db < DATABASES) s->context.db = (uint32_t)db;
 }
 
+static struct request queued_request(const struct transaction *t, uint32_t index)
+{
+    const struct kept *kept = &t->kept[index];
+    return (struct request){
+        .base = t->text.ptr, .spans = t->spans + kept->first, .argc = kept->argc, .command = kept->command
+    };
+}
+
+static bool is_created_before(const struct transaction *t, uint32_t index, struct bytes name)
+{
+    for (uint32_t i = index; i > 0 && index - i < CREATOR_DISTANCE_MAX; i--) {
+        const struct request q = queued_request(t, i - 1);
+        if (q.command->traits & TRAIT_SELECTS_DB) return false;
+        const bool creates_key = q.command->flags & COMMAND_DENYOOM && q.command->key_last == 1;
+        if (creates_key && bytes_equal(request_arg(&q, 1), name)) return true;
+    }
+    return false;
+}
+
+/* Whether a queued command of the EXPIRE family may miss its key. */
+static bool may_miss_ttl_key(struct resp_session *s)
+{
+    const struct transaction *t = s->transaction;
+    const uint32_t db = s->context.db;
+    bool misses = false;
+    for (uint32_t i = 0; i < t->kept_count && !misses; i++) {
+        const struct request q = queued_request(t, i);
+        struct seen seen;
+        follow_select(s, &q);
+        if (!(q.command->traits & TRAIT_CHANGES_TTL) || is_created_before(t, i, request_arg(&q, 1))) continue;
+        const struct key key = command_key(&s->context, request_arg(&q, 1));
+        misses = command_peek(&s->context, key, &seen) == ERR_OK && !seen.exists;
+    }
+    s->context.db = db;
+    return misses;
+}
+
 /* What would refuse some of its commands, and leave the others done alone. */
 static enum err preflight(void *context, struct write_limits limits)
 {
@@ -276,10 +316,7 @@ static enum err preflight(void *context, struct write_limits limits)
     const uint32_t db = s->context.db;
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < t->kept_count && err == ERR_OK; i++) {
-        const struct kept *kept = &t->kept[i];
-        const struct request q = {
-            .base = t->text.ptr, .spans = t->spans + kept->first, .argc = kept->argc, .command = kept->command
-        };
+        const struct request q = queued_request(t, i);
         if (limits.refuses_ttls && sets_deadline(&q))
             err = ERR_SKEWED;
         else if (limits.refuses_new_keys && request_would_create(s, &q))
@@ -359,6 +396,7 @@ void command_exec(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "EXECABORT Transaction discarded because of previous errors.");
         return;
     }
+    if (command_needs_barrier(&s->context) && may_miss_ttl_key(s) && consistency_retries(s)) return;
     const enum err refused = command_atomic_begin(&s->context, t->locks, t->writes ? preflight : NULL, s);
     if (refused != ERR_OK) {
         reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(refused));

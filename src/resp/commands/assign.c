@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "resp/commands/counter.h"
 #include "resp/commands/expiry.h"
+#include "resp/consistency.h"
 
 enum set_answer {
     ANSWER_OK,      /* or null, when a condition did not hold */
@@ -101,6 +102,7 @@ void assign_getex(struct resp_session *s, const struct request *q)
     }
     struct seen seen;
     if (!counter_see(s, q, &seen)) return;
+    if (!seen.exists && expiry.option != EXPIRY_NONE && consistency_retries(s)) return;
     if (!seen.exists || expiry.option == EXPIRY_NONE) {
         reply_value(s, &seen);
         return;

@@ -2,6 +2,7 @@
 /* The commands about the connection itself; login.c has those about its user. */
 #include "resp/commands/counter.h"
 #include "resp/commands/login.h"
+#include "resp/consistency.h"
 #include "resp/handler.h"
 #include "resp/pubsub/ears.h"
 #include "resp/shared.h"
@@ -60,6 +61,7 @@ void command_reset(struct resp_session *s, const struct request *q)
     transaction_discard(s);
     login_begin(s);
     s->context.db = 0;
+    consistency_set(s, s->service->is_fresh);
     s->reply.version = 2;
     if (s->mode != REPLY_SKIP) s->mode = REPLY_ON; /* a skip is for this very reply */
     clients_introduce(&s->service->resp->clients, &s->client.introduction.name, &(struct buffer){ 0 });

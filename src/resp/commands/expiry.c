@@ -3,6 +3,7 @@
 #include "resp/commands/expiry.h"
 
 #include "resp/commands/counter.h"
+#include "resp/consistency.h"
 
 #define SECOND 1000
 
@@ -102,6 +103,14 @@ static bool conditions_read(struct resp_session *s, const struct request *q, uin
     return true;
 }
 
+/* The key may have just been created through another node, and the client will not send this command again. */
+static inline void change_ttl(struct resp_session *s, const struct request *q, const struct change *change)
+{
+    struct changed changed;
+    if (!counter_change(s, q, change, &changed)) return;
+    if (changed.done || changed.before.exists || !consistency_retries(s)) reply_integer(&s->reply, changed.done);
+}
+
 static void expire(struct resp_session *s, const struct request *q, struct moment moment)
 {
     struct change change = { .kind = CHANGE_LIFE, .any_type = true };
@@ -111,8 +120,7 @@ static void expire(struct resp_session *s, const struct request *q, struct momen
         reply_bad_time(s, q);
         return;
     }
-    struct changed changed;
-    if (counter_change(s, q, &change, &changed)) reply_integer(&s->reply, changed.done);
+    change_ttl(s, q, &change);
 }
 
 void expiry_expire(struct resp_session *s, const struct request *q)
@@ -138,8 +146,7 @@ void expiry_pexpireat(struct resp_session *s, const struct request *q)
 void expiry_persist(struct resp_session *s, const struct request *q)
 {
     const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_FOREVER, .any_type = true };
-    struct changed changed;
-    if (counter_change(s, q, &change, &changed)) reply_integer(&s->reply, changed.done);
+    change_ttl(s, q, &change);
 }
 
 /* TTL */

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
+#include "command/consistency.h"
 #include "command/herald.h"
 #include "command/key_locks.h"
 #include "os/clock.h"
@@ -55,6 +56,7 @@ struct worker {
     struct verifier verifier;
     struct turns turns;
     struct key_locks locks;
+    struct barrier_queue barriers;
     struct herald *values, *events; /* as in struct service */
     uint64_t speak_ms;              /* when they are due */
     uint64_t noted;                 /* the last change in the feed that this thread has told others of */
@@ -204,6 +206,8 @@ static void on_prepare(uv_prepare_t *prepare)
     const struct feed *feed = keyspace_feed(w->server->keyspace);
     const bool was_fed = w->connections.fed;
     while (w->connections.fed) commit_fed(w, true);
+    if (w->barriers.needs_step) node_thread_note_dirty(w->server->node_thread);
+    w->barriers.needs_step = false;
     arm_heralds(w);
     if (!was_fed) return;
     if (feed_is_on(feed) && feed_last(feed) != w->noted) {
@@ -239,6 +243,7 @@ static void on_async(uv_async_t *async)
     take_arrivals(w, arrivals);
     if (asked_to_end_killed) connections_end_killed(&w->connections);
     connections_pass_gate(&w->connections);
+    barrier_queue_resume(&w->barriers);
     finish_begin(w, finish_deadline_ms);
     if (asked_to_quit) quit(w);
 }
@@ -289,6 +294,8 @@ static enum err connections_open(struct worker *w)
                      .resp = server->resp,
                      .tally = w->tally,
                      .locks = w->locks.users ? &w->locks : NULL,
+                     .barriers = &w->barriers,
+                     .is_fresh = server->settings->consistency_fresh,
                      .site = &server->site,
                      .stats = &w->stats,
                      .random = &w->random },
@@ -330,6 +337,7 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     w->waiter = &w->server->gate.waiters[options->number];
     w->locks.users = serving_lock_users(w->server->serving);
     random_init(&w->random, options->random_seed);
+    barrier_queue_init(&w->barriers, w->server->barrier_rounds);
     verifier_init(&w->verifier, &w->loop, options->server);
     w->tally = tally_new(&w->server->resp->tallies);
     if (!w->tally || heralds_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;
@@ -404,6 +412,7 @@ void worker_end_killed(struct worker *w)
 void worker_ring(struct worker *w)
 {
     if (atomic_load(&w->listens) && atomic_exchange(&w->listens, false)) loop_wake(&w->async);
+    if (barrier_queue_claim_wakeup(&w->barriers)) loop_wake(&w->async);
 }
 
 void worker_quit(struct worker *w)

@@ -122,7 +122,7 @@ static void test_bad_wishes_are_told_what_is_allowed(void **state)
         { "GET /v1/counters?limit=1.0", NULL, INVALID("limit must be an integer from 1 to 1,000") },
         { "GET /v1/counters?limit=5&&limit=5", NULL, INVALID("duplicate query parameter limit") },
         { "GET /v1/counters?prefx=a", NULL,
-          INVALID("unknown query parameter \\\"prefx\\\"; allowed: prefix, limit, cursor, db") },
+          INVALID("unknown query parameter \\\"prefx\\\"; allowed: prefix, limit, cursor, db, consistency") },
         { "GET /v1/counters?prefix=%4", NULL, INVALID("invalid percent-encoding; write a literal % as %25") },
         { "GET /v1/counters/a/explain", NULL, MISSING },
     };

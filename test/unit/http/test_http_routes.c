@@ -652,9 +652,9 @@ static void test_unknown_query_parameters_are_refused(void **state)
 {
     (void)state;
     expect_get("/v1/cluster?x=1", INVALID("unknown query parameter \\\"x\\\"; allowed: none"));
-    expect_get("/v1/counters/a?ack=1", INVALID("unknown query parameter \\\"ack\\\"; allowed: db"));
+    expect_get("/v1/counters/a?ack=1", INVALID("unknown query parameter \\\"ack\\\"; allowed: db, consistency"));
     expect_post("/v1/counters/a/increment?acks=1", "{}",
-                INVALID("unknown query parameter \\\"acks\\\"; allowed: ack, timeout_ms, db"));
+                INVALID("unknown query parameter \\\"acks\\\"; allowed: ack, timeout_ms, db, consistency"));
     expect_get("/livez?verbose", "200 ok\n\n");
 }
 
