@@ -2,6 +2,7 @@
 #include "fuzz/forge.h"
 
 #include "base/alloc.h"
+#include "cluster/member_status.h"
 #include "cluster/message.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
@@ -255,6 +256,10 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         break;
     case FRAME_BARRIER:
         forge_barrier(r, out);
+        break;
+    case FRAME_STATUS:
+        member_status_write(
+            out, &(struct member_status){ one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });
         break;
     case FRAME_SCRIPTS:
         buffer_u8(out, (uint8_t)random_below(r, 5));

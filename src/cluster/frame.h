@@ -38,7 +38,8 @@
     X(SPREAD, 16)  /* up to where everybody has my entries */                                                          \
     X(LZ4, 17)     /* a block, compressed; to peers with OPTION_LZ4 */                                                 \
     X(SCRIPTS, 18) /* script cache exchange; to peers with OPTION_SCRIPTS */                                           \
-    X(BARRIER, 19) /* read barrier request or reply; to peers that read format 3 */
+    X(BARRIER, 19) /* read barrier request or reply; to peers that read format 3 */                                    \
+    X(STATUS, 20)  /* readiness and resource usage; format version 3 */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

@@ -4,6 +4,7 @@ cluster_sources = files(
   'digest.c',
   'frame.c',
   'link.c',
+  'member_status.c',
   'membership.c',
   'message.c',
   'recent.c',

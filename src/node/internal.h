@@ -44,6 +44,7 @@
 #include "node/peers/merge_guard.h"
 #include "node/peers/orders.h"
 #include "node/peers/peer_link.h"
+#include "node/peers/readiness.h"
 #include "node/peers/roster.h"
 #include "node/peers/skew.h"
 #include "node/replication/acks.h"
@@ -92,6 +93,7 @@ struct node {
     struct script_sharing scripts;
     struct skew skew;
     struct initial_sync initial_sync;
+    struct readiness readiness;
     struct merge_guard merge_guard;
     uint64_t snapshot_bytes, journal_bytes, journal_snapshot_bytes;
     struct stats *stats;

@@ -9,6 +9,7 @@ node_sources = files(
   'node.c',
   'records.c',
   'rotation.c',
+  'routing.c',
   'view.c',
 )
 subdir('peers')

@@ -376,6 +376,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     begin_append(n);
     if (n->orders.count > 0) orders_judge(n);
     if (!n->caught_up || !n->ready) judge_readiness(n);
+    readiness_step(n, timed);
     n->acks.due |= timed;
     acks_judge(n);
     sharing_step(n);

@@ -74,6 +74,9 @@ bool node_awaits_snapshot(const struct node *n);
 /* Set while clients must wait for the initial sync. Any thread may read it while the node exists. */
 const atomic_bool *node_loading_flag(const struct node *n);
 
+/* For the view, and for the peers from the next step on. */
+void node_report_usage(struct node *n, const struct member_usage *usage);
+
 /* Rises whenever the peer list, a member's state, readiness or stopping changed. */
 uint64_t node_view_version(const struct node *n);
 MUST_USE enum err node_view(const struct node *n, uint64_t now_ms, const struct view **ret_view);

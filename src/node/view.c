@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "node/internal.h"
+#include "node/routing.h"
 
 #include <stdlib.h>
 
@@ -17,6 +18,7 @@ void view_drop(const struct view *v)
     struct view *mine = (struct view *)v;
     if (!mine || atomic_fetch_sub_explicit(&mine->holders, 1, memory_order_acq_rel) != 1) return;
     mem_free(mine->members);
+    mem_free(mine->ring);
     mem_free(mine->replicas);
     mem_free(mine->contacts);
     mem_free(mine);
@@ -51,6 +53,7 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     const uint64_t heard_ms = m->heard_ms > 0 ? m->heard_ms : n->started_ms;
     shown->last_heard_ms = now_ms > heard_ms ? now_ms - heard_ms : 0;
     if (!member_counts(m)) return; /* it lags behind nothing: nobody waits for it */
+    shown->status = readiness_of(m);
     uint64_t own = replicas_known(n->replicas, n->own)->durable;
     shown->lag_entries = own > m->confirmed ? own - m->confirmed : 0;
     if (shown->lag_entries > 0 && m->lag_since_ms > 0 && now_ms > m->lag_since_ms)
@@ -66,6 +69,7 @@ static void show_self(const struct node *n, struct view_member *shown)
     memcpy(shown->address, n->name, sizeof shown->address);
     shown->state = MEMBER_ALIVE;
     shown->is_self = shown->ever_heard = true;
+    shown->status = n->readiness.own;
     shown->replica = *replicas_id(n->replicas, n->own);
 }
 
@@ -121,14 +125,15 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     atomic_init(&v->holders, 1);
     v->members = mem_alloc_zero(n->members.members_count + 1, sizeof *v->members);
     v->replicas = mem_alloc_zero(replicas_count(n->replicas), sizeof *v->replicas);
-    if (!v->members || !v->replicas || show_contacts(&n->members, v) != ERR_OK) {
+    v->ring = mem_alloc_zero(n->members.members_count + 1, sizeof(struct view_member *));
+    if (!v->members || !v->ring || !v->replicas || show_contacts(&n->members, v) != ERR_OK) {
         view_drop(v);
         return ERR_NOMEM;
     }
     memcpy(v->node, n->name, sizeof v->node);
     memcpy(v->cluster, n->cluster, sizeof v->cluster);
     v->replica = *replicas_id(n->replicas, n->own);
-    v->ready = n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n);
+    v->ready = readiness_serves(n);
     v->sync_state = n->initial_sync.state;
     v->sync_percent = initial_sync_percent(n);
     v->stopping = n->stopping;
@@ -139,6 +144,7 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
         show_member(n, now_ms, &n->members.members[i], &v->members[i + 1]);
     v->members_count = n->members.members_count + 1;
     qsort(v->members, v->members_count, sizeof *v->members, by_name);
+    routing_prepare(v);
     show_replicas(n, v);
     *ret_view = v;
     return ERR_OK;

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "cluster/link.h"
 #include "cluster/member_state.h"
+#include "cluster/member_status.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -16,6 +17,7 @@ struct view_member {
     char node[ADDRESS_BYTES_MAX], address[ADDRESS_BYTES_MAX];
     enum member_state state;
     bool is_self;
+    bool is_candidate;      /* clients are routed to it: see node/routing.h */
     bool heard;             /* on the peer list: heard directly, its state is alive */
     bool ever_heard;        /* by this process; if not, last_heard_ms counts from when the member became known */
     struct id128 replica;   /* zero while unknown */
@@ -23,6 +25,7 @@ struct view_member {
     uint64_t last_heard_ms; /* since then; 0 for the node itself */
     uint64_t lag_entries;   /* own seqs that it has not confirmed on its disk */
     uint64_t lag_ms;        /* for how long there have been such */
+    struct member_status status;
 };
 
 static inline bool view_member_is_peer(const struct view_member *m)
@@ -63,7 +66,10 @@ struct view {
     bool clock_is_off;           /* by so much that no deadlines are taken */
     struct view_member *members; /* by name, the node itself among them */
     uint32_t members_count;
-    struct view_replica *replicas; /* by id */
+    uint32_t ring_count;
+    struct view_member **ring;                /* the members that have not left */
+    const struct view_member *self, *primary; /* primary is NULL if there is no candidate */
+    struct view_replica *replicas;            /* by id */
     uint32_t replicas_count;
     struct view_contact *contacts;
     uint32_t contacts_count;

@@ -56,6 +56,7 @@ void format_hello_received(struct node *n, struct peer_link *l, const struct hel
 
 void format_options_received(struct node *n, struct peer_link *l)
 {
+    n->readiness.is_due = true;
     if (l->options & OPTION_FORMAT_3) l->reads_format = FORMAT_3;
     update_member(n, l);
     format_update_gate(n);

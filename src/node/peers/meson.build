@@ -7,6 +7,7 @@ node_sources += files(
   'orders.c',
   'peer_link.c',
   'peering.c',
+  'readiness.c',
   'roster.c',
   'skew.c',
 )

@@ -43,6 +43,7 @@ struct peer_link {
     struct spreading spreading;
     uint64_t answered_us; /* when the heartbeat was sent that it answered last */
     uint64_t opened_ms, talking_ms, heard_ms, ping_ms, told_ms, fresh_ms, rtt_us;
+    bool has_status;      /* it was sent this node's current status */
     bool tells_wall;      /* its heartbeats say how its wall clock stands: */
     int64_t wall_lead_ms; /* so far ahead of this node's monotonic one */
     uint64_t confirm_to;  /* of the peer's own replica: it waits to hear that it is on disk here */

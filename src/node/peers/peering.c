@@ -270,6 +270,9 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
     case FRAME_SCRIPTS:
         sharing_receive(n, l, frame->body);
         return;
+    case FRAME_STATUS:
+        readiness_receive(n, l, frame->body);
+        return;
     case FRAME_FLOORS:
         behind_floors(n, l, frame->body);
         return;

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/readiness.h"
+
+#include "node/internal.h"
+#include "node/replication/gossip.h"
+
+bool readiness_serves(const struct node *n)
+{
+    return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n);
+}
+
+static bool is_reachable(const struct member *m)
+{
+    return m->state == MEMBER_INDIRECT || (m->state == MEMBER_ALIVE && m->link != 0);
+}
+
+struct member_status readiness_of(const struct member *m)
+{
+    const bool is_valid = m->state == MEMBER_INDIRECT ? m->status_link != 0 : m->status_link == m->link;
+    return is_valid && is_reachable(m) ? m->status : (struct member_status){ .usage = m->status.usage };
+}
+
+void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct member *m = &n->members.members[l->member];
+    const struct member_status before = readiness_of(m);
+    if (member_status_read(body, &m->status) != ERR_OK) {
+        link_broken(n, l, "malformed status message");
+        return;
+    }
+    m->status_link = l->id;
+    if (before.is_ready != m->status.is_ready || before.rank != m->status.rank) n->view_version++;
+}
+
+void node_report_usage(struct node *n, const struct member_usage *usage)
+{
+    struct readiness *r = &n->readiness;
+    if (memcmp(&r->own.usage, usage, sizeof *usage) == 0) return;
+    r->own.usage = *usage;
+    r->has_changed = r->is_due = true;
+}
+
+static void review_members(struct node *n)
+{
+    uint32_t members = 1, reachable = 1;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        struct member *m = &n->members.members[i];
+        members += member_counts(m);
+        reachable += is_reachable(m);
+        if (m->state == MEMBER_DOWN) m->status_link = 0; /* it will return with another rank */
+    }
+    n->readiness.has_majority = 2 * reachable > members;
+}
+
+/* 0 while the node has not caught up. */
+static uint32_t next_rank(struct node *n)
+{
+    uint32_t highest = 0;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct peer_link *l = n->links[i];
+        if (l->stage != LINK_TALKING) continue;
+        const struct member *m = &n->members.members[l->member];
+        if (!l->digest.heard_whole || (format_link_reads(l, FORMAT_3) && m->status_link != l->id)) return 0;
+        if (m->status.rank > highest) highest = m->status.rank;
+    }
+    return gossip_is_behind(n) ? 0 : highest + (highest < UINT32_MAX);
+}
+
+static void send_status(struct node *n)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        if (n->readiness.has_changed) l->has_status = false;
+        if (l->has_status || l->stage != LINK_TALKING || !format_link_reads(l, FORMAT_3) || !node_may_answer(l))
+            continue;
+        struct buffer body = { 0 };
+        member_status_write(&body, &n->readiness.own);
+        node_send_body(n, l, FRAME_STATUS, &body);
+        l->has_status = true;
+    }
+}
+
+void readiness_step(struct node *n, bool timed)
+{
+    struct readiness *r = &n->readiness;
+    if (!timed && !r->is_due && r->own.rank > 0) return;
+    if (timed || r->is_due) review_members(n);
+    const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;
+    uint32_t rank = 0;
+    if (is_ready && r->has_majority && !n->skew.is_off) rank = r->own.rank > 0 ? r->own.rank : next_rank(n);
+    if (is_ready != r->own.is_ready || rank != r->own.rank) {
+        r->own.is_ready = is_ready;
+        r->own.rank = rank;
+        r->has_changed = true;
+        n->view_version++;
+    }
+    if (timed || r->is_due || r->has_changed) send_status(n);
+    r->is_due = r->has_changed = false;
+}

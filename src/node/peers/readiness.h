@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* readiness: tells the peers whether clients should be sent to this node, and records what they report. It only
+ * observes replication; its output is the view, from which node/routing.h chooses. Private to src/node.
+ *
+ *  (1) A node takes a rank when it is ready, reaches a majority of the members and holds all that its peers claim.
+ *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
+ *  (3) It drops the rank when it is not ready or loses the majority, and so has to catch up after a partition too.
+ *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while
+ *      other members reach that peer, so that one broken link does not divide the clients. */
+#ifndef QUIPU_NODE_READINESS_H
+#define QUIPU_NODE_READINESS_H
+
+#include "cluster/membership.h"
+
+struct readiness {
+    struct member_status own;
+    bool has_majority;
+    bool is_due;      /* a link or the usage is new */
+    bool has_changed; /* since `own` was last sent */
+};
+
+struct node;
+struct peer_link;
+
+/* Whether the node answers reads: view.ready. */
+bool readiness_serves(const struct node *n);
+/* The member's last report, neither ready nor ranked if that has ended (4). */
+struct member_status readiness_of(const struct member *m);
+void readiness_receive(struct node *n, struct peer_link *l, struct bytes body);
+void readiness_step(struct node *n, bool timed);
+
+#endif

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/routing.h"
+
+#include "base/invariant.h"
+
+#define HEIRS_MAX 8u /* members that share a failed member's range */
+
+enum fitness { UNFIT, FIT_TO_READ, FIT_READY, FIT_CAUGHT_UP };
+
+static enum fitness fitness_of(const struct view *v, const struct view_member *m)
+{
+    if (m->status.is_ready) return m->status.rank > 0 ? FIT_CAUGHT_UP : FIT_READY;
+    return m->is_self && v->ready ? FIT_TO_READ : UNFIT;
+}
+
+void routing_prepare(struct view *v)
+{
+    enum fitness best = FIT_TO_READ;
+    v->ring_count = 0;
+    v->primary = NULL;
+    for (uint32_t i = 0; i < v->members_count; i++) {
+        struct view_member *m = &v->members[i];
+        if (m->is_self) v->self = m;
+        if (m->state == MEMBER_LEFT) continue;
+        v->ring[v->ring_count++] = m;
+        if (fitness_of(v, m) > best) best = fitness_of(v, m);
+    }
+    for (uint32_t i = 0; i < v->ring_count; i++) {
+        struct view_member *m = v->ring[i];
+        m->is_candidate = fitness_of(v, m) == best;
+        if (m->is_candidate && (!v->primary || m->status.rank < v->primary->status.rank)) v->primary = m;
+    }
+}
+
+static struct bytes hashed_part(struct bytes key)
+{
+    const uint8_t *open = key.len > 0 ? memchr(key.ptr, '{', key.len) : NULL;
+    const uint8_t *close = open ? memchr(open, '}', key.len - (size_t)(open - key.ptr)) : NULL;
+    return close && close > open + 1 ? bytes_of(open + 1, (size_t)(close - open - 1)) : key;
+}
+
+/* CRC-16/XMODEM, a byte at a time: the shifts are the terms of x^16 + x^12 + x^5 + 1. */
+uint32_t routing_key_slot(struct bytes key)
+{
+    const struct bytes part = hashed_part(key);
+    uint32_t crc = 0;
+    for (size_t i = 0; i < part.len; i++) {
+        uint32_t quotient = (crc >> 8) ^ part.ptr[i];
+        quotient ^= quotient >> 4;
+        crc = ((crc << 8) ^ (quotient << 12) ^ (quotient << 5) ^ quotient) & UINT16_MAX;
+    }
+    return crc % ROUTING_SLOTS;
+}
+
+const struct view_member *routing_slot_owner(const struct view *v, uint32_t slot)
+{
+    REQUIRE(v->primary && slot < ROUTING_SLOTS);
+    const uint32_t count = v->ring_count, home = slot * count / ROUTING_SLOTS;
+    if (v->ring[home]->is_candidate) return v->ring[home];
+    const uint32_t heirs = count - 1 < HEIRS_MAX ? count - 1 : HEIRS_MAX;
+    const uint32_t position = slot * count % ROUTING_SLOTS; /* within the range, scaled to ROUTING_SLOTS */
+    uint32_t at = home + 1 + position * heirs / ROUTING_SLOTS;
+    while (!v->ring[at % count]->is_candidate) at++;
+    return v->ring[at % count];
+}
