@@ -38,6 +38,7 @@ class Config:
     workers: int = 1  # Quipu only
     sync: bool = False  # fsync before every reply
     aof: bool = True  # Redis only
+    fresh: bool = False  # Quipu only
 
 
 class Server:
@@ -48,6 +49,7 @@ class Server:
             options = ["serve", "--node-id", f"{HOST}:{self.port}", "--data-dir", str(folder / "data"),
                        "--discover", "off", "--workers", str(config.workers),
                        "--durability", "sync" if config.sync else "async",
+                       *(["--consistency", "fresh"] if config.fresh else []),
                        "--peers", f"{HOST}:{primary.port}" if primary else ""]
         else:
             options = ["--bind", HOST, "--port", str(self.port), "--dir", str(folder), "--save", "",
