@@ -22,6 +22,7 @@
     X(SETTLED, "4: a boot is pledged, and firm, when all members have shown, and said, so")                            \
     X(ANSWER_DURABLE, "4: what is answered is written, or synced")                                                     \
     X(ACKED, "4: who is counted as having a write has it on disk")                                                     \
+    X(BARRIER, "a read barrier ends in time, and a complete one covers all acknowledged writes")                       \
     X(LEFT, "4: ... and who was told that it has left had nothing on its disk that is not on another")                 \
     X(BOOT_FIRST, "4: no own entry before the record of its boot is durable")                                          \
     X(COMMIT_WHOLE, "5: a commit holds each change since the last, to the last increment")                             \
@@ -104,7 +105,7 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
 enum fault { FAULT_LIST(X) FAULT_COUNT };
 #undef X
 
-#define SCENARIOS_MAX 64u
+#define SCENARIOS_MAX 128u
 
 /* The last things that happened, for whoever has to find out why. */
 #define MOMENTS 64u

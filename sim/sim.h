@@ -42,6 +42,7 @@ struct sim_options {
     uint32_t seeds;   /* how many of them [1, at most 3] */
     bool unchecked;   /* the oracle looks away but at rest: for thousands of nodes */
     bool no_waits;    /* else one client in sixteen waits for other nodes' disks, as with WAIT */
+    bool barriers;    /* one client in eight requests a read barrier */
     bool catches_up;  /* somebody was struck off, and may come back with what others let go of: until all agree, reads
                        * are not looked at */
     bool tidies;      /* what resets leave behind goes */

@@ -724,6 +724,39 @@ MUTANTS = (
         "        heard = m->link != 0 && n->now_ms - m->heard_ms <= n->members.peer_timeout_ms;\n",
         "        heard = m->state == MEMBER_ALIVE || m->state == MEMBER_INDIRECT;\n"),
 
+    # --- Read barrier
+
+    Mutant(
+        "barrier_before_the_merge",
+        "a reply counts once the entries before it are merged, not when they have arrived",
+        "src/node/replication/barrier.c",
+        "    if (merged < out->seq) {\n",
+        "    if (merged < out->seq && replica == REPLICA_NONE) {\n"),
+    Mutant(
+        "barrier_ignores_unsynced",
+        "under async a peer has acknowledged entries that it may not send yet",
+        "src/node/replication/barrier.c",
+        ".round = round, .seq = n->own_seq };",
+        ".round = round, .seq = n->syncs[n->own].recent.top };"),
+    Mutant(
+        "barrier_takes_an_old_reply",
+        "a late reply answers the round that asked for it",
+        "src/node/replication/barrier.c",
+        "    out->answered = out->requested;\n",
+        "    out->answered = atomic_load(&n->barrier.rounds.started);\n"),
+    Mutant(
+        "barrier_by_majority",
+        "a round is complete only if every member has answered",
+        "src/node/replication/barrier.c",
+        "answers == members :",
+        "2 * answers >= members :"),
+    Mutant(
+        "barrier_without_a_timer",
+        "a round ends at its timeout, also on an idle node",
+        "src/node/node.c",
+        "n->barrier.deadline_ms > 0 && ",
+        "n->acks.count > 0 && n->barrier.deadline_ms > 0 && "),
+
     # --- Acks
 
     Mutant(

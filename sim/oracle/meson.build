@@ -4,6 +4,7 @@ sim_sources += files(
   'deeds_reset.c',
   'oracle.c',
   'oracle_acks.c',
+  'oracle_barrier.c',
   'oracle_floor.c',
   'oracle_fork.c',
   'oracle_frames.c',

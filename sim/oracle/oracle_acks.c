@@ -7,6 +7,7 @@
 
 void oracle_wait(struct sim *s, uint32_t node, uint64_t commit)
 {
+    if (s->options.barriers && sim_is_up(s, node) && sim_random(s, 7) == 0) oracle_barrier_request(s, node);
     if (s->options.no_waits || s->operations % EACH_ADDS != 0 || !sim_is_up(s, node)) return;
     const uint64_t dice = s->operations / EACH_ADDS;
     struct event event = { .kind = EVENT_ACK };

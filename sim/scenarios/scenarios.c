@@ -81,6 +81,8 @@ static const struct scenario scenarios[] = {
     { "SIM-28c", "all hash commands, renames and type conflicts in partitions: nodes agree",
       story_hashes_in_partitions },
     { "SIM-28d", "a random run under the full oracle, on fields and in several databases", story_scoped_names },
+    { "SIM-40", "read barriers make sequential commands exact, and skip a stalled or dead peer", story_read_barrier },
+    { "SIM-40b", "a poll waits for every member, and for uncommitted writes", story_poll },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

@@ -35,6 +35,10 @@ void story_settled_copies_meet(uint64_t seed, struct tally *tally);
 void story_settled_copies_are_met_by_others(uint64_t seed, struct tally *tally);
 void story_own_history_lost(uint64_t seed, struct tally *tally);
 
+/* stories_barrier.c */
+void story_read_barrier(uint64_t seed, struct tally *tally);
+void story_poll(uint64_t seed, struct tally *tally);
+
 /* stories_damage.c */
 void story_damaged_journal(uint64_t seed, struct tally *tally);
 void story_damaged_copies(uint64_t seed, struct tally *tally);

@@ -178,6 +178,12 @@ void machine_job(struct sim *s, uint32_t node, struct action *action)
     schedule_write(s, node);
 }
 
+void machine_expedite(struct sim *s, uint32_t node)
+{
+    struct machine *m = sim_machine(s, node);
+    if (flush_expedite(&m->flush, node_urgent_append(m->node))) schedule_write(s, node); /* which wakes all threads */
+}
+
 /* Tells the oracle and the node. False: the process has ended. */
 static bool report_progress(struct sim *s, uint32_t node, enum err err)
 {

@@ -258,6 +258,8 @@ void sim_event(struct sim *s, uint32_t node, struct event *event)
     oracle_stepped(s, node, event);
     sim_carry_out(s, node);
     if (m->life != life) return;
+    machine_expedite(s, node);
+    oracle_barrier_stepped(s, node);
     oracle_answer(s, node);
     sim_arm(s, node);
 }

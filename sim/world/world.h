@@ -10,6 +10,7 @@
 #include "node/node.h"
 #include "sim/oracle/deeds.h"
 #include "sim/oracle/oracle.h"
+#include "sim/oracle/oracle_barrier.h"
 #include "sim/oracle/oracle_fork.h"
 #include "sim/oracle/oracle_members.h"
 #include "sim/oracle/oracle_pledge.h"
@@ -69,6 +70,7 @@ struct machine {
     struct ledger ledger;
     struct deeds_page deeds;
     struct pledges pledges;
+    struct barrier_check barrier;
     uint32_t *dialled; /* by half the link id: one above the wire; 0: none */
     uint32_t dialled_cap;
     uint64_t bytes_sent;
@@ -140,6 +142,7 @@ void sim_end(struct sim *s, uint32_t node, enum end how);
 MUST_USE enum err machine_start(struct sim *s, uint32_t node);
 void machine_end(struct sim *s, uint32_t node);
 void machine_job(struct sim *s, uint32_t node, struct action *action);
+void machine_expedite(struct sim *s, uint32_t node);
 void machine_happen(struct sim *s, const struct happening *h);
 
 #endif

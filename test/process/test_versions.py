@@ -145,6 +145,19 @@ def kill_all(nodes: list[Node]) -> None:
         node.kill()
 
 
+def test_read_barrier_does_not_wait_for_a_release_without_it(cluster):
+    old = cluster.new()
+    new = [cluster.new("--consistency", "fresh", "--barrier-timeout-ms", 60000, peers=[old]) for _ in range(2)]
+    run_on([build(commit_of(dict(listed_versions())["0.2.0"])), QUIPU, QUIPU], [old, *new])
+    for node in new:
+        node.wait_ready()
+        assert node.http.post("/v1/counters/linked/increment?ack=2").status == 200
+    assert [new[i % 2].increment() for i in range(20)] == list(range(1, 21))
+    assert new[0].http.get("/count").headers["Quipu-Consistency"] == "local"
+    wait_counts([old], 20)
+    assert old.metric("quipu_peer_frames_bad_total") == 0
+
+
 def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster, earlier):
     old = cluster.new()
     run_on([earlier], [old])

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Scenarios of the read barrier and the poll (node/replication/barrier.h). */
+#include "node/internal.h"
+#include "sim/scenarios/stories.h"
+#include "sim/world/world.h"
+
+#define NODES 3u
+#define ROUND_MS_MAX 40u /* a round trip and a few syncs, far below the timeout */
+
+static struct sim *begin(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = {
+        .nodes = NODES, .seed = seed, .async = seed % 2, .commands = true, .no_waits = true, .backoff_ms_max = 1000
+    };
+    struct sim *s = story_begin(&options, tally);
+    sim_run_ms(s, 10000);
+    return s;
+}
+
+/* Returns whether the barrier was complete. */
+static bool take_barrier(struct sim *s, uint32_t node, uint32_t limit_ms)
+{
+    const struct barrier_rounds *rounds = node_barrier_rounds(sim_node(s, node));
+    const uint64_t round = oracle_barrier_request(s, node);
+    for (uint32_t ms = 0; ms < limit_ms && !barrier_has_ended(rounds, round); ms++) sim_run_ms(s, 1);
+    story_expect(s, barrier_has_ended(rounds, round), "the barrier ends in time");
+    return barrier_is_complete(rounds, round);
+}
+
+/* One client uses the first nodes at random, and waits for each reply. */
+static void count_in_sequence(struct sim *s, uint32_t nodes, int64_t *value)
+{
+    for (uint32_t i = 0; i < 100; i++) {
+        const uint32_t node = sim_random(s, nodes - 1);
+        story_expect(s, take_barrier(s, node, ROUND_MS_MAX) == (nodes == NODES), "it is complete if all answer");
+        story_expect(s, sim_value(s, node, "k") == *value, "the client sees all its earlier commands");
+        *value = *value > 0 && sim_random(s, 4) == 0 ? 0 : *value + 6;
+        if (*value == 0)
+            story_delete(s, node, "k");
+        else
+            story_add(s, node, "k", 6);
+        while (sim_machine(s, node)->waiting_count > 0) sim_run_ms(s, 1);
+    }
+    sim_run_ms(s, ROUND_MS_MAX); /* so that the next fault does not strand the last write */
+}
+
+/* SIM-40 */
+void story_read_barrier(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, tally);
+    int64_t value = 0;
+    count_in_sequence(s, NODES, &value);
+    sim_hold_disk(s, 2, true); /* its heartbeats continue */
+    story_add(s, 2, "other", 1);
+    for (uint32_t i = 0; i < 2; i++)
+        story_expect(s, !take_barrier(s, i, BARRIER_TIMEOUT_MS_DEFAULT + 1), "a stalled peer makes it time out");
+    count_in_sequence(s, 2, &value);
+    sim_hold_disk(s, 2, false);
+    sim_run_ms(s, 2 * ROUND_MS_MAX);
+    count_in_sequence(s, NODES, &value);
+    sim_kill(s, 2);
+    count_in_sequence(s, 2, &value);
+    sim_start(s, 2);
+    sim_run_ms(s, 5000);
+    count_in_sequence(s, NODES, &value);
+    story_end(s);
+}
+
+/* On node 0, as its own code would during a step. */
+static struct barrier_poll start_poll(struct sim *s)
+{
+    struct node *n = sim_node(s, 0);
+    n->actions = &s->actions;
+    const struct barrier_poll poll = barrier_poll_start(n);
+    n->actions = NULL;
+    sim_carry_out(s, 0);
+    return poll;
+}
+
+static enum poll_state await_poll(struct sim *s, struct barrier_poll poll)
+{
+    for (uint32_t ms = 0; ms < 10000 && barrier_poll_state(sim_node(s, 0), poll) == POLL_PENDING; ms++)
+        sim_run_ms(s, 1);
+    return barrier_poll_state(sim_node(s, 0), poll);
+}
+
+/* SIM-40b */
+void story_poll(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, tally);
+    sim_hold_disk(s, 1, true);
+    story_add(s, 1, "k", 1);
+    story_add(s, 1, "k", 1); /* stays dirty behind the first commit */
+    struct barrier_poll poll = start_poll(s);
+    story_expect(s, await_poll(s, poll) == POLL_PENDING, "a poll has no timeout");
+    sim_hold_disk(s, 1, false);
+    story_expect(s, await_poll(s, poll) == POLL_COMPLETE && sim_value(s, 0, "k") == 2, "it covers dirty counters");
+
+    sim_cut_both(s, 0, 2);
+    story_add(s, 2, "k", 1);
+    poll = start_poll(s);
+    story_expect(s, await_poll(s, poll) == POLL_PENDING, "it waits for a partitioned member");
+    sim_mend_all(s);
+    story_expect(s, await_poll(s, poll) == POLL_COMPLETE && sim_value(s, 0, "k") == 3, "a new link is asked again");
+
+    sim_kill(s, 2);
+    poll = start_poll(s);
+    story_expect(s, await_poll(s, poll) == POLL_PENDING, "it waits for a dead member");
+    sim_forget(s, 0, "n2:1");
+    story_expect(s, await_poll(s, poll) == POLL_VOID, "a change of members voids it");
+    story_expect(s, await_poll(s, start_poll(s)) == POLL_COMPLETE, "the remaining members complete the next");
+    story_end(s);
+}
