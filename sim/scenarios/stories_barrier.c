@@ -44,6 +44,22 @@ static void count_in_sequence(struct sim *s, uint32_t nodes, int64_t *value)
     sim_run_ms(s, ROUND_MS_MAX); /* so that the next fault does not strand the last write */
 }
 
+/* Node 2 answers an old request while node 0's next round, which cannot reach it, waits for node 1. */
+static void resume_with_late_reply(struct sim *s)
+{
+    sim_hold_disk(s, 1, true);
+    story_add(s, 1, "other", 1);
+    sim_cut(s, 0, 2);
+    const uint64_t round = oracle_barrier_request(s, 0);
+    for (uint32_t node = 2; node > 0; node--) {
+        sim_hold_disk(s, node, false);
+        sim_run_ms(s, ROUND_MS_MAX);
+    }
+    story_expect(s, !barrier_is_complete(node_barrier_rounds(sim_node(s, 0)), round), "a late reply does not count");
+    sim_mend_all(s);
+    sim_run_ms(s, 2000);
+}
+
 /* SIM-40 */
 void story_read_barrier(uint64_t seed, struct tally *tally)
 {
@@ -55,8 +71,7 @@ void story_read_barrier(uint64_t seed, struct tally *tally)
     for (uint32_t i = 0; i < 2; i++)
         story_expect(s, !take_barrier(s, i, BARRIER_TIMEOUT_MS_DEFAULT + 1), "a stalled peer makes it time out");
     count_in_sequence(s, 2, &value);
-    sim_hold_disk(s, 2, false);
-    sim_run_ms(s, 2 * ROUND_MS_MAX);
+    resume_with_late_reply(s);
     count_in_sequence(s, NODES, &value);
     sim_kill(s, 2);
     count_in_sequence(s, 2, &value);
