@@ -740,10 +740,10 @@ MUTANTS = (
         ".round = round, .seq = n->syncs[n->own].recent.top };"),
     Mutant(
         "barrier_takes_an_old_reply",
-        "a late reply answers the round that asked for it",
+        "a reply to the previous round does not complete this one",
         "src/node/replication/barrier.c",
-        "    out->answered = out->requested;\n",
-        "    out->answered = atomic_load(&n->barrier.rounds.started);\n"),
+        ".answered >= round;",
+        ".answered + 1 >= round;"),
     Mutant(
         "barrier_by_majority",
         "a round is complete only if every member has answered",

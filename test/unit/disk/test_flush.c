@@ -76,6 +76,14 @@ static void test_a_write_during_a_sync_is_synced_one_period_later(void **state)
     assert_int_equal(step(FLUSH_SYNCER), FLUSH_NOTHING);
     now_us++;
     assert_int_equal(step(FLUSH_SYNCER), FLUSH_SYNC);
+    flush_sync_end(&f);
+    submit(&f, 3, 10);
+    assert_int_equal(step(FLUSH_WORKER), FLUSH_WRITE);
+    assert_true(flush_expedite(&f, 2)); /* synced already */
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_NOTHING);
+    assert_true(flush_expedite(&f, 3));
+    assert_false(flush_expedite(&f, 3));
+    assert_int_equal(step(FLUSH_SYNCER), FLUSH_SYNC);
 }
 
 static void test_a_worker_leaves_new_segments_and_slow_disks_to_the_writer(void **state)
