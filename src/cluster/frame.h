@@ -20,26 +20,27 @@
 #define FRAME_BODY_BYTES_GOAL (8u << 10)
 
 #define FRAME_KIND_LIST(X)                                                                                             \
-    X(HELLO, 1)    /* who I am; the first frame from either side */                                                    \
-    X(REFUSE, 2)   /* why this link cannot be; then it is closed */                                                    \
-    X(PING, 3)     /* a heartbeat with a token */                                                                      \
-    X(PONG, 4)     /* the token back */                                                                                \
-    X(DIGEST, 5)   /* how much of each replica I know */                                                               \
-    X(BLOCK, 6)    /* entries: a block */                                                                              \
-    X(WANT, 7)     /* send me these replicas from here on */                                                           \
-    X(MEMBERS, 8)  /* members I know */                                                                                \
-    X(ASK, 9)      /* do you hear this member? */                                                                      \
-    X(HEARD, 10)   /* yes or no */                                                                                     \
-    X(GOODBYE, 11) /* I stop now and shall be back */                                                                  \
-    X(TRAIL, 12)   /* which boots wrote what I have of a replica */                                                    \
-    X(LEAVE, 13)   /* I stop now and am no member any more */                                                          \
-    X(CUT, 14)     /* how far I knew your entries before I wrote mine; to peers with OPTION_TIDY, as what follows */   \
-    X(FLOORS, 15)  /* up to where I have dropped entries */                                                            \
-    X(SPREAD, 16)  /* up to where everybody has my entries */                                                          \
-    X(LZ4, 17)     /* a block, compressed; to peers with OPTION_LZ4 */                                                 \
-    X(SCRIPTS, 18) /* script cache exchange; to peers with OPTION_SCRIPTS */                                           \
-    X(BARRIER, 19) /* read barrier request or reply; to peers that read format 3 */                                    \
-    X(STATUS, 20)  /* readiness and resource usage; format version 3 */
+    X(HELLO, 1)     /* who I am; the first frame from either side */                                                   \
+    X(REFUSE, 2)    /* why this link cannot be; then it is closed */                                                   \
+    X(PING, 3)      /* a heartbeat with a token */                                                                     \
+    X(PONG, 4)      /* the token back */                                                                               \
+    X(DIGEST, 5)    /* how much of each replica I know */                                                              \
+    X(BLOCK, 6)     /* entries: a block */                                                                             \
+    X(WANT, 7)      /* send me these replicas from here on */                                                          \
+    X(MEMBERS, 8)   /* members I know */                                                                               \
+    X(ASK, 9)       /* do you hear this member? */                                                                     \
+    X(HEARD, 10)    /* yes or no */                                                                                    \
+    X(GOODBYE, 11)  /* I stop now and shall be back */                                                                 \
+    X(TRAIL, 12)    /* which boots wrote what I have of a replica */                                                   \
+    X(LEAVE, 13)    /* I stop now and am no member any more */                                                         \
+    X(CUT, 14)      /* how far I knew your entries before I wrote mine; to peers with OPTION_TIDY, as what follows */  \
+    X(FLOORS, 15)   /* up to where I have dropped entries */                                                           \
+    X(SPREAD, 16)   /* up to where everybody has my entries */                                                         \
+    X(LZ4, 17)      /* a block, compressed; to peers with OPTION_LZ4 */                                                \
+    X(SCRIPTS, 18)  /* script cache exchange; to peers with OPTION_SCRIPTS */                                          \
+    X(BARRIER, 19)  /* read barrier request or reply; to peers that read format 3 */                                   \
+    X(STATUS, 20)   /* readiness and resource usage; format version 3 */                                               \
+    X(RECEIPTS, 21) /* receipts of increments with an id; format version 3 */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

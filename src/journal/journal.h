@@ -130,7 +130,8 @@ struct snapshot_options {
     struct keyspace *keyspace;
     const struct replicas *replicas;
     uint64_t segment;
-    uint8_t entries_kind; /* the record kind under which blocks of entries are written */
+    uint8_t entries_kind;  /* the record kind under which blocks of entries are written */
+    uint8_t receipts_kind; /* ... and batches of receipts */
 };
 
 MUST_USE enum err snapshot_begin(const struct snapshot_options *options, struct snapshot **ret_snapshot);

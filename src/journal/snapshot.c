@@ -8,6 +8,7 @@
 #include "base/invariant.h"
 #include "journal/state.h"
 #include "keyspace/collector.h"
+#include "keyspace/receipts/batch.h"
 
 /* Blocks are handed over when they reach this size, so one with a longest name still fits in 64 KiB. */
 #define ENTRIES_BYTES (62u << 10)
@@ -15,6 +16,7 @@
 struct snapshot {
     struct snapshot_options options;
     struct collector *collector;
+    struct receipt_scan receipts;
     struct storage_file *file;
     struct place place;
     uint64_t first_block; /* of the segment */
@@ -117,6 +119,20 @@ static enum err take_block(void *context, uint32_t replica, struct bytes block)
     return append_to(&s->pending, s->options.entries_kind, block);
 }
 
+static enum err take_receipts(struct snapshot *s, uint32_t count_max)
+{
+    struct buffer batch = { 0 };
+    enum err err = ERR_OK;
+    for (uint32_t i = 0; i <= count_max / CHUNK_RECEIPTS && err == ERR_OK; i++) {
+        buffer_clear(&batch);
+        if (!receipt_batch_scan(keyspace_receipts(s->options.keyspace), &s->receipts, &batch)) break;
+        err = buffer_end(&batch);
+        if (err == ERR_OK) err = append_to(&s->pending, s->options.receipts_kind, buffer_view(&batch));
+    }
+    buffer_release(&batch);
+    return err;
+}
+
 /* synced: the block of the segments up to which all is on disk; 0: nothing is said of that. */
 static enum err write_pending(struct snapshot *s, uint64_t synced)
 {
@@ -135,10 +151,11 @@ enum err snapshot_step(struct snapshot *s, uint32_t cells_max, bool *ret_done)
     if (FORCE(SNAPSHOT_FAILS)) return ERR_FULL;
     bool is_walked = s->is_walked;
     enum err err = is_walked ? ERR_OK : collector_step(s->collector, cells_max, take_block, s, &is_walked);
+    if (err == ERR_OK && is_walked) err = take_receipts(s, cells_max);
     if (err == ERR_OK) err = write_pending(s, 0);
     if (err != ERR_OK) return err;
     s->is_walked = is_walked;
-    *ret_done = is_walked;
+    *ret_done = s->receipts.has_ended;
     return ERR_OK;
 }
 

@@ -9,6 +9,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
 #include "keyspace/hash/hash.h"
+#include "keyspace/receipts/receipts.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
@@ -62,6 +63,11 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
         k->shards[i].number = 1;
         table_init(&k->shards[i]);
     }
+    k->receipts = receipts_new(options->hash_seed);
+    if (!k->receipts) {
+        keyspace_free(k);
+        return ERR_NOMEM;
+    }
     *ret_keyspace = k;
     return ERR_OK;
 }
@@ -72,6 +78,7 @@ void keyspace_free(struct keyspace *k)
     CHECK_INVARIANTS(keyspace_check(k));
     for (uint32_t i = 0; i < k->count; i++) shard_release(k, &k->shards[i]);
     mem_free(k->drained.shards);
+    receipts_free(k->receipts);
     feed_release(k->feed);
     mem_free(k->feed);
     mem_free(k->marks);

@@ -7,6 +7,7 @@
 #include "crdt/window.h"
 #include "keyspace/hash/hash.h"
 #include "keyspace/keyspace_reset.h"
+#include "keyspace/receipts/effect.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
@@ -78,6 +79,20 @@ struct changing {
     uint64_t at_ms;             /* which; DEADLINE_NEVER: none */
 };
 
+/* A baseline would make a drained duplicate look deleted, and it would never be corrected. */
+static enum err drain_by_subtraction(const struct changing *ch, struct own_change *own)
+{
+    int128 total = shares_part(own->shares, own->count, own->count - 1);
+    for (uint32_t i = 0; i + 1 < own->count; i++) {
+        if (share_is_former(ch->by.replicas, &own->shares[i])) total += shares_part(own->shares, own->count, i);
+    }
+    if (total == 0) return ERR_OK;
+    ch->changed->applied = value_shown(total);
+    const enum err err = entry_add(own->entry, own->seq_open, -(int128)ch->changed->applied);
+    own->has_changed |= err == ERR_OK;
+    return err;
+}
+
 /* ADD, DRAIN and LIFE: whatever can fail comes before what readers see. */
 static enum err change_own(const struct changing *ch, struct own_change *own)
 {
@@ -87,6 +102,8 @@ static enum err change_own(const struct changing *ch, struct own_change *own)
     if (err == ERR_OK && change->kind == CHANGE_ADD) err = own_change_may_add(own, ch->amount);
     if (err != ERR_OK) return err;
     if (change->kind == CHANGE_DRAIN) {
+        if (counter_has_receipts(ch->k, (struct counter_name){ ch->hash, ch->name }))
+            return drain_by_subtraction(ch, own);
         err = shares_drain(ch->by.replicas, own->shares, own->count, seq_open, &ch->changed->applied);
     } else if (ch->sets_life) {
         err = window_set(own->shares, own->count, seq_open,
@@ -239,21 +256,29 @@ static enum err shard_change(struct changing *ch, struct open_hash *room)
     return ERR_OK;
 }
 
+enum err keyspace_change_locked(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                                struct changed *ret_changed, void **ret_retired)
+{
+    *ret_changed = (struct changed){ 0 };
+    struct changing ch = { .k = k, .s = keyspace_shard(k, hash), .hash = hash, .name = name };
+    struct open_hash room;
+    ch.retired = ret_retired;
+    ch.change = change;
+    ch.changed = ret_changed;
+    const enum err err = shard_change(&ch, &room);
+    if (err != ERR_OK) ret_changed->done = false;
+    return err;
+}
+
 enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
                          struct changed *ret_changed)
 {
     if (!name_is_well_formed(name)) return ERR_INVALID;
-    *ret_changed = (struct changed){ 0 };
-    struct changing ch = { .k = k, .s = keyspace_shard(k, hash), .hash = hash, .name = name };
+    struct shard *s = keyspace_shard(k, hash);
     void *retired = NULL;
-    struct open_hash room;
-    ch.retired = &retired;
-    ch.change = change;
-    ch.changed = ret_changed;
-    spinlock_take(&ch.s->lock);
-    enum err err = shard_change(&ch, &room);
-    spinlock_give(&ch.s->lock);
+    spinlock_take(&s->lock);
+    const enum err err = keyspace_change_locked(k, hash, name, change, ret_changed, &retired);
+    spinlock_give(&s->lock);
     if (retired) mem_free(retired);
-    if (err != ERR_OK) ret_changed->done = false;
     return err;
 }

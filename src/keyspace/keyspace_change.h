@@ -55,6 +55,7 @@ struct changed {
     int64_t applied;           /* ADD: what was added; DRAIN: what was taken out */
     bool done; /* false: nothing changed, as a condition or a bound did not hold, DELETE or LIFE found no counter, or
                 * DRAIN no increments of this node */
+    bool is_replay; /* of keyspace_add_once: an earlier request has done it */
 };
 
 /* ERR_RANGE: a saturated ADD whose `applied` would not fit, or this node's share would be beyond what an entry holds.
@@ -62,6 +63,9 @@ struct changed {
  * ERR_FULL, ERR_FENCED, ERR_CLOSED, ERR_NOMEM, ERR_INVALID as for keyspace_add. After an error nothing has changed. */
 MUST_USE enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
                                   struct changed *ret_changed);
+/* The same with the shard locked and a well-formed name. The caller frees *ret_retired after unlocking. */
+MUST_USE enum err keyspace_change_locked(struct keyspace *k, uint64_t hash, struct bytes name,
+                                         const struct change *change, struct changed *ret_changed, void **ret_retired);
 
 /* SETs of several counters (MSET), if_absent: if none of them exists (MSETNX); at one moment for everybody on this
  * node. Of two for one name the later holds. *ret_done: they were set. *ret_commit is what the reply waits for. After

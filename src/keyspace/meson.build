@@ -13,4 +13,5 @@ keyspace_sources = files(
 )
 subdir('hash')
 subdir('merge')
+subdir('receipts')
 subdir('store')

@@ -14,6 +14,7 @@ struct ack_wanted {
     uint32_t peers;      /* wait until so many have them on disk, */
     bool local;          /* and this node as well; */
     uint64_t timeout_ms; /* but no longer; 0: for ever */
+    bool has_replay;     /* the writes include a replay, whose original may belong to another replica */
 };
 
 /* What there is in the end: enough, or what the time allowed. */

@@ -13,16 +13,17 @@
 
 /* Kinds of journal records; docs/FORMATS.md has their contents. */
 enum record_kind {
-    RECORD_IDENTITY = 1, /* which replica this node is */
-    RECORD_BOOT = 2,     /* a boot's nonce and the seq it began after */
-    RECORD_OWN = 3,      /* a block of own entries */
-    RECORD_PEER = 4,     /* a block of another replica's entries */
-    RECORD_MEMBERS = 5,  /* members known */
-    RECORD_VECTOR = 6,   /* how much of each replica is known */
-    RECORD_ENTRIES = 7,  /* a snapshot's block of entries */
-    RECORD_TRAILS = 8,   /* which boots wrote what is known */
-    RECORD_SPLIT = 9,    /* a replica was split at a fork */
-    RECORD_PLEDGES = 10, /* boots that are not to be split off */
+    RECORD_IDENTITY = 1,  /* which replica this node is */
+    RECORD_BOOT = 2,      /* a boot's nonce and the seq it began after */
+    RECORD_OWN = 3,       /* a block of own entries */
+    RECORD_PEER = 4,      /* a block of another replica's entries */
+    RECORD_MEMBERS = 5,   /* members known */
+    RECORD_VECTOR = 6,    /* how much of each replica is known */
+    RECORD_ENTRIES = 7,   /* a snapshot's block of entries */
+    RECORD_TRAILS = 8,    /* which boots wrote what is known */
+    RECORD_SPLIT = 9,     /* a replica was split at a fork */
+    RECORD_PLEDGES = 10,  /* boots that are not to be split off */
+    RECORD_RECEIPTS = 12, /* a batch of receipts */
 };
 enum action_kind {
     ACTION_APPEND,   /* write these records to the journal as append `number`; sync at once, or soon under async */

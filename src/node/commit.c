@@ -134,6 +134,7 @@ static enum err commit_take(struct node *n, struct commit *c)
     block_begin(&writer, &out, &head);
     c->batch.block_bytes_max = COMMIT_BLOCK_BYTES_MAX;
     enum err err = buffer_end(&out);
+    receipt_sync_set_writer(n);
     if (err == ERR_OK) err = keyspace_take(n->keyspace, c->number, n->own_seq + 1, &c->batch, &writer);
     c->seq_from = n->append_seq = n->own_seq;
     c->seq_to = n->own_seq + c->batch.count;
@@ -178,10 +179,10 @@ static void trail_record(struct node *n, const struct commit *c, bool is_first, 
     if (record->bytes) *bytes += record->bytes->len;
 }
 
-void commit_emit(struct node *n, struct commit *c)
+static void emit_append(struct node *n, struct commit *c, const struct record *receipts, uint32_t receipts_count)
 {
     uint32_t held = n->commits.held_count;
-    uint32_t others = held + c->blocks_count + c->incoming.count;
+    uint32_t others = held + receipts_count + c->blocks_count + c->incoming.count;
     struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 3 + others) * sizeof *records);
     struct action *a = records ? node_act(n, ACTION_APPEND) : NULL;
     if (!a) {
@@ -195,6 +196,8 @@ void commit_emit(struct node *n, struct commit *c)
     if (n->tidy.floors_due) records[count++] = records_floors(n);
     const bool has_identity = c->number == 1 || n->identity_changed;
     if (has_identity || n->members_changed) members_record(n, records, &count);
+    for (uint32_t i = 0; i < receipts_count; i++)
+        records[count++] = (struct record){ .kind = receipts[i].kind, .bytes = shared_hold(receipts[i].bytes) };
     if (c->frame)
         records[count++] =
             (struct record){ .kind = RECORD_OWN, .bytes = shared_hold(c->frame), .skip = FRAME_HEAD_BYTES };
@@ -210,6 +213,17 @@ void commit_emit(struct node *n, struct commit *c)
     a->as.append.count = count;
     stats_add(n->stats, STAT_commits, 1);
     stats_add(n->stats, STAT_commit_entries, c->batch.count);
+}
+
+void commit_emit(struct node *n, struct commit *c)
+{
+    struct buffer list = { 0 };
+    receipt_sync_journal(n, &list);
+    const struct record *receipts = (void *)list.ptr;
+    const uint32_t count = (uint32_t)(list.len / sizeof *receipts);
+    if (!n->failed) emit_append(n, c, receipts, count);
+    for (uint32_t i = 0; i < count; i++) shared_drop(receipts[i].bytes);
+    buffer_release(&list);
 }
 
 static bool append_may_begin(const struct node *n)
@@ -239,7 +253,7 @@ struct commit *commit_prepare(struct node *n)
     if (n->failed || !append_may_begin(n)) return NULL;
     bool is_due = c->appended == 0 || c->appended < c->drain || c->held_count > 0 || n->identity_changed;
     bool has_more = n->members_changed || n->pledges_due || n->tidy.floors_due || n->incoming.count > 0 ||
-                    keyspace_is_dirty(n->keyspace);
+                    keyspace_is_dirty(n->keyspace) || receipt_sync_needs_append(n);
     if (n->commits_held || (!is_due && !has_more)) return NULL;
     if (c->count == c->cap && commits_grow(c) != ERR_OK) {
         n->failed = true;

@@ -11,6 +11,7 @@
 #include "keyspace/keyspace_change.h"
 #include "keyspace/keyspace_explain.h"
 #include "keyspace/keyspace_list.h"
+#include "keyspace/receipts/ids.h"
 #include "keyspace/section.h"
 
 #endif

@@ -207,6 +207,7 @@ static void start_snapshot(struct flusher *f)
         .replicas = f->options.replicas,
         .segment = a->as.append.segment,
         .entries_kind = RECORD_ENTRIES,
+        .receipts_kind = RECORD_RECEIPTS,
     };
     REQUIRE(!f->snapshot);
     enum err err = snapshot_begin(&options, &f->snapshot);

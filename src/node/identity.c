@@ -231,6 +231,8 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
         return recover_trails(n, record);
     case RECORD_PLEDGES:
         return recover_pledges(n, record);
+    case RECORD_RECEIPTS:
+        return receipt_sync_recover(n, record);
     case RECORD_SPLIT:
         return recover_split(n, record);
     default:

@@ -37,6 +37,7 @@
 #include "crdt/replicas.h"
 #include "node/commit.h"
 #include "node/deadlines.h"
+#include "node/ids/corrector.h"
 #include "node/node.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
@@ -100,6 +101,8 @@ struct node {
     struct random random;
     struct replicas *replicas;
     struct keyspace *keyspace;
+    struct receipts *receipts; /* the keyspace's */
+    struct corrector corrector;
     struct id128 replica_offered;
     uint32_t own;
     uint64_t own_seq, nonce;          /* seq given last */

@@ -12,6 +12,7 @@ node_sources = files(
   'routing.c',
   'view.c',
 )
+subdir('ids')
 subdir('peers')
 subdir('replication')
 subdir('scripts')

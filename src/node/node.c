@@ -65,6 +65,7 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
                                          .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keyspace, &n->keyspace);
     n->format = FORMAT_1;
+    if (err == ERR_OK) n->receipts = keyspace_receipts(n->keyspace);
     if (err == ERR_OK) keyspace_allow_scoped(n->keyspace, false);
     for (uint32_t i = 0; err == ERR_OK && i < options->seeds_count; i++) {
         struct bytes seed = bytes_of_text(options->seeds[i]);
@@ -90,7 +91,7 @@ void node_free(struct node *n)
     tidy_release(&n->tidy);
     incoming_release(&n->incoming);
     mem_free(n->orders.items);
-    mem_free(n->acks.items);
+    acks_release(&n->acks);
     buffer_release(&n->scripts.waiters);
     fresh_clear(&n->fresh);
     for (uint32_t i = 0; i < n->syncs_count; i++) recent_release(&n->syncs[i].recent);
@@ -140,6 +141,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
     salvage_notice(n);
     n->salvage.is_unrepaired = n->salvage.is_damaged;
+    corrector_start(n);
     /* The boot is on disk before a seq is given under its nonce. */
     n->commits.gate = 1;
     begin_append(n);
@@ -313,7 +315,7 @@ static void judge_stop(struct node *n)
 static void pump_link(struct node *n, struct peer_link *l)
 {
     sharing_send(n, l);
-    lanes_pump(n, l);
+    if (receipt_sync_send(n, l)) lanes_pump(n, l);
     uint64_t at_ms = lanes_wake_at_ms(n, l);
     if (at_ms < n->pump_at_ms) n->pump_at_ms = at_ms;
 }
@@ -373,6 +375,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     }
     fork_step(n);
     initial_sync_step(n, timed);
+    corrector_step(n);
     begin_append(n);
     if (n->orders.count > 0) orders_judge(n);
     if (!n->caught_up || !n->ready) judge_readiness(n);
@@ -416,6 +419,7 @@ uint64_t node_wake_at_ms(const struct node *n)
     /* A node that stops dials and judges nobody any more. */
     if (n->member_wake_ms < wake && !n->stopping) wake = n->member_wake_ms;
     if (n->gossip_at_ms < wake) wake = n->gossip_at_ms;
+    if (corrector_wake_at_ms(n) < wake) wake = corrector_wake_at_ms(n);
     if (n->pump_at_ms < wake) wake = n->pump_at_ms;
     if (n->acks.count > 0 && n->acks.wake_ms < wake) wake = n->acks.wake_ms;
     if (n->barrier.deadline_ms > 0 && n->barrier.deadline_ms < wake) wake = n->barrier.deadline_ms;

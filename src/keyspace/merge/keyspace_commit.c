@@ -11,6 +11,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
+#include "keyspace/receipts/effect.h"
 #include "keyspace/store/counter.h"
 
 #define BATCH_ITEMS_MIN 16u
@@ -152,6 +153,8 @@ static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, st
     enum err err = cell_encode_plain(k, s, c, item, taking) ? ERR_OK : cell_encode(k, s, record->cell, item, taking);
     if (err != ERR_OK) return err;
     batch->count++;
+    if (keyspace_has_pending_receipts(k))
+        counter_seal_receipts(k, cell_name(c), item->wide ? item->wide : &(struct entry){ .seq = item->seq });
     record->commit = (uint32_t)taking->commit;
     record->seq = (uint32_t)item->seq;
     record->in_flight++;

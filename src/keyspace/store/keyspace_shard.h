@@ -90,6 +90,7 @@ struct keyspace {
     bool has_steps;              /* there may be some behind bases; the replica thread's (keyspace_steps.h) */
     struct held *held;           /* keyspace_held.h */
     struct feed *feed;           /* feed.h */
+    struct receipts *receipts;   /* receipts/receipts.h */
     struct replicas *replicas;
     uint64_t hash_seed;
     uint32_t count;

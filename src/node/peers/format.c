@@ -36,6 +36,7 @@ bool format_available(const struct node *n, enum format_version version)
 void format_update_gate(struct node *n)
 {
     keyspace_allow_scoped(n->keyspace, format_available(n, FORMAT_2));
+    atomic_store(&n->receipts->is_supported, format_available(n, FORMAT_3));
 }
 
 static void update_member(struct node *n, const struct peer_link *l)

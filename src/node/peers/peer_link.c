@@ -75,6 +75,7 @@ void link_free(struct peer_link *l)
 {
     release_transfers(l);
     digest_release(&l->digest);
+    receipt_link_release(&l->receipts);
     buffer_release(&l->input);
     mem_free(l);
 }

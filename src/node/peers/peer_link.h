@@ -6,6 +6,7 @@
 #include "cluster/digest.h"
 #include "cluster/link.h"
 #include "cluster/sweep.h"
+#include "node/ids/receipt_sync.h"
 #include "node/replication/barrier.h"
 #include "node/replication/tidy.h"
 #include "node/scripts/sharing.h"
@@ -38,6 +39,7 @@ struct peer_link {
     uint64_t options;               /* OPTION_* that it understands */
     uint8_t reads_format;           /* see format_link_reads */
     struct script_link scripts;
+    struct receipt_link receipts;
     struct barrier_link barrier;
     struct heard_cuts cuts;
     struct spreading spreading;

@@ -159,6 +159,7 @@ static void begin_to_talk(struct node *n, struct peer_link *l)
     heartbeat_send(n, l);      /* before the digest: who is ready knows whether its clock is right */
     tidy_tell_options(n, l);   /* before the digest, which is answered with entries */
     roster_tell_members(n, l); /* before the digest: who has heard both knows whom else to ask (finalize.h) */
+    receipt_sync_greet(n, l);
     sync_send_digest(n, l, REPLICA_NONE);
 }
 
@@ -266,6 +267,9 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
         return;
     case FRAME_BARRIER:
         barrier_receive(n, l, frame->body);
+        return;
+    case FRAME_RECEIPTS:
+        receipt_sync_receive(n, l, frame->body);
         return;
     case FRAME_SCRIPTS:
         sharing_receive(n, l, frame->body);

@@ -10,6 +10,13 @@
 #include "node/internal.h"
 
 #define CLOSING_MS 1000u /* that a node which takes no more writes has left for those that wait */
+#define POLL_MS 20u
+
+void acks_release(struct acks *acks)
+{
+    for (uint32_t i = 0; i < acks->count; i++) buffer_release(&acks->items[i].originals);
+    mem_free(acks->items);
+}
 
 void acks_synced(struct node *n, uint64_t commit, uint64_t seq)
 {
@@ -78,14 +85,49 @@ static bool has_on_disk(const struct node *n, const struct peer_link *l, struct 
  * have shown. */
 struct ack_marks {
     struct ack_mark last, first, shown;
+    struct bytes originals;
 };
+
+static bool has_originals(const struct node *n, const struct peer_link *l, struct bytes originals)
+{
+    const struct ack_mark *marks = (const void *)originals.ptr;
+    for (size_t i = 0; i < originals.len / sizeof *marks; i++) {
+        if (!has_on_disk(n, l, marks[i])) return false;
+    }
+    return true;
+}
+
+static void note_originals(struct node *n, struct ack_waiting *w)
+{
+    struct receipts *r = n->receipts;
+    spinlock_take(&r->lock);
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        const struct receipt_log *log = r->logs[i];
+        const uint64_t known = replicas_known(n->replicas, log->replica)->known; /* a reassignment lowers it */
+        const struct ack_mark mark = { log->replica, log->replayed_seq < known ? log->replayed_seq : known };
+        if (mark.seq > 0) buffer_bytes(&w->originals, bytes_of(&mark, sizeof mark));
+    }
+    spinlock_give(&r->lock);
+    node_fail(n, buffer_end(&w->originals));
+    if (w->wanted.commit < n->commits.appended) w->wanted.commit = n->commits.appended; /* for this node's disk */
+}
+
+/* Peers confirm entries promptly only to their owner. */
+static void poll_for_originals(struct node *n)
+{
+    if (n->now_ms >= n->acks.poll_at_ms) {
+        (void)barrier_poll_start(n);
+        n->acks.poll_at_ms = n->now_ms + POLL_MS;
+    }
+    if (n->acks.poll_at_ms < n->acks.wake_ms) n->acks.wake_ms = n->acks.poll_at_ms;
+}
 
 static uint32_t peers_with(const struct node *n, const struct ack_marks *marks)
 {
     uint32_t peers = 0;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || l->cursor == UINT64_MAX) continue;
+        if (l->stage != LINK_TALKING || l->cursor == UINT64_MAX || !has_originals(n, l, marks->originals)) continue;
         peers += has_on_disk(n, l, marks->last) && has_on_disk(n, l, marks->first) && has_on_disk(n, l, marks->shown);
     }
     return peers;
@@ -121,6 +163,7 @@ void acks_take(struct node *n, const struct event *event)
                               .until_ms = is_bounded ? n->now_ms + wanted->timeout_ms : UINT64_MAX,
                               .shown = n->commits.synced };
     if (wanted->commit == ACK_ALL) acks->items[acks->count - 1].wanted.commit = n->commits.appended;
+    if (wanted->has_replay) note_originals(n, &acks->items[acks->count - 1]);
     acks->due = true;
 }
 
@@ -137,7 +180,8 @@ static struct ack_marks marks_of(const struct node *n, const struct ack_waiting 
     const bool is_synced = w->wanted.commit <= n->commits.synced;
     struct ack_marks marks = { .last =
                                    is_synced ? mark_of(n, w->wanted.commit) : (struct ack_mark){ .replica = n->own },
-                               .shown = mark_of(n, w->shown) };
+                               .shown = mark_of(n, w->shown),
+                               .originals = buffer_view(&w->originals) };
     marks.first = is_synced && w->wanted.first > 0 ? mark_of(n, w->wanted.first) : marks.last;
     if (marks.first.replica == n->own) marks.first = marks.last; /* that asks for more */
     return marks;
@@ -150,7 +194,8 @@ static bool mark_equal(struct ack_mark a, struct ack_mark b)
 
 static bool marks_equal(const struct ack_marks *a, const struct ack_marks *b)
 {
-    return mark_equal(a->last, b->last) && mark_equal(a->first, b->first) && mark_equal(a->shown, b->shown);
+    return mark_equal(a->last, b->last) && mark_equal(a->first, b->first) && mark_equal(a->shown, b->shown) &&
+           a->originals.len + b->originals.len == 0;
 }
 
 static void acks_ask_for(struct node *n, struct ack_mark mark)
@@ -181,9 +226,11 @@ void acks_judge(struct node *n)
         if (w.until_ms > latest_ms) w.until_ms = latest_ms;
         if (is_enough || n->now_ms >= w.until_ms) {
             answer(n, w.ticket, &acked);
+            buffer_release(&w.originals);
             continue;
         }
         if (w.until_ms < acks->wake_ms) acks->wake_ms = w.until_ms;
+        if (w.originals.len > 0) poll_for_originals(n);
         acks_ask_for(n, marks.last);
         acks_ask_for(n, marks.shown);
         acks->items[kept++] = w;

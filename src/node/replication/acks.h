@@ -14,6 +14,7 @@ struct ack_waiting {
     struct ack_wanted wanted;
     uint64_t ticket, until_ms; /* UINT64_MAX: for ever */
     uint64_t shown;            /* the last commit that the client may have been shown something of, when it asked */
+    struct buffer originals;   /* struct ack_mark: the entries that replays had relied on by then */
 };
 
 /* What a commit goes to. A fork may have left that with this node's former replica id. */
@@ -27,6 +28,7 @@ struct acks {
     uint32_t count, cap;
     bool due;                         /* something has changed that they may have waited for */
     uint64_t wake_ms;                 /* when the first has waited for long enough */
+    uint64_t poll_at_ms;              /* when peers may next be asked about the originals of replays */
     uint64_t wanted_to;               /* the highest own seq that somebody waits for; 0: nobody does */
     struct ack_mark marks[ACK_MARKS]; /* by the number of a commit on disk */
     struct ack_mark former;           /* where this node's former replica id ended, ... */
@@ -34,6 +36,7 @@ struct acks {
 };
 
 struct node;
+void acks_release(struct acks *acks);
 void acks_take(struct node *n, const struct event *event);
 void acks_cancel(struct node *n, uint64_t ticket); /* it is answered at once, if it still waits */
 struct peer_link;

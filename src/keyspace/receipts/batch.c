@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/receipts/batch.h"
+
+#define BATCH_BYTES_GOAL (8u << 10)
+
+static void write_receipts(const struct receipts *r, uint32_t ref, uint64_t *position, struct buffer *out)
+{
+    const struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    const size_t start = out->len;
+    struct receipt_data previous = { .seq = 0 };
+    uint32_t counter = 0;
+    *position = receipt_position(r, ref);
+    buffer_u64(out, r->horizon_ms);
+    buffer_id(out, &chunk->log->writer);
+    buffer_u64(out, chunk->log->nonce);
+    buffer_varint(out, *position);
+    for (; *position < chunk->position + chunk->count && out->len - start < BATCH_BYTES_GOAL; ++*position, ref++) {
+        const struct receipt_data data = receipt_read(r, ref);
+        buffer_string(out, receipt_at(r, ref)->counter == counter ? bytes_of("", 0) : receipt_name(r, ref));
+        buffer_u64(out, data.id.low);
+        buffer_u32(out, data.id.high);
+        buffer_signed(out, data.delta);
+        buffer_signed(out, (int128)data.seq - previous.seq);
+        buffer_signed(out, (int128)data.time_ms - previous.time_ms);
+        buffer_varint(out, (uint64_t)data.tag << 1 | data.is_correction);
+        counter = receipt_at(r, ref)->counter;
+        previous = data;
+    }
+}
+
+bool receipt_batch_write(struct receipts *r, const struct receipt_log *log, uint64_t *position, struct buffer *out)
+{
+    spinlock_take(&r->lock);
+    const uint32_t ref = log_seek(r, log, *position);
+    if (ref > 0)
+        write_receipts(r, ref, position, out);
+    else
+        *position = log->end;
+    spinlock_give(&r->lock);
+    return ref > 0;
+}
+
+/* Stops at the end that a log had when the scan reached it. The journal has the rest. */
+static uint32_t scan_seek(const struct receipts *r, struct receipt_scan *scan)
+{
+    for (; scan->log < r->logs_count; *scan = (struct receipt_scan){ .log = scan->log + 1 }) {
+        if (scan->position == 0) scan->end = r->logs[scan->log]->end;
+        const uint32_t ref = scan->position < scan->end ? log_seek(r, r->logs[scan->log], scan->position) : 0;
+        if (ref > 0) return ref;
+    }
+    return 0;
+}
+
+bool receipt_batch_scan(struct receipts *r, struct receipt_scan *scan, struct buffer *out)
+{
+    if (scan->has_ended) return false;
+    spinlock_take(&r->lock);
+    const uint32_t ref = scan_seek(r, scan);
+    const uint64_t horizon_ms = r->horizon_ms;
+    if (ref > 0) write_receipts(r, ref, &scan->position, out);
+    spinlock_give(&r->lock);
+    scan->has_ended = ref == 0;
+    if (ref == 0 && horizon_ms > 0) buffer_u64(out, horizon_ms); /* it covers what was dropped during the scan */
+    return ref > 0 || horizon_ms > 0;
+}
+
+/* A signed difference from `base`, whose result must be from min to max. */
+static int128 read_within(struct reader *in, int128 base, int128 min, int128 max)
+{
+    const int128 step = reader_signed(in);
+    in->failed |= step < min - base || step > max - base;
+    return in->failed ? 0 : base + step;
+}
+
+/* *name and *data hold the previous receipt. */
+static bool read_receipt(const struct keyspace *k, struct reader *in, struct counter_name *name,
+                         struct receipt_data *data)
+{
+    const struct bytes text = reader_string(in, STORED_NAME_BYTES_MAX);
+    if (text.len > 0 && !name_is_well_formed(text)) return false;
+    if (text.len > 0) *name = (struct counter_name){ keyspace_hash(k, text), text };
+    data->id.low = reader_u64(in);
+    data->id.high = reader_u32(in);
+    data->delta = (int64_t)read_within(in, 0, INT64_MIN, INT64_MAX);
+    data->seq = (uint64_t)read_within(in, data->seq, 1, UINT64_MAX);
+    data->time_ms = (uint64_t)read_within(in, data->time_ms, 1, RECEIPT_TIME_MAX);
+    const uint64_t flags = reader_varint(in);
+    data->tag = (uint32_t)(flags >> 1);
+    data->is_correction = flags & 1;
+    return !in->failed && name->name.len > 0 && flags >> 1 <= RECEIPT_TAG_MAX;
+}
+
+static enum err merge_receipts(struct keyspace *k, struct reader *in, uint64_t now_ms, struct batch_extent *extent)
+{
+    struct receipts *r = keyspace_receipts(k);
+    const struct id128 writer = reader_id(in);
+    const uint64_t nonce = reader_u64(in);
+    extent->end = reader_varint(in);
+    if (in->failed || id128_is_zero(&writer) || nonce == 0 || nonce == r->own_nonce) return ERR_CORRUPT;
+    enum err err = receipts_log(r, &writer, nonce, &extent->log);
+    struct counter_name name = { 0 };
+    struct receipt_data data = { .seq = 0 };
+    for (; err == ERR_OK && reader_left(in) > 0; extent->end++) {
+        if (extent->end == UINT64_MAX || !read_receipt(k, in, &name, &data)) return ERR_CORRUPT;
+        if (extent->end < extent->log->end || receipts_have_expired(r, data.time_ms, now_ms)) continue;
+        extent->log->end = extent->end;
+        err = log_append(r, extent->log, name, &data);
+    }
+    while (now_ms == 0 && receipts_expire(r, data.time_ms)) continue;
+    if (now_ms > 0) (void)receipts_make_room(r, now_ms); /* peers' receipts are kept even without room */
+    return err == ERR_TOO_LONG ? ERR_CORRUPT : err;
+}
+
+enum err receipt_batch_merge(struct keyspace *k, struct bytes batch, uint64_t now_ms, struct batch_extent *ret_extent)
+{
+    struct receipts *r = keyspace_receipts(k);
+    struct batch_extent extent = { 0 };
+    struct reader in;
+    reader_init(&in, batch);
+    const uint64_t horizon_ms = reader_u64(&in);
+    if (in.failed) return ERR_CORRUPT;
+    spinlock_take(&r->lock);
+    receipts_raise_horizon(r, horizon_ms);
+    const enum err err = reader_left(&in) > 0 ? merge_receipts(k, &in, now_ms, &extent) : ERR_OK;
+    spinlock_give(&r->lock);
+    if (err == ERR_OK) *ret_extent = extent;
+    return err;
+}

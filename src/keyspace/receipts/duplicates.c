@@ -1,0 +1,177 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/receipts/duplicates.h"
+
+#include "base/alloc.h"
+#include "crdt/window.h"
+#include "keyspace/receipts/effect.h"
+#include "keyspace/store/keyspace_table.h"
+
+/* A poll after the correction has reached every member collects the resets that were concurrent with it. The first
+ * poll may have begun earlier, and the third leaves time for anti-entropy. */
+#define CLEAN_POLLS_MIN 3u
+
+struct examination {
+    struct receipts *r;
+    const struct duplicate_pass *pass;
+    const struct suspect *suspect;
+    struct reader_view by;
+    bool is_closed;    /* dropped, or at or below the horizon */
+    bool may_correct;  /* the winner is on every member's disk, and no correction is pending */
+    bool is_spreading; /* some member lacks a correction */
+    bool has_corrections;
+    int128 excess;
+    uint64_t earliest_ms; /* of the id's receipts */
+    struct receipt_data correction;
+};
+
+static uint32_t suspect_receipt(const struct receipts *r, const struct suspect *suspect)
+{
+    const uint32_t ref = log_seek(r, suspect->log, suspect->position);
+    return ref > 0 && receipt_position(r, ref) == suspect->position ? ref : 0;
+}
+
+static bool is_in_force(const struct receipts *r, uint32_t ref, struct counter_view view)
+{
+    const struct share *share = view_find(view, receipt_chunk_of(r, ref)->log->replica);
+    return receipt_is_in_force(r, ref, share ? share->entry.seq : 0);
+}
+
+static bool is_replicated(const struct examination *e, uint32_t ref)
+{
+    const uint32_t replica = receipt_chunk_of(e->r, ref)->log->replica;
+    return e->pass->corrects && e->pass->is_replicated(e->pass->context, replica, receipt_read(e->r, ref).seq);
+}
+
+static bool find_winner(struct examination *e, uint32_t suspect, struct counter_view view)
+{
+    const struct receipts *r = e->r;
+    bool has_winner = false;
+    uint32_t ref = receipts_first(r, receipt_at(r, suspect)->counter, receipt_read(r, suspect).id);
+    for (; ref > 0; ref = receipts_next(r, ref)) {
+        if (!receipt_chunk_of(r, ref)->log) continue;
+        const uint64_t time_ms = receipt_read(r, ref).time_ms;
+        if (time_ms < e->earliest_ms) e->earliest_ms = time_ms;
+        if (!receipt_precedes(r, ref, suspect) || !is_in_force(r, ref, view)) continue;
+        has_winner = true;
+        e->may_correct |= is_replicated(e, ref);
+    }
+    return has_winner;
+}
+
+static void sum_excess(struct examination *e, uint32_t suspect, struct counter_view view)
+{
+    const struct receipts *r = e->r;
+    const struct receipt_data data = receipt_read(r, suspect);
+    const struct request_id id = request_id_derive(request_id_derive(data.id, e->suspect->log->nonce), data.seq);
+    const bool has_winner = find_winner(e, suspect, view);
+    bool is_pending = false;
+    for (uint32_t ref = receipts_first(r, receipt_at(r, suspect)->counter, id); ref > 0; ref = receipts_next(r, ref)) {
+        is_pending |= !receipt_chunk_of(r, ref)->log;
+        if (!receipt_chunk_of(r, ref)->log || !is_in_force(r, ref, view)) continue;
+        e->has_corrections = true;
+        e->is_spreading |= !is_replicated(e, ref);
+        if (receipt_counts(r, ref, view)) e->excess += receipt_at(r, ref)->delta;
+    }
+    /* A correction proves that there was a winner, whose receipt may have been dropped since. */
+    if ((has_winner || e->has_corrections) && receipt_counts(r, suspect, view)) e->excess += data.delta;
+    e->may_correct = (e->may_correct || e->has_corrections) && !is_pending;
+    e->is_spreading |= is_pending;
+    e->is_closed = data.time_ms <= r->horizon_ms;
+    e->correction = (struct receipt_data){
+        .id = id, .delta = value_shown(-e->excess), .time_ms = data.time_ms, .is_correction = true
+    };
+}
+
+static enum err examine_shares(void *context, struct counter_view view)
+{
+    struct examination *e = context;
+    (void)window_judge(e->by.replicas, view.shares, view.count, view_ms(e->by));
+    spinlock_take(&e->r->lock);
+    const uint32_t ref = suspect_receipt(e->r, e->suspect);
+    if (ref > 0) sum_excess(e, ref, view);
+    spinlock_give(&e->r->lock);
+    return ERR_OK;
+}
+
+/* False if the write was refused; the next pass tries again. */
+static bool correct(struct keyspace *k, struct shard *s, struct counter_name name, const struct examination *e,
+                    void **ret_retired)
+{
+    struct seen seen;
+    uint32_t ref;
+    spinlock_take(&e->r->lock);
+    enum err err = receipts_add_pending(e->r, name, &e->correction, &ref);
+    spinlock_give(&e->r->lock);
+    if (err != ERR_OK) return false;
+    err = shard_add_any(k, s, name.hash, name.name, e->correction.delta, e->by, &seen, ret_retired);
+    receipt_conclude(k, s, name, ref, err == ERR_OK);
+    return err == ERR_OK;
+}
+
+/* A copy, since a worker may abandon the receipt before the shard is locked. Empty if it has been dropped. */
+static struct bytes suspect_name(struct receipts *r, const struct suspect *suspect, struct name_buffer *room)
+{
+    spinlock_take(&r->lock);
+    const uint32_t ref = suspect_receipt(r, suspect);
+    const struct bytes name = ref > 0 ? receipt_name(r, ref) : bytes_of("", 0);
+    memcpy(room->bytes, name.ptr, name.len);
+    spinlock_give(&r->lock);
+    return bytes_of(room->bytes, name.len);
+}
+
+static enum err examine(struct keyspace *k, struct examination *e)
+{
+    struct name_buffer room;
+    struct counter_name name = { .name = suspect_name(e->r, e->suspect, &room) };
+    if (name.name.len == 0) return ERR_OK;
+    name.hash = keyspace_hash(k, name.name);
+    struct shard *s = keyspace_shard(k, name.hash);
+    struct seen seen;
+    void *retired = NULL;
+    spinlock_take(&s->lock);
+    e->by = keyspace_view(k, s);
+    const uint32_t number = table_find(s, name.hash, name.name);
+    if (number > 0) shard_see(k, s, number, e->by, &seen); /* applies an expiry that is due */
+    const enum err err = number > 0 ? cell_read_current(k, s, shard_cell(s, number), examine_shares, e)
+                                    : examine_shares(e, (struct counter_view){ 0 });
+    const bool is_due = e->pass->corrects && e->excess != 0 && e->may_correct && !e->is_closed;
+    const bool was_corrected = is_due && correct(k, s, name, e, &retired);
+    spinlock_give(&s->lock);
+    mem_free(retired);
+    spinlock_take(&e->r->lock);
+    e->r->stats.corrected += was_corrected && !e->has_corrections;
+    e->r->stats.abandoned += e->is_closed && e->excess != 0;
+    spinlock_give(&e->r->lock);
+    return err;
+}
+
+enum err duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max,
+                             bool *ret_has_ended)
+{
+    struct receipts *r = k->receipts;
+    struct suspect *suspects = (void *)r->suspects.ptr;
+    for (; suspects_max > 0 && pass->next < r->suspects.len / sizeof *suspects; suspects_max--) {
+        struct suspect *suspect = &suspects[pass->next];
+        struct examination e = { r, pass, suspect, .is_closed = true, .earliest_ms = UINT64_MAX };
+        const enum err err = examine(k, &e);
+        if (err != ERR_OK) return err;
+        if (e.is_closed) {
+            r->suspects.len -= sizeof *suspects;
+            *suspect = suspects[r->suspects.len / sizeof *suspects];
+            continue;
+        }
+        pass->next++;
+        pass->waiting += e.excess != 0;
+        if (pass->corrects) suspect->clean_polls = e.excess != 0 || e.is_spreading ? 0 : suspect->clean_polls + 1;
+        if (suspect->clean_polls < CLEAN_POLLS_MIN && e.earliest_ms <= pass->horizon_ms)
+            pass->horizon_ms = e.earliest_ms - 1;
+    }
+    *ret_has_ended = pass->next == r->suspects.len / sizeof *suspects;
+    if (!*ret_has_ended) return ERR_OK;
+    if (r->suspects.len == 0) buffer_release(&r->suspects);
+    spinlock_take(&r->lock);
+    r->stats.waiting = pass->waiting;
+    if (pass->corrects) receipts_raise_horizon(r, pass->horizon_ms);
+    spinlock_give(&r->lock);
+    return ERR_OK;
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* duplicates: finding and correcting increments that two nodes accepted under one id. For the node only.
+ *
+ * A duplicate's excess is the sum of its own amount and its corrections', leaving out those that a reset or expiry has
+ * cleared. A correction subtracts the excess. It is an ordinary increment, with an id derived from the duplicate. So if
+ * a concurrent reset clears the duplicate but not its correction, the next pass adds the amount back. */
+#ifndef QUIPU_RECEIPTS_DUPLICATES_H
+#define QUIPU_RECEIPTS_DUPLICATES_H
+
+#include "keyspace/receipts/receipts.h"
+
+/* One pass over the suspects. */
+struct duplicate_pass {
+    bool corrects; /* otherwise it only counts */
+    /* Whether every member has the replica on disk up to seq. Called with locks held. */
+    bool (*is_replicated)(const void *context, uint32_t replica, uint64_t seq);
+    const void *context;
+    uint64_t horizon_ms; /* the proposed horizon, which the pass lowers to keep unsettled duplicates above it */
+    size_t next;
+    uint64_t waiting;
+};
+
+/* Examines at most suspects_max. At the end it updates the statistics and, if it corrects, the horizon. */
+MUST_USE enum err duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max,
+                                      bool *ret_has_ended);
+
+#endif

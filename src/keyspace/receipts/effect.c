@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A baseline clears the increments up to its seq. If a commit holds both a reset and an increment, they share a seq, so
+ * the receipt's tag records their order. A pending receipt's tag identifies the owner's latest reset. A sealed one's
+ * identifies the baseline that it followed in its commit, and is 0 if there is none. */
+#include "keyspace/receipts/effect.h"
+
+#include "keyspace/store/keyspace_table.h"
+
+struct receipts *keyspace_receipts(const struct keyspace *k)
+{
+    return k->receipts;
+}
+
+static uint32_t tag_of(uint64_t number)
+{
+    return (uint32_t)(number % RECEIPT_TAG_MAX) + 1;
+}
+
+static uint32_t reset_tag(const struct extras *x)
+{
+    return x && x->assigned.stamp.time > 0 ? tag_of(x->assigned.stamp.time) : 0;
+}
+
+static uint32_t baseline_tag(struct base base)
+{
+    return tag_of((uint64_t)base.net * UINT64_C(0x9e3779b97f4a7c15));
+}
+
+bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_seq)
+{
+    const struct receipt_log *log = receipt_chunk_of(r, ref)->log;
+    if (!log || log == r->own) return true;
+    const uint64_t seq = receipt_read(r, ref).seq;
+    return seq <= log->seq_max && seq <= (entry_seq > 0 ? entry_seq : log->collected);
+}
+
+bool receipt_counts(const struct receipts *r, uint32_t ref, struct counter_view view)
+{
+    const struct share *share = view_find(view, receipt_chunk_of(r, ref)->log->replica);
+    if (!share || !receipt_is_in_force(r, ref, share->entry.seq)) return false;
+    const uint32_t which = (uint32_t)(share - view.shares);
+    if (!share_exists(view.shares, view.count, which)) return false;
+    bool is_foreign;
+    const struct base base = shares_base(view.shares, view.count, which, &is_foreign);
+    const struct receipt_data data = receipt_read(r, ref);
+    return base.seq < data.seq || (base.seq == data.seq && data.tag == baseline_tag(base));
+}
+
+bool counter_has_receipts(const struct keyspace *k, struct counter_name name)
+{
+    spinlock_take(&k->receipts->lock);
+    const bool has_receipts = receipts_find_counter(k->receipts, name) > 0;
+    spinlock_give(&k->receipts->lock);
+    return has_receipts;
+}
+
+void receipt_conclude(const struct keyspace *k, const struct shard *s, struct counter_name name, uint32_t ref,
+                      bool was_applied)
+{
+    struct receipts *r = k->receipts;
+    uint32_t tag = 0;
+    if (was_applied) {
+        struct counter_room room;
+        const struct counter_view view = shard_view(s, table_find(s, name.hash, name.name), &room);
+        const struct share *own = view_find(view, atomic_load_explicit(&k->own, memory_order_relaxed));
+        if (own) tag = reset_tag(own->entry.extras);
+        if (tag == 0) return;
+    }
+    spinlock_take(&r->lock);
+    receipt_at(r, ref)->tag = tag & RECEIPT_TAG_MAX;
+    if (!was_applied) receipts_cancel_pending(r, ref);
+    spinlock_give(&r->lock);
+}
+
+void counter_seal_receipts(const struct keyspace *k, struct bytes name, const struct entry *entry)
+{
+    struct receipts *r = k->receipts;
+    const struct counter_name key = { keyspace_hash(k, name), name };
+    const uint64_t now_ms = atomic_load_explicit(&k->clock_us, memory_order_relaxed) / 1000;
+    const struct extras *x = entry->extras;
+    /* With equal nets, the baseline of a later reset that saw this entry would look the same. */
+    const bool has_reset = x && x->self_base.seq == entry->seq && x->self_base.net != entry->net;
+    enum err err = ERR_OK;
+    spinlock_take(&r->lock);
+    const uint32_t counter = receipts_find_counter(r, key);
+    const struct receipt_counter *c = counter > 0 ? handle_item(&r->counters, counter) : NULL;
+    while (c && c->first_pending > 0 && err == ERR_OK) {
+        struct receipt *pending = receipt_at(r, c->first_pending);
+        const bool follows_reset = has_reset && pending->tag == reset_tag(x);
+        pending->tag = (follows_reset ? baseline_tag(x->self_base) : 0) & RECEIPT_TAG_MAX;
+        err = receipts_seal_pending(r, c->first_pending, entry->seq, now_ms);
+    }
+    r->seal_failed |= err != ERR_OK;
+    spinlock_give(&r->lock);
+}

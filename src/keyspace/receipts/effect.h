@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* effect: how a receipt relates to its counter's entries. Everything here needs the lock of the counter's shard. */
+#ifndef QUIPU_RECEIPTS_EFFECT_H
+#define QUIPU_RECEIPTS_EFFECT_H
+
+#include "keyspace/receipts/receipts.h"
+#include "keyspace/store/counter.h"
+
+/* --- These need the store's lock. --- */
+
+/* Whether this node holds the increment, or held it until it was garbage-collected. entry_seq is that of the counter's
+ * entry for the log's replica, or 0. */
+bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_seq);
+/* Whether the increment of a sealed receipt is part of the value: no reset or expiry has cleared it. */
+bool receipt_counts(const struct receipts *r, uint32_t ref, struct counter_view view);
+
+/* --- These take it. --- */
+
+bool counter_has_receipts(const struct keyspace *k, struct counter_name name);
+/* Keeps a new pending receipt if its increment was applied, and cancels it otherwise. */
+void receipt_conclude(const struct keyspace *k, const struct shard *s, struct counter_name name, uint32_t ref,
+                      bool was_applied);
+
+static inline bool keyspace_has_pending_receipts(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->receipts->pending, memory_order_relaxed) > 0;
+}
+/* A commit has sealed the counter's own entry. Its net matters only if it has extras. May set seal_failed. */
+void counter_seal_receipts(const struct keyspace *k, struct bytes name, const struct entry *entry);
+
+#endif

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ids: increments that are safe to retry, as workers see them (docs/design/IDS.md). Any thread may call these. */
+#ifndef QUIPU_RECEIPTS_IDS_H
+#define QUIPU_RECEIPTS_IDS_H
+
+#include "keyspace/keyspace_change.h"
+
+#define ID_BYTES_MAX 255
+#define ID_WINDOW_MS_DEFAULT 600000u
+#define ID_MEMORY_DEFAULT (UINT64_C(256) << 20)
+
+/* The 96-bit hash of a client's id, equal on all nodes. */
+struct request_id {
+    uint64_t low;
+    uint32_t high;
+};
+
+static inline bool id_is_valid(struct bytes id)
+{
+    return id.len > 0 && id.len <= ID_BYTES_MAX;
+}
+struct request_id request_id_of(struct bytes id);
+/* A distinct id for each number, such as a position in a batch. */
+struct request_id request_id_derive(struct request_id id, uint64_t number);
+
+/* keyspace_change for a CHANGE_ADD without `saturate`. If the id has been used on this counter, nothing changes and
+ * ret_changed->is_replay is set. Fails as keyspace_change does, or with ERR_ID_REUSED, ERR_IDS_FULL or
+ * ERR_IDS_UNSUPPORTED. */
+MUST_USE enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                                    struct request_id id, struct changed *ret_changed);
+
+struct id_stats {
+    uint64_t count, bytes, bytes_max;
+    uint64_t waiting, corrected; /* duplicates */
+    uint64_t abandoned;          /* receipts dropped early, and duplicates found too late */
+};
+struct id_stats keyspace_id_stats(const struct keyspace *k);
+void keyspace_limit_ids(struct keyspace *k, uint32_t window_ms, uint64_t bytes_max);
+/* Whether new ids fail with ERR_IDS_UNSUPPORTED. */
+bool keyspace_refuses_ids(const struct keyspace *k);
+
+#endif

@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/receipts/receipts.h"
+
+#include "base/alloc.h"
+
+#define CHUNK_BYTES (sizeof(struct receipt_chunk) + CHUNK_RECEIPTS * sizeof(uint32_t)) /* with its buckets */
+#define COUNTER_BYTES (sizeof(struct receipt_counter) + 24) /* with its handle, bucket and allocator overhead */
+
+static struct receipt_counter *counter_at(const struct receipts *r, uint32_t counter)
+{
+    return handle_item(&r->counters, counter);
+}
+
+static struct chain_link *link_of_counter(const void *context, uint32_t counter)
+{
+    return &counter_at(context, counter)->link;
+}
+
+static struct chain_link *link_of_receipt(const void *context, uint32_t ref)
+{
+    return &receipt_at(context, ref)->link;
+}
+
+struct receipts *receipts_new(uint64_t secret)
+{
+    struct receipts *r = mem_alloc_zero(1, sizeof *r);
+    if (!r) return NULL;
+    r->secret = secret * UINT64_C(0x9e3779b97f4a7c15) | 1;
+    r->window_ms = ID_WINDOW_MS_DEFAULT;
+    r->stats.bytes_max = ID_MEMORY_DEFAULT;
+    r->by_id = (struct chain_table){ .link_of = link_of_receipt, .context = r };
+    r->by_name = (struct chain_table){ .link_of = link_of_counter, .context = r };
+    return r;
+}
+
+static uint32_t *log_handles(const struct receipt_log *log)
+{
+    return (void *)log->chunks.ptr;
+}
+
+static void log_release(struct receipts *r, struct receipt_log *log)
+{
+    for (uint32_t i = 0; i < log_chunk_count(log); i++) handle_free(&r->chunks, log_handles(log)[i]);
+    buffer_release(&log->chunks);
+}
+
+void receipts_free(struct receipts *r)
+{
+    if (!r) return;
+    for (uint32_t i = 0; i < r->by_name.used; i++) {
+        for (uint32_t counter = r->by_name.buckets[i], next; counter > 0; counter = next) {
+            next = counter_at(r, counter)->link.next;
+            handle_free(&r->counters, counter);
+        }
+    }
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        log_release(r, r->logs[i]);
+        mem_free(r->logs[i]);
+    }
+    log_release(r, &r->pending_slots);
+    buffer_release(&r->suspects);
+    mem_free(r->by_name.buckets);
+    mem_free(r->by_id.buckets);
+    mem_free(r->logs);
+    mem_free(r);
+}
+
+/* Counters */
+
+uint32_t receipts_find_counter(const struct receipts *r, struct counter_name name)
+{
+    uint32_t counter = chain_first(&r->by_name, (uint32_t)name.hash);
+    while (counter > 0) {
+        const struct receipt_counter *c = counter_at(r, counter);
+        if (c->link.hash == (uint32_t)name.hash && bytes_equal(bytes_of(c->name, c->name_len), name.name)) break;
+        counter = c->link.next;
+    }
+    return counter;
+}
+
+/* 0 without memory. */
+static uint32_t counter_hold(struct receipts *r, struct counter_name name)
+{
+    uint32_t counter = receipts_find_counter(r, name);
+    if (counter == 0) {
+        counter = handle_alloc(&r->counters, sizeof(struct receipt_counter) + name.name.len);
+        if (counter == 0) return 0;
+        struct receipt_counter *c = counter_at(r, counter);
+        *c = (struct receipt_counter){ .link.hash = (uint32_t)name.hash, .name_len = (uint16_t)name.name.len };
+        memcpy(c->name, name.name.ptr, name.name.len);
+        if (chain_insert(&r->by_name, counter) != ERR_OK) {
+            handle_free(&r->counters, counter);
+            return 0;
+        }
+        r->stats.bytes += COUNTER_BYTES + name.name.len;
+    }
+    counter_at(r, counter)->receipts++;
+    return counter;
+}
+
+static void counter_drop(struct receipts *r, uint32_t counter)
+{
+    struct receipt_counter *c = counter_at(r, counter);
+    if (--c->receipts > 0) return;
+    r->stats.bytes -= COUNTER_BYTES + c->name_len;
+    chain_remove(&r->by_name, counter);
+    handle_free(&r->counters, counter);
+}
+
+/* The index */
+
+/* Keeps clients from choosing ids that share a bucket. */
+static uint32_t id_mask(const struct receipts *r, uint32_t counter, uint64_t id_low)
+{
+    return (uint32_t)(id_low * r->secret >> 32) ^ counter;
+}
+
+static uint32_t find_from(const struct receipts *r, uint32_t ref, const struct receipt *like)
+{
+    while (ref > 0) {
+        const struct receipt *x = receipt_at(r, ref);
+        if (x->id_low == like->id_low && x->link.hash == like->link.hash && x->counter == like->counter) break;
+        ref = x->link.next;
+    }
+    return ref;
+}
+
+static struct receipt receipt_key(const struct receipts *r, uint32_t counter, struct request_id id)
+{
+    return (struct receipt){ .link.hash = id.high ^ id_mask(r, counter, id.low), .id_low = id.low, .counter = counter };
+}
+
+uint32_t receipts_first(const struct receipts *r, uint32_t counter, struct request_id id)
+{
+    const struct receipt key = receipt_key(r, counter, id);
+    return counter > 0 ? find_from(r, chain_first(&r->by_id, key.link.hash), &key) : 0;
+}
+
+uint32_t receipts_next(const struct receipts *r, uint32_t ref)
+{
+    return find_from(r, receipt_at(r, ref)->link.next, receipt_at(r, ref));
+}
+
+struct receipt_data receipt_read(const struct receipts *r, uint32_t ref)
+{
+    const struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    const struct receipt *x = receipt_at(r, ref);
+    return (struct receipt_data){ .id = { x->id_low, x->link.hash ^ id_mask(r, x->counter, x->id_low) },
+                                  .delta = x->delta,
+                                  .seq = chunk->seq + x->seq_offset,
+                                  .time_ms = (uint64_t)((int64_t)chunk->time_ms + x->time_offset),
+                                  .tag = x->tag,
+                                  .is_correction = x->is_correction };
+}
+
+struct bytes receipt_name(const struct receipts *r, uint32_t ref)
+{
+    const struct receipt_counter *c = counter_at(r, receipt_at(r, ref)->counter);
+    return bytes_of(c->name, c->name_len);
+}
+
+bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other)
+{
+    const struct receipt_data a = receipt_read(r, ref), b = receipt_read(r, other);
+    const uint64_t a_nonce = receipt_chunk_of(r, ref)->log->nonce, b_nonce = receipt_chunk_of(r, other)->log->nonce;
+    if (a.time_ms != b.time_ms) return a.time_ms < b.time_ms;
+    return a_nonce != b_nonce ? a_nonce < b_nonce : a.seq < b.seq;
+}
+
+/* Fills a free slot. */
+static enum err receipt_create(struct receipts *r, uint32_t ref, struct counter_name name,
+                               const struct receipt_data *data)
+{
+    const uint32_t counter = counter_hold(r, name);
+    if (counter == 0) return ERR_NOMEM;
+    struct receipt *x = receipt_at(r, ref);
+    *x = receipt_key(r, counter, data->id);
+    x->delta = data->delta;
+    x->tag = data->tag & RECEIPT_TAG_MAX;
+    x->is_correction = data->is_correction;
+    const enum err err = chain_insert(&r->by_id, ref);
+    if (err != ERR_OK) counter_drop(r, counter);
+    return err;
+}
+
+static void receipt_destroy(struct receipts *r, uint32_t ref)
+{
+    chain_remove(&r->by_id, ref);
+    counter_drop(r, receipt_at(r, ref)->counter);
+}
+
+/* Logs */
+
+enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t nonce, struct receipt_log **ret_log)
+{
+    uint32_t at = 0;
+    while (at < r->logs_count && !(r->logs[at]->nonce == nonce && id128_equal(&r->logs[at]->writer, writer))) at++;
+    if (at == RECEIPT_LOGS_MAX) return ERR_TOO_LONG;
+    if (at == r->logs_count) {
+        struct receipt_log **logs = mem_resize(r->logs, (at + 1) * sizeof *logs);
+        if (!logs) return ERR_NOMEM;
+        r->logs = logs;
+        logs[at] = mem_alloc(sizeof **logs);
+        if (!logs[at]) return ERR_NOMEM;
+        *logs[at] = (struct receipt_log){ .writer = *writer, .nonce = nonce, .number = at };
+        r->logs_count++;
+    }
+    *ret_log = r->logs[at];
+    return ERR_OK;
+}
+
+struct receipt_chunk *log_chunk(const struct receipts *r, const struct receipt_log *log, uint32_t index)
+{
+    return handle_item(&r->chunks, log_handles(log)[index]);
+}
+
+uint32_t log_seek(const struct receipts *r, const struct receipt_log *log, uint64_t position)
+{
+    uint32_t low = 0, high = log_chunk_count(log);
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        const struct receipt_chunk *chunk = log_chunk(r, log, middle);
+        if (chunk->position + chunk->count > position)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    if (low == log_chunk_count(log)) return 0;
+    const uint64_t first = log_chunk(r, log, low)->position;
+    return log_handles(log)[low] * CHUNK_RECEIPTS + (position > first ? (uint32_t)(position - first) : 0);
+}
+
+/* Returns the first slot of a new, zeroed chunk, or 0 without memory. */
+static uint32_t log_add_chunk(struct receipts *r, struct receipt_log *log)
+{
+    const bool has_room = buffer_reserve(&log->chunks, sizeof(uint32_t)) != NULL;
+    log->chunks.failed = false;
+    if (!has_room || r->chunks.count >= UINT32_MAX / CHUNK_RECEIPTS) return 0;
+    const uint32_t handle = handle_alloc(&r->chunks, sizeof(struct receipt_chunk));
+    if (handle == 0) return 0;
+    memset(handle_item(&r->chunks, handle), 0, offsetof(struct receipt_chunk, items));
+    buffer_bytes(&log->chunks, bytes_of(&handle, sizeof handle));
+    return handle * CHUNK_RECEIPTS;
+}
+
+void log_drop_chunk(struct receipts *r, struct receipt_log *log, uint32_t index)
+{
+    uint32_t *handle = &log_handles(log)[index];
+    for (uint32_t i = 0; i < log_chunk(r, log, index)->count; i++) receipt_destroy(r, *handle * CHUNK_RECEIPTS + i);
+    handle_free(&r->chunks, *handle);
+    r->stats.bytes -= CHUNK_BYTES;
+    log->chunks.len -= sizeof *handle;
+    memmove(handle, handle + 1, (log_chunk_count(log) - index) * sizeof *handle);
+    if (log->chunks.len == 0) buffer_release(&log->chunks);
+    if (r->by_id.count > 0) return;
+    log_release(r, &r->pending_slots);
+    r->first_free_slot = 0;
+}
+
+/* A chunk spans a fraction of the window, so that a slow stream of ids expires in time. */
+static bool chunk_takes(const struct receipts *r, const struct receipt_chunk *chunk, uint64_t seq, uint64_t time_ms)
+{
+    const uint64_t apart_ms = time_ms > chunk->time_ms ? time_ms - chunk->time_ms : chunk->time_ms - time_ms;
+    return chunk->count < CHUNK_RECEIPTS && chunk->position + chunk->count == chunk->log->end && seq >= chunk->seq &&
+           seq - chunk->seq <= UINT32_MAX && apart_ms <= r->window_ms / 4;
+}
+
+/* The slot for position log->end, or 0 without memory. */
+static uint32_t log_reserve(struct receipts *r, struct receipt_log *log, uint64_t seq, uint64_t time_ms)
+{
+    const uint32_t count = log_chunk_count(log);
+    if (count > 0 && chunk_takes(r, log_chunk(r, log, count - 1), seq, time_ms))
+        return log_handles(log)[count - 1] * CHUNK_RECEIPTS + log_chunk(r, log, count - 1)->count;
+    const uint32_t ref = log_add_chunk(r, log);
+    if (ref == 0) return 0;
+    struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    chunk->log = log;
+    chunk->position = log->end;
+    chunk->seq = seq;
+    chunk->time_ms = time_ms;
+    r->stats.bytes += CHUNK_BYTES;
+    return ref;
+}
+
+static enum err note_suspects(struct receipts *r, uint32_t ref)
+{
+    const struct receipt *x = receipt_at(r, ref);
+    uint32_t other = find_from(r, chain_first(&r->by_id, x->link.hash), x);
+    for (; other > 0; other = receipts_next(r, other)) {
+        if (other == ref || !receipt_chunk_of(r, other)->log) continue;
+        const uint32_t later = receipt_precedes(r, ref, other) ? other : ref;
+        if (receipt_at(r, later)->is_suspect) continue;
+        receipt_at(r, later)->is_suspect = true;
+        const struct suspect suspect = { receipt_chunk_of(r, later)->log, receipt_position(r, later), 0 };
+        buffer_bytes(&r->suspects, bytes_of(&suspect, sizeof suspect));
+    }
+    return buffer_end(&r->suspects);
+}
+
+/* The reserved slot has been filled. */
+static enum err log_advance(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t time_ms)
+{
+    struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    struct receipt *x = receipt_at(r, ref);
+    x->seq_offset = (uint32_t)(seq - chunk->seq);
+    x->time_offset = (int32_t)((int64_t)time_ms - (int64_t)chunk->time_ms);
+    if (time_ms > chunk->newest_ms) chunk->newest_ms = time_ms;
+    if (x->is_correction) chunk->has_corrections = true;
+    chunk->count++;
+    chunk->log->end++;
+    return x->is_correction ? ERR_OK : note_suspects(r, ref);
+}
+
+enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_name name,
+                    const struct receipt_data *data)
+{
+    const uint32_t ref = log_reserve(r, log, data->seq, data->time_ms);
+    if (ref == 0) return ERR_NOMEM;
+    if (receipt_create(r, ref, name, data) == ERR_OK) return log_advance(r, ref, data->seq, data->time_ms);
+    if (ref % CHUNK_RECEIPTS == 0) log_drop_chunk(r, log, log_chunk_count(log) - 1);
+    return ERR_NOMEM;
+}
+
+/* Pending receipts */
+
+static void free_slot(struct receipts *r, uint32_t ref)
+{
+    receipt_at(r, ref)->next_pending = r->first_free_slot;
+    r->first_free_slot = ref;
+}
+
+static void count_pending(struct receipts *r, int change)
+{
+    const uint32_t pending = atomic_load_explicit(&r->pending, memory_order_relaxed) + (uint32_t)change;
+    atomic_store_explicit(&r->pending, pending, memory_order_relaxed);
+    if (pending == 0) r->correction_ms = 0;
+}
+
+enum err receipts_add_pending(struct receipts *r, struct counter_name name, const struct receipt_data *data,
+                              uint32_t *ret_ref)
+{
+    if (r->first_free_slot == 0) {
+        const uint32_t first = log_add_chunk(r, &r->pending_slots);
+        if (first == 0) return ERR_NOMEM;
+        for (uint32_t i = 0; i < CHUNK_RECEIPTS; i++) free_slot(r, first + i);
+    }
+    const uint32_t ref = r->first_free_slot;
+    struct receipt *x = receipt_at(r, ref);
+    r->first_free_slot = x->next_pending;
+    if (receipt_create(r, ref, name, data) != ERR_OK) {
+        free_slot(r, ref);
+        return ERR_NOMEM;
+    }
+    x->next_pending = counter_at(r, x->counter)->first_pending;
+    counter_at(r, x->counter)->first_pending = ref;
+    count_pending(r, 1);
+    if (data->is_correction && data->time_ms > r->correction_ms) r->correction_ms = data->time_ms;
+    *ret_ref = ref;
+    return ERR_OK;
+}
+
+static void pop_pending(struct receipts *r, uint32_t ref)
+{
+    struct receipt_counter *c = counter_at(r, receipt_at(r, ref)->counter);
+    REQUIRE(c->first_pending == ref);
+    c->first_pending = receipt_at(r, ref)->next_pending;
+    free_slot(r, ref);
+    count_pending(r, -1);
+}
+
+void receipts_cancel_pending(struct receipts *r, uint32_t ref)
+{
+    pop_pending(r, ref);
+    receipt_destroy(r, ref);
+}
+
+enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t now_ms)
+{
+    uint64_t time_ms = now_ms > r->horizon_ms ? now_ms : r->horizon_ms + 1;
+    if (receipt_at(r, ref)->is_correction && time_ms < r->correction_ms) time_ms = r->correction_ms;
+    if (!r->own && receipts_log(r, &r->own_writer, r->own_nonce, &r->own) != ERR_OK) return ERR_NOMEM;
+    const uint32_t logged = log_reserve(r, r->own, seq, time_ms);
+    if (logged == 0) return ERR_NOMEM;
+    *receipt_at(r, logged) = *receipt_at(r, ref);
+    chain_move(&r->by_id, ref, logged);
+    pop_pending(r, ref);
+    return log_advance(r, logged, seq, time_ms);
+}

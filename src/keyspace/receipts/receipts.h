@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* receipts: the record of increments that had an id (docs/design/IDS.md).
+ *
+ * A receipt is pending until a commit seals its counter's entry. It then gets that entry's seq and the next position in
+ * the log of the incarnation that wrote it. Every node has a copy of every log.
+ *
+ *  (1) A position in a log is never reused, so logs cannot diverge. A copy has gaps where receipts were dropped.
+ *  (2) A receipt can exist without its increment, which may be in transit or lost in a crash. It is only used while it
+ *      is in force: see receipt_is_in_force.
+ *  (3) A correction is dated no earlier than its duplicate, and is dropped only at or below the horizon. So for a
+ *      duplicate above every member's horizon, no correction has been forgotten.
+ *
+ * One lock guards the store. It may be taken while a shard is locked, but not the reverse. */
+#ifndef QUIPU_RECEIPTS_RECEIPTS_H
+#define QUIPU_RECEIPTS_RECEIPTS_H
+
+#include "base/lock.h"
+#include "keyspace/receipts/ids.h"
+#include "keyspace/receipts/tables.h"
+
+#define CHUNK_RECEIPTS 256u
+#define RECEIPT_LOGS_MAX 65535u
+#define RECEIPT_TAG_MAX ((1u << 30) - 1)
+#define RECEIPT_TIME_MAX (UINT64_MAX / 1000)
+
+/* A receipt as it is journaled and replicated. */
+struct receipt_data {
+    struct request_id id;
+    int64_t delta;
+    uint64_t seq, time_ms;
+    uint32_t tag; /* see receipt_counts */
+    bool is_correction;
+};
+
+/* A receipt in memory. Its reference is its chunk's handle times CHUNK_RECEIPTS, plus its index there. */
+struct receipt {
+    struct chain_link link; /* the hash is request_id.high, masked with a secret */
+    uint64_t id_low;
+    int64_t delta;
+    uint32_t counter; /* handle of a receipt_counter */
+    union {
+        uint32_t seq_offset;
+        uint32_t next_pending; /* of the same counter, or the next free slot */
+    };
+    int32_t time_offset;
+    uint32_t tag : 30, is_correction : 1, is_suspect : 1;
+};
+_Static_assert(sizeof(struct receipt) == 40, "with its bucket, a receipt takes 44 bytes");
+
+/* Consecutive receipts of a log, which are dropped together; or slots for pending receipts. */
+struct receipt_chunk {
+    struct receipt_log *log; /* NULL for pending receipts */
+    uint64_t position;       /* of the first receipt */
+    uint64_t seq, time_ms;   /* what the offsets refer to */
+    uint64_t newest_ms;
+    uint32_t count;
+    bool has_corrections;
+    struct receipt items[CHUNK_RECEIPTS];
+};
+
+/* A counter that has receipts. It has a copy of the name, so that receipts do not hold up garbage collection. */
+struct receipt_counter {
+    struct chain_link link;
+    uint32_t receipts, first_pending;
+    uint16_t name_len;
+    uint8_t name[];
+};
+
+struct receipt_log {
+    /* Only the node writes this group, so the node reads it without the lock. */
+    struct id128 writer;
+    uint64_t nonce;
+    uint32_t number;    /* its index in receipts.logs */
+    uint64_t end;       /* the next position */
+    uint64_t journaled; /* the position up to which it has been appended to the journal */
+    uint32_t replica;   /* that has the incarnation's entries now, */
+    uint64_t seq_max;   /* ... up to this seq; 0 if the incarnation is unknown */
+    uint64_t collected; /* a missing entry up to this seq was garbage-collected */
+
+    uint64_t replayed_seq; /* the newest entry that a replay on this node has relied on */
+    struct buffer chunks;  /* uint32_t handles, by position */
+};
+
+/* A receipt that has an earlier one with the same id. */
+struct suspect {
+    const struct receipt_log *log;
+    uint64_t position;
+    uint32_t clean_polls; /* consecutive polls after which it needed no correction */
+};
+
+struct receipts {
+    struct spinlock lock;
+    atomic_uint pending;
+    atomic_bool is_supported; /* every member reads receipts */
+    uint32_t window_ms;
+    uint64_t secret;
+    uint64_t horizon_ms;
+    uint64_t correction_ms; /* the earliest date for pending corrections */
+    struct id_stats stats;
+    struct handle_table chunks, counters;
+    struct chain_table by_id, by_name;
+    struct receipt_log pending_slots; /* only its list of chunks is used */
+    uint32_t first_free_slot;
+
+    /* Only the node writes this group, so the node reads it without the lock. */
+    struct receipt_log **logs;
+    uint32_t logs_count;
+    struct id128 own_writer;
+    uint64_t own_nonce;
+    struct receipt_log *own; /* NULL until this incarnation has sealed a receipt */
+    struct buffer suspects;  /* struct suspect */
+    bool seal_failed;        /* for lack of memory: the commit must not be written */
+};
+
+struct receipts *receipts_new(uint64_t secret); /* NULL without memory */
+void receipts_free(struct receipts *r);         /* NULL is fine */
+struct receipts *keyspace_receipts(const struct keyspace *k);
+
+/* --- The rest needs the lock. --- */
+
+static inline struct receipt_chunk *receipt_chunk_of(const struct receipts *r, uint32_t ref)
+{
+    return handle_item(&r->chunks, ref / CHUNK_RECEIPTS);
+}
+
+static inline struct receipt *receipt_at(const struct receipts *r, uint32_t ref)
+{
+    return &receipt_chunk_of(r, ref)->items[ref % CHUNK_RECEIPTS];
+}
+
+static inline uint32_t log_chunk_count(const struct receipt_log *log)
+{
+    return (uint32_t)(log->chunks.len / sizeof(uint32_t));
+}
+
+static inline uint64_t receipt_position(const struct receipts *r, uint32_t ref)
+{
+    return receipt_chunk_of(r, ref)->position + ref % CHUNK_RECEIPTS;
+}
+
+/* A counter's stored name, with its keyspace_hash. */
+struct counter_name {
+    uint64_t hash;
+    struct bytes name;
+};
+
+struct receipt_data receipt_read(const struct receipts *r, uint32_t ref); /* seq and time only if it is not pending */
+struct bytes receipt_name(const struct receipts *r, uint32_t ref);
+/* The order in which receipts of one id win, equal on all nodes. Neither may be pending. */
+bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other);
+
+/* These return 0 if there is none. */
+uint32_t receipts_find_counter(const struct receipts *r, struct counter_name name);
+uint32_t receipts_first(const struct receipts *r, uint32_t counter, struct request_id id);
+uint32_t receipts_next(const struct receipts *r, uint32_t ref); /* with the same counter and id */
+uint32_t log_seek(const struct receipts *r, const struct receipt_log *log, uint64_t position); /* at or after it */
+
+/* These three also need the lock of the counter's shard. */
+MUST_USE enum err receipts_add_pending(struct receipts *r, struct counter_name name, const struct receipt_data *data,
+                                       uint32_t *ret_ref);
+void receipts_cancel_pending(struct receipts *r, uint32_t ref); /* the counter's first pending receipt */
+MUST_USE enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t now_ms); /* likewise */
+
+/* Finds or creates a log. ERR_NOMEM, ERR_TOO_LONG. */
+MUST_USE enum err receipts_log(struct receipts *r, const struct id128 *writer, uint64_t nonce,
+                               struct receipt_log **ret_log);
+/* Adds a receipt at log->end. */
+MUST_USE enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_name name,
+                             const struct receipt_data *data);
+struct receipt_chunk *log_chunk(const struct receipts *r, const struct receipt_log *log, uint32_t index);
+void log_drop_chunk(struct receipts *r, struct receipt_log *log, uint32_t index);
+
+/* retention.c */
+void receipts_raise_horizon(struct receipts *r, uint64_t horizon_ms);
+bool receipts_have_expired(const struct receipts *r, uint64_t time_ms, uint64_t now_ms);
+/* Drops one chunk of expired receipts. False if there is none. */
+bool receipts_expire(struct receipts *r, uint64_t now_ms);
+/* At the memory limit, abandons receipts that are older than the window. False if that frees too little. */
+bool receipts_make_room(struct receipts *r, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/ids/corrector.h"
+
+#include "node/internal.h"
+
+#define ROUND_MS 250u
+#define ROUND_MS_PER_LINK 10u /* reports grow with the cluster */
+#define SUSPECTS_PER_STEP 1024u
+#define SUSPECTS_PER_PAUSE_MS 64u /* keeps passes to a small share of the node's time */
+#define CHUNKS_PER_STEP 16u
+#define CLOCK_ERROR_MS 60000u
+
+void corrector_start(struct node *n)
+{
+    struct receipts *r = n->receipts;
+    receipt_sync_set_writer(n);
+    receipt_sync_locate(n);
+    spinlock_take(&r->lock);
+    /* Corruption may have destroyed the receipt of a correction, which must not be made again. */
+    if (n->salvage.is_damaged && r->logs_count > 0) receipts_raise_horizon(r, n->wall_ms);
+    spinlock_give(&r->lock);
+}
+
+static bool is_replicated(const void *context, uint32_t replica, uint64_t seq)
+{
+    const struct node *n = context;
+    uint32_t missing = 0;
+    for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
+        missing -= n->links[i]->stage == LINK_TALKING && !claim.gone && claim.durable >= seq;
+    }
+    return missing == 0 && replicas_known(n->replicas, replica)->durable >= seq;
+}
+
+/* Rule (1). */
+static bool is_elected(const struct node *n, uint64_t *ret_clock_ms)
+{
+    uint32_t missing = 0;
+    *ret_clock_ms = keyspace_clock_ms(n->keyspace);
+    for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct receipt_link *link = &n->links[i]->receipts;
+        if (n->links[i]->stage != LINK_TALKING || !link->elects_this_node) continue;
+        missing--;
+        if (link->clock_ms < *ret_clock_ms) *ret_clock_ms = link->clock_ms;
+    }
+    return missing == 0 && n->ready && receipt_sync_corrector(n) == n->name;
+}
+
+static void start_pass(struct node *n, bool corrects)
+{
+    struct corrector *c = &n->corrector;
+    const uint32_t window_ms = n->receipts->window_ms;
+    c->is_passing = true;
+    c->pass = (struct duplicate_pass){ corrects, is_replicated, n,
+                                       .horizon_ms = c->poll_clock_ms > window_ms ? c->poll_clock_ms - window_ms : 0 };
+}
+
+static void continue_pass(struct node *n)
+{
+    struct corrector *c = &n->corrector;
+    bool has_ended = false;
+    if (c->pass.corrects && barrier_poll_state(n, c->poll) == POLL_VOID) c->pass.corrects = false;
+    node_fail(n, duplicate_pass_step(n->keyspace, &c->pass, SUSPECTS_PER_STEP, &has_ended));
+    c->is_passing = !has_ended;
+    c->pass_at_ms = n->now_ms + c->pass.next / SUSPECTS_PER_PAUSE_MS;
+}
+
+static void start_round(struct node *n)
+{
+    struct corrector *c = &n->corrector;
+    struct receipts *r = n->receipts;
+    const uint64_t clock_ms = keyspace_clock_ms(n->keyspace);
+    spinlock_take(&r->lock);
+    /* A horizon from a wrong clock would date all new receipts in the future. */
+    if (r->horizon_ms > clock_ms + CLOCK_ERROR_MS) r->horizon_ms = clock_ms;
+    const bool has_receipts = r->by_id.count > 0;
+    spinlock_give(&r->lock);
+    c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;
+    c->is_active = c->is_expiring = has_receipts;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        if (l->stage != LINK_TALKING || !(has_receipts || l->receipts.wants_report)) continue;
+        c->is_active = true;
+        if (node_may_answer(l)) receipt_sync_report(n, l);
+    }
+    if (c->is_passing || n->now_ms < c->pass_at_ms) return;
+    if (c->is_active && !c->is_polling && is_elected(n, &c->poll_clock_ms)) {
+        c->poll = barrier_poll_start(n);
+        c->is_polling = true;
+    } else {
+        start_pass(n, false);
+    }
+}
+
+void corrector_step(struct node *n)
+{
+    struct corrector *c = &n->corrector;
+    struct receipts *r = n->receipts;
+    if (r->logs_count == 0) return;
+    receipt_sync_locate(n);
+    if (n->now_ms >= c->round_at_ms) start_round(n);
+    if (c->is_polling) {
+        const enum poll_state state = barrier_poll_state(n, c->poll);
+        c->is_polling = state == POLL_PENDING;
+        if (state == POLL_COMPLETE) start_pass(n, true);
+    }
+    if (c->is_passing) continue_pass(n);
+    for (uint32_t i = 0; i < CHUNKS_PER_STEP && c->is_expiring; i++) {
+        spinlock_take(&r->lock);
+        c->is_expiring = receipts_expire(r, keyspace_clock_ms(n->keyspace));
+        spinlock_give(&r->lock);
+    }
+}
+
+uint64_t corrector_wake_at_ms(const struct node *n)
+{
+    const struct corrector *c = &n->corrector;
+    if (c->is_passing || c->is_expiring) return n->now_ms + 1;
+    return c->is_active ? c->round_at_ms : UINT64_MAX;
+}

@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: Apache-2.0
+node_sources += files(
+  'corrector.c',
+  'receipt_sync.c',
+)

@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/ids/receipt_sync.h"
+
+#include "base/alloc.h"
+#include "keyspace/receipts/batch.h"
+#include "node/internal.h"
+
+#define UNJOURNALED_MAX 8192u /* fewer receipts of a peer wait for the append of their entries */
+
+void receipt_link_release(struct receipt_link *link)
+{
+    mem_free(link->cursors);
+    buffer_release(&link->linked);
+}
+
+const char *receipt_sync_corrector(const struct node *n)
+{
+    const char *lowest = n->name;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        if (member_counts(m) && strcmp(m->name, lowest) < 0) lowest = m->name;
+    }
+    return lowest;
+}
+
+/* Incarnations */
+
+void receipt_sync_set_writer(struct node *n)
+{
+    struct receipts *r = n->receipts;
+    const struct id128 *writer = replicas_id(n->replicas, n->own);
+    if (r->own_nonce == n->nonce && id128_equal(&r->own_writer, writer)) return;
+    spinlock_take(&r->lock);
+    r->own_writer = *writer;
+    r->own_nonce = n->nonce;
+    r->own = NULL;
+    spinlock_give(&r->lock);
+}
+
+static bool locate_in(const struct node *n, struct receipt_log *log, uint32_t replica)
+{
+    if (replica == REPLICA_NONE) return false;
+    const struct trail *trail = replicas_trail(n->replicas, replica);
+    const struct known *known = replicas_known(n->replicas, replica);
+    for (uint32_t i = trail->count; i-- > 0;) {
+        if (trail->boots[i].nonce != log->nonce) continue;
+        log->replica = replica;
+        log->seq_max = i + 1 < trail->count ? trail->boots[i + 1].start : UINT64_MAX;
+        log->collected = known->floor < known->known ? known->floor : known->known;
+        return true;
+    }
+    return false;
+}
+
+void receipt_sync_locate(struct node *n)
+{
+    struct receipts *r = n->receipts;
+    spinlock_take(&r->lock);
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        struct receipt_log *log = r->logs[i];
+        if (log_chunk_count(log) == 0 || locate_in(n, log, log->replica)) continue;
+        if (locate_in(n, log, replicas_find(n->replicas, &log->writer))) continue;
+        const struct id128 reassigned = trail_split_id(&log->writer, log->nonce);
+        if (!locate_in(n, log, replicas_find(n->replicas, &reassigned))) log->seq_max = 0;
+    }
+    spinlock_give(&r->lock);
+}
+
+/* The journal */
+
+enum err receipt_sync_recover(struct node *n, struct bytes record)
+{
+    struct batch_extent extent;
+    const enum err err = receipt_batch_merge(n->keyspace, record, 0, &extent);
+    if (err == ERR_OK && extent.log) extent.log->journaled = extent.log->end;
+    if (n->format < FORMAT_3) n->format = FORMAT_3; /* corruption may have destroyed the identity record */
+    return err;
+}
+
+void receipt_sync_journal(struct node *n, struct buffer *records)
+{
+    struct receipts *r = n->receipts;
+    struct buffer batch = { 0 };
+    n->failed |= r->seal_failed;
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        struct receipt_log *log = r->logs[i];
+        if (n->journal_full && log != r->own) continue;
+        while (!n->failed && log->journaled < log->end && receipt_batch_write(r, log, &log->journaled, &batch)) {
+            struct record record = { .kind = RECORD_RECEIPTS };
+            if (buffer_end(&batch) == ERR_OK && buffer_reserve(records, sizeof record))
+                record.bytes = shared_copy(buffer_view(&batch));
+            if (record.bytes) buffer_bytes(records, bytes_of(&record, sizeof record));
+            n->failed |= !record.bytes;
+            buffer_clear(&batch);
+        }
+    }
+    buffer_release(&batch);
+    if (r->logs_count > 0) format_upgrade(n, FORMAT_3);
+}
+
+bool receipt_sync_needs_append(const struct node *n)
+{
+    const struct receipts *r = n->receipts;
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        if (r->logs[i]->end - r->logs[i]->journaled >= UNJOURNALED_MAX) return !n->journal_full && !n->stopping;
+    }
+    return false;
+}
+
+/* Sending */
+
+void receipt_sync_report(struct node *n, struct peer_link *l)
+{
+    struct receipts *r = n->receipts;
+    struct buffer body = { 0 };
+    uint32_t linked = 0;
+    buffer_u8(&body, RECEIPTS_REPORT);
+    buffer_u8(&body, receipt_sync_corrector(n) == n->members.members[l->member].name);
+    buffer_u64(&body, keyspace_clock_ms(n->keyspace));
+    for (uint32_t i = 0; i < n->links_count; i++) linked += n->links[i]->stage == LINK_TALKING;
+    buffer_u32(&body, linked);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->stage == LINK_TALKING) buffer_u64(&body, n->links[i]->nonce);
+    }
+    spinlock_take(&r->lock);
+    buffer_u64(&body, r->horizon_ms);
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        if (log_chunk_count(r->logs[i]) == 0) continue;
+        buffer_id(&body, &r->logs[i]->writer);
+        buffer_u64(&body, r->logs[i]->nonce);
+        buffer_u64(&body, r->logs[i]->end);
+    }
+    spinlock_give(&r->lock);
+    l->receipts.wants_report = false;
+    node_send_body(n, l, FRAME_RECEIPTS, &body);
+}
+
+void receipt_sync_greet(struct node *n, struct peer_link *l)
+{
+    if (n->receipts->logs_count > 0) receipt_sync_report(n, l);
+}
+
+static enum err grow_cursors(struct receipt_link *link, uint32_t count)
+{
+    if (count <= link->cursors_count) return ERR_OK;
+    uint64_t *cursors = mem_resize(link->cursors, count * sizeof *cursors);
+    if (!cursors) return ERR_NOMEM;
+    while (link->cursors_count < count) cursors[link->cursors_count++] = 0;
+    link->cursors = cursors;
+    return ERR_OK;
+}
+
+/* Rule (2). Unless the peer has reported otherwise, it has the same links as this node. */
+static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, uint64_t nonce)
+{
+    bool is_linked = false;
+    for (uint32_t i = 0; i < n->links_count; i++)
+        is_linked |= n->links[i]->stage == LINK_TALKING && n->links[i]->nonce == nonce;
+    if (!is_linked || !l->receipts.has_report || nonce == l->nonce) return is_linked;
+    for (size_t at = 0; at < l->receipts.linked.len; at += sizeof nonce) {
+        if (little_endian_load(l->receipts.linked.ptr + at, sizeof nonce) == nonce) return true;
+    }
+    return false;
+}
+
+bool receipt_sync_send(struct node *n, struct peer_link *l)
+{
+    struct receipts *r = n->receipts;
+    if (r->logs_count == 0 || l->stage != LINK_TALKING || !l->digest.heard_whole) return true;
+    node_fail(n, grow_cursors(&l->receipts, r->logs_count));
+    for (uint32_t i = 0; i < r->logs_count && !n->failed; i++) {
+        const struct receipt_log *log = r->logs[i];
+        uint64_t *cursor = &l->receipts.cursors[i];
+        if (*cursor >= log->end || is_fed_by_writer(n, l, log->nonce)) continue;
+        while (*cursor < log->end && !n->failed) {
+            if (l->outstanding >= LINK_WINDOW_BYTES) return false;
+            struct buffer body = { 0 };
+            buffer_u8(&body, RECEIPTS_BATCH);
+            if (receipt_batch_write(r, log, cursor, &body)) node_send_body(n, l, FRAME_RECEIPTS, &body);
+            buffer_release(&body);
+        }
+    }
+    return true;
+}
+
+/* Receiving */
+
+static enum err raise_cursor(struct receipt_link *link, struct batch_extent has)
+{
+    const enum err err = grow_cursors(link, has.log->number + 1);
+    if (err == ERR_OK && has.end > link->cursors[has.log->number]) link->cursors[has.log->number] = has.end;
+    return err;
+}
+
+static enum err receive_report(struct receipts *r, struct receipt_link *link, struct reader *in)
+{
+    const uint8_t elects = reader_u8(in);
+    link->clock_ms = reader_u64(in);
+    const struct bytes linked = reader_bytes(in, reader_u32(in) * sizeof(uint64_t));
+    const uint64_t horizon_ms = reader_u64(in);
+    if (in->failed || elects > 1) return ERR_CORRUPT;
+    link->has_report = true;
+    link->wants_report = reader_left(in) > 0;
+    link->elects_this_node = elects;
+    buffer_clear(&link->linked);
+    buffer_bytes(&link->linked, linked);
+    enum err err = buffer_end(&link->linked);
+    spinlock_take(&r->lock);
+    receipts_raise_horizon(r, horizon_ms);
+    while (err == ERR_OK && reader_left(in) > 0) {
+        const struct id128 writer = reader_id(in);
+        const uint64_t nonce = reader_u64(in);
+        struct batch_extent has = { .end = reader_u64(in) };
+        err = in->failed ? ERR_CORRUPT : receipts_log(r, &writer, nonce, &has.log);
+        if (err == ERR_OK) err = raise_cursor(link, has);
+    }
+    spinlock_give(&r->lock);
+    return err;
+}
+
+static enum err receive_batch(struct node *n, struct receipt_link *link, struct bytes batch)
+{
+    struct batch_extent has;
+    const enum err err = receipt_batch_merge(n->keyspace, batch, keyspace_clock_ms(n->keyspace), &has);
+    return err == ERR_OK && has.log ? raise_cursor(link, has) : err;
+}
+
+void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct reader in;
+    reader_init(&in, body);
+    const uint8_t message = reader_u8(&in);
+    enum err err = ERR_CORRUPT;
+    if (format_link_reads(l, FORMAT_3) && message <= RECEIPTS_REPORT) {
+        format_upgrade(n, FORMAT_3);
+        err = message == RECEIPTS_REPORT ? receive_report(n->receipts, &l->receipts, &in)
+                                         : receive_batch(n, &l->receipts, reader_bytes(&in, reader_left(&in)));
+    }
+    if (err == ERR_NOMEM)
+        n->failed = true;
+    else if (err != ERR_OK)
+        link_broken(n, l, "malformed receipt message");
+}

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* receipt_sync: journaling and replicating receipts (docs/design/IDS.md). Private to src/node.
+ *
+ *  (1) Receipts precede entries, in each append and on each link. So a node that has an increment has its receipt.
+ *  (2) A node pushes its own log to every peer. It relays another log to the peers that have no link to its writer.
+ *  (3) A report says how much of each log its sender has. It is sent before a link's first digest, and then
+ *      periodically while either side holds receipts. */
+#ifndef QUIPU_NODE_RECEIPT_SYNC_H
+#define QUIPU_NODE_RECEIPT_SYNC_H
+
+#include "base/bytes.h"
+
+enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT };
+
+struct receipt_link {
+    uint64_t *cursors; /* by log: the peer has, or was sent, the receipts before this position */
+    uint32_t cursors_count;
+    /* From the peer's latest report. */
+    bool has_report, wants_report;
+    bool elects_this_node; /* as the corrector */
+    uint64_t clock_ms;
+    struct buffer linked; /* the nonces of its peers, as sent */
+};
+
+struct node;
+struct peer_link;
+
+void receipt_link_release(struct receipt_link *link);
+/* The name of the member that corrects duplicates: the lowest, which may be n->name itself. */
+const char *receipt_sync_corrector(const struct node *n);
+
+MUST_USE enum err receipt_sync_recover(struct node *n, struct bytes record);
+/* After recovery, and whenever the node's replica ID or incarnation may have changed. */
+void receipt_sync_set_writer(struct node *n);
+/* Tells the logs where their increments are, after the incarnation histories may have changed. */
+void receipt_sync_locate(struct node *n);
+/* Adds the receipts that are not in the journal to the append that is being emitted, as `struct record`. */
+void receipt_sync_journal(struct node *n, struct buffer *records);
+bool receipt_sync_needs_append(const struct node *n);
+
+void receipt_sync_greet(struct node *n, struct peer_link *l); /* before the link's first digest */
+void receipt_sync_report(struct node *n, struct peer_link *l);
+/* Call before sending entries. False if receipts remain, so that the entries have to wait. */
+bool receipt_sync_send(struct node *n, struct peer_link *l);
+void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body);
+
+#endif
