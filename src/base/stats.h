@@ -22,6 +22,8 @@
     X(login_failures, "Logins refused for a wrong user name or password.")                                             \
     X(memory_refusals, "Writes refused because of --max-memory or a failed allocation.")                               \
     X(increments, "Increments accepted from clients.")                                                                 \
+    X(replays, "Increments not applied again because their id was known.")                                             \
+    X(ids_refused, "Increments refused because of --id-memory.")                                                       \
     X(reads, "Counter values read by clients.")                                                                        \
     X(keyspace_hits, "Reads of a key that exists.")                                                                    \
     X(keyspace_misses, "Reads of a key that does not exist.")                                                          \

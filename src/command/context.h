@@ -23,6 +23,7 @@ struct command_context {
     bool is_unrestricted;        /* the user may read and write every key */
     bool is_atomic;              /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;      /* an atomic section with writes has begun and must run to its end */
+    bool has_replay;             /* an increment of this connection was a replay */
     uint32_t db;                 /* the selected database */
     lock_set section;            /* the keys of the atomic section */
     uint64_t wait_commit;        /* 0: the reply need not wait. The session resets it */

@@ -24,20 +24,29 @@ enum err command_add_encoded(const struct command_context *c, struct bytes name,
     return keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
 }
 
-enum err command_apply(struct command_context *c, struct key key, const struct change *change,
-                       struct changed *ret_changed)
+enum err command_apply_once(struct command_context *c, struct key key, const struct change *change,
+                            const struct request_id *id, struct changed *ret_changed)
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
     struct name_buffer room;
     key = stored_key(c, key, &room);
-    err = keyspace_change(c->service->keyspace, key.hash, key.name, change, ret_changed);
+    err = id ? keyspace_add_once(c->service->keyspace, key.hash, key.name, change, *id, ret_changed)
+             : keyspace_change(c->service->keyspace, key.hash, key.name, change, ret_changed);
     if (err != ERR_OK) command_audit_refusal(c, err);
-    if (ret_changed->done && change->kind == CHANGE_ADD) stats_add(c->service->stats, STAT_increments, 1);
+    if (ret_changed->done && change->kind == CHANGE_ADD)
+        stats_add(c->service->stats, ret_changed->is_replay ? STAT_replays : STAT_increments, 1);
+    c->has_replay |= ret_changed->is_replay;
     if (!result_reveals_key(err)) return err;
     command_depend_on(c, ret_changed->before.commit);
     command_depend_on(c, ret_changed->after.commit);
     return err;
+}
+
+enum err command_apply(struct command_context *c, struct key key, const struct change *change,
+                       struct changed *ret_changed)
+{
+    return command_apply_once(c, key, change, NULL, ret_changed);
 }
 
 /* A copy with stored names, in one allocation; NULL without memory. */

@@ -116,6 +116,9 @@ __attribute__((always_inline)) MUST_USE static inline enum err command_add(struc
 
 MUST_USE enum err command_apply(struct command_context *c, struct key key, const struct change *change,
                                 struct changed *ret_changed);
+/* The same, where an increment may have an id (keyspace_add_once). NULL: it has none. */
+MUST_USE enum err command_apply_once(struct command_context *c, struct key key, const struct change *change,
+                                     const struct request_id *id, struct changed *ret_changed);
 /* Sets all the counters at one instant; with if_absent, only if none of them exists. */
 MUST_USE enum err command_set_all(struct command_context *c, const struct named_amount *items, uint32_t count,
                                   bool if_absent, bool *ret_done);

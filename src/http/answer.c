@@ -40,6 +40,12 @@ enum fault fault_of_err(enum err err)
         return FAULT_WRONG_TYPE;
     case ERR_OLD_MEMBER:
         return FAULT_OLD_MEMBER;
+    case ERR_ID_REUSED:
+        return FAULT_ID_REUSED;
+    case ERR_IDS_FULL:
+        return FAULT_IDS_FULL;
+    case ERR_IDS_UNSUPPORTED:
+        return FAULT_IDS_UNSUPPORTED;
     case ERR_SKEWED:
         return FAULT_SKEWED;
     default:
@@ -156,6 +162,8 @@ static const char *reason_of(unsigned status)
         return "Unsupported Media Type";
     case 417:
         return "Expectation Failed";
+    case 422:
+        return "Unprocessable Content";
     case 429:
         return "Too Many Requests";
     case 431:
@@ -193,8 +201,8 @@ static void origin_write(const struct answer *a, struct buffer *out)
     if (a->status != 204 || !a->allow) return;
     field_write(out, "Access-Control-Allow-Methods", a->allow);
     field_write(out, "Access-Control-Allow-Headers",
-                a->has_users ? "Authorization, Content-Type, Last-Event-ID, If-Match, If-None-Match"
-                             : "Content-Type, Last-Event-ID, If-Match, If-None-Match");
+                a->has_users ? "Authorization, Content-Type, Last-Event-ID, If-Match, If-None-Match, Idempotency-Key"
+                             : "Content-Type, Last-Event-ID, If-Match, If-None-Match, Idempotency-Key");
     field_write(out, "Access-Control-Max-Age", "600");
 }
 

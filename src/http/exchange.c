@@ -23,6 +23,18 @@ bool exchange_is_loaded(struct exchange *x)
     return false;
 }
 
+bool exchange_may_use_ids(struct exchange *x)
+{
+    return !status_refuses_ids(x->service) || exchange_is_loaded(x);
+}
+
+bool exchange_check_key(struct exchange *x)
+{
+    if (x->request->key.state != KEY_INVALID) return x->request->key.state == KEY_ABSENT || exchange_may_use_ids(x);
+    answer_fail(x->answer, FAULT_INVALID, "Idempotency-Key must be one id of 1 to 255 bytes, bare or in double quotes");
+    return false;
+}
+
 bool exchange_succeeded(struct exchange *x, enum err err)
 {
     if (err != ERR_OK) answer_fail(x->answer, fault_of_err(err), NULL);

@@ -62,6 +62,10 @@ void ack_begin(struct exchange *x);
 void exchange_block(struct exchange *x, enum err started, handler *finish);
 /* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
 bool exchange_is_loaded(struct exchange *x);
+/* Call before an increment that may have an id. The first checks the header; the second waits until a new node knows
+ * whether its members support ids. False: the exchange was answered or deferred. */
+bool exchange_check_key(struct exchange *x);
+bool exchange_may_use_ids(struct exchange *x);
 /* Answers with the error, if there is one. */
 bool exchange_succeeded(struct exchange *x, enum err err);
 

@@ -18,6 +18,7 @@
     X(RANGE, 409, "out-of-range", "The value would overflow")                                                          \
     X(WRONG_TYPE, 409, "wrong-type", "The key holds another type: a hash instead of a counter, or the reverse")        \
     X(CONFLICT, 409, "conflict", "The request conflicts with the state of the cluster")                                \
+    X(IDS_UNSUPPORTED, 409, "conflict", "A member does not support ids")                                               \
     X(NO_DATA, 409, "no-data-directory", "The node has no data directory")                                             \
     X(LENGTH, 411, "length-required", "A body is required")                                                            \
     X(PRECONDITION, 412, "precondition-failed", "The condition in If-Match or If-None-Match is false")                 \
@@ -25,6 +26,7 @@
     X(TARGET_LONG, 414, "target-too-long", "The request target is too long")                                           \
     X(MEDIA, 415, "unsupported-media-type", "Unsupported media type")                                                  \
     X(EXPECTATION, 417, "expectation-failed", "The expectation cannot be met")                                         \
+    X(ID_REUSED, 422, "id-reused", "This id was used with another amount")                                             \
     X(LOGINS, 429, "too-many-logins", "Too many concurrent logins; try again")                                         \
     X(HEAD_LARGE, 431, "head-too-large", "The header fields are too large")                                            \
     X(UNKNOWN_METHOD, 501, "unknown-method", "Unknown method")                                                         \
@@ -38,6 +40,7 @@
       "Cannot set a TTL: the node's clock is skewed or has not yet been checked against its peers")                    \
     X(VERSION, 505, "version-not-supported", "Unsupported HTTP version")                                               \
     X(DISK_FULL, 507, "disk-full", "No space is left on the disk")                                                     \
+    X(IDS_FULL, 507, "out-of-memory", "No room for more ids: --id-memory is reached")                                  \
     X(MEMORY, 507, "out-of-memory", "Out of memory: --max-memory is reached, or an allocation failed")
 
 #define X(name, status, code, title) FAULT_##name,

@@ -5,6 +5,7 @@ http_sources = files(
   'exchange.c',
   'grammar.c',
   'habit.c',
+  'idempotency_key.c',
   'json.c',
   'precondition.c',
   'query.c',

@@ -12,27 +12,36 @@ static bool is_pending(const struct exchange *x)
     return request_is_conditional(x->request) && !x->preconditions_met;
 }
 
-enum fault precondition_apply(struct exchange *x, struct bytes name, const struct change *change,
-                              struct changed *ret_changed)
+enum fault precondition_apply_once(struct exchange *x, struct bytes name, const struct change *change,
+                                   const struct request_id *id, struct changed *ret_changed)
 {
     struct change conditional = *change;
     if (is_pending(x) && !precondition_holds(x->request, true)) conditional.conditions |= IF_ABSENT;
     if (is_pending(x) && !precondition_holds(x->request, false)) conditional.conditions |= IF_PRESENT;
-    const enum err err = command_apply(x->context, command_lock_key(x->context, name), &conditional, ret_changed);
+    const enum err err =
+        command_apply_once(x->context, command_lock_key(x->context, name), &conditional, id, ret_changed);
     if (err != ERR_OK) return fault_of_err(err);
+    if (ret_changed->is_replay) return FAULT_NONE;
     if (is_pending(x) && !precondition_holds(x->request, ret_changed->before.exists)) return FAULT_PRECONDITION;
     return FAULT_NONE;
 }
 
+enum fault precondition_apply(struct exchange *x, struct bytes name, const struct change *change,
+                              struct changed *ret_changed)
+{
+    return precondition_apply_once(x, name, change, NULL, ret_changed);
+}
+
 enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen)
 {
-    if (!is_pending(x)) {
+    const struct request_id *id = x->request->key.state == KEY_VALID ? &x->request->key.id : NULL;
+    if (!is_pending(x) && !id) {
         const enum err err = command_add(x->context, command_lock_key(x->context, name), delta, ret_seen);
         return err == ERR_OK ? FAULT_NONE : fault_of_err(err);
     }
     const struct change change = { .kind = CHANGE_ADD, .amount = delta, .lower = INT64_MIN, .upper = INT64_MAX };
     struct changed changed;
-    const enum fault fault = precondition_apply(x, name, &change, &changed);
+    const enum fault fault = precondition_apply_once(x, name, &change, id, &changed);
     if (fault != FAULT_NONE) return fault;
     *ret_seen = changed.after;
     return changed.done ? FAULT_NONE : FAULT_RANGE;

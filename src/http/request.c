@@ -107,6 +107,12 @@ static enum fault take_event_id(struct request *r, struct bytes value)
     return FAULT_NONE;
 }
 
+static enum fault take_idempotency_key(struct request *r, struct bytes value)
+{
+    idempotency_key_take(&r->key, value);
+    return FAULT_NONE;
+}
+
 static enum match match_of(struct bytes value)
 {
     return bytes_equal(value, bytes_of_text("*")) ? MATCH_ANY : MATCH_TAGS;
@@ -155,6 +161,7 @@ static enum fault take_field(struct request *r)
         { "if-match", take_if_match },
         { "if-none-match", take_tags },
         { "authorization", take_authorization },
+        { "idempotency-key", take_idempotency_key },
     };
     if (!r->name_complete) return FAULT_NONE;
     r->name_complete = false;

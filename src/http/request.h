@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "http/fault.h"
+#include "http/idempotency_key.h"
 
 #include <llhttp.h>
 #include <stdbool.h>
@@ -44,6 +45,7 @@ struct request {
     uint8_t event_id_len;
     char tags[TAGS_BYTES_MAX]; /* If-None-Match; of a longer list the beginning */
     uint8_t tags_len;
+    struct idempotency_key key;
     const char *detail; /* of the fault, where there is more to say than its title */
 
     /* Private to request.c */

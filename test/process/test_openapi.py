@@ -80,6 +80,8 @@ def ask_what_is_there(node: Node, http: Http) -> None:
     ask_all(http, 202, "?ack=9&timeout_ms=1")
     ask_all(http, 400, "?ack=x")
     ask_about_hashes(http)
+    for path, field in (("/v1/counters/a/increment", "delta"), ("/increment", "increment_count")):
+        assert [http.post(path, {field: n}, Idempotency_Key="x").status for n in (1, 1, 2)] == [200, 200, 422]
     http("PUT", "/v1/counters/a", {"value": MAX})
     http("PUT", "/v1/counters/default", {"value": MAX})
     for method, path, body in (*WRITES, ("POST", "/join", {"id": node.id}), ("POST", "/v1/cluster/leave", None),

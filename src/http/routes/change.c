@@ -14,7 +14,7 @@ static const struct {
     { MEMBER_VALUE, "value", JSON_KIND_INTEGER },     { MEMBER_DELTA, "delta", JSON_KIND_INTEGER },
     { MEMBER_LOWER, "lower", JSON_KIND_INTEGER },     { MEMBER_UPPER, "upper", JSON_KIND_INTEGER },
     { MEMBER_SATURATE, "saturate", JSON_KIND_TRUTH }, { MEMBER_TTL_MS, "ttl_ms", JSON_KIND_INTEGER },
-    { MEMBER_ONLY_NEW, "only_new", JSON_KIND_TRUTH },
+    { MEMBER_ONLY_NEW, "only_new", JSON_KIND_TRUTH }, { MEMBER_ID, "id", JSON_KIND_TEXT },
 };
 #define MEMBERS_COUNT (sizeof members / sizeof *members)
 
@@ -60,6 +60,10 @@ static bool set_member(struct wish *w, enum member member, const struct json_fie
     case MEMBER_NAME:
     case MEMBER_NAME_BASE64:
         return set_name(w, field->text, member == MEMBER_NAME_BASE64);
+    case MEMBER_ID:
+        if (!id_is_valid(field->text)) return fail(w, "an id has 1 to 255 bytes");
+        w->id = request_id_of(field->text);
+        break;
     case MEMBER_DELTA:
         w->delta = field->integer;
         break;
@@ -102,6 +106,18 @@ static bool read_field(struct wish *w, const struct json_field *field, uint32_t 
     return true;
 }
 
+static bool check_id(struct wish *w)
+{
+    return !(w->saturate && w->given & MEMBER_ID) || fail(w, "an id cannot be combined with saturate");
+}
+
+bool wish_default_id(struct wish *wish, struct request_id id)
+{
+    if (!(wish->given & MEMBER_ID)) wish->id = id;
+    wish->given |= MEMBER_ID;
+    return check_id(wish);
+}
+
 bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *ret_wish)
 {
     struct wish *w = ret_wish;
@@ -118,7 +134,7 @@ bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *
     if (allowed & MEMBER_VALUE && !(w->given & MEMBER_VALUE)) return fail(w, "value is missing");
     if (w->lower > w->upper) return fail(w, "lower must not exceed upper");
     if (w->only_new && !(w->given & MEMBER_TTL_MS)) return fail(w, "only_new requires ttl_ms");
-    return true;
+    return check_id(w);
 }
 
 struct change wish_change(const struct wish *wish)

@@ -19,16 +19,18 @@ enum member {
     MEMBER_TTL_MS = 64,
     MEMBER_ONLY_NEW = 128,
     MEMBER_VALUE = 256,
+    MEMBER_ID = 512,
 };
 #define MEMBERS_NONE 0u
 #define MEMBERS_INCREMENT                                                                                              \
     (MEMBER_DELTA | MEMBER_LOWER | MEMBER_UPPER | MEMBER_SATURATE | MEMBER_TTL_MS | MEMBER_ONLY_NEW)
-#define MEMBERS_ITEM (MEMBERS_INCREMENT | MEMBER_NAME | MEMBER_NAME_BASE64)
+#define MEMBERS_ITEM (MEMBERS_INCREMENT | MEMBER_NAME | MEMBER_NAME_BASE64 | MEMBER_ID)
 #define MEMBERS_SET (MEMBER_VALUE | MEMBER_TTL_MS)
 
 struct wish {
     uint32_t given; /* which members there were */
     struct name name;
+    struct request_id id;
     int64_t delta, value, lower, upper, ttl_ms;
     bool saturate, only_new;
     char wrong[256]; /* what is, and what is allowed; without a full stop */
@@ -37,6 +39,8 @@ struct wish {
 /* allowed: which members may be there. A name and a value have to be, where they may. False: ret_wish->wrong says why.
  */
 bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *ret_wish);
+/* Gives an increment this id, unless it has its own. False: wish->wrong says why it cannot have one. */
+bool wish_default_id(struct wish *wish, struct request_id id);
 /* As an increment, or with a value as a SET; a time to live begins now. */
 struct change wish_change(const struct wish *wish);
 

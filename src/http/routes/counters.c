@@ -122,9 +122,10 @@ static enum fault increment(struct exchange *x, const struct wish *wish, struct 
 {
     struct changed changed = { .applied = wish->delta, .done = true };
     enum fault fault;
-    if (wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
+    const struct request_id *id = wish->given & MEMBER_ID ? &wish->id : NULL;
+    if (id || wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
         const struct change change = wish_change(wish);
-        fault = precondition_apply(x, name, &change, &changed);
+        fault = precondition_apply_once(x, name, &change, id, &changed);
     } else {
         fault = precondition_add(x, name, wish->delta, &changed.after);
     }
@@ -135,6 +136,7 @@ static enum fault increment(struct exchange *x, const struct wish *wish, struct 
     exchange_write_counter(x, name, &changed.after);
     buffer_text(body, ",\"applied\":");
     buffer_decimal(body, changed.applied);
+    if (id) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
     buffer_u8(body, '}');
     return FAULT_NONE;
 }
@@ -145,6 +147,13 @@ void route_increment(struct exchange *x)
     struct wish wish;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_INCREMENT, &wish)) return;
     if (has_condition(&wish) && !exchange_is_loaded(x)) return;
+    if (x->request->key.state != KEY_ABSENT) {
+        if (!exchange_check_key(x)) return;
+        if (!wish_default_id(&wish, x->request->key.id)) {
+            answer_fail(x->answer, FAULT_INVALID, wish.wrong);
+            return;
+        }
+    }
     enum fault fault = increment(x, &wish, bytes_of(name.ptr, name.len));
     if (fault != FAULT_NONE) refuse(x, fault);
 }
@@ -159,6 +168,14 @@ static bool item_read(json_t *item, struct wish *ret_wish)
     return false;
 }
 
+/* The header gives each item without an id one that depends on its position. */
+static bool item_read_with_id(const struct exchange *x, json_t *items, size_t at, struct wish *ret_wish)
+{
+    const struct idempotency_key *key = &x->request->key;
+    if (!item_read(json_array_get(items, at), ret_wish)) return false;
+    return key->state != KEY_VALID || wish_default_id(ret_wish, request_id_derive(key->id, at));
+}
+
 /* Everything is looked at before anything is done. False: answered. */
 static bool batch_check(struct exchange *x, json_t *items)
 {
@@ -168,9 +185,12 @@ static bool batch_check(struct exchange *x, json_t *items)
     }
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct wish wish;
-        if (item_read(json_array_get(items, at), &wish)) {
+        if (item_read_with_id(x, items, at, &wish)) {
             if (!exchange_permits(x, bytes_of(wish.name.ptr, wish.name.len))) return false;
             if (has_condition(&wish) && !exchange_is_loaded(x)) return false;
+            if (wish.given & MEMBER_ID && !exchange_may_use_ids(x)) return false;
+            if (wish.given & MEMBER_ID && status_refuses_ids(x->service))
+                return exchange_succeeded(x, ERR_IDS_UNSUPPORTED);
             continue;
         }
         char detail[sizeof wish.wrong + 64];
@@ -183,10 +203,10 @@ static bool batch_check(struct exchange *x, json_t *items)
     return refused == ERR_OK;
 }
 
-static void batch_item(struct exchange *x, json_t *item)
+static void batch_item(struct exchange *x, json_t *items, size_t at)
 {
     struct wish wish;
-    REQUIRE(item_read(item, &wish)); /* it was checked */
+    REQUIRE(item_read_with_id(x, items, at, &wish)); /* it was checked */
     const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
     enum fault fault = increment(x, &wish, name);
     if (fault == FAULT_NONE) return;
@@ -204,7 +224,7 @@ static void batch_apply(struct exchange *x, json_t *items)
     buffer_text(body, "{\"results\":[");
     for (size_t at = 0; at < json_array_size(items); at++) {
         if (at > 0) buffer_u8(body, ',');
-        batch_item(x, json_array_get(items, at));
+        batch_item(x, items, at);
     }
     buffer_text(body, "]}");
 }
@@ -264,7 +284,7 @@ void route_increments(struct exchange *x)
         answer_fail(x->answer, fault_of_err(err), detail);
         return;
     }
-    if (batch_check(x, items)) {
+    if (exchange_check_key(x) && batch_check(x, items)) {
         if (request_is_conditional(x->request))
             batch_apply_conditionally(x, items);
         else

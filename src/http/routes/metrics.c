@@ -40,6 +40,27 @@ static void write_label(struct buffer *out, const char *value)
     buffer_u8(out, '"');
 }
 
+static void write_total(struct buffer *out, const char *name, uint64_t value, const char *help)
+{
+    write_head(out, name, "counter", help);
+    buffer_printf(out, "%s %" PRIu64 "\n", name, value);
+}
+
+static void write_ids(struct buffer *out, const struct service *service)
+{
+    const struct id_stats ids = status_ids(service);
+    write_gauge(out, "quipu_ids", ids.count, "Receipts held for increments with an id.");
+    write_gauge(out, "quipu_ids_memory_bytes", ids.bytes, "Memory used by receipts.");
+    write_gauge(out, "quipu_ids_memory_limit_bytes", ids.bytes_max,
+                "Memory at which old ids are abandoned or new ones refused.");
+    write_gauge(out, "quipu_duplicates_waiting", ids.waiting,
+                "Increments that count twice until all members are reachable.");
+    write_total(out, "quipu_duplicates_corrected_total", ids.corrected,
+                "Duplicate increments that this node has corrected.");
+    write_total(out, "quipu_ids_abandoned_total", ids.abandoned,
+                "Ids given up early, which may have been counted twice.");
+}
+
 static void write_stats(struct buffer *out, const struct service *service)
 {
     static const struct {
@@ -50,9 +71,8 @@ static void write_stats(struct buffer *out, const struct service *service)
 #undef X
     };
     for (int stat = 0; stat < STAT_COUNT; stat++) {
-        write_head(out, texts[stat].name, "counter", texts[stat].help);
         uint64_t value = service->ops->stat(service->server, (enum stats_item)stat);
-        buffer_printf(out, "%s %" PRIu64 "\n", texts[stat].name, value);
+        write_total(out, texts[stat].name, value, texts[stat].help);
     }
 }
 
@@ -180,5 +200,6 @@ void metrics_get(struct exchange *x)
     x->answer->media = "text/plain; version=0.0.4; charset=utf-8";
     write_service(body, x->service);
     write_stats(body, x->service);
+    write_ids(body, x->service);
     write_cluster(body, x->service);
 }

@@ -135,7 +135,7 @@ static const char *increment(struct exchange *x, const struct json_object *objec
     struct name name;
     if (!increment_complete(x, &i, &name)) return NULL;
     struct seen seen;
-    if (!exchange_permits(x, i.counter)) return NULL;
+    if (!exchange_permits(x, i.counter) || !exchange_check_key(x)) return NULL;
     const enum fault fault = precondition_add(x, i.counter, i.count, &seen);
     if (fault == FAULT_NONE) {
         buffer_text(&x->answer->body, "{\"success\":true,\"count\":");

@@ -19,6 +19,10 @@ const char *refusal_text(enum err err)
         return "increment or decrement would overflow";
     case ERR_NOMEM:
         return "OOM command not allowed when used memory > 'maxmemory'.";
+    case ERR_ID_REUSED:
+        return "IDREUSED this id was used with another amount";
+    case ERR_IDS_FULL:
+        return "OOM no room for more ids";
     case ERR_DENIED:
         return "NOPERM this user has no permissions to access one of the keys used as arguments";
     case ERR_WRONG_TYPE:
@@ -36,7 +40,8 @@ const char *refusal_text(enum err err)
 
 void reply_refused(struct resp_session *s, enum err err)
 {
-    const bool has_code = err == ERR_NOMEM || err == ERR_FULL || err == ERR_DENIED || err == ERR_WRONG_TYPE;
+    const bool has_code = err == ERR_NOMEM || err == ERR_FULL || err == ERR_DENIED || err == ERR_WRONG_TYPE ||
+                          err == ERR_ID_REUSED || err == ERR_IDS_FULL;
     if (err == ERR_INVALID)
         reply_bad_name(s);
     else

@@ -4,7 +4,8 @@
 #include "resp/commands/expiry.h"
 
 struct increx {
-    bool has_amount, saturates, only_new;
+    bool has_amount, saturates, only_new, has_id;
+    struct bytes id;
     struct bytes lower, upper; /* ptr NULL: none */
     struct expiry expiry;
     struct change change;
@@ -39,6 +40,10 @@ static bool option_read(struct resp_session *s, const struct request *q, struct 
     } else if (arg_is(word, "ubound") && has_next && !x->upper.ptr) {
         x->upper = next;
         ++*index;
+    } else if (arg_is(word, "id") && has_next && !x->has_id) {
+        x->has_id = true;
+        x->id = next;
+        ++*index;
     } else if (arg_is(word, "saturate") && !x->saturates) {
         x->saturates = true;
     } else if (arg_is(word, "enx") && !x->only_new && x->expiry.option != EXPIRY_PERSIST) {
@@ -67,6 +72,11 @@ static bool increx_read(struct resp_session *s, const struct request *q, struct 
         reply_error(&s->reply, "ERR ENX flag requires an expiration");
         return false;
     }
+    if (x->has_id && (x->saturates || !id_is_valid(x->id))) {
+        reply_error(&s->reply,
+                    x->saturates ? "ERR ID cannot be combined with SATURATE" : "ERR an id has 1 to 255 bytes");
+        return false;
+    }
     change->saturate = x->saturates;
     if (x->only_new) change->life_conditions = IF_IMMORTAL;
     return expiry_apply(s, q, &x->expiry, change);
@@ -77,14 +87,17 @@ void counter_increx(struct resp_session *s, const struct request *q)
     struct increx x = { .change = { .kind = CHANGE_ADD, .amount = 1, .lower = INT64_MIN, .upper = INT64_MAX } };
     if (!increx_read(s, q, &x)) return;
     struct changed changed;
-    enum err err = command_apply(&s->context, request_key(q), &x.change, &changed);
+    const struct request_id id = x.has_id ? request_id_of(x.id) : (struct request_id){ 0 };
+    enum err err = command_apply_once(&s->context, request_key(q), &x.change, x.has_id ? &id : NULL, &changed);
     if (err == ERR_RANGE) {
         reply_error(&s->reply, "ERR applied increment would overflow");
         return;
     }
     if (!succeeded(s, err)) return;
-    reply_array(&s->reply, 2);
+    reply_array(&s->reply, x.has_id ? 3 : 2);
     /* A deadline that has passed already ends the counter with this very increment, whose result is shown still. */
-    reply_integer(&s->reply, changed.after.exists ? changed.after.value : changed.before.value + changed.applied);
+    const bool has_expired = !changed.after.exists && !changed.is_replay;
+    reply_integer(&s->reply, has_expired ? changed.before.value + changed.applied : changed.after.value);
     reply_integer(&s->reply, changed.applied);
+    if (x.has_id) reply_integer(&s->reply, changed.is_replay);
 }

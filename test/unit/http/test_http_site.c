@@ -148,12 +148,13 @@ static void test_allowed_page_is_told_what_it_may_do(void **state)
 {
     (void)state;
     static const char page[] = "Host: localhost:8000\r\nOrigin: http://localhost:3000\r\n";
-    expect_answer("OPTIONS /v1/counters/a", page, "",
-                  "HTTP/1.1 204 No Content\nAllow: GET, HEAD, PUT, DELETE\n"
-                  "Access-Control-Allow-Origin: http://localhost:3000\nVary: Origin\n"
-                  "Access-Control-Allow-Methods: GET, HEAD, PUT, DELETE\n"
-                  "Access-Control-Allow-Headers: Content-Type, Last-Event-ID, If-Match, If-None-Match\n"
-                  "Access-Control-Max-Age: 600\n");
+    expect_answer(
+        "OPTIONS /v1/counters/a", page, "",
+        "HTTP/1.1 204 No Content\nAllow: GET, HEAD, PUT, DELETE\n"
+        "Access-Control-Allow-Origin: http://localhost:3000\nVary: Origin\n"
+        "Access-Control-Allow-Methods: GET, HEAD, PUT, DELETE\n"
+        "Access-Control-Allow-Headers: Content-Type, Last-Event-ID, If-Match, If-None-Match, Idempotency-Key\n"
+        "Access-Control-Max-Age: 600\n");
     expect_answer("POST /increment", page, "{}",
                   "HTTP/1.1 200 OK\nAccess-Control-Allow-Origin: http://localhost:3000\nVary: Origin\n");
     expect_answer("GET /v1/counters/a", page, "",

@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Increments with an id: the RESP and HTTP interfaces, retries on other nodes, and the correction of duplicates."""
+import pytest
+import redis
+
+from cluster import Cluster, wait_counts, wait_mesh
+from waiting import eventually
+
+
+def add(client, request_id, *options, name="n", amount=1):
+    return client.execute_command("INCREX", name, "BYINT", amount, *options, "ID", request_id)
+
+
+@pytest.fixture
+def node(cluster):
+    return cluster.new().start()
+
+
+def test_replay_returns_the_current_value_and_changes_nothing(node):
+    r = node.redis()
+    assert add(r, "x", "EX", 100, amount=2) == [2, 2, 0]
+    assert r.execute_command("INCREX", "n") == [3, 1]
+    assert add(r, "x", "EX", 9000, "UBOUND", 3, amount=2) == [3, 2, 1] and r.ttl("n") <= 100
+    assert add(r, "x", name="other") == add(node.redis(db=1), "x") == [1, 1, 0]
+    r.delete("n", "other")
+    node.redis(db=1).flushdb()
+    assert add(r, "x", amount=2) == [0, 2, 1] and not r.exists("n")
+    node.kill()
+    node.start()
+    assert add(node.redis(), "x", amount=2) == [0, 2, 1]
+    assert (node.metric("quipu_ids"), node.metric("quipu_replays_total")) == (3, 1)
+
+
+def test_refused_increment_leaves_its_id_unused(node):
+    r = node.redis()
+    r.hset("n", "f", 1)
+    for request_id, options, error in (("x", (), "WRONGTYPE"), ("", (), "1 to 255"), ("x" * 256, (), "1 to 255"),
+                                       ("x", ("SATURATE",), "cannot be combined"), ("x", ("ID", "y"), "syntax")):
+        with pytest.raises(redis.ResponseError, match=error):
+            add(r, request_id, *options)
+    r.delete("n")
+    assert add(r, "x", "UBOUND", 1, amount=2) == [0, 0, 0]
+    assert add(r, "x") == [1, 1, 0] and add(r, b"\0\xff" * 127 + b"x") == [2, 1, 0]
+    with pytest.raises(redis.ResponseError, match="^IDREUSED this id was used with another amount"):
+        add(r, "x", amount=2)
+
+
+def test_transactions_and_scripts(node):
+    r = node.redis()
+    assert add(add(r.pipeline(), "x"), "x").execute() == [[1, 1, 0], [1, 1, 1]]
+    assert r.eval("return redis.call('INCREX', KEYS[1], 'ID', 'x')", 1, "n") == [1, 1, 1]
+
+
+def test_http_header(node):
+    def post(key, body={}, **headers):
+        return node.http.post("/v1/counters/n/increment", body, Idempotency_Key=key, **headers)
+    first = {"name": "n", "value": 1, "value_string": "1", "applied": 1, "replayed": False}
+    assert post('a"b', If_None_Match="*").json == first
+    assert post(r'"a\"b"', If_None_Match="*").json == {**first, "replayed": True}
+    assert add(node.redis(), 'a"b') == [1, 1, 1]
+    assert node.http.post("/increment", {"counter": "n"}, Idempotency_Key='a"b').json == {"success": True, "count": 1}
+    assert post('a"b', {"delta": 2}).json["type"] == "urn:quipu:problem:id-reused"
+    for key in ("", '""', '"', '"a', '"a"b"', r'"a\b"', r'"a\"', "x" * 256, f'"{"x" * 256}"'):
+        assert post(key).status == node.http.post("/increment", {}, Idempotency_Key=key).status == 400, key
+    assert post("y", {"saturate": True}).status == 400
+    assert [post(key).json["value"] for key in ("x" * 255, f'"{"x" * 255}"')] == [2, 2]
+    assert node.http("PUT", "/v1/counters/n", {"value": 0}, {"Idempotency-Key": '"'}).status == 200
+    assert "replayed" not in node.http.post("/v1/counters/n/increment").json
+
+
+def test_http_batch(node):
+    items = [{"name": "n"}, {"name": "n"}, {"name": "n", "id": "x"}, {"name": "n", "id": "x", "delta": 2}]
+    for replayed in (False, True):
+        results = node.http.post("/v1/increments", items, Idempotency_Key="k").json["results"]
+        assert [result.get("replayed") for result in results] == [replayed] * 3 + [None]
+        assert "another amount" in results[3]["error"]
+    for wrong in ({"id": ""}, {"id": 1}, {"id": "y", "saturate": True}):
+        assert node.http.post("/v1/increments", [{"name": "n"}, {"name": "n", **wrong}]).status == 400
+    assert node.count("n") == 3
+
+
+def test_retry_on_another_node_waits_for_the_original(cluster):
+    a, b, c = cluster.start(3, *Cluster.QUICK, "--peer-timeout-ms", 10000)
+    a.wait_ready()
+    c.freeze()
+    assert add(a.redis(), "x") == [1, 1, 0]
+    wait_counts([b], 1, counter="n")
+    r = b.redis()
+    assert add(r, "x") == [1, 1, 1]
+    assert r.wait(1, 5000) == r.wait(2, 100) == 1
+    c.thaw()
+    assert r.wait(2, 5000) == 2
+    a.kill()
+    late = cluster.new(*Cluster.QUICK, peers=[b]).start()
+    wait_counts([late], 1, 20, "n")
+    assert add(late.redis(), "x") == [1, 1, 1]
+
+
+def test_duplicates_are_corrected_once_all_members_are_back(cluster):
+    nodes = a, b, c = cluster.start(3, *Cluster.QUICK)
+    a.wait_ready()
+    add(a.redis(), "first", "EX", 1000)
+    wait_counts(nodes, 1, counter="n")
+    b.kill()
+    c.kill()
+    assert add(a.redis(), "x", amount=10) == [11, 10, 0]
+    a.kill()
+    assert add(b.start().redis(), "x", amount=10) == [11, 10, 0]
+    wait_mesh([a.start(), b])
+    eventually(lambda: a.metric("quipu_duplicates_waiting") == 1 and a.count("n") == 21)
+    c.start()
+    wait_counts(nodes, 11, 20, "n")
+    eventually(lambda: not any(n.metric("quipu_duplicates_waiting") for n in nodes))
+    assert sum(n.metric("quipu_duplicates_corrected_total") for n in nodes) == 1
+    assert all(n.redis().ttl("n") > 0 for n in nodes)
