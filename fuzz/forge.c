@@ -257,6 +257,10 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_BARRIER:
         forge_barrier(r, out);
         break;
+    case FRAME_RECEIPTS: /* fuzz_receipts.c covers the contents */
+        buffer_u8(out, (uint8_t)random_below(r, 3));
+        buffer_u64(out, random_below(r, 3));
+        break;
     case FRAME_STATUS:
         member_status_write(
             out, &(struct member_status){ one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });

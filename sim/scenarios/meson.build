@@ -5,6 +5,8 @@ sim_sources += files(
   'stories_cluster.c',
   'stories_damage.c',
   'stories_hash.c',
+  'stories_ids.c',
+  'stories_ids_random.c',
   'stories_late.c',
   'stories_lone.c',
   'stories_reset.c',

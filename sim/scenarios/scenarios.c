@@ -2,6 +2,7 @@
 #include "sim/scenarios/scenarios.h"
 
 #include "sim/scenarios/stories.h"
+#include "sim/scenarios/stories_ids.h"
 
 #include <stddef.h>
 #include <string.h>
@@ -72,7 +73,11 @@ static const struct scenario scenarios[] = {
     { "SIM-23", "a node without its own history counts anew", story_own_history_lost },
     { "SIM-24", "a deleted name is used again, and an old copy comes back", story_name_used_again },
     { "SIM-24b", "... after the others have let go of it", story_name_used_after_it_was_dropped },
-    { "SIM-25", "waits for tokens: each counts once", NULL },
+    { "SIM-25", "retried increments with ids count once under random faults", story_ids_at_random },
+    { "SIM-25b", "... through a long outage, with GC and at the memory limit", story_ids_in_an_outage },
+    { "SIM-25c", "... when a disk is rolled back", story_ids_in_divergent_histories },
+    { "SIM-25d", "... beside TTLs and deletions", story_ids_with_resets },
+    { "SIM-25e", "... when an increment, a link or the corrector is lost", story_ids_of_lost_nodes },
     { "SIM-26", "waits for bounded counters: the bound holds", NULL },
     { "SIM-27", "waits for bounded counters: rights are conserved", NULL },
     { "SIM-28", "a hash with a sliding TTL loses nothing while a node is away, and then expires whole",

@@ -59,6 +59,7 @@ static bool may_be_touched(const struct frame *frame)
     case FRAME_TRAIL:
         return true;
     case FRAME_BARRIER:
+    case FRAME_RECEIPTS:
     case FRAME_STATUS:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:

@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Clients retry on random nodes while faults strike. Each request adds to its own base-32 digit of a counter, so the
+ * oracle reads from the final value how often each was counted, and errors cannot cancel out. */
+#include "sim/scenarios/stories_ids.h"
+
+#include "sim/world/faults.h"
+#include "sim/world/lives.h"
+#include "sim/world/world.h"
+
+#define COUNTERS 12u
+#define DIGITS 11u
+#define DIGIT_BITS 5u
+#define REQUESTS (COUNTERS * DIGITS)
+#define RETRY_MS (IDS_WINDOW_MS - 1000) /* less the clock skew */
+
+/* What happens besides increments. The last breaks the conditions for exactness, but must lose nothing. */
+enum mix { MIX_GROWTH, MIX_TTLS, MIX_DELETES, MIX_DRAINS, MIX_LOW_MEMORY, MIX_COUNT };
+
+struct request {
+    uint64_t first_ms;
+    uint32_t copies; /* attempts that were accepted as new */
+    bool is_acknowledged, may_be_deleted, was_deleted;
+    uint32_t node, life; /* of the latest accepted attempt */
+    uint64_t commit;
+};
+
+struct history {
+    struct sim *s;
+    enum mix mix;
+    struct request requests[REQUESTS];
+    uint32_t count;
+    int64_t drained[COUNTERS];
+};
+
+static uint32_t draw(const struct history *h, uint32_t below)
+{
+    return (uint32_t)random_below(&h->s->random, below);
+}
+
+static const char *name_of(uint32_t counter)
+{
+    static const char names[COUNTERS][2] = { "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l" };
+    return names[counter];
+}
+
+static uint32_t digit_of(int64_t value, uint32_t request)
+{
+    return (uint32_t)((uint64_t)value >> DIGIT_BITS * (request % DIGITS)) % (1u << DIGIT_BITS);
+}
+
+static bool is_answered(const struct sim *s, uint32_t node, uint64_t commit)
+{
+    return (s->options.async ? sim_machine(s, node)->written : sim_machine(s, node)->synced) >= commit;
+}
+
+static void attempt(struct history *h, uint32_t node, uint32_t number)
+{
+    struct request *q = &h->requests[number];
+    const struct change change = { .kind = CHANGE_ADD, .amount = INT64_C(1) << DIGIT_BITS * (number % DIGITS) };
+    struct changed changed;
+    if (sim_now_ms(h->s) - q->first_ms > RETRY_MS) return;
+    const enum err err = ids_apply(h->s, node, name_of(number / DIGITS), change, number + 1, &changed);
+    if (err == ERR_FENCED || (err == ERR_IDS_FULL && h->mix == MIX_LOW_MEMORY)) return;
+    if (err == ERR_IDS_UNSUPPORTED && h->mix == MIX_GROWTH) return; /* a new node has met no member yet */
+    if (err != ERR_OK) oracle_fail(h->s, node, "STORY", "an id is refused: %s", err_text(err));
+    story_expect(h->s, q->copies > 0 || !changed.is_replay, "a first attempt is no replay");
+    q->copies += !changed.is_replay;
+    q->node = node;
+    q->life = sim_machine(h->s, node)->life;
+    q->commit = changed.after.commit;
+}
+
+static void collect_replies(struct history *h)
+{
+    for (struct request *q = h->requests; q < h->requests + h->count; q++)
+        q->is_acknowledged |= sim_machine(h->s, q->node)->life == q->life && is_answered(h->s, q->node, q->commit);
+}
+
+/* Waits for the reply, so that the outcome is known. */
+static void other_command(struct history *h, uint32_t node, uint32_t counter)
+{
+    struct change change = { .kind = h->mix == MIX_DELETES ? CHANGE_DELETE : CHANGE_DRAIN };
+    struct changed changed;
+    if (h->mix == MIX_TTLS) change = (struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 86400000 };
+    sim_machine(h->s, node)->blow = BLOW_NONE;
+    if (ids_apply(h->s, node, name_of(counter), change, 0, &changed) != ERR_OK) return;
+    ids_commit(h->s, node);
+    while (!is_answered(h->s, node, changed.after.commit)) sim_run_ms(h->s, 5);
+    if (h->mix == MIX_DRAINS) h->drained[counter] += changed.applied;
+    for (uint32_t i = counter * DIGITS; h->mix == MIX_DELETES && i < (counter + 1) * DIGITS; i++) {
+        struct request *q = &h->requests[i];
+        q->may_be_deleted |= q->copies > 0;
+        q->was_deleted |= q->node == node && q->life == sim_machine(h->s, node)->life;
+    }
+}
+
+static void client_acts(struct history *h, uint32_t node)
+{
+    if (!sim_is_up(h->s, node) || sim_machine(h->s, node)->paused) return;
+    if (h->mix == MIX_LOW_MEMORY) keyspace_limit_ids(ids_keyspace(h->s, node), IDS_WINDOW_MS, 100000);
+    if (h->count == 0 || draw(h, 3) == 0) h->requests[h->count++].first_ms = sim_now_ms(h->s);
+    const uint32_t number = h->count - 1 - draw(h, 1 + draw(h, h->count < 20 ? h->count : 20));
+    attempt(h, node, number);
+    if (h->mix != MIX_GROWTH && h->mix != MIX_LOW_MEMORY && draw(h, 12) == 0) other_command(h, node, number / DIGITS);
+    if (draw(h, 4) > 0) ids_commit(h->s, node);
+}
+
+static void revive(struct sim *s)
+{
+    sim_mend_all(s);
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        sim_machine(s, node)->blow = BLOW_NONE;
+        sim_resume(s, node);
+        if (!sim_is_up(s, node)) ids_start(s, node);
+    }
+}
+
+static void strike(struct history *h, uint32_t node)
+{
+    struct sim *s = h->s;
+    const uint32_t other = (node + 1 + draw(h, s->options.nodes - 1)) % s->options.nodes, dice = draw(h, 12);
+    if (dice >= 8) {
+        revive(s);
+        sim_run_ms(s, draw(h, 2500));
+    } else if (!sim_is_up(s, node)) {
+        ids_start(s, node);
+    } else if (dice <= 1) {
+        sim_blow(s, node, !s->options.async && dice == 0, draw(h, 8));
+    } else if (dice == 2) {
+        sim_pause(s, node);
+    } else if (dice == 3) {
+        sim_isolate(s, node);
+    } else if (dice == 4) {
+        sim_cut(s, node, other);
+    } else if (dice == 5) {
+        sim_break_links(s, node, other);
+    } else if (dice == 6) {
+        sim_run_ms(s, draw(h, 4 * IDS_WINDOW_MS));
+    } else if (h->mix == MIX_GROWTH && s->options.nodes < 5) {
+        revive(s);
+        ids_start(s, draw(h, 2) ? sim_add_copy(s, node) : sim_add_node(s));
+        sim_run_ms(s, 3000); /* until the members know of it, they do not keep receipts for it */
+    }
+}
+
+static void judge(struct history *h, uint32_t node)
+{
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct request *q = &h->requests[i];
+        const int64_t value = sim_value(h->s, node, name_of(i / DIGITS));
+        const uint32_t counted = digit_of(value + h->drained[i / DIGITS], i);
+        const uint32_t least = q->is_acknowledged && !q->may_be_deleted;
+        const uint32_t most = h->mix == MIX_LOW_MEMORY ? q->copies : q->copies > q->was_deleted;
+        story_expect(h->s, value == sim_value(h->s, 0, name_of(i / DIGITS)), "all nodes agree");
+        if (counted < least || counted > most)
+            oracle_fail(h->s, node, "STORY", "request %u with %u copies counts %u times in mix %d", i, q->copies,
+                        counted, (int)h->mix);
+    }
+}
+
+void story_ids_at_random(uint64_t seed, struct tally *tally)
+{
+    struct run run = { .sim = NULL };
+    random_init(&run.random, seed);
+    struct sim_options options = { .seed = seed, .nodes = 2 + run_draw(&run, 3) };
+    options.async = run_draw(&run, 3) == 0;
+    options.latency_ms_max = 1 + run_draw(&run, 80);
+    options.sync_ms_max = 1 + run_draw(&run, 40);
+    struct history h = { .s = ids_begin(options, tally), .mix = run_draw(&run, MIX_COUNT) };
+    for (uint32_t node = 0; node < options.nodes; node++) sim_wall_offset(h.s, node, draw(&h, 500));
+    run.sim = h.s;
+    forces_draw(&run);
+    forces_begin(&run);
+    while (h.count < REQUESTS) {
+        client_acts(&h, draw(&h, h.s->options.nodes));
+        sim_run_ms(h.s, draw(&h, 1u << draw(&h, 9)));
+        collect_replies(&h);
+        if (draw(&h, 16) == 0) strike(&h, draw(&h, h.s->options.nodes));
+    }
+    forces_end();
+    revive(h.s);
+    ids_heal(h.s);
+    for (uint32_t node = 0; node < h.s->options.nodes && !h.s->histories; node++) judge(&h, node);
+    story_end(h.s);
+}
