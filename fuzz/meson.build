@@ -15,6 +15,7 @@ fuzz_targets = {
   'lz4': cluster,
   'operations': keyspace,
   'proof': access,
+  'receipts': http,
   'recovery': sim,
   'resp': resp,
   'script': resp,

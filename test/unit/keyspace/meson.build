@@ -7,6 +7,7 @@ unit_tests = {
   'collector': { 'link': keyspace, 'threaded': false },
   'deadlines': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'hashes': { 'link': keyspace, 'threaded': false },
+  'receipts': { 'link': keyspace, 'threaded': true },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'keyspace_change': { 'link': keyspace, 'threaded': false },
   'keyspace_check': { 'link': keyspace, 'threaded': false },

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The input is a series of RECEIPTS bodies, each after a length byte. A node receives them from a peer, and must be
+ * able to recover from its own snapshot of the result. Each body is also read as an Idempotency-Key. */
+#include "fuzz/harness.h"
+#include "http/idempotency_key.h"
+#include "keyspace/receipts/batch.h"
+#include "test/unit/node/lone_peer.h"
+
+static void check_header(struct bytes value)
+{
+    struct idempotency_key raw = { 0 }, key = { 0 };
+    struct buffer quoted = { 0 };
+    idempotency_key_take(&raw, fence_copy(0, value));
+    buffer_u8(&quoted, '"');
+    for (size_t i = 0; i < value.len; i++) {
+        if (value.ptr[i] == '"' || value.ptr[i] == '\\') buffer_u8(&quoted, '\\');
+        buffer_u8(&quoted, value.ptr[i]);
+    }
+    buffer_u8(&quoted, '"');
+    idempotency_key_take(&key, fence_copy(0, buffer_view(&quoted)));
+    REQUIRE(id_is_valid(value) ? key.id.low == request_id_of(value).low : key.state == KEY_INVALID);
+    buffer_release(&quoted);
+}
+
+static struct lone_link *meet_peer(struct lone *w)
+{
+    struct lone_link *l;
+    struct buffer options = { 0 };
+    struct hello hello = peer_hello("peer:1", 2);
+    hello.reads_scoped = true;
+    options_put(&options, OPTION_FORMAT_3);
+    REQUIRE(lone_accept(w, &l) == ERR_OK && lone_say_hello(w, l, &hello) == ERR_OK);
+    REQUIRE(lone_say_buffer(w, l, FRAME_WANT, &options) == ERR_OK);
+    REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    return l;
+}
+
+static void check_snapshot(struct lone *w)
+{
+    const struct node_options options = lone_options(w, LONE_NAME, NULL, 1);
+    struct receipt_scan scan = { 0 };
+    struct buffer batch = { 0 };
+    struct node *copy;
+    REQUIRE(node_new(&options, &copy) == ERR_OK);
+    while (receipt_batch_scan(keyspace_receipts(node_keyspace(w->node)), &scan, &batch)) {
+        REQUIRE(node_recover(copy, RECORD_RECEIPTS, fence_copy(0, buffer_view(&batch))) == ERR_OK);
+        buffer_clear(&batch);
+    }
+    buffer_release(&batch);
+    node_free(copy);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static struct lone w;
+    struct reader in;
+    memset(&w, 0, sizeof w);
+    w.keeps_closed = true;
+    REQUIRE(lone_start(&w, LONE_NAME, NULL, 1) == ERR_OK);
+    keyspace_limit_ids(node_keyspace(w.node), 1000, 50000);
+    const struct lone_link *l = meet_peer(&w);
+    for (reader_init(&in, bytes_of(data, size)); reader_left(&in) > 0;) {
+        const size_t len = reader_u8(&in);
+        const struct bytes body = reader_bytes(&in, len < reader_left(&in) ? len : reader_left(&in));
+        check_header(body);
+        REQUIRE(lone_say(&w, l, FRAME_RECEIPTS, body) == ERR_OK);
+    }
+    check_snapshot(&w);
+    REQUIRE(lone_run_ms(&w, 1500) == ERR_OK);
+    lone_end(&w);
+    return 0;
+}
