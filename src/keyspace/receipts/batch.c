@@ -106,8 +106,12 @@ static enum err merge_receipts(struct keyspace *k, struct reader *in, uint64_t n
         extent->log->end = extent->end;
         err = log_append(r, extent->log, name, &data);
     }
-    while (now_ms == 0 && receipts_expire(r, data.time_ms)) continue;
-    if (now_ms > 0) (void)receipts_make_room(r, now_ms); /* peers' receipts are kept even without room */
+    if (now_ms == 0) {
+        if (data.time_ms > r->recovered_ms) r->recovered_ms = data.time_ms;
+        now_ms = r->recovered_ms;
+        while (receipts_expire(r, now_ms)) continue;
+    }
+    (void)receipts_make_room(r, now_ms); /* peers' receipts are kept even without room */
     return err == ERR_TOO_LONG ? ERR_CORRUPT : err;
 }
 

@@ -96,6 +96,7 @@ struct receipts {
     uint64_t secret;
     uint64_t horizon_ms;
     uint64_t correction_ms; /* the earliest date for pending corrections */
+    uint64_t recovered_ms;  /* the latest date that recovery has read */
     struct id_stats stats;
     struct handle_table chunks, counters;
     struct chain_table by_id, by_name;

@@ -22,21 +22,30 @@ void format_upgrade(struct node *n, enum format_version version)
     }
 }
 
-bool format_available(const struct node *n, enum format_version version)
+static bool all_members_read(const struct node *n, enum format_version version)
 {
-    const uint64_t features = format_features(version);
-    if (n->format >= version || (n->peer_features & features) == features) return true;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
         if (member_counts(m) && m->reads_format < version) return false;
     }
+    return true;
+}
+
+bool format_available(const struct node *n, enum format_version version)
+{
+    const uint64_t features = format_features(version);
+    if (n->format >= version || (n->peer_features & features) == features) return true;
+    if (!all_members_read(n, version)) return false;
     return n->ready || membership_is_alone(&n->members); /* otherwise its seeds may yet name more members */
 }
 
 void format_update_gate(struct node *n)
 {
     keyspace_allow_scoped(n->keyspace, format_available(n, FORMAT_2));
-    atomic_store(&n->receipts->is_supported, format_available(n, FORMAT_3));
+    /* A node that restarts during an outage is not ready for a while, but has its members on disk. */
+    const bool remembers =
+        n->identity_recovered && membership_has_members(&n->members) && all_members_read(n, FORMAT_3);
+    atomic_store(&n->receipts->is_supported, remembers || format_available(n, FORMAT_3));
 }
 
 static void update_member(struct node *n, const struct peer_link *l)
