@@ -23,6 +23,7 @@ class Mutant(NamedTuple):
     always: tuple[str, ...] = ()
     nodes: int = 0
     large: bool = False
+    scenario: str = ""  # runs in place of the random seeds
 
 
 MUTANTS = (
@@ -756,6 +757,121 @@ MUTANTS = (
         "src/node/node.c",
         "n->barrier.deadline_ms > 0 && ",
         "n->acks.count > 0 && n->barrier.deadline_ms > 0 && "),
+
+    # --- Increments with an id
+
+    Mutant(
+        "receipts_not_journaled",
+        "receipts are in the same append as their entries",
+        "src/node/ids/receipt_sync.c",
+        "n->journal_full && log != r->own",
+        "log == r->own",
+        scenario="SIM-25"),
+    Mutant(
+        "receipts_not_in_snapshots",
+        "a snapshot holds the receipts",
+        "src/keyspace/receipts/batch.c",
+        "scan->end = r->logs[scan->log]->end;",
+        "scan->end = 0;",
+        scenario="SIM-25"),
+    Mutant(
+        "receipts_not_relayed",
+        "a node relays a log to peers without a link to its writer",
+        "src/node/ids/receipt_sync.c",
+        "!is_linked || !l->receipts.has_report ||",
+        "!is_linked || l->receipts.has_report ||",
+        scenario="SIM-25e"),
+    Mutant(
+        "receipt_without_entry",
+        "a receipt is in force only with its entry",
+        "src/keyspace/receipts/effect.c",
+        "(entry_seq > 0 ? entry_seq : log->collected)",
+        "(entry_seq | UINT64_MAX)",
+        scenario="SIM-25"),
+    Mutant(
+        "receipt_of_lost_write",
+        "a later incarnation that reuses a seq does not put a lost receipt in force",
+        "src/node/ids/receipt_sync.c",
+        "i + 1 < trail->count ? trail->boots[i + 1].start : UINT64_MAX",
+        "UINT64_MAX",
+        scenario="SIM-25"),
+    Mutant(
+        "receipt_ends_with_gc",
+        "an id outlives the garbage collection of its counter",
+        "src/keyspace/receipts/effect.c",
+        "entry_seq : log->collected",
+        "entry_seq : 0",
+        scenario="SIM-25b"),
+    Mutant(
+        "receipt_not_reassigned",
+        "receipts follow their incarnation to a new replica",
+        "src/node/ids/receipt_sync.c",
+        "trail_split_id(&log->writer, log->nonce)",
+        "log->writer",
+        scenario="SIM-25"),
+    Mutant(
+        "cleared_duplicate_counts",
+        "a duplicate that a reset cleared is not subtracted",
+        "src/keyspace/receipts/effect.c",
+        "return base.seq < data.seq ||",
+        "return base.seq != data.seq ||",
+        scenario="SIM-25"),
+    Mutant(
+        "expired_duplicate_counts",
+        "a duplicate that has expired is not subtracted",
+        "src/keyspace/receipts/effect.c",
+        "    if (!share_exists(view.shares, view.count, which)) return false;\n",
+        "",
+        scenario="SIM-25d"),
+    Mutant(
+        "reset_order_ignored",
+        "a receipt records whether it followed a reset in its commit",
+        "src/keyspace/receipts/effect.c",
+        "has_reset && pending->tag == reset_tag(x)",
+        "has_reset",
+        scenario="SIM-25d"),
+    Mutant(
+        "correction_is_final",
+        "a correction that a concurrent reset missed is undone",
+        "src/keyspace/receipts/duplicates.c",
+        "(e->may_correct || e->has_corrections)",
+        "(e->may_correct && !e->has_corrections)",
+        scenario="SIM-25d"),
+    Mutant(
+        "corrected_below_horizon",
+        "a duplicate below the horizon may have been corrected already",
+        "src/keyspace/receipts/duplicates.c",
+        "e->may_correct && !e->is_closed",
+        "e->may_correct",
+        scenario="SIM-25c"),
+    Mutant(
+        "horizon_passes_duplicates",
+        "the horizon stays below unsettled duplicates",
+        "src/keyspace/receipts/duplicates.c",
+        "pass->horizon_ms = e.earliest_ms - 1;",
+        "continue;",
+        scenario="SIM-25d"),
+    Mutant(
+        "horizon_without_poll",
+        "receipts stay until every member has answered",
+        "src/node/ids/corrector.c",
+        "        start_pass(n, false);\n",
+        "        c->poll_clock_ms = clock_ms;\n        start_pass(n, receipt_sync_corrector(n) == n->name);\n",
+        scenario="SIM-25"),
+    Mutant(
+        "oldest_abandoned_first",
+        "receipts from the start of an outage are abandoned last",
+        "src/keyspace/receipts/retention.c",
+        "index = count - 1;",
+        "index = 0;",
+        scenario="SIM-25b"),
+    Mutant(
+        "drain_hides_duplicate",
+        "a drain subtracts while the counter has receipts",
+        "src/keyspace/receipts/effect.c",
+        "    return has_receipts;",
+        "    return has_receipts && false;",
+        scenario="SIM-25"),
 
     # --- Acks
 

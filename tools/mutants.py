@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Mutants: does the simulator notice small mistakes? Each one of tools/mutant_list.py is built into the core of a
 simulator of its own, which then runs random seeds, from five starting seeds, until a check fails or the CPU time is
-used up. Once three starts have caught it the median of the five is within the time, and the others are left out. No
-scenario takes part, and the product's sources hold nothing of this: one file is patched on the side.
+used up. Once three starts have caught it the median of the five is within the time, and the others are left out. A
+scenario runs only if the mutant names it. The product's sources hold nothing of this: one file is patched on the side.
 
     tools/mutants.py [NAME...] [--quick] [--jobs N] [--cpu SECONDS] [--starts N] [--first SEED] [--with FAULT]...
     tools/mutants.py --check       only whether each mistake's place is where the list says; builds nothing
@@ -140,7 +140,9 @@ def outcome_of(status: int, errors: str, cpu: float, limit: float) -> Outcome:
 
 def shape_of(mutant: Mutant) -> list[str]:
     """What its runs have in common."""
-    shape = [] if mutant.large else ["--small"]
+    if mutant.scenario:
+        return ["--scenario", mutant.scenario]
+    shape = ["--no-scenarios"] if mutant.large else ["--no-scenarios", "--small"]
     shape += [word for fault in mutant.always for word in ("--always", fault)]
     return shape + (["--nodes", str(mutant.nodes)] if mutant.nodes > 0 else [])
 
@@ -148,7 +150,7 @@ def shape_of(mutant: Mutant) -> list[str]:
 def run_from(program: Path, first: int, last: int, limit: float, faults: list[str], shape: list[str]) -> Outcome:
     """These seeds in one process, unless something fails or its CPU time is over."""
     words = ["/bin/sh", "-c", 'ulimit -t "$1" && shift && exec "$@"', "sh", str(max(1, round(limit))), str(program),
-             "--seeds", f"{first}..{last}", "--jobs", "1", "--no-scenarios"]
+             "--seeds", f"{first}..{last}", "--jobs", "1"]
     words += [word for fault in faults for word in ("--with", fault)]
     words += shape
     with subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, errors="replace") as p:
