@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The input's lines are a command line, those behind an empty line the environment. Whatever they are, either all
- * settings keep their promises or one printable line says why not. The last of the lines ends at an unmapped page. */
+ * settings keep their promises or one printable line says why not. The last of the lines ends at an unmapped page.
+ * What follows the first NUL is the config file. */
+#include "config/config_file.h"
 #include "config/settings.h"
 #include "os/text.h"
 
 #include "fuzz/harness.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define WORDS_MAX 64
 
@@ -20,6 +24,7 @@ static void split(char *text, struct words *ret_words)
 {
     bool in_environment = false;
     for (char *line; (line = strsep(&text, "\n"));) {
+        if (config_name_is(bytes_of(line, strcspn(line, "=")), "config")) continue; /* never open other files */
         if (!in_environment && line[0] == '\0')
             in_environment = true;
         else if (in_environment && ret_words->environment_count < WORDS_MAX)
@@ -90,9 +95,23 @@ static void check_meant(const char *variable)
     REQUIRE(!meant || (strcmp(meant, variable) != 0 && !settings_meant(meant)));
 }
 
+/* Writes the config file, and returns the variable that names it. */
+static char *write_config(const uint8_t *data, size_t size)
+{
+    static FILE *file;
+    static char variable[64];
+    if (!file) file = tmpfile();
+    const uint8_t *nul = size > 0 ? memchr(data, 0, size) : NULL;
+    const ssize_t len = nul ? data + size - nul - 1 : 0;
+    REQUIRE(file && ftruncate(fileno(file), 0) == 0);
+    REQUIRE(len == 0 || pwrite(fileno(file), nul + 1, (size_t)len, 0) == len);
+    snprintf(variable, sizeof variable, "QUIPU_CONFIG=/proc/self/fd/%d", fileno(file));
+    return variable;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct words words = { .argc = 0 };
+    struct words words = { .environment = { write_config(data, size) }, .environment_count = 1 };
     struct settings settings;
     char error[SETTINGS_ERROR_BYTES];
     struct buffer text = { 0 };

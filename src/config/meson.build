@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 config_sources = files(
+  'config_file.c',
   'settings.c',
   'settings_rows.c',
+  'settings_sources.c',
+  'spelling.c',
   'users_file.c',
 )

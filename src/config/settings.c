@@ -1,166 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From words to settings in four steps: find the words (a flag beats its variable, the last of equal flags holds),
- * parse each by its row, work out what has no word from the others, and check what only makes sense together. */
+/* Parses each setting's text by its row, derives the missing settings, and checks those that depend on each other. */
 #include "config/settings.h"
 
 #include "base/alloc.h"
-#include "config/settings_rows.h"
+#include "config/settings_sources.h"
+#include "config/spelling.h"
 #include "os/cpus.h"
-#include "os/text.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#define VALUE_SHOWN_BYTES 72 /* of a value in a message */
-#define PREFIX "QUIPU_"      /* of variables */
-
-/* Words */
-
-struct word {
-    const char *name;  /* flag or variable, as the user gave it; the flag, where nobody gave any */
-    const char *value; /* NULL: nobody gave any, and there is no fallback */
-    bool given;
-};
-
-struct words {
-    struct word items[ROW_COUNT];
-    enum settings_wish wish;
-    uint64_t overridden; /* as in struct settings */
-    char *ret_error;     /* SETTINGS_ERROR_BYTES */
-};
-
-/* Always ERR_INVALID. */
-static enum err fail(const struct words *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static enum err fail(const struct words *w, const char *format, ...)
+/* --port replaces the port of an address from a weaker source. */
+static enum err apply_port(struct settings *s, const struct words *w, enum row_id id)
 {
-    va_list args;
-    va_start(args, format);
-    vsnprintf(w->ret_error, SETTINGS_ERROR_BYTES, format, args);
-    va_end(args);
-    return ERR_INVALID;
-}
-
-static enum err fail_value(const struct words *w, enum row_id id, const char *complaint, const char *allowed)
-{
-    char shown[VALUE_SHOWN_BYTES];
-    text_show(bytes_of_text(w->items[id].value), shown, sizeof shown);
-    return fail(w, "%s: \"%s\" %s; allowed: %s", w->items[id].name, shown, complaint, allowed);
-}
-
-static void words_from_environment(struct words *w, char **environment)
-{
-    for (size_t i = 0; i < ROW_COUNT; i++) {
-        const struct row *row = &settings_rows[i];
-        size_t len = strlen(row->variable);
-        w->items[i] = (struct word){ row->flag, row->fallback, false };
-        for (char **at = environment; at && *at; at++) {
-            if (strncmp(*at, row->variable, len) != 0 || (*at)[len] != '=') continue;
-            if ((*at)[len + 1] == '\0') break; /* empty counts as unset; and no peers is what that means for peers */
-            w->items[i] = (struct word){ row->variable, *at + len + 1, true };
-            break;
-        }
-    }
-}
-
-static enum err fail_unknown(const struct words *w, struct bytes flag)
-{
-    const char *names[ROW_COUNT];
-    char shown[VALUE_SHOWN_BYTES], name[VALUE_SHOWN_BYTES];
-    for (size_t i = 0; i < ROW_COUNT; i++) names[i] = settings_rows[i].flag;
-    text_show(flag, shown, sizeof shown);
-    snprintf(name, sizeof name, "%.*s", (int)flag.len, (const char *)flag.ptr);
-    const char *nearest = text_nearest(name, names, ROW_COUNT);
-    if (nearest) return fail(w, "%s: unknown setting; did you mean %s?", shown, nearest);
-    return fail(w, "%s: unknown setting; see quipu serve --help", shown);
-}
-
-static bool is_wish(const char *word, const char *name, const char *letter)
-{
-    return strcmp(word, name) == 0 || strcmp(word, letter) == 0;
-}
-
-/* Takes the flag at argv[at], with its value if that is a word of its own. */
-static enum err words_take(struct words *w, int argc, char **argv, int at, int *ret_next)
-{
-    const char *word = argv[at], *equals = strchr(word, '=');
-    struct bytes name = bytes_of(word, equals ? (size_t)(equals - word) : strlen(word));
-    size_t id = 0;
-    while (id < ROW_COUNT && !bytes_equal(name, bytes_of_text(settings_rows[id].flag))) id++;
-    if (id == ROW_COUNT) return fail_unknown(w, name);
-    const struct row *row = &settings_rows[id];
-    bool takes_next = !equals && row->value_name;
-    if (takes_next && at + 1 >= argc) {
-        return fail(w, "%s: a value is missing; allowed: %s", row->flag, row->allowed);
-    }
-    const char *value = equals ? equals + 1 : takes_next ? argv[at + 1] : "1";
-    const struct word *before = &w->items[id];
-    if (before->given && before->name == row->flag && strcmp(before->value, value) != 0)
-        w->overridden |= UINT64_C(1) << id;
-    w->items[id] = (struct word){ row->flag, value, true };
-    *ret_next = at + (takes_next ? 2 : 1);
+    struct endpoint *e = id == ROW_NODE_ID ? &s->node : &s->listen;
+    const enum source source = w->items[ROW_PORT].source;
+    if (s->port == 0 || s->port == e->port || source < w->items[id].source) return ERR_OK;
+    if (source == w->items[id].source) return words_reject(w, id, "conflicts with --port", "the same port, or none");
+    struct typed_address address;
+    const struct bytes host = bytes_of(e->text, (size_t)(strrchr(e->text, ':') - e->text));
+    REQUIRE(spelling_address(host, s->port, &address) == ERR_OK);
+    *e = address.endpoint;
     return ERR_OK;
 }
-
-static enum err words_from_flags(struct words *w, int argc, char **argv)
-{
-    enum err err = ERR_OK;
-    for (int at = 0; at < argc && err == ERR_OK;) {
-        char shown[VALUE_SHOWN_BYTES];
-        if (is_wish(argv[at], "--help", "-h")) {
-            w->wish = SETTINGS_HELP;
-            return ERR_OK;
-        }
-        if (is_wish(argv[at], "--version", "-V")) {
-            w->wish = SETTINGS_VERSION;
-            return ERR_OK;
-        }
-        text_show(bytes_of_text(argv[at]), shown, sizeof shown);
-        if (argv[at][0] != '-')
-            return fail(w, "\"%s\": unexpected argument; serve accepts only flags, which start with --", shown);
-        err = words_take(w, argc, argv, at, &at);
-    }
-    return err;
-}
-
-/* Without what all begin with, which says nothing; NODE_ID and PEERS do not have it, and are easily given it. */
-static const char *bare(const char *variable)
-{
-    return strncmp(variable, PREFIX, sizeof PREFIX - 1) == 0 ? variable + sizeof PREFIX - 1 : variable;
-}
-
-const char *settings_meant(const char *variable)
-{
-    static const char *const of_clients[] = { "USER", "PASSWORD_FILE", "TLS" };
-    const char *names[ROW_COUNT];
-    char name[VALUE_SHOWN_BYTES];
-    const size_t len = strcspn(variable, "=");
-    if (bare(variable) == variable || len >= sizeof name) return NULL;
-    memcpy(name, variable, len);
-    name[len] = '\0';
-    for (size_t i = 0; i < sizeof of_clients / sizeof *of_clients; i++)
-        if (strcmp(bare(name), of_clients[i]) == 0) return NULL;
-    for (size_t i = 0; i < ROW_COUNT; i++) {
-        if (strcmp(name, settings_rows[i].variable) == 0) return NULL;
-        names[i] = bare(settings_rows[i].variable);
-    }
-    const char *nearest = text_nearest(bare(name), names, ROW_COUNT);
-    for (size_t i = 0; i < ROW_COUNT; i++)
-        if (names[i] == nearest) return settings_rows[i].variable;
-    return NULL;
-}
-
-/* Settings */
 
 static enum err settings_apply(struct settings *s, const struct words *w)
 {
     for (unsigned i = 0; i < ROW_COUNT; i++) {
         const struct row *row = &settings_rows[i];
         const char *value = w->items[i].value;
-        if (!value) continue;
+        if (!value || !row->parse) continue;
         enum err err = row->parse(row, bytes_of_text(value), s);
         if (err == ERR_NOMEM) return err;
-        if (err != ERR_OK) return fail_value(w, (enum row_id)i, "is invalid", row->allowed);
+        if (err != ERR_OK) return words_reject(w, (enum row_id)i, "is invalid", row->allowed);
+        if (i == ROW_NODE_ID || i == ROW_LISTEN) err = apply_port(s, w, (enum row_id)i);
+        if (err != ERR_OK) return err;
     }
     return ERR_OK;
 }
@@ -192,12 +66,12 @@ static enum err check_listen(const struct settings *s, const struct words *w)
 {
     if (endpoint_is_loopback(&s->listen)) return ERR_OK;
     if (endpoint_is_loopback(&s->node)) {
-        return fail_value(w, ROW_LISTEN, "is not a loopback address, but the node ID is",
-                          "a loopback address, or a node ID (--node-id) that other nodes can reach");
+        return words_reject(w, ROW_LISTEN, "is not a loopback address, but the node ID is",
+                            "a loopback address, or a node ID (--node-id) that other nodes can reach");
     }
     if (s->insecure || has_authentication(s)) return ERR_OK;
-    return fail_value(
-        w, w->items[ROW_LISTEN].given ? ROW_LISTEN : ROW_NODE_ID,
+    return words_reject(
+        w, w->items[ROW_LISTEN].source != SOURCE_DEFAULT ? ROW_LISTEN : ROW_NODE_ID,
         s->users_file[0] ? "would accept remote peers without authentication"
                          : "would accept remote connections without authentication",
         "a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
@@ -206,23 +80,26 @@ static enum err check_listen(const struct settings *s, const struct words *w)
 static enum err check_tls(const struct settings *s, const struct words *w)
 {
     if (s->tls_cert[0] && !s->tls_key[0])
-        return fail_value(w, ROW_TLS_CERT, "cannot be used alone", "only together with --tls-key");
+        return words_reject(w, ROW_TLS_CERT, "cannot be used alone", "only together with --tls-key");
     if (s->tls_key[0] && !s->tls_cert[0])
-        return fail_value(w, ROW_TLS_KEY, "cannot be used alone", "only together with --tls-cert");
+        return words_reject(w, ROW_TLS_KEY, "cannot be used alone", "only together with --tls-cert");
     if (s->tls_ca[0] && !s->tls_cert[0])
-        return fail_value(w, ROW_TLS_CA, "needs a certificate", "only together with --tls-cert");
+        return words_reject(w, ROW_TLS_CA, "needs a certificate", "only together with --tls-cert");
     if (s->tls_only && !s->tls_cert[0])
-        return fail_value(w, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
+        return words_reject(w, ROW_TLS_ONLY, "needs a certificate", "only together with --tls-cert");
+    if (s->tls_url && !s->tls_cert[0])
+        return words_reject(w, (enum row_id)(s->tls_url - settings_rows), "asks for TLS",
+                            "only together with --tls-cert");
     if (s->tls_clients != TLS_DEMANDS_NOTHING && !s->tls_ca[0])
-        return fail_value(w, ROW_TLS_CLIENT_AUTH, "needs CA certificates", "no, or together with --tls-ca");
+        return words_reject(w, ROW_TLS_CLIENT_AUTH, "needs CA certificates", "no, or together with --tls-ca");
     return ERR_OK;
 }
 
 static enum err check_discover(const struct settings *s, const struct words *w)
 {
     if (s->discover != DISCOVER_LAN || !endpoint_is_loopback(&s->listen)) return ERR_OK;
-    return fail_value(w, ROW_DISCOVER, "would announce a node that others cannot reach",
-                      "loopback, off, or a non-loopback node ID and bind address");
+    return words_reject(w, ROW_DISCOVER, "would announce a node that others cannot reach",
+                        "loopback, off, or a non-loopback node ID and bind address");
 }
 
 /* Two numbers that must stand in an order: blames one that the user gave. */
@@ -230,12 +107,12 @@ static enum err check_order(const struct words *w, enum row_id low, enum row_id 
                             const char *relation_low, const char *relation_high)
 {
     if (in_order) return ERR_OK;
-    bool blame_high = w->items[high].given;
+    bool blame_high = w->items[high].source != SOURCE_DEFAULT;
     enum row_id blamed = blame_high ? high : low, other = blame_high ? low : high;
     char allowed[96];
     snprintf(allowed, sizeof allowed, "%s %s (%s)", blame_high ? relation_high : relation_low, w->items[other].value,
              w->items[other].name);
-    return fail_value(w, blamed, "conflicts with another setting", allowed);
+    return words_reject(w, blamed, "conflicts with another setting", allowed);
 }
 
 static enum err settings_check(const struct settings *s, const struct words *w)
@@ -260,13 +137,13 @@ enum err settings_parse(int argc, char **argv, char **environment, struct settin
     struct words words = { .wish = SETTINGS_SERVE, .ret_error = ret_error };
     struct settings s = { 0 };
     ret_error[0] = '\0';
-    words_from_environment(&words, environment);
-    enum err err = words_from_flags(&words, argc, argv);
+    enum err err = words_collect(&words, argc, argv, environment);
     if (err == ERR_OK && words.wish == SETTINGS_SERVE) {
         err = settings_apply(&s, &words);
         settings_complete(&s, &words);
         if (err == ERR_OK) err = settings_check(&s, &words);
     }
+    buffer_release(&words.file);
     if (err == ERR_OK) {
         s.wish = words.wish;
         s.overridden = words.overridden;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* settings: what the user wants of `quipu serve`, from flags and environment variables, checked as a whole before
+/* settings: what the user wants of `quipu serve`, from flags, variables and a config file, checked as a whole before
  * anything is opened. One table (settings_rows.c) is the parser and the help text. */
 #ifndef QUIPU_SERVER_SETTINGS_H
 #define QUIPU_SERVER_SETTINGS_H
@@ -15,7 +15,7 @@
 
 #define CLUSTER_BYTES_MAX 256 /* with its NUL, as in struct view */
 #define DATA_DIR_BYTES_MAX 3072
-#define SETTINGS_ERROR_BYTES 256
+#define SETTINGS_ERROR_BYTES 512
 #define PEERS_COUNT_MAX 1024
 #define ALLOWED_BYTES_MAX 2048
 
@@ -28,7 +28,9 @@ struct settings {
     enum settings_wish wish; /* anything but SERVE: the rest is not filled in */
     struct endpoint node;    /* node.text is the node id */
     struct endpoint listen;
-    char **peers; /* each a host:port; no duplicates, without the node itself */
+    uint16_t port;             /* --port, or 0; already applied to node and listen */
+    const struct row *tls_url; /* a setting that was given an https:// or rediss:// URL, or NULL */
+    char **peers;              /* each a host:port; no duplicates, without the node itself */
     uint32_t peers_count;
     char data_dir[DATA_DIR_BYTES_MAX]; /* empty with data_dir_none */
     bool data_dir_none;                /* then durability_sync is false, whatever was asked for */

@@ -2,48 +2,48 @@
 #include "config/settings_rows.h"
 
 #include "base/alloc.h"
+#include "config/spelling.h"
 #include "http/site.h"
 #include "os/text.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 /* Parsers */
 
+static enum err parse_address(const struct row *row, struct bytes value, uint16_t default_port, struct settings *s,
+                              struct endpoint *ret_endpoint)
+{
+    struct typed_address address;
+    if (spelling_address(value, default_port, &address) != ERR_OK || address.db != 0) return ERR_INVALID;
+    if (address.uses_tls) s->tls_url = row;
+    *ret_endpoint = address.endpoint;
+    return ERR_OK;
+}
+
 static enum err parse_node(const struct row *row, struct bytes value, struct settings *s)
 {
-    (void)row;
-    if (endpoint_parse(value, &s->node) != ERR_OK || endpoint_is_anywhere(&s->node)) return ERR_INVALID;
-    return ERR_OK;
+    const enum err err = parse_address(row, value, s->port ? s->port : PORT_DEFAULT, s, &s->node);
+    return endpoint_is_anywhere(&s->node) ? ERR_INVALID : err;
 }
 
 static enum err parse_listen(const struct row *row, struct bytes value, struct settings *s)
 {
-    (void)row;
-    return endpoint_parse(value, &s->listen);
-}
-
-static struct bytes trimmed(struct bytes text)
-{
-    while (text.len > 0 && text.ptr[0] == ' ') text = bytes_of(text.ptr + 1, text.len - 1);
-    while (text.len > 0 && text.ptr[text.len - 1] == ' ') text.len--;
-    return text;
-}
-
-/* Takes the next item off a list with commas. Spaces around it mean nothing. */
-static struct bytes item_next(struct bytes *list)
-{
-    const uint8_t *comma = memchr(list->ptr, ',', list->len);
-    const size_t len = comma ? (size_t)(comma - list->ptr) : list->len, taken = comma ? len + 1 : len;
-    const struct bytes item = trimmed(bytes_of(list->ptr, len));
-    *list = bytes_of(list->ptr + taken, list->len - taken);
-    return item;
+    char any[sizeof "0.0.0.0:65535"];
+    if (value.len > 0 && value.len < sizeof ":65535" && value.ptr[0] == ':') {
+        snprintf(any, sizeof any, "0.0.0.0%.*s", (int)value.len, (const char *)value.ptr);
+        value = bytes_of_text(any);
+    }
+    return parse_address(row, value, s->node.port, s, &s->listen);
 }
 
 /* Adds one peer; the node itself and what is there already count as there. */
-static enum err peers_add(struct settings *s, struct bytes item)
+static enum err peers_add(const struct row *row, struct settings *s, struct bytes item)
 {
     struct endpoint peer;
-    if (endpoint_parse(item, &peer) != ERR_OK || endpoint_is_anywhere(&peer)) return ERR_INVALID;
+    if (parse_address(row, item, s->node.port, s, &peer) != ERR_OK || endpoint_is_anywhere(&peer)) return ERR_INVALID;
+    item = bytes_of_text(peer.text);
     if (strcmp(peer.text, s->node.text) == 0) return ERR_OK;
     for (uint32_t i = 0; i < s->peers_count; i++) {
         if (strcmp(peer.text, s->peers[i]) == 0) return ERR_OK;
@@ -60,11 +60,11 @@ static enum err peers_add(struct settings *s, struct bytes item)
 
 static enum err parse_peers(const struct row *row, struct bytes value, struct settings *s)
 {
-    (void)row;
+    if (bytes_equal_folded(value, "none")) return ERR_OK;
     enum err err = ERR_OK;
     while (value.len > 0 && err == ERR_OK) {
-        const struct bytes item = item_next(&value);
-        if (item.len > 0) err = peers_add(s, item);
+        const struct bytes item = spelling_next_item(&value);
+        if (item.len > 0) err = peers_add(row, s, item);
     }
     return err;
 }
@@ -73,7 +73,7 @@ static enum err parse_allowed(struct bytes value, bool (*is_valid)(struct bytes 
 {
     size_t len = 0;
     while (value.len > 0) {
-        const struct bytes item = item_next(&value);
+        const struct bytes item = spelling_next_item(&value);
         if (item.len == 0) continue;
         if (!is_valid(item) || len + item.len + 2 > ALLOWED_BYTES_MAX) return ERR_INVALID;
         if (len > 0) ret_list[len++] = ',';
@@ -161,18 +161,20 @@ static enum err parse_cluster(const struct row *row, struct bytes value, struct 
     return ERR_OK;
 }
 
-/* Which of the names in `allowed` ("sync, async") the value is. */
+/* Which of the names in `allowed` ("sync, async") the value is. Any spelling of a boolean matches any other. */
 static enum err choice(const struct row *row, struct bytes value, unsigned *ret_index)
 {
+    bool wanted, offered;
+    const bool is_boolean = spelling_boolean(value, &wanted) == ERR_OK;
     struct bytes rest = bytes_of_text(row->allowed);
     for (unsigned index = 0; rest.len > 0; index++) {
-        const uint8_t *comma = memchr(rest.ptr, ',', rest.len);
-        size_t len = comma ? (size_t)(comma - rest.ptr) : rest.len, taken = comma ? len + 2 : len;
-        if (bytes_equal(bytes_of(rest.ptr, len), value)) {
-            *ret_index = index;
-            return ERR_OK;
-        }
-        rest = bytes_of(rest.ptr + taken, rest.len - taken);
+        const struct bytes name = spelling_next_item(&rest);
+        const bool is_same = is_boolean ? spelling_boolean(name, &offered) == ERR_OK && offered == wanted
+                                        : name.len == value.len && strncasecmp((const char *)name.ptr,
+                                                                               (const char *)value.ptr, name.len) == 0;
+        if (!is_same) continue;
+        *ret_index = index;
+        return ERR_OK;
     }
     return ERR_INVALID;
 }
@@ -236,7 +238,7 @@ static enum err parse_log_format(const struct row *row, struct bytes value, stru
 static enum err parse_log_level(const struct row *row, struct bytes value, struct settings *s)
 {
     unsigned index = 0;
-    enum err err = choice(row, value, &index);
+    enum err err = choice(row, bytes_equal_folded(value, "warning") ? bytes_of_text("warn") : value, &index);
     s->log_level = (enum log_level)index;
     return err;
 }
@@ -268,7 +270,10 @@ static enum err parse_tls_only(const struct row *row, struct bytes value, struct
 
 static enum err number(const struct row *row, struct bytes value, int64_t *ret_number)
 {
-    if (bytes_to_int64(value, ret_number) != ERR_OK) return ERR_INVALID;
+    const enum err err = strcmp(row->value_name, "BYTES") == 0 ? spelling_size(value, ret_number)
+                         : strcmp(row->value_name, "MS") == 0  ? spelling_duration(value, ret_number)
+                                                               : bytes_to_int64(value, ret_number);
+    if (err != ERR_OK) return ERR_INVALID;
     return *ret_number < row->min || *ret_number > row->max ? ERR_INVALID : ERR_OK;
 }
 
@@ -281,6 +286,7 @@ static enum err number(const struct row *row, struct bytes value, int64_t *ret_n
         if (err == ERR_OK) s->name = (type)parsed;                                                                     \
         return err;                                                                                                    \
     }
+NUMBER_PARSER(port, uint16_t)
 NUMBER_PARSER(workers, uint32_t)
 NUMBER_PARSER(max_memory, uint64_t)
 NUMBER_PARSER(max_client_memory, uint64_t)
@@ -295,6 +301,12 @@ NUMBER_PARSER(backoff_ms_max, uint32_t)
 /* The table */
 
 const struct row settings_rows[ROW_COUNT] = {
+    [ROW_CONFIG] = { "--config", "QUIPU_CONFIG", "PATH", NULL, "a path",
+                     "read settings from this file, one `name value` per line; flags and variables override it", NULL,
+                     0, 0 },
+    /* Not QUIPU_PORT: Kubernetes sets that for a service named quipu. */
+    [ROW_PORT] = { "--port", "QUIPU_LISTEN_PORT", "PORT", NULL, "1 to 65535",
+                   "port of the node ID and the bind address", parse_port, 1, 65535 },
     [ROW_NODE_ID] = { "--node-id", "NODE_ID", "HOST:PORT", "localhost:8000", ENDPOINT_ALLOWED,
                       "node name and advertised address", parse_node, 0, 0 },
     [ROW_PEERS] = { "--peers", "PEERS", "HOST:PORT,...", "", "a comma-separated list of up to 1024 host:port, or none",
@@ -320,7 +332,8 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_WORKERS] = { "--workers", "QUIPU_WORKERS", "N", NULL, "1 to 64",
                       "worker threads (default: the number of cores, or the cgroup CPU quota if lower)", parse_workers,
                       1, WORKERS_MAX },
-    [ROW_MAX_MEMORY] = { "--max-memory", "QUIPU_MAX_MEMORY", "BYTES", "0", "a number of bytes, 0 for no limit",
+    [ROW_MAX_MEMORY] = { "--max-memory", "QUIPU_MAX_MEMORY", "BYTES", "0",
+                         "a number of bytes or a size such as 2gb, 0 for no limit",
                          "memory limit for counters; at the limit, new counters are refused and existing ones keep "
                          "working",
                          parse_max_memory, 0, INT64_MAX },

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* settings_rows: the table of settings, for settings.c alone. */
+/* settings_rows: the table of settings, private to this folder. */
 #ifndef QUIPU_SERVER_SETTINGS_ROWS_H
 #define QUIPU_SERVER_SETTINGS_ROWS_H
 
@@ -13,6 +13,8 @@
 
 /* In the order of parsing: the list of peers leaves out the node itself. */
 enum row_id {
+    ROW_CONFIG,
+    ROW_PORT,
     ROW_NODE_ID,
     ROW_PEERS,
     ROW_LISTEN,
@@ -55,10 +57,10 @@ typedef enum err row_parse(const struct row *row, struct bytes value, struct set
 
 struct row {
     const char *flag, *variable;
-    const char *value_name; /* for the help; NULL: a switch */
+    const char *value_name; /* for the help; "BYTES" and "MS" also allow units. NULL: a switch */
     const char *fallback;   /* what holds without a word; NULL: worked out from the others, or nothing */
     const char *allowed, *help;
-    row_parse *parse; /* NULL: not in this version yet */
+    row_parse *parse; /* NULL: only settings_sources.c uses the value */
     int64_t min, max; /* of a number */
 };
 

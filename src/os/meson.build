@@ -6,6 +6,7 @@ os_sources = files(
   'histogram.c',
   'log.c',
   'loop.c',
+  'notify.c',
   'tar.c',
   'text.c',
 )

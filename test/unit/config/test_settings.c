@@ -6,6 +6,8 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #define WORDS_MAX 16
 
@@ -29,7 +31,8 @@ static int split(char text[static 8192], const char *words, char *ret_words[WORD
     return count;
 }
 
-static enum err parse(const char *flags, const char *variables, struct settings *ret_settings, char ret_error[256])
+static enum err parse(const char *flags, const char *variables, struct settings *ret_settings,
+                      char ret_error[SETTINGS_ERROR_BYTES])
 {
     static struct start start;
     start.argc = split(start.text[0], flags, start.argv);
@@ -105,7 +108,7 @@ static const struct {
       "NODE_ID",
       "localhost:8000",
       { "[::1]:1", "127.0.0.9:65535", "a.localhost:8000" },
-      { "localhost", "localhost:0", "localhost:65536", "::1:8000", "0.0.0.0:1", "a b:1" },
+      { "http://localhost:1/x", "localhost:0", "localhost:65536", "::1:8000", "0.0.0.0:1", "a b:1" },
       "host:port, IPv6 as [::1]:8000, port 1 to 65535" },
     { "--users-file",
       "QUIPU_USERS_FILE",
@@ -117,13 +120,13 @@ static const struct {
       "PEERS",
       "",
       { "a:1", "a:1,b:2", "[::1]:8000,10.0.0.1:80" },
-      { "a", "a:1,b", "a:1;b:2", "a:1 b:2", "a:01", "[::]:1" },
+      { "ftp://a:1", "a:1,b:", "a:1;b:2", "a:1 b:2", "a:01", "[::]:1" },
       "a comma-separated list of up to 1024 host:port, or none" },
     { "--listen",
       "QUIPU_LISTEN",
       "localhost:8000",
       { "127.0.0.1:1", "[::1]:8000" },
-      { "8000", ":8000", "*:8000", "[::1]", "127.1:80", "[::1%lo]:1" },
+      { "8000", ":80000", "*:8000", "[::1", "127.1:80", "[::1%lo]:1" },
       "host:port, IPv6 as [::1]:8000, port 1 to 65535" },
     { "--data-dir",
       "QUIPU_DATA_DIR",
@@ -135,7 +138,7 @@ static const struct {
       "QUIPU_DURABILITY",
       "sync",
       { "async", "sync" },
-      { "SYNC", "always", "sync, async", " sync" },
+      { "true", "always", "sync, async", " sync" },
       "sync, async" },
     { "--workers",
       "QUIPU_WORKERS",
@@ -147,27 +150,27 @@ static const struct {
       "QUIPU_MAX_MEMORY",
       "0",
       { "0", "1", "9223372036854775807" },
-      { "-1", "1GB", "9223372036854775808" },
-      "a number of bytes, 0 for no limit" },
+      { "-1", "1XB", "9223372036854775808", "9999999tb", "1,5gb", "1gb1" },
+      "a number of bytes or a size such as 2gb, 0 for no limit" },
     { "--cluster",
       "QUIPU_CLUSTER",
       "quipu",
       { "my cluster", "\xc3\xa9" },
       { "a\tb", "\xff", "\xe2\x80\xae", "\x1b[1m" },
       "1 to 255 bytes of printable UTF-8" },
-    { "--discover",
-      "QUIPU_DISCOVER",
-      "loopback",
-      { "off", "loopback" },
-      { "on", "OFF", "loopbac" },
-      "off, loopback, lan" },
+    { "--discover", "QUIPU_DISCOVER", "loopback", { "off", "loopback" }, { "on", "loopbac" }, "off, loopback, lan" },
     { "--discover-port",
       "QUIPU_DISCOVER_PORT",
       "7745",
       { "1", "65535" },
       { "0", "65536", "07745", "+1" },
       "1 to 65535" },
-    { "--heartbeat-ms", "QUIPU_HEARTBEAT_MS", "500", { "10", "2999" }, { "9", "60001", "1s", "0x10" }, "10 to 60000" },
+    { "--heartbeat-ms",
+      "QUIPU_HEARTBEAT_MS",
+      "500",
+      { "10", "2999" },
+      { "9", "60001", "61s", "0x10", "1s5", "100.000ms" },
+      "10 to 60000" },
     { "--peer-timeout-ms",
       "QUIPU_PEER_TIMEOUT_MS",
       "3000",
@@ -181,7 +184,7 @@ static const struct {
       { "500", "600000" },
       { "9", "600001", "1_000" },
       "10 to 600000" },
-    { "--insecure", "QUIPU_INSECURE", "0", { "1", "0" }, { "yes", "true", "01", "2" }, "0, 1" },
+    { "--insecure", "QUIPU_INSECURE", "0", { "1", "0" }, { "maybe", "01", "2" }, "0, 1" },
     { "--allow-origin",
       "QUIPU_ALLOW_ORIGIN",
       "",
@@ -194,7 +197,7 @@ static const struct {
       { "a.example", "a.example,b" },
       { "*.example", "a:80", "http://a", "a b" },
       "a comma-separated list of host names without ports, or none" },
-    { "--log-format", "QUIPU_LOG_FORMAT", "text", { "json", "text" }, { "xml", "JSON" }, "text, json" },
+    { "--log-format", "QUIPU_LOG_FORMAT", "text", { "json", "text" }, { "xml" }, "text, json" },
     { "--log-level",
       "QUIPU_LOG_LEVEL",
       "info",
@@ -504,6 +507,86 @@ static void test_running_out_of_memory_is_said_and_leaves_nothing(void **state)
     assert_true(each_allocation_fails(parse_and_forget, error) >= 4);
 }
 
+static void test_usual_spellings_are_accepted(void **state)
+{
+    (void)state;
+    static const char *const cases[][3] = {
+        { "--max-memory", "2gb", "2147483648" },
+        { "--max-memory", "2G", "2000000000" },
+        { "--max-memory", "512MiB", "536870912" },
+        { "--max-memory", "1.5 Ki", "1536" },
+        { "--peer-timeout-ms", "60s", "60000" },
+        { "--peer-timeout-ms", "1m30S", "90000" },
+        { "--heartbeat-ms", "0.25 seconds", "250" },
+        { "--insecure", "TRUE", "1" },
+        { "--insecure", "no", "0" },
+        { "--discover", "false", "off" },
+        { "--log-level", "Warning", "warn" },
+        { "--durability", "ASYNC", "async" },
+        { "--node-id", "HTTP://[::1]:9/", "[::1]:9" },
+        { "--peers", "none", "" },
+        { "--data-dir", "None", "None" },
+        { "--peers", "http://a:1, redis://b/0, c, a:1, http://localhost:8000", "a:1,b:6379,c:8000" },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char flags[128];
+        snprintf(flags, sizeof flags, "%s|%s", cases[i][0], cases[i][1]);
+        expect(flags, "", cases[i][0], cases[i][2]);
+    }
+    expect("--maxmemory|1k", "", "--max-memory", "1000");
+    expect("--listen|:9|--node-id|a|--insecure", "", "--listen", "0.0.0.0:9");
+    refuse("--peers|https://a", "", "--peers: \"https://a\" asks for TLS; allowed: only together with --tls-cert");
+    refuse("--node-id|redis://:secret@a", "", "--node-id: \"(credentials)@a\" is invalid; allowed: " ENDPOINT_ALLOWED);
+}
+
+static void test_port_follows_the_precedence_of_its_source(void **state)
+{
+    (void)state;
+    expect("--port|9", "", "--data-dir", "./localhost_9.quipu");
+    expect("--port|9", "NODE_ID=[::1]:8", "--node-id", "[::1]:9");
+    expect("--port|9", "QUIPU_LISTEN=127.0.0.2:8", "--listen", "127.0.0.2:9");
+    expect("--node-id|[::1]:8", "QUIPU_LISTEN_PORT=9", "--listen", "[::1]:8");
+    expect("--port|9|--node-id|127.0.0.1|--peers|b", "", "--peers", "b:9");
+    refuse("--port|9|--node-id|[::1]:8", "",
+           "--node-id: \"[::1]:8\" conflicts with --port; allowed: the same port, or none");
+}
+
+/* Makes the text the standard input, and returns the flag that reads it. */
+static const char *config(const char *text)
+{
+    int ends[2];
+    assert_int_equal(pipe(ends), 0);
+    assert_int_equal(write(ends[1], text, strlen(text)), strlen(text));
+    assert_int_equal(dup2(ends[0], STDIN_FILENO), STDIN_FILENO);
+    assert_int_equal(close(ends[0]) | close(ends[1]), 0);
+    return "--config=/dev/stdin";
+}
+
+static void test_config_file_is_read_in_each_style_and_has_the_lowest_precedence(void **state)
+{
+    (void)state;
+    static const char *const files[] = { "cluster a#b c", "Cluster = a#b c  # note\n", "QUIPU_CLUSTER=\"a#b c\"\n",
+                                         "\xef\xbb\xbf# note\r\n\r\n\tcluster: 'a#b c' # note\r\nworkers 3\r\n",
+                                         "cluster x\n--cluster : a#b c\n" };
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) expect(config(files[i]), "", "--cluster", "a#b c");
+    expect(config("insecure\nnode_id a\nlisten :9\npeers =\n"), "", "--listen", "0.0.0.0:9");
+    expect(config("workers 3"), "QUIPU_WORKERS=4", "--workers", "4");
+    config("workers 3");
+    expect("--workers|5", "QUIPU_CONFIG=/dev/stdin", "--workers", "5");
+}
+
+static void test_config_file_errors_name_the_line(void **state)
+{
+    (void)state;
+    refuse(config("#\nworkers 0"), "", "/dev/stdin, line 2: workers: \"0\" is invalid; allowed: 1 to 64");
+    refuse(config("wrokers 1"), "", "/dev/stdin, line 1: wrokers: unknown setting; did you mean workers?");
+    refuse(config("workers # 1"), "", "/dev/stdin, line 1: workers: a value is missing; allowed: 1 to 64");
+    refuse(config("cluster \"a"), "", "/dev/stdin, line 1: the closing quote is missing");
+    refuse(config("cluster 'a' b"), "", "/dev/stdin, line 1: text follows the closing quote");
+    refuse(config("config x"), "", "/dev/stdin, line 1: a config file cannot name another one");
+    refuse("--config|/nonexistent/x", "", "config file /nonexistent/x: No such file or directory");
+}
+
 /* Addresses */
 
 static void test_address_is_read_strictly(void **state)
@@ -575,6 +658,10 @@ int main(void)
         cmocka_unit_test(test_help_and_version_end_the_parsing),
         cmocka_unit_test(test_help_lists_every_flag_variable_and_default),
         cmocka_unit_test(test_running_out_of_memory_is_said_and_leaves_nothing),
+        cmocka_unit_test(test_usual_spellings_are_accepted),
+        cmocka_unit_test(test_port_follows_the_precedence_of_its_source),
+        cmocka_unit_test(test_config_file_is_read_in_each_style_and_has_the_lowest_precedence),
+        cmocka_unit_test(test_config_file_errors_name_the_line),
         cmocka_unit_test(test_address_is_read_strictly),
         cmocka_unit_test(test_only_what_is_loopback_for_sure_counts_as_loopback),
     };

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* spelling: sizes, durations, booleans, lists and addresses in the forms that people type. Letter case is ignored,
+ * except in host names. Each parser returns ERR_INVALID for anything else. */
+#ifndef QUIPU_CONFIG_SPELLING_H
+#define QUIPU_CONFIG_SPELLING_H
+
+#include "os/endpoint.h"
+
+#define PORT_DEFAULT 8000
+
+/* "1048576", "1.5 gb", "512MiB". As in Redis, k, m and g are powers of 1,000, and kb, mb and gb powers of 1,024. */
+MUST_USE enum err spelling_size(struct bytes text, int64_t *ret_bytes);
+/* "500" (milliseconds), "0.5s", "7 days", "1h30m". */
+MUST_USE enum err spelling_duration(struct bytes text, int64_t *ret_ms);
+/* 1, true, yes, on; 0, false, no, off. */
+MUST_USE enum err spelling_boolean(struct bytes text, bool *ret_value);
+
+struct typed_address {
+    struct endpoint endpoint;
+    bool uses_tls; /* https:// or rediss:// */
+    uint32_t db;   /* the path of a redis:// URL, or 0 */
+};
+/* "host:port", "host", or a URL without credentials. */
+MUST_USE enum err spelling_address(struct bytes text, uint16_t default_port, struct typed_address *ret_address);
+/* As text_show, but hides the credentials of a URL. */
+void spelling_show(const char *text, char *ret_shown, size_t cap);
+
+/* Without surrounding spaces and tabs. */
+struct bytes spelling_trim(struct bytes text);
+/* Removes the first item from a non-empty comma-separated list, and returns it trimmed. */
+struct bytes spelling_next_item(struct bytes *list);
+
+#endif
