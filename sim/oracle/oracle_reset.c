@@ -29,6 +29,9 @@ struct past {
     struct reset *resets;
     uint32_t adds_count, adds_cap, resets_count, resets_cap;
     uint64_t stamp; /* the latest */
+    /* So many adds may end at that time with a fallback deadline, and so many may have with earlier ones. */
+    uint32_t fallback_adds, fallen_adds;
+    uint64_t fallback_ms;
 };
 
 /* Adds of one line that a deadline reached: those from `from` on, before `to`. */
@@ -161,7 +164,9 @@ static uint32_t first_sure(const struct sight *v, uint32_t line)
         else
             end = middle;
     }
-    return first;
+    uint32_t fallen = p->fallback_ms <= v->now_ms + margin_ms(v->s) ? p->fallback_adds : p->fallen_adds;
+    if (fallen > v->of[line].adds) fallen = v->of[line].adds;
+    return first > fallen ? first : fallen;
 }
 
 /* The owner's entry does not say it any more. A node that never heard it knows nothing of it. */
@@ -633,8 +638,52 @@ bool oracle_may_end(struct sim *s, struct bytes name)
 
 /* --- what becomes of it --- */
 
+/* Its stamp is just before that of a deadline that has passed, and it ends within that deadline's TTL, or a second. */
+static bool fallback_is_justified(struct sim *s, const struct fate *f, const struct deadline *due, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < f->deadlines_count; i++) {
+        const struct deadline_set *d = &f->deadlines[i];
+        if (d->due.set.time - due->set.time > 3 || d->due.at_ms > now_ms + margin_ms(s)) continue;
+        const uint64_t ttl_ms = d->due.at_ms - d->clock_ms;
+        if (due->at_ms <= now_ms + margin_ms(s) + (ttl_ms > 1000 ? ttl_ms : 1000)) return true;
+    }
+    return false;
+}
+
+static void past_fall_back(struct past *p, uint32_t adds, uint64_t at_ms, uint64_t now_ms)
+{
+    if (p->fallback_ms <= now_ms) p->fallen_adds = p->fallback_adds;
+    if (p->fallback_ms <= now_ms || at_ms < p->fallback_ms) p->fallback_ms = at_ms;
+    if (adds > p->fallback_adds) p->fallback_adds = adds;
+}
+
+/* A fallback deadline in the node's own entry may end that entry's adds and those that it observed, and no others. */
+static void note_fallback(struct sim *s, uint32_t node, uint32_t counter)
+{
+    const struct fate *f = &s->registry.fates[counter];
+    const struct extras *x = f->deadlines_count > 0 && !s->options.unchecked ? own_extras(s, node, counter) : NULL;
+    if (!x || x->fresh || stamp_is_of_deadline(x->due.set)) return;
+    const uint64_t now_ms = sim_judged_ms(s, node);
+    if (!fallback_is_justified(s, f, &x->due, now_ms)) {
+        struct sight v;
+        sight_begin(&v, s, node, counter, false);
+        explain(&v, &(struct range){ 0 });
+        oracle_fail(s, node, "READ_IN_TIME", "%s has a fallback deadline at %llu that no expiry accounts for", f->name,
+                    (unsigned long long)x->due.at_ms);
+    }
+    struct past *p = own_past(s, node, counter);
+    past_fall_back(p, p->adds_count, x->due.at_ms, now_ms);
+    for (uint32_t i = 0; i < x->later.count; i++) {
+        const uint32_t line = oracle_line_of(s, node, x->later.items[i].replica);
+        const struct line_entry *seen = line_entry_at(&s->registry.lines[line], x->later.items[i].base.seq);
+        if (seen && x->later.items[i].boot == 0)
+            past_fall_back(past_of(s, line, counter), seen->adds, x->due.at_ms, now_ms);
+    }
+}
+
 void past_commit(struct sim *s, uint32_t node, struct line_entry *entry)
 {
+    note_fallback(s, node, entry->counter);
     const struct past *p = own_past(s, node, entry->counter);
     entry->adds = p->adds_count;
     entry->resets = p->resets_count;
@@ -656,6 +705,7 @@ void past_hear(struct sim *s, uint32_t node, uint32_t counter)
     const struct ledger *l = &sim_machine(s, node)->ledger;
     struct fate *f = &s->registry.fates[counter];
     if (s->options.skew_ms == 0 || f->deadlines_count == 0) return;
+    note_fallback(s, node, counter);
     if (keyspace_writes_refused(node_keyspace(sim_node(s, node))) != ERR_OK) return;
     const struct deadline_set *last = last_deadline(s, f);
     struct sight v;

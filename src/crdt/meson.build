@@ -3,6 +3,7 @@ crdt_sources = files(
   'bases.c',
   'block.c',
   'entry.c',
+  'fallback.c',
   'name.c',
   'replicas.c',
   'reset.c',

@@ -13,8 +13,7 @@ static bool has_passed(const struct extras *x, struct stamp set)
     return x && !x->assigned.has_value && stamp_equal(x->assigned.stamp, set);
 }
 
-/* The deadline that the share is under, or NULL. */
-static const struct deadline *due_of(const struct extras *x)
+const struct deadline *window_due(const struct extras *x)
 {
     if (!x || x->due.set.time == 0 || x->fresh) return NULL;
     return has_passed(x, x->due.set) ? NULL : &x->due;
@@ -73,7 +72,7 @@ static bool is_held(const struct window *w, const struct share *share)
 {
     const struct extras *x = share->entry.extras;
     if (!w->runs || (x && x->fresh && !stamp_is_later(w->replicas, w->last.set, x->due.set))) return false;
-    return due_of(x) ? is_moved(w, share) : !w->is_replaced;
+    return window_due(x) ? is_moved(w, share) : !w->is_replaced;
 }
 
 /* The stamp is no time of day: beyond its deadline's end, or by more than clocks may be off (heartbeat.c). */
@@ -95,13 +94,14 @@ struct window window_judge(const struct replicas *replicas, const struct share *
     }
     for (uint32_t i = 0; i < count; i++) {
         struct extras *x = shares[i].entry.extras;
-        const struct deadline *due = x && x->fresh ? &x->due : due_of(x);
+        const struct deadline *due = x && x->fresh ? &x->due : window_due(x);
         const bool is_later = due && (!w.runs || w.is_replaced || stamp_is_later(replicas, due->set, w.last.set));
         if (x) x->is_over = due && (is_later ? due->at_ms <= now_ms : !is_moved(&w, &shares[i]));
         w.is_timed |= due != NULL;
         if (due && (is_later || w.is_ahead) && due->at_ms > now_ms && due->at_ms < w.until_ms) w.until_ms = due->at_ms;
     }
     const struct assignment assigned = shares_assigned(replicas, shares, count);
+    w.assigned = assigned.stamp;
     w.has_value = assigned.has_value;
     w.is_lasting = w.has_value && (!w.runs || stamp_is_later(replicas, assigned.stamp, w.last.set));
     return w;
@@ -147,7 +147,7 @@ struct deadline window_ends(const struct window *w, const struct share *shares, 
     struct deadline latest = w->has_value ? w->last : none;
     for (uint32_t i = 0; i < count; i++) {
         if (!share_exists(shares, count, i)) continue;
-        const struct deadline *due = is_held(w, &shares[i]) ? &w->last : due_of(shares[i].entry.extras);
+        const struct deadline *due = is_held(w, &shares[i]) ? &w->last : window_due(shares[i].entry.extras);
         if (!due) return none;
         if (due->at_ms > latest.at_ms) latest = *due;
     }
@@ -157,6 +157,103 @@ struct deadline window_ends(const struct window *w, const struct share *shares, 
 uint64_t window_expires_ms(const struct window *w, const struct share *shares, uint32_t count)
 {
     return w->last.set.time > 0 ? window_ends(w, shares, count, true).at_ms : 0;
+}
+
+/* --- Fallback deadlines and dependent shares --- */
+
+bool share_is_observed(const struct share *share, const struct base_list *list)
+{
+    const struct entry *entry = &share->entry;
+    const uint64_t seen = base_list_seen(list, share->replica, entry->seq).seq;
+    return seen > 0 && seen >= (entry->extras ? entry->extras->add_seq : entry->seq);
+}
+
+static const struct deadline *governing(const struct window *w, const struct share *share)
+{
+    return is_held(w, share) ? &w->last : window_due(share->entry.extras);
+}
+
+/* The running fallback that ends shares[which]: its own, or one that observed it, as for a former id. Or NULL. */
+static const struct deadline *fallback_of(const struct window *w, const struct share *shares, uint32_t count,
+                                          uint32_t which)
+{
+    const struct deadline *due = governing(w, &shares[which]);
+    if (due) return deadline_is_fallback(due) ? due : NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct extras *x = shares[i].entry.extras;
+        if (deadline_is_fallback(window_due(x)) && share_is_observed(&shares[which], &x->later)) return &x->due;
+    }
+    return NULL;
+}
+
+bool window_is_anchor(const struct window *w, const struct share *shares, uint32_t count, uint32_t which)
+{
+    if (window_is_dependent(shares[which].entry.extras)) return false;
+    const struct deadline *due = governing(w, &shares[which]);
+    return due ? due->at_ms == DEADLINE_NEVER : !fallback_of(w, shares, count, which);
+}
+
+/* It is a fallback, and a SET or DEL followed its expiry. */
+static bool is_cancelled(const struct window *w, const struct deadline *due)
+{
+    return deadline_is_fallback(due) && !stamp_is_of_deadline(w->assigned) && w->assigned.time > due->set.time;
+}
+
+static bool must_cancel(const struct window *w, const struct share *share)
+{
+    const struct extras *x = share->entry.extras;
+    return is_cancelled(w, window_due(x)) && !x->is_over;
+}
+
+/* The fallback that a dependent or new share adopts; set.time 0: none. */
+static struct deadline inherited(const struct window *w, const struct share *shares, uint32_t count)
+{
+    struct deadline latest = { 0 };
+    for (uint32_t i = 0; i < count && !w->has_value && w->known.set.time > 0; i++) {
+        if (!share_exists(shares, count, i)) continue;
+        if (window_is_anchor(w, shares, count, i)) return (struct deadline){ 0 };
+        const struct deadline *due = fallback_of(w, shares, count, i);
+        if (due && due->at_ms > latest.at_ms && !is_cancelled(w, due)) latest = *due;
+    }
+    return latest;
+}
+
+static bool must_inherit(const struct window *w, const struct share *shares, uint32_t count, uint32_t which)
+{
+    return window_is_dependent(shares[which].entry.extras) && !window_governs_all(w) &&
+           share_exists(shares, count, which) && inherited(w, shares, count).set.time > 0;
+}
+
+bool window_may_depend(const struct window *w, const struct extras *own)
+{
+    return !w->has_value && !window_governs_all(w) && !window_due(own) && (!own || own->later.count == 0);
+}
+
+enum err window_mark_dependent(struct share *shares, uint32_t count, uint64_t seq_open, bool *ret_changed)
+{
+    struct share *own = &shares[count - 1];
+    if (window_is_dependent(own->entry.extras)) return ERR_OK;
+    /* With the owner's id in the stamp, subscribers would be told of an EXPIRE. */
+    const struct deadline mark = { { DEPENDENT_TIME, shares[0].replica }, DEPENDENT_TIME };
+    const enum err err = entry_set_due(&own->entry, seq_open, &mark, NULL);
+    if (err != ERR_OK) return err;
+    own->entry.extras->fresh = true;
+    *ret_changed = true;
+    return ERR_OK;
+}
+
+/* An increment must not exempt a share from its fallback, or remove its mark, because the counter shows no TTL. */
+static bool keeps_fallback(const struct window *w, const struct share *share)
+{
+    const struct extras *x = share->entry.extras;
+    if (!window_is_dependent(x) && !deadline_is_fallback(window_due(x))) return false;
+    return !is_held(w, share) || deadline_equal(&x->due, &w->last);
+}
+
+/* The latest reset of the counter was an expiry. */
+static bool has_expired(const struct window *w)
+{
+    return !w->has_value && w->assigned.time > 0 && stamp_is_of_deadline(w->assigned);
 }
 
 /* --- The owner --- */
@@ -169,6 +266,7 @@ static bool is_behind(const struct window *w, const struct share *shares, uint32
     const bool is_under_any = x && x->due.set.time > 0;
     if (!is_held(w, &shares[which]) || (is_under_any && deadline_equal(&x->due, &w->last))) return false;
     if (w->last.at_ms == DEADLINE_NEVER) return is_under_any;
+    if (is_cancelled(w, &w->last)) return false;
     const struct deadline ends = window_ends(w, shares, count, true);
     return deadline_equal(&ends, &w->last) || !shares_exist(w->replicas, shares, count);
 }
@@ -177,7 +275,7 @@ static bool is_behind(const struct window *w, const struct share *shares, uint32
  * would stay under one that has. */
 static bool may_be_late(const struct window *w, const struct share *share)
 {
-    const struct deadline *due = due_of(share->entry.extras);
+    const struct deadline *due = window_due(share->entry.extras);
     if (due && due->at_ms <= w->now_ms) return false;
     return w->runs && w->last.at_ms - w->now_ms <= w->later_ms && !has_seen(w, share);
 }
@@ -186,7 +284,16 @@ bool window_must_follow(const struct window *w, const struct share *shares, uint
 {
     const struct extras *x = shares[which].entry.extras;
     if (!share_exists(shares, count, which) && (!x || x->later.count == 0)) return false;
+    if (must_inherit(w, shares, count, which) || must_cancel(w, &shares[which])) return true;
     return is_behind(w, shares, count, which) && !may_be_late(w, &shares[which]);
+}
+
+bool window_may_defer(const struct window *w, const struct share *share)
+{
+    const struct deadline *due = window_due(share->entry.extras);
+    if (!due || deadline_is_fallback(due) || due->at_ms <= w->now_ms) return false;
+    if (w->last.at_ms < due->at_ms || w->last.at_ms == DEADLINE_NEVER) return false;
+    return w->last.at_ms - due->at_ms < due->at_ms - w->now_ms && has_seen(w, share);
 }
 
 /* What is to end with the deadline that it had before still is. */
@@ -224,9 +331,15 @@ enum err window_follow(const struct window *w, struct share *shares, uint32_t co
                        bool *ret_changed)
 {
     struct share *own = &shares[count - 1];
-    if (!is_behind(w, shares, count, count - 1) || may_be_late(w, own)) return ERR_OK;
-    enum err err = w->last.at_ms < DEADLINE_NEVER ? adopt_deadline(own, seq_open, w->last)
-                                                  : entry_set_due(&own->entry, seq_open, NULL, NULL);
+    struct deadline due = { .at_ms = DEADLINE_NEVER };
+    if (must_inherit(w, shares, count, count - 1))
+        due = inherited(w, shares, count);
+    else if (is_behind(w, shares, count, count - 1) && !may_be_late(w, own))
+        due = w->last;
+    else if (!must_cancel(w, own))
+        return ERR_OK;
+    enum err err = due.at_ms < DEADLINE_NEVER ? adopt_deadline(own, seq_open, due)
+                                              : entry_set_due(&own->entry, seq_open, NULL, NULL);
     if (err == ERR_OK) *ret_changed = true;
     return err;
 }
@@ -234,7 +347,7 @@ enum err window_follow(const struct window *w, struct share *shares, uint32_t co
 enum err window_renew(const struct replicas *replicas, struct share *own, uint64_t seq_open, bool *ret_changed)
 {
     struct extras *x = own->entry.extras;
-    if (!x || !x->is_over) return ERR_OK;
+    if (!x || !x->is_over || window_is_dependent(x)) return ERR_OK;
     /* A SET or DEL of its own may be later than the deadline that it was beside, or went under after that. */
     const bool is_later = stamp_is_later(replicas, x->assigned.stamp, x->due.set), was_beside = x->fresh;
     const bool is_said = is_later || has_passed(x, x->due.set);
@@ -257,13 +370,21 @@ enum err window_join(const struct window *w, struct share *shares, uint32_t coun
     if (!is_new && may_be_late(w, own)) return ERR_OK;
     enum err err;
     const struct extras *x = own->entry.extras;
-    const struct deadline ends = window_ends(w, shares, count, exists), *due = due_of(x);
-    if (ends.set.time > 0) {
+    const struct deadline *due = window_due(x);
+    struct deadline ends = window_ends(w, shares, count, exists);
+    if (ends.set.time == 0 && is_new) ends = inherited(w, shares, count);
+    if (ends.set.time > 0 && !is_cancelled(w, &ends)) {
         if (due && deadline_equal(due, &ends)) return ERR_OK;
         err = adopt_deadline(own, seq_open, ends);
+    } else if (!is_new && keeps_fallback(w, own)) {
+        return ERR_OK;
+    } else if (is_new && exists && window_may_depend(w, x) && has_expired(w)) {
+        return window_mark_dependent(shares, count, seq_open, ret_changed);
     } else if (w->known.set.time > 0 && w->known.at_ms < DEADLINE_NEVER) {
         if (x && x->fresh && deadline_equal(&x->due, &w->known)) return ERR_OK;
         err = put_beside(&own->entry, seq_open, w->known, is_new);
+    } else if (is_new && window_is_dependent(x)) {
+        err = entry_set_due(&own->entry, seq_open, NULL, NULL);
     } else {
         if (!due || due->at_ms == DEADLINE_NEVER) return ERR_OK;
         err = put_beside(&own->entry, seq_open, *due, is_new);

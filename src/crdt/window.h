@@ -17,6 +17,7 @@
 struct window {
     struct deadline last;  /* the last one set that somebody is under; set.time 0: there is none */
     struct deadline known; /* the last one of those that have not passed */
+    struct stamp assigned; /* of the assignment that holds */
     const struct replicas *replicas;
     const struct extras *setter; /* whoever set the last one, while that runs and if it is known; borrowed */
     bool runs;                   /* the last one has not passed */
@@ -35,6 +36,33 @@ static inline bool window_is_meant(const struct extras *x)
     return x && x->due.set.time > 0 && (!x->fresh || x->due.at_ms == DEADLINE_NEVER);
 }
 
+/* See fallback.h. */
+static inline bool deadline_is_fallback(const struct deadline *due)
+{
+    return due && !stamp_is_of_deadline(due->set);
+}
+
+/* A *dependent* share was added to others that may belong to an expired window, and adopts their fallback deadline. It
+ * is marked as exempt from a deadline with this stamp and time, which readers of all releases ignore. */
+#define DEPENDENT_TIME 1u
+static inline bool window_is_dependent(const struct extras *x)
+{
+    return x && x->fresh && x->due.set.time == DEPENDENT_TIME;
+}
+
+/* The last deadline also holds for shares that do not carry it. */
+static inline bool window_governs_all(const struct window *w)
+{
+    return w->runs && !w->is_replaced;
+}
+
+/* The deadline that the entry is under, or NULL. */
+const struct deadline *window_due(const struct extras *x);
+/* Whether the list covers all increments of the share. */
+bool share_is_observed(const struct share *share, const struct base_list *list);
+/* Whether shares[which], which exists, is persistent and not dependent. */
+bool window_is_anchor(const struct window *w, const struct share *shares, uint32_t count, uint32_t which);
+
 /* Marks the shares that are over at that time, by which the algebra of entry.h goes. */
 struct window window_judge(const struct replicas *replicas, const struct share *shares, uint32_t count,
                            uint64_t now_ms);
@@ -51,6 +79,9 @@ uint64_t window_expires_ms(const struct window *w, const struct share *shares, u
 /* After hearing of a deadline: whether the share, shares[which], is not under the last one though it should be. Also if
  * its setter has seen this very version: another, set by who had heard of neither, may take that one's place. */
 bool window_must_follow(const struct window *w, const struct share *shares, uint32_t count, uint32_t which);
+/* Whether following can wait: the last deadline only extends the share's own, by less than that has left, and its
+ * setter saw this version. The owner must then follow before it merges an entry at or after the own deadline. */
+bool window_may_defer(const struct window *w, const struct share *share);
 /* The own share, and what is to end with it, goes by the last deadline, if that runs and holds for it. */
 MUST_USE enum err window_follow(const struct window *w, struct share *shares, uint32_t count, uint64_t seq_open,
                                 bool *ret_changed);
@@ -62,6 +93,9 @@ MUST_USE enum err window_renew(const struct replicas *replicas, struct share *ow
 /* The share goes under the deadline that the counter shows; or beside those there are, if it shows none. */
 MUST_USE enum err window_join(const struct window *w, struct share *shares, uint32_t count, bool exists,
                               uint64_t seq_open, bool *ret_changed);
+/* Whether the mark would replace nothing that the own entry still needs. */
+bool window_may_depend(const struct window *w, const struct extras *own);
+MUST_USE enum err window_mark_dependent(struct share *shares, uint32_t count, uint64_t seq_open, bool *ret_changed);
 /* EXPIRE; with DEADLINE_NEVER it is PERSIST. */
 MUST_USE enum err window_set(struct share *shares, uint32_t count, uint64_t seq_open, struct deadline due);
 

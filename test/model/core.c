@@ -93,11 +93,9 @@ void core_hear(struct core *c, uint64_t now_us, uint32_t from, const uint8_t *by
     struct block_reader r;
     struct bytes found;
     struct entry entry;
-    cell_ref cell;
+    cell_ref cell = CELL_REF_NONE;
     keyspace_set_clock(c->keyspace, now_us);
     check(block_open(&r, bytes_of(bytes, len)));
     check(block_next(&r, c->replicas, &found, &entry));
-    const bool moves = entry.extras && (entry.extras->due.set.time > 0 || entry.extras->assigned.stamp.time > 0);
-    check(keyspace_join(c->keyspace, from + 1, c->hash, name, &entry, &cell));
-    if (moves) check(keyspace_follow(c->keyspace, cell));
+    check(keyspace_merge(c->keyspace, from + 1, c->hash, name, &entry, NULL, 0, &cell));
 }

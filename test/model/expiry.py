@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Deadlines of one counter: the rule (View, Replica) and two oracles that know nothing of it (World, Turns).
+"""Deadlines of one counter: the rule (View, Replica) and three oracles (World, Turns, Windows).
 
 A world has 2 to 4 replicas with skewed clocks; increments, EXPIRE, PERSIST, DEL, SET with and without a time to live or
 KEEPTTL, drains, commits, deliveries of old and new entries in any order, replicas that stop for good. An increment is a
@@ -14,6 +14,17 @@ NEVER = math.inf
 NOTHING = (0, 0)
 TICK = 1000  # stamps are finer than deadlines: microseconds and milliseconds
 CLOCKS_OFF = 60000  # a node whose clock is off by more sets no deadlines
+UNKNOWN_TTL = 1000  # the fallback TTL when only the "none" of an expiry is left
+LONG_AGO = -10**14 + 1  # stamp and time of the deadline that marks a share as dependent
+
+
+def is_dependent(e): return e["fresh"] and e["due"][1] == LONG_AGO
+
+
+def is_fallback(due): return bool(due) and due[0][0] % 2 == 1
+
+
+def stamps(e): return [x[0] for x in (e["due"], e["assigned"]) if x]
 
 
 class View:
@@ -93,18 +104,44 @@ class View:
         if self.runs and not self.replaced and e["due"] and e["due"] <= self.last: return not self.moved(e)
         return bool(e["due"]) and e["due"][1] <= self.clock
 
-    def share(self, owner, e):
-        if owner in self.over and not e["fresh"]: return 0
+    def base(self, owner):
+        e = self.entries[owner]
         bases = [f["bases"][owner] for f in self.entries.values() if owner in f["bases"]]
         bases += [self.entries[o]["later"][owner] for o in self.over if owner in self.entries[o]["later"]]
         base = max(bases, default=NOTHING)
-        if base[0] < e["self_base"][0]: base = e["self_base"]
+        return e["self_base"] if base[0] < e["self_base"][0] else base
+
+    def share(self, owner, e):
+        if owner in self.over and not e["fresh"]: return 0
+        base = self.base(owner)
         return 0 if base[0] > e["seq"] else e["net"] - base[1]
 
     def expires(self):
         """When the counter, which exists, is to end; None: it is not."""
         ends = self.ends()
         return ends[1] if ends and ends[1] < NEVER else None
+
+    def fallback(self, e):
+        """The fallback deadline that ends e: its own, or one that observed all of it."""
+        if self.held(e) or self.due(e): return self.fate(e) if is_fallback(self.fate(e)) else None
+        return next((f["due"] for f in self.entries.values()
+                     if is_fallback(self.due(f)) and f["later"].get(e["owner"], NOTHING)[1] >= e["net"]), None)
+
+    def is_cancelled(self, due):
+        """It is a fallback, and a SET or DEL followed its expiry."""
+        return is_fallback(due) and bool(self.given) and self.given[0] % 2 == 1 and self.given[0] > due[0][0]
+
+    def is_anchored(self, ignored=()):
+        """Some part of the counter is persistent in its own right."""
+        return self.assigned is not None or any(
+            self.shares[o] and o not in ignored and not is_dependent(e) and self.fate(e)[1] == NEVER
+            and not self.fallback(e) for o, e in self.entries.items())
+
+    def inherited(self):
+        """The fallback deadline that a dependent share adopts, or None."""
+        dues = [due for o, e in self.entries.items()
+                if self.shares[o] and (due := self.fallback(e)) and not self.is_cancelled(due)]
+        return None if self.is_anchored() else max(dues, key=lambda d: (d[1], d[0]), default=None)
 
     def visible(self, owner):
         return {i for i in self.entries[owner]["ids"] if self.shares[owner] >> 3 * i & 7}
@@ -147,15 +184,18 @@ class Replica:
         """The own share goes by the last deadline, if that runs."""
         v = self.view
         own = v.entries[self.index]
-        if not v.held(own) or own["due"] == v.last: return
-        if v.last[1] < NEVER and v.exists and v.ends() != v.last: return
-        if v.last[1] < NEVER: self.change(due=v.last, fresh=False)
+        if is_dependent(own) and v.shares[self.index] and not v.held(own) and v.inherited():
+            self.change(due=v.inherited(), fresh=False)
+        elif (not v.held(own) or own["due"] == v.last or v.is_cancelled(v.last)
+              or v.last[1] < NEVER and v.exists and v.ends() != v.last):
+            if v.is_cancelled(v.due(own)) and self.index not in v.over: self.change(due=None, later={})
+        elif v.last[1] < NEVER: self.change(due=v.last, fresh=False)
         elif own["due"]: self.change(due=None, fresh=False, later={})
 
     def anew(self):
         """What its deadline has ended is gone for good."""
         own, v = self.mine, self.view
-        if self.index not in v.over: return
+        if self.index not in v.over or is_dependent(own): return
         after = dict() if own["fresh"] else dict(due=None)
         if not own["assigned"] or own["assigned"][0] <= own["due"][0]: after.update(assigned=(own["due"][0], None))
         if own["fresh"]: after.update(self_base=own["self_base"])
@@ -168,20 +208,88 @@ class Replica:
         v = self.view
         own, ends = v.entries[self.index], v.ends()
         base = own["self_base"] if v.shares[self.index] else (self.mine["seq"] + 1, own["net"])
-        if ends:
+        is_new = not v.shares[self.index]
+        if not ends and is_new: ends = v.inherited()
+        if ends and not v.is_cancelled(ends):
             if v.due(own) != ends: self.change(due=ends, fresh=False)
+        elif not is_new and is_fallback(own["due"]) and (is_dependent(own) or not own["fresh"]) and (
+                not v.held(own) or v.last == own["due"]):
+            pass
+        elif is_new and v.exists and v.given and v.given[0] % 2 == 0 and self.may_depend(): self.depend()
         elif v.known and v.known[1] < NEVER:
             if not (own["fresh"] and own["due"] == v.known): self.change(self_base=base, due=v.known, fresh=True)
         elif v.due(own) and own["due"][1] < NEVER: self.change(self_base=base, fresh=True)
+        elif is_new and is_dependent(own): self.change(due=None, fresh=False)
+
+    def may_depend(self):
+        v = self.view
+        return v.assigned is None and (not v.runs or v.replaced) and not v.due(self.mine) and not self.mine["later"]
+
+    def depend(self):
+        """The share was added to others, which may belong to a window that has ended."""
+        if not is_dependent(self.mine): self.change(due=((LONG_AGO, self.index), LONG_AGO), fresh=True)
+
+    def expiry_in(self, e):
+        """The stamp and TTL of the expiry that e reports and its previous version did not, and what it clears."""
+        old, stamp = self.known.get(e["owner"]), max(stamps(e), default=None)
+        had = stamps(old) if old else []
+        due = View.due(e)
+        if due and due[1] <= self.clock and due[0] not in had and (due[0] == stamp or is_fallback(due)):
+            ttl = due[1] - due[0][0] // TICK
+            return due[0], ttl if ttl > 0 and not is_fallback(due) else UNKNOWN_TTL, e["later"]
+        # An odd "none" before a known expiry is that of a fallback, or of a DEL that the expiry overrides.
+        is_expiry = stamp[0] % 2 == 0 or self.view.given and self.view.given > stamp
+        if e["assigned"] == (stamp, None) and is_expiry and stamp not in had:
+            return stamp, UNKNOWN_TTL, e["bases"]
+        return None
+
+    def fall_back(self, e):
+        """Before merging e. If it reports the end of a value that this replica added to, the own share gets a TTL."""
+        v, expiry = self.view, self.expiry_in(e)
+        own = v.entries[self.index]
+        if not expiry or not v.shares[self.index]: return
+        stamp, ttl, seen = expiry
+        after = View({**v.entries, e["owner"]: e}, self.clock)
+        if not after.shares[self.index]: return
+        live = {o for o, share in v.shares.items() if share}
+        covered = {o for o in live if o == e["owner"] or seen.get(o, NOTHING)[0] > v.base(o)[0]}
+        is_latest = all(known < stamp for f in v.entries.values() for known in stamps(f))
+        if is_latest and stamp[0] % 2 == 0: is_due = covered or v.assigned is not None
+        else:
+            is_deleted = v.given and v.given > stamp and v.given[0] % 2
+            is_due = covered and is_dependent(own) and not (is_deleted or v.held(own) or v.is_anchored(covered))
+        if is_due and (v.due(own) or (NOTHING, NEVER))[1] > self.clock + ttl:
+            time = stamp[0] - 1 | 1
+            if own["assigned"] and own["assigned"][0] == (time, self.index): time -= 2
+            self.change(due=((time, self.index), self.clock + ttl), fresh=False)
+            self.world.fell_back(self, stamp)
+        elif is_latest and len(live) > 1 and self.may_depend(): self.depend()
+
+    def may_defer(self):
+        """The last deadline only extends the own one, which is far off, and its setter saw this version."""
+        v = self.view
+        own = v.entries[self.index]
+        due = v.due(own)
+        return (bool(due) and v.runs and not is_fallback(due) and v.seen(own) and due[1] <= v.last[1] < NEVER
+                and due[1] - self.clock > v.last[1] - due[1])
+
+    def catch_up(self, e):
+        """Before merging e, which may leave no trace of an extension that the own share has not adopted."""
+        due = View.due(self.mine)
+        if due and max([self.clock] + [s[0] // TICK for s in stamps(e)]) >= due[1] and self.has_any(): self.follow()
+
+    def has_any(self):
+        v = self.view
+        return v.exists and (v.shares[self.index] or self.mine["later"])
 
     def hear(self, e):
         if e["seq"] <= self.known.get(e["owner"], {"seq": 0})["seq"]: return
+        if self.died is None and stamps(e):
+            self.catch_up(e)
+            self.fall_back(e)
         self.known[e["owner"]], self.seen = e, (None, None)
         self.latest = max([self.latest] + [x[0][0] for x in (e["due"], e["assigned"]) if x])
-        v = self.view
-        own = v.entries[self.index]
-        has_any = v.exists and (v.shares[self.index] or own["later"])
-        if self.died is None and v.runs and has_any: self.follow()
+        if self.died is None and self.has_any() and not self.may_defer(): self.follow()
 
     def increment(self):
         self.begin()
@@ -240,7 +348,7 @@ class World:
     def __init__(self, seed, skew=4, kind=Replica):
         self.rnd = rnd = random.Random(seed)
         self.now, self.published, self.born, self.observed = 0, {}, [], set()
-        self.assigned, self.deadlines = [], {}
+        self.assigned, self.deadlines, self.fallbacks = [], {}, {}
         self.parted = {}  # (dead replica, other) -> when that heard its last entry
         if seed % 2: skew = 0
         self.replicas = [kind(i, rnd.randint(-skew, skew), self) for i in range(rnd.randint(2, 4))]
@@ -263,6 +371,11 @@ class World:
         """clock: the setter's; heard: when each replica first knew it as the latest."""
         self.deadlines[due] = dict(clock=clock, seen=seen, reached=set(seen), near=set(seen), heard={})
 
+    def fell_back(self, r, stamp):
+        """A fallback deadline may end what is counted under it. Windows checks which increments get one."""
+        if stamp[0] % 2 == 0 and not any(d[0] == stamp for d in self.deadlines): self.bad.append("no such expiry")
+        self.fallbacks.setdefault(r.mine["due"], set())
+
     def freed(self, mine):
         """Who counts into a counter without a deadline takes along what it had counted there before."""
         for x in self.deadlines.values():
@@ -282,8 +395,11 @@ class World:
         for o in self.replicas:
             if o.died is not None and v.entries.get(o.index, {"seq": 0})["seq"] == o.mine["seq"]:
                 self.parted.setdefault((o.index, r.index), r.clock)
-        stamps, mine = {x[0] for e in v.entries.values() for x in (e["due"], e["assigned"]) if x}, v.visible(r.index)
-        known = {d: x for d, x in self.deadlines.items() if d[0] in stamps}
+        told, mine = {stamp for e in v.entries.values() for stamp in stamps(e)}, v.visible(r.index)
+        if is_fallback(v.due(r.mine)):
+            observed = (self.published[o, seq]["ids"] for o, (seq, _) in r.mine["later"].items())
+            self.fallbacks[r.mine["due"]].update(mine, *observed)
+        known = {d: x for d, x in self.deadlines.items() if d[0] in told}
         if not known: return
         last = max(known)
         known[last]["heard"].setdefault(r.index, r.clock)
@@ -337,6 +453,8 @@ class World:
         # At rest no deadline is within the skew.
         while any(abs(d[1] - self.now) <= self.skew for d in self.deadlines): self.now += 1
         for _ in range(4): self.exchange()
+        if self.wild: self.now += 10**6
+        while any(abs(d[1] - self.now) <= self.skew for d in (*self.deadlines, *self.fallbacks)): self.now += 1
         return self.judge()
 
     def exchange(self):
@@ -378,6 +496,8 @@ class World:
             got, live = value >> 3 * i & 7, i not in self.observed and not near
             dead = i in self.observed or not self.wild and any(not self.moved(d) for d in ended)
             timely = i not in self.observed and not self.wild and bool(near) and all(self.kept(i, d) for d in near)
+            if any(i in ids and (d[1] < self.now or self.wild) for d, ids in self.fallbacks.items()):
+                live = timely = False
             if (live or timely) and got != 1 or dead and got or got > 1:
                 bad.append(f"increment {i} counted {got}: live {live} dead {dead} timely {timely}")
             self.tally["live" if live else "dead" if dead else "timely" if timely else "free"] += 1
@@ -438,10 +558,64 @@ class Turns:
         return w.bad
 
 
+class Windows:
+    """A rate limiter sets a TTL only after an increment that created the counter. Links stall, one direction at a time,
+    and deliver in order. In the end the counter must be gone. In some worlds one client creates the counter without a
+    TTL after its node saw the only window end; that increment must stay, and those on top of the window must not.
+    Two limitations are left out: a fallback that is overwritten before a peer receives it, and increments that join the
+    persistent counter of a third node."""
+
+    def __init__(self, seed, kind=Replica, world=World):
+        self.rnd = random.Random(seed)
+        self.world = world(seed, 0, kind)
+        self.world.wild = False
+        self.world.replicas = [kind(i, 0, self.world) for i in range(self.rnd.randint(2, 3))]
+        self.is_reused, self.kept, self.old, self.has_third = self.rnd.random() < 0.3, set(), set(), False
+
+    def deliver(self, source, r):
+        first = r.known.get(source.index, {"seq": 0})["seq"] + 1
+        if source is not r and first <= source.mine["seq"]:
+            versions = [self.world.published[source.index, seq] for seq in range(first, source.mine["seq"] + 1)]
+            fallbacks = [e for e in versions if is_fallback(View.due(e))]
+            r.hear(self.rnd.choice([versions[0], (fallbacks or versions[-1:])[0]]))
+            r.commit()
+
+    def hit(self, r):
+        w, creates = self.world, not r.view.exists
+        has_ended = bool(r.view.given)
+        if creates and self.is_reused and w.deadlines and not has_ended: return
+        r.increment()
+        r.commit()
+        if any(0 in r.view.visible(o) for o in r.view.entries): self.old.add(len(w.born) - 1)
+        if creates and self.is_reused and has_ended:
+            self.kept.add(len(w.born) - 1)
+            self.has_third |= len(w.replicas) > 2 and min(w.deadlines)[0][1] != r.index
+        elif creates: r.deadline(w.now + 20)
+        r.commit()
+
+    def run(self):
+        w, rnd = self.world, self.rnd
+        for _ in range(rnd.randint(4, 30)):
+            w.now += rnd.choice([0, 1, 1, 1, 25])
+            r = rnd.choice(w.replicas)
+            if rnd.random() < 0.4: self.hit(r)
+            else: self.deliver(rnd.choice(w.replicas), r)
+        while late := [(a, b) for a in w.replicas for b in w.replicas
+                       if a is not b and b.known.get(a.index, {"seq": 0})["seq"] < a.mine["seq"]]:
+            self.deliver(*rnd.choice(late))
+        w.now += UNKNOWN_TTL
+        for v in (r.view for r in w.replicas):
+            left = {i for o in v.entries for i in v.visible(o)}
+            if self.kept - left: return [f"{self.kept - left} began a persistent counter, and expired"]
+            if left & self.old and not self.has_third or left and not self.kept: return [f"{left} never expire"]
+        return w.bad
+
+
 def main(kind=Replica):
     count, skew, first = map(int, sys.argv[1:] + ["20000", "4", "0"][len(sys.argv) - 1:])
     seeds = range(first, first + count)
-    wrong = [(seed, bad) for seed in seeds if (bad := World(seed, skew, kind).run() or Turns(seed, kind).run())]
+    wrong = [(seed, bad) for seed in seeds
+             if (bad := World(seed, skew, kind).run() or Turns(seed, kind).run() or Windows(seed, kind).run())]
     print(f"{count} histories, {len(wrong)} wrong" + (f", first: {wrong[0]}" if wrong else ""))
     sys.exit(bool(wrong))
 

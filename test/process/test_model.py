@@ -53,6 +53,16 @@ def test_oracle_notices_a_broken_rule(monkeypatch, what):
     assert any(expiry.World(seed).run() for seed in range(1000))
 
 
+@pytest.mark.parametrize("broken", [
+    (expiry.Replica, "fall_back", lambda replica, e: None),
+    (expiry.Replica, "depend", lambda replica: None),
+    (expiry, "is_dependent", lambda e: not e["due"] or e["fresh"]),
+], ids=["no fallback", "no share is dependent", "every share is dependent"])
+def test_oracle_notices_a_broken_fallback(monkeypatch, broken):
+    monkeypatch.setattr(*broken)
+    assert any(expiry.Windows(seed).run() for seed in range(2000))
+
+
 @pytest.fixture(name="world")
 def three_replicas():
     """At time 100; the last one's clock is 4 behind."""

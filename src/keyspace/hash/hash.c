@@ -2,6 +2,7 @@
 #include "keyspace/hash/hash.h"
 
 #include "base/alloc.h"
+#include "crdt/fallback.h"
 #include "crdt/reset.h"
 #include "crdt/window.h"
 #include "keyspace/keyspace_reset.h"
@@ -194,6 +195,43 @@ uint32_t hash_maintain_due(struct keyspace *k, struct shard *s, uint32_t cells_m
     return cells < cells_max ? (uint32_t)cells : cells_max;
 }
 
+static enum err field_fall_back(struct open_hash *o, uint32_t number, const struct late_expiry *expiry)
+{
+    struct own_change own;
+    enum err err = shard_begin_own(o->k, o->s, number, o->by, &own);
+    if (err != ERR_OK) return err;
+    err = own_change_prepare(&own, true);
+    /* HSET keeps the hash's TTL, but only a deadline with a later stamp ends its value. */
+    const struct deadline later = { shard_stamp(o->k, &own, true), expiry->fallback_ms };
+    if (err == ERR_OK)
+        err = shares_assigned(o->by.replicas, own.shares, own.count).has_value
+                  ? window_set(own.shares, own.count, own.seq_open, later)
+                  : fallback_set(o->by.replicas, own.shares, own.count, own.seq_open, expiry);
+    own.has_changed |= err == ERR_OK;
+    shard_end_own(o->k, o->s, number, &own);
+    return err;
+}
+
+enum err hash_fall_back(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                        const struct late_expiry *expiry)
+{
+    const struct bytes name = cell_name(shard_cell(s, number));
+    if (name_decode(name).kind != NAME_FIELD) return ERR_OK;
+    struct open_hash o = { .k = k, .s = s, .by = by, .key = key_of_name(k, name) };
+    o.hash = index_find(k, s, &o.key);
+    see(&o, o.hash->ttl_cell, &o.ttl);
+    if (o.hash->has_fallen_back || o.hash->created_us > expiry->stamp.time || o.ttl.expires_ms > 0) return ERR_OK;
+    for (uint32_t other = 0; (other = cell_set_next(&o.hash->fields, other)) > 0;) {
+        struct seen field;
+        see(&o, other, &field);
+        if (other == number || !field.exists || field.expires_ms > 0 || !field_was_written_here(&o, other)) continue;
+        const enum err err = field_fall_back(&o, other, expiry);
+        if (err != ERR_OK) return err;
+    }
+    o.hash->has_fallen_back = true;
+    return ERR_OK;
+}
+
 /* Reading */
 
 void hash_open(struct open_hash *o)
@@ -275,7 +313,13 @@ static enum err record_write(struct open_hash *o, enum err err)
     if (err != ERR_OK) return err;
     if (!o->hash) o->hash = index_find(o->k, o->s, &o->key);
     o->hash->commit = o->s->number;
+    o->hash->has_fallen_back = false;
     return ERR_OK;
+}
+
+static bool is_empty(const struct open_hash *o)
+{
+    return !o->hash || o->hash->length == 0;
 }
 
 /* That of the other fields where possible, so that one pass renews them all. */
@@ -308,6 +352,7 @@ enum err hash_add(struct open_hash *o, struct bytes field, const struct seen *be
 {
     struct member m;
     member_find(o, NAME_FIELD, field, &m);
+    const bool creates = is_empty(o);
     enum err err;
     if (before->exists || hash_expiry(o) == DEADLINE_NEVER) {
         void *retired = NULL;
@@ -317,7 +362,9 @@ enum err hash_add(struct open_hash *o, struct bytes field, const struct seen *be
         err = add_with_expiry(o, &m, delta, new_field_expiry(o));
         see(o, m.number, ret_seen);
     }
-    return before->exists ? err : record_write(o, err);
+    if (!before->exists) err = record_write(o, err);
+    if (err == ERR_OK && creates) o->hash->created_us = o->by.now_us;
+    return err;
 }
 
 static enum err member_set(struct open_hash *o, struct member *m, int64_t value, uint64_t at_ms)
@@ -331,7 +378,10 @@ enum err hash_set(struct open_hash *o, struct bytes field, int64_t value)
 {
     struct member m;
     member_find(o, NAME_FIELD, field, &m);
-    return member_set(o, &m, value, new_field_expiry(o));
+    const bool creates = is_empty(o);
+    const enum err err = member_set(o, &m, value, new_field_expiry(o));
+    if (err == ERR_OK && creates) o->hash->created_us = o->by.now_us;
+    return err;
 }
 
 enum err hash_set_ttl(struct open_hash *o, uint64_t at_ms)

@@ -59,4 +59,10 @@ MUST_USE enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t nu
  * at most cells_max. */
 uint32_t hash_maintain_due(struct keyspace *k, struct shard *s, uint32_t cells_max);
 
+/* A late expiry is about to end this cell. If it is a field, the other fields that this node wrote without a TTL get
+ * the fallback deadline (crdt/fallback.h). ERR_NOMEM: call it again. */
+struct late_expiry;
+MUST_USE enum err hash_fall_back(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                                 const struct late_expiry *expiry);
+
 #endif

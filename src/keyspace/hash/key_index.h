@@ -19,12 +19,14 @@ struct hash {
     uint64_t check_ms;      /* no field needs attention before this time */
     uint64_t latest_ms;     /* no field expires after this time */
     uint64_t commit;        /* covers the local changes of length and TTL */
+    uint64_t created_us;    /* when a local write last made it exist; 0 after a restart */
     uint32_t key_hash;      /* its low half */
     uint32_t next;          /* in its bucket, or among the free ones */
     uint32_t next_due;
     bool is_due : 1;                   /* on the due list */
     bool is_shadowed : 1;              /* a counter of the same name exists */
     bool has_ttl : 1, is_volatile : 1; /* the TTL counter exists; and it expires */
+    bool has_fallen_back : 1;          /* hash_fall_back has seen all local fields */
     bool is_new : 1, was_emptied : 1;  /* not yet reported to the change feed */
 };
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Deadlines, the replica thread's side: counters that end by the clock alone, and own shares that go under what others
  * have set. */
-#include "crdt/window.h"
+#include "keyspace/merge/keyspace_follow.h"
+
+#include "crdt/fallback.h"
 #include "keyspace/hash/hash.h"
 #include "keyspace/merge/keyspace_replica.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/store/keyspace_held.h"
 
 bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
@@ -24,23 +26,25 @@ bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
     return cells_max == 0;
 }
 
-static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t number)
+static uint32_t own_replica(const struct keyspace *k)
 {
-    const uint32_t replica = atomic_load_explicit(&k->own, memory_order_relaxed);
-    const struct reader_view by = keyspace_view(k, s);
-    if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK; /* a split may be near; keyspace_follow_all comes later */
-    if (hash_is_deferred(k, s, number)) return ERR_OK;
-    if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
+    return atomic_load_explicit(&k->own, memory_order_relaxed);
+}
+
+static enum err adopt_latest(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                             bool may_defer)
+{
     struct counter_room room;
-    if (!view_find(shard_view(s, number, &room), replica)) return ERR_OK;
+    if (!view_find(shard_view(s, number, &room), own_replica(k))) return ERR_OK;
     struct seen seen;
     shard_see(k, s, number, by, &seen); /* should a deadline have passed: whoever listens is told */
     if (!seen.exists) return ERR_OK;
     const struct counter_view view = shard_view(s, number, &room);
     struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
     w.later_ms = by.later_ms;
-    const uint32_t at = (uint32_t)(view_find(view, replica) - view.shares);
-    if (!window_must_follow(&w, view.shares, view.count, at)) return ERR_OK;
+    const struct share *share = view_find(view, own_replica(k));
+    if (may_defer && window_may_defer(&w, share)) return ERR_OK;
+    if (!window_must_follow(&w, view.shares, view.count, (uint32_t)(share - view.shares))) return ERR_OK;
     struct own_change own;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
@@ -51,14 +55,70 @@ static enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t numbe
     return err;
 }
 
-enum err keyspace_follow(struct keyspace *k, cell_ref cell)
+enum err shard_follow(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
 {
-    struct shard *s = cell_ref_shard(k, cell);
-    const uint32_t number = (uint32_t)cell;
-    spinlock_take(&s->lock);
-    enum err err = shard_follow(k, s, number);
-    spinlock_give(&s->lock);
+    if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK; /* a split may be near; keyspace_follow_all comes later */
+    if (hash_is_deferred(k, s, number)) return ERR_OK;
+    if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
+    return adopt_latest(k, s, number, by, true);
+}
+
+struct planning {
+    struct reader_view by;
+    uint32_t own;
+    struct late_expiry expiry;
+    struct fallback_plan plan;
+};
+
+static enum err plan_fallback(void *context, struct counter_view view)
+{
+    struct planning *p = context;
+    const struct window w = window_judge(p->by.replicas, view.shares, view.count, view_ms(p->by));
+    p->plan = fallback_decide(&w, view.shares, view.count, p->own, &p->expiry);
+    return ERR_OK;
+}
+
+static enum err fall_back(struct keyspace *k, struct shard *s, uint32_t number, struct planning *p)
+{
+    struct seen seen;
+    shard_see(k, s, number, p->by, &seen);
+    if (!seen.exists) return ERR_OK;
+    enum err err = cell_read_current(k, s, shard_cell(s, number), plan_fallback, p);
+    if (err == ERR_OK && p->plan.ends_counter) err = hash_fall_back(k, s, number, p->by, &p->expiry);
+    if (err != ERR_OK || (!p->plan.sets_deadline && !p->plan.sets_dependent)) return err;
+    struct own_change own;
+    err = shard_begin_own(k, s, number, p->by, &own);
+    if (err != ERR_OK) return err;
+    if (p->plan.sets_deadline) {
+        err = own_change_prepare(&own, true);
+        if (err == ERR_OK) err = fallback_set(k->replicas, own.shares, own.count, own.seq_open, &p->expiry);
+        own.has_changed |= err == ERR_OK;
+    } else {
+        err = window_mark_dependent(own.shares, own.count, own.seq_open, &own.has_changed);
+    }
+    shard_end_own(k, s, number, &own);
     return err;
+}
+
+enum err shard_before_merge(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                            uint32_t replica, struct entry *entry)
+{
+    if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, number, &room);
+    const struct share arriving = { replica, *entry }, *own = view_find(view, own_replica(k));
+    const struct deadline *due = own ? window_due(own->entry.extras) : NULL;
+    const bool is_overdue =
+        due && (due->at_ms <= view_ms(by) || due->at_ms <= shares_latest_stamp(&arriving, 1) / 1000);
+    const struct share *known = view_find(view, replica);
+    const struct entry previous = known ? known->entry : cell_entry(s, shard_cell(s, number), replica, &room);
+    if (entry->seq <= previous.seq) return ERR_OK;
+    struct planning p = { .by = by, .own = own_replica(k) };
+    const bool is_late = late_expiry_find(k->replicas, &arriving, previous.extras, view_ms(by), &p.expiry);
+    const enum err err = is_overdue && !hash_is_deferred(k, s, number) ? adopt_latest(k, s, number, by, false) : ERR_OK;
+    if (err != ERR_OK || !is_late) return err;
+    entry_read_steps(k, entry);
+    return fall_back(k, s, number, &p);
 }
 
 /* Returns how many it looked at. */
@@ -69,7 +129,7 @@ static uint32_t shard_follow_slice(struct keyspace *k, struct shard *s, struct w
     spinlock_take(&s->lock);
     const uint32_t cells = keyspace_ends(k, s)->cap > 0 ? s->cells.used : 0; /* none ever had a deadline */
     for (; *err == ERR_OK && looked < cells_max && at->cell < cells; looked++) {
-        *err = shard_follow(k, s, at->cell + 1);
+        *err = shard_follow(k, s, at->cell + 1, keyspace_view(k, s));
         at->cell += *err == ERR_OK;
     }
     if (at->cell >= cells) *at = (struct walk){ .shard = at->shard + 1 };

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "keyspace/merge/keyspace_follow.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/store/counter.h"
@@ -50,11 +51,11 @@ static void older_rows_join(struct older *o, uint32_t cell, uint32_t replica, st
 }
 
 /* *ret_is_new is false if the entry was old; it is gone then as well. */
-static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t replica, uint64_t hash, struct bytes name,
-                               struct entry *entry, uint32_t *number, bool *ret_is_new, void **ret_retired)
+static enum err shard_join_any(struct keyspace *k, struct shard *s, struct reader_view by, uint32_t replica,
+                               uint64_t hash, struct bytes name, struct entry *entry, uint32_t *number,
+                               bool *ret_is_new, void **ret_retired)
 {
     const bool is_heard = feed_is_on(k->feed);
-    const struct reader_view by = keyspace_view(k, s);
     const uint64_t seq = entry->seq;
     struct seen seen = { 0 };
     struct entry old = { 0 };
@@ -91,45 +92,75 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, uint32_t rep
     return ERR_OK;
 }
 
+/* One entry on its way in. */
+struct arrival {
+    uint32_t replica;
+    uint64_t hash;
+    struct bytes name;
+    struct entry *entry, *older;
+    uint32_t older_count;
+    bool reacts; /* the own share may change */
+};
+
 /* *number: the counter's, or 0 before there is one. */
-static enum err shard_join_versions(struct keyspace *k, struct shard *s, uint32_t replica, uint64_t hash,
-                                    struct bytes name, struct entry *entry, struct entry *older, uint32_t older_count,
-                                    uint32_t *number, void **ret_retired)
+static enum err shard_join_versions(struct keyspace *k, struct shard *s, const struct arrival *a, uint32_t *number,
+                                    void **ret_retired)
 {
+    const struct reader_view by = keyspace_view(k, s);
+    const struct extras *x = a->entry->extras;
+    const bool has_stamp = x && (x->due.set.time > 0 || x->assigned.stamp.time > 0);
+    if (a->reacts && has_stamp && *number > 0) {
+        if (shard_expand(s, *number) != ERR_OK) return ERR_NOMEM; /* decodes it once for all steps */
+        if (shard_before_merge(k, s, *number, by, a->replica, a->entry) != ERR_OK) return ERR_NOMEM;
+    }
     struct older_rows rows; /* mostly none, and large */
     bool is_new = false;
-    enum err err = older_rows_make(k, s, *number, replica, older, older_count, &rows);
-    if (err == ERR_OK) err = shard_join_any(k, s, replica, hash, name, entry, number, &is_new, ret_retired);
-    if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), *number, replica, &rows);
-    if (err == ERR_OK) shard_fold(k, s, *number);
-    if (err == ERR_OK) shard_arrange(k, s);
-    older_rows_drop(&rows, older);
-    for (uint32_t i = 0; i < older_count && err == ERR_OK; i++) {
-        if (!is_new) extras_free(older[i].extras);
-        older[i].extras = NULL;
+    enum err err = older_rows_make(k, s, *number, a->replica, a->older, a->older_count, &rows);
+    if (err == ERR_OK)
+        err = shard_join_any(k, s, by, a->replica, a->hash, a->name, a->entry, number, &is_new, ret_retired);
+    if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), *number, a->replica, &rows);
+    older_rows_drop(&rows, a->older);
+    if (err != ERR_OK) return err;
+    a->entry->extras = NULL; /* the counter's now, or gone */
+    for (uint32_t i = 0; i < a->older_count; i++) {
+        if (!is_new) extras_free(a->older[i].extras);
+        a->older[i].extras = NULL;
     }
+    /* An entry that is not new may be a retry, which has lost its extras. */
+    if (a->reacts && (has_stamp || !is_new)) err = shard_follow(k, s, *number, by);
+    shard_fold(k, s, *number);
+    shard_arrange(k, s);
+    return err;
+}
+
+static enum err join_arrival(struct keyspace *k, const struct arrival *a, cell_ref *cell)
+{
+    REQUIRE(a->name.len > 0 && a->name.len <= STORED_NAME_BYTES_MAX);
+    REQUIRE(a->replica != REPLICA_NONE && a->replica <= REPLICAS_MAX);
+    REQUIRE(a->entry->seq > 0 && a->older_count <= BLOCK_OLDER_MAX);
+    struct shard *s = keyspace_shard(k, a->hash);
+    void *retired = NULL;
+    enum err err = ERR_OK;
+    spinlock_take(&s->lock);
+    uint32_t number = table_find_guessed(s, a->hash, a->name, (uint32_t)*cell);
+    if (number == 0 || a->older_count > 0 || !shard_join_plain(k, s, number, a->replica, a->entry))
+        err = shard_join_versions(k, s, a, &number, &retired);
+    spinlock_give(&s->lock);
+    if (retired) mem_free(retired);
+    if (err == ERR_OK) *cell = cell_ref_of(k, s, number);
     return err;
 }
 
 enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                              struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell)
 {
-    REQUIRE(name.len > 0 && name.len <= STORED_NAME_BYTES_MAX);
-    REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
-    REQUIRE(entry->seq > 0 && older_count <= BLOCK_OLDER_MAX);
-    struct shard *s = keyspace_shard(k, hash);
-    void *retired = NULL;
-    enum err err = ERR_OK;
-    spinlock_take(&s->lock);
-    uint32_t number = table_find_guessed(s, hash, name, (uint32_t)*cell);
-    if (number == 0 || older_count > 0 || !shard_join_plain(k, s, number, replica, entry))
-        err = shard_join_versions(k, s, replica, hash, name, entry, older, older_count, &number, &retired);
-    spinlock_give(&s->lock);
-    if (retired) mem_free(retired);
-    if (err != ERR_OK) return err;
-    entry->extras = NULL; /* the counter's now, or gone */
-    *cell = cell_ref_of(k, s, number);
-    return ERR_OK;
+    return join_arrival(k, &(struct arrival){ replica, hash, name, entry, older, older_count, .reacts = false }, cell);
+}
+
+enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,
+                        struct entry *older, uint32_t older_count, cell_ref *cell)
+{
+    return join_arrival(k, &(struct arrival){ replica, hash, name, entry, older, older_count, .reacts = true }, cell);
 }
 
 enum err keyspace_join(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,

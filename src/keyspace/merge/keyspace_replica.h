@@ -59,10 +59,11 @@ void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all);
 MUST_USE enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                                       struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell);
 
-/* After a join of an entry with a deadline or an assignment, but not at recovery: the own share may have to go by them,
- * which is a change for the next commit. ERR_NOMEM: call it again. */
-MUST_USE enum err keyspace_follow(struct keyspace *k, cell_ref cell);
-/* The same for all counters, in slices: what was heard may not have been followed when the process ended, or while
+/* The same after recovery: the own share reacts to the entry's deadline, which is a change for the next commit.
+ * ERR_NOMEM: call it again; extras that were not zeroed are still the caller's. */
+MUST_USE enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
+                                 struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell);
+/* Adopts running deadlines in all counters, in slices: that may have been left undone when the process ended, or while
  * writes were refused. Zero-initialised is the beginning; call it until it has ended. ERR_NOMEM: the same call goes on.
  */
 struct follow {

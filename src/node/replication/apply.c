@@ -87,8 +87,6 @@ static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint
 {
     struct entry *entry = &a->entries[which], older[BLOCK_OLDER_MAX];
     uint32_t older_count = 0;
-    const struct extras *x = entry->extras;
-    const bool moves_deadlines = n->started && x && (x->due.set.time > 0 || x->assigned.stamp.time > 0);
     const bool has_older = which + 1 == a->count && reader->older_count > 0;
     enum err err = has_older ? block_older(reader, n->replicas, older, &older_count) : ERR_OK;
     if (err != ERR_OK) return err;
@@ -97,9 +95,9 @@ static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint
     if (n->started && has_older)
         kept = older_select(older, older_count, entry->seq, replicas_trail(n->replicas, replica));
     while (older_count > kept) extras_free(older[--older_count].extras);
-    err = keyspace_join_older(n->keyspace, replica, a->hashes[which], a->names[which], entry, older, older_count,
-                              &a->cells[which]);
-    if (err == ERR_OK) return moves_deadlines ? keyspace_follow(n->keyspace, a->cells[which]) : ERR_OK;
+    err = (n->started ? keyspace_merge : keyspace_join_older)(n->keyspace, replica, a->hashes[which], a->names[which],
+                                                              entry, older, older_count, &a->cells[which]);
+    if (err == ERR_OK) return ERR_OK;
     for (uint32_t i = 0; i < older_count; i++) extras_free(older[i].extras);
     return err;
 }

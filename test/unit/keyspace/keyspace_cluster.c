@@ -90,17 +90,14 @@ static void hear_block(struct node *n, uint32_t from, const struct block *block)
     struct block_reader r;
     struct bytes found;
     struct entry entry;
-    cell_ref cell;
     assert_ok(block_open(&r, buffer_view(&block->bytes)));
     while (block_next(&r, n->replicas, &found, &entry) == ERR_OK) {
-        const bool moves = entry.extras && (entry.extras->due.set.time > 0 || entry.extras->assigned.stamp.time > 0);
+        cell_ref cell = CELL_REF_NONE;
         const uint64_t hash = keyspace_hash(n->keyspace, found);
         enum err err;
         mem_fail_at(n->fails);
-        while ((err = keyspace_join(n->keyspace, from + 1, hash, found, &entry, &cell)) == ERR_NOMEM) continue;
-        assert_ok(err);
-        mem_fail_at(n->fails);
-        while (moves && (err = keyspace_follow(n->keyspace, cell)) == ERR_NOMEM) continue;
+        while ((err = keyspace_merge(n->keyspace, from + 1, hash, found, &entry, NULL, 0, &cell)) == ERR_NOMEM)
+            continue;
         mem_fail_at(0);
         assert_ok(err);
     }

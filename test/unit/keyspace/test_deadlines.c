@@ -537,6 +537,110 @@ static void test_one_after_the_other_is_as_in_redis(void **state)
     }
 }
 
+/* B adds 10 to A's 1, and learns nothing of A's TTL of 2 s until it has run out. */
+static void miss_expiry(struct scene *s)
+{
+    does(s, A, ADD(1));
+    hear(s, C);
+    does(s, B, ADD(10));
+    does(s, A, EXPIRE(2000));
+    tell(s, A, C);
+    s->cluster.now_us += 2500000;
+}
+
+static void test_a_late_expiry_ends_increments_one_ttl_later(void **state)
+{
+    struct scene *s = *state;
+    miss_expiry(s);
+    s->cluster.nodes[B].fails = 1;
+    hear(s, C);
+    assert_shown(s, 0, 10, 2000);
+    assert_shown(s, 2000, 0, 0);
+}
+
+static void test_a_fallback_spares_a_counter_started_after_the_expiry(void **state)
+{
+    struct scene *s = *state;
+    miss_expiry(s);
+    does(s, C, ADD(100));
+    tell(s, C, A);
+    does(s, A, ADD(1000));
+    hear(s, C);
+    assert_shown(s, 2000, 1100, 0);
+}
+
+static void test_a_fallback_ends_what_others_added_on_top(void **state)
+{
+    struct scene *s = *state;
+    miss_expiry(s);
+    tell(s, B, C);
+    assert_int_equal(does(s, C, ADD(100)).after.value, 110);
+    hear(s, C);
+    assert_shown(s, 0, 110, 2000);
+    assert_shown(s, 2000, 0, 0);
+}
+
+static void test_a_later_set_cancels_a_fallback(void **state)
+{
+    struct scene *s = *state;
+    miss_expiry(s);
+    does(s, C, SET(100));
+    hear(s, C);
+    assert_shown(s, 5000, 110, 0);
+}
+
+static void test_a_persist_that_arrives_after_its_expiry_loses_nothing(void **state)
+{
+    struct scene *s = *state;
+    does(s, A, ADD(1));
+    hear(s, C);
+    does(s, A, EXPIRE(2000));
+    tell(s, A, C);
+    does(s, C, PERSIST);
+    s->cluster.now_us += 2500000;
+    does(s, B, ADD(10));
+    tell(s, A, B);
+    does(s, B, ADD(100));
+    hear(s, C);
+    assert_shown(s, 5000, 111, 0);
+}
+
+static uint64_t entries_written(const struct scene *s)
+{
+    return s->cluster.nodes[A].seq + s->cluster.nodes[B].seq + s->cluster.nodes[C].seq;
+}
+
+static void test_an_extension_rewrites_only_the_entry_of_its_node(void **state)
+{
+    struct scene *s = *state;
+    for (uint32_t hit = 0; hit < 30; hit++) {
+        s->cluster.now_us += 1000000;
+        does(s, hit % ALL, ADD(1));
+        does(s, hit % ALL, EXPIRE(60000));
+        hear(s, C);
+    }
+    assert_int_equal(entries_written(s), 30);
+    assert_shown(s, 59500, 30, 500);
+    assert_shown(s, 500, 0, 0);
+}
+
+/* C's TTL is set after B's own has passed, and has not seen B's entry. */
+static void test_a_deferred_extension_is_adopted_before_it_is_replaced(void **state)
+{
+    struct scene *s = *state;
+    does(s, B, ADD(1));
+    does(s, B, EXPIRE(6000));
+    hear(s, B);
+    does(s, A, EXPIRE(9000));
+    hear(s, B);
+    assert_int_equal(entries_written(s), 2);
+    s->cluster.now_us += 7000000;
+    does(s, C, ADD(10));
+    does(s, C, EXPIRE(9000));
+    hear(s, C);
+    assert_shown(s, 0, 11, 9000);
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, scene_open, scene_close)
@@ -562,6 +666,13 @@ int main(void)
         TEST(test_tidying_takes_no_increment_away),
         TEST(test_a_deleted_counter_takes_no_memory),
         TEST(test_one_after_the_other_is_as_in_redis),
+        TEST(test_a_late_expiry_ends_increments_one_ttl_later),
+        TEST(test_a_fallback_spares_a_counter_started_after_the_expiry),
+        TEST(test_a_fallback_ends_what_others_added_on_top),
+        TEST(test_a_later_set_cancels_a_fallback),
+        TEST(test_a_persist_that_arrives_after_its_expiry_loses_nothing),
+        TEST(test_an_extension_rewrites_only_the_entry_of_its_node),
+        TEST(test_a_deferred_extension_is_adopted_before_it_is_replaced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
