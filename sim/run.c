@@ -103,12 +103,15 @@ static void tell_conditions(const struct run *r)
 
 /* --- clients --- */
 
-/* Spreads the counters over all forms of stored names: other databases, fields of hashes, and escaped keys. */
-static void scope_name(uint32_t counter, char name[320])
+/* Spreads the counters over all forms of stored names: other databases, fields of hashes, and escaped keys. With
+ * TTLs each field has its own hash: a late expiry ends a whole hash, and the oracle judges single counters. */
+static void scope_name(uint32_t counter, bool has_ttls, char name[320])
 {
     struct name_buffer room;
     struct name_parts parts = { .db = (counter + 1) % 3, .key = bytes_of_text(name) };
-    if (counter % 2 == 0)
+    if (counter % 2 == 0 && has_ttls)
+        parts = (struct name_parts){ NAME_FIELD, parts.db, parts.key, bytes_of_text("f") };
+    else if (counter % 2 == 0)
         parts = (struct name_parts){ NAME_FIELD, parts.db, bytes_of_text("hash"), parts.key };
     else if (counter % 4 == 1)
         name[parts.key.len++] = (char)NAME_SUFFIX;
@@ -125,7 +128,7 @@ static void client_name(const struct run *r, uint32_t counter, char name[320])
     for (uint32_t i = len - 1, rest = counter; i > 0; i--, rest /= 10) name[i] = (char)('0' + rest % 10);
     for (uint32_t i = len; i < r->name_bytes; i++) name[len++] = (char)('a' + (counter + i) % 26);
     name[len] = '\0';
-    if (r->has_scoped_names) scope_name(counter, name);
+    if (r->has_scoped_names) scope_name(counter, r->sim->options.skew_ms > 0, name);
 }
 
 static void client_changes(struct run *r, uint32_t node, const char *name)

@@ -219,9 +219,21 @@ MUTANTS = (
     Mutant(
         "deadline_is_not_followed",
         "a share goes under a deadline that its owner hears of",
-        "src/node/replication/apply.c",
-        "    if (err == ERR_OK) return moves_deadlines ? keyspace_follow(n->keyspace, a->cells[which]) : ERR_OK;\n",
-        "    (void)moves_deadlines;\n    if (err == ERR_OK) return ERR_OK;\n"),
+        "src/keyspace/merge/keyspace_join.c",
+        "    if (a->reacts && (has_stamp || !is_new)) err = shard_follow(k, s, *number, by);\n",
+        ""),
+    Mutant(
+        "fallback_lasts_too_long",
+        "increments that missed an expiry end within one TTL of their node learning of it",
+        "src/crdt/fallback.c",
+        "found.fallback_ms = now_ms + (due->at_ms - set_ms);\n",
+        "found.fallback_ms = now_ms + due->at_ms;\n"),
+    Mutant(
+        "delete_sets_fallback",
+        "increments that a DEL did not see get no fallback deadline",
+        "src/crdt/fallback.c",
+        "    const bool is_original = stamp_is_of_deadline(expiry->stamp);\n",
+        "    const bool is_original = true;\n"),
     Mutant(
         "old_window_goes_on",
         "what is counted after a deadline begins anew",

@@ -63,6 +63,7 @@ void story_resets_beside_the_struck_off(uint64_t seed, struct tally *tally);
 void story_scoped_names(uint64_t seed, struct tally *tally);
 void story_hash_with_sliding_ttl(uint64_t seed, struct tally *tally);
 void story_field_created_during_expire(uint64_t seed, struct tally *tally);
+void story_late_expiry(uint64_t seed, struct tally *tally);
 void story_hashes_in_partitions(uint64_t seed, struct tally *tally);
 
 /* stories_late.c: what was written anew while it was sent */

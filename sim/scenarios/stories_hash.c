@@ -199,6 +199,57 @@ void story_field_created_during_expire(uint64_t seed, struct tally *tally)
     end(&t);
 }
 
+static bool counter_exists(struct sim *s, uint32_t node)
+{
+    struct keyspace *k = keyspace_at(s, node);
+    const struct key_ref ref = key_at(k, 1);
+    struct seen seen;
+    keyspace_get(k, ref.hash, ref.name, &seen);
+    return seen.exists;
+}
+
+/* Key 0 is a hash and key 1 a counter. Node 1, and perhaps node 2, add to both and miss the whole TTL. */
+void story_late_expiry(uint64_t seed, struct tally *tally)
+{
+    const struct change add = { .kind = CHANGE_ADD, .amount = 1, .upper = INT64_MAX };
+    const struct change ttl = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = TTL_MS };
+    struct stage t = begin(seed, tally);
+    struct sim *s = t.sim;
+    increment(&t, 0, 0);
+    story_expect(s, change_key(s, 0, 1, add), "INCR is accepted");
+    sim_run_ms(s, 500);
+    isolate(s, draw(&t, 2));
+    for (uint32_t node = 1; node < NODES; node++) {
+        if (draw(&t, 2)) increment(&t, node, 0);
+        increment(&t, node, node);
+        story_expect(s, change_key(s, node, 1, add), "INCR is accepted");
+    }
+    expire(s, 0, TTL_MS);
+    story_expect(s, change_key(s, 0, 1, ttl), "EXPIRE is accepted");
+    sim_run_ms(s, TTL_MS + SKEW_MS + draw(&t, draw(&t, 2) ? TTL_MS : 2 * SETTLE_MS));
+    /* Enough restarts leave the increments under a former replica id. */
+    const uint32_t restarts = draw(&t, 4) ? draw(&t, 2) : 70;
+    for (uint32_t i = 0; i < restarts; i++) {
+        sim_kill(s, 1);
+        sim_start(s, 1);
+        sim_run_ms(s, 200);
+        story_expect(s, change_key(s, 1, 1, add), "INCR is accepted");
+        sim_run_ms(s, 200);
+    }
+    story_expect(s, counter_exists(s, 1), "the isolated node knows of no TTL");
+    sim_mend_all(s);
+    story_expect(s, sim_run_until(s, sim_is_settled, SETTLE_MS), "the nodes exchange their entries");
+    sim_run_ms(s, TTL_MS + 2 * SKEW_MS);
+    memset(t.totals, 0, sizeof t.totals);
+    for (uint32_t node = 0; node < NODES; node++)
+        story_expect(s, !counter_exists(s, node), "the counter expires within one more TTL");
+    expect_totals(&t, "so do all fields");
+    if (restarts > 1)
+        story_end(s);
+    else
+        end(&t);
+}
+
 static void any_command(struct stage *t, uint32_t node)
 {
     static const enum change_kind kinds[] = { CHANGE_ADD, CHANGE_ADD, CHANGE_SET, CHANGE_DELETE };

@@ -63,11 +63,12 @@ struct fallback_plan fallback_decide(const struct window *w, const struct share 
                                      const struct late_expiry *expiry)
 {
     const struct share *survivor = NULL; /* a local share that outlives the expiry; the own one if possible */
-    bool is_latest = true, covers = false, is_anchored = w->has_value;
+    struct stamp known = { 0 };
+    bool covers = false, is_anchored = w->has_value;
     uint32_t existing = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = shares[i].entry.extras;
-        is_latest &= !x || stamp_is_later(w->replicas, expiry->stamp, latest_stamp(w->replicas, x));
+        if (x && stamp_is_later(w->replicas, latest_stamp(w->replicas, x), known)) known = latest_stamp(w->replicas, x);
         if (!share_exists(shares, count, i)) continue;
         existing++;
         if (is_covered(shares, count, i, expiry))
@@ -77,15 +78,19 @@ struct fallback_plan fallback_decide(const struct window *w, const struct share 
         const bool is_local = shares[i].replica == own || (!survivor && share_is_former(w->replicas, &shares[i]));
         if (is_local && outlives(&shares[i], expiry)) survivor = &shares[i];
     }
+    const bool is_new = stamp_is_later(w->replicas, expiry->stamp, known);
+    const bool is_latest = is_new || stamp_equal(expiry->stamp, known);
     const bool is_overridden = stamp_is_later(w->replicas, w->assigned, expiry->stamp);
     const bool is_original = stamp_is_of_deadline(expiry->stamp);
     struct fallback_plan plan = { .ends_counter = is_latest && is_original && (covers || w->has_value) };
-    /* An odd "none" before a known expiry is that of a fallback, or of a DEL that the expiry overrides. */
-    if (!survivor || (expiry->is_concluded && !is_original && !is_overridden)) return plan;
+    /* An odd "none" is that of a DEL, unless its stamp is just before a known expiry's. */
+    const bool is_of_fallback = w->assigned.time == expiry->stamp.time + 1;
+    if (!survivor || (expiry->is_concluded && !is_original && !is_of_fallback)) return plan;
     const bool is_deleted = is_overridden && !stamp_is_of_deadline(w->assigned);
     const bool loses_support = covers && !is_anchored && !is_deleted && !window_governs_all(w);
-    plan.sets_deadline = plan.ends_counter || (loses_support && window_is_dependent(survivor->entry.extras));
-    plan.sets_dependent = !plan.sets_deadline && is_latest && existing > 1 && survivor->replica == own &&
+    plan.sets_deadline =
+        (plan.ends_counter && is_new) || (loses_support && window_is_dependent(survivor->entry.extras));
+    plan.sets_dependent = !plan.sets_deadline && is_new && existing > 1 && survivor->replica == own &&
                           window_may_depend(w, survivor->entry.extras);
     return plan;
 }

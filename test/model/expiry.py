@@ -237,8 +237,8 @@ class Replica:
         if due and due[1] <= self.clock and due[0] not in had and (due[0] == stamp or is_fallback(due)):
             ttl = due[1] - due[0][0] // TICK
             return due[0], ttl if ttl > 0 and not is_fallback(due) else UNKNOWN_TTL, e["later"]
-        # An odd "none" before a known expiry is that of a fallback, or of a DEL that the expiry overrides.
-        is_expiry = stamp[0] % 2 == 0 or self.view.given and self.view.given > stamp
+        # An odd "none" is that of a DEL, unless its stamp is just before a known expiry's.
+        is_expiry = stamp[0] % 2 == 0 or self.view.given and self.view.given[0] == stamp[0] + 1
         if e["assigned"] == (stamp, None) and is_expiry and stamp not in had:
             return stamp, UNKNOWN_TTL, e["bases"]
         return None
@@ -396,7 +396,7 @@ class World:
             if o.died is not None and v.entries.get(o.index, {"seq": 0})["seq"] == o.mine["seq"]:
                 self.parted.setdefault((o.index, r.index), r.clock)
         told, mine = {stamp for e in v.entries.values() for stamp in stamps(e)}, v.visible(r.index)
-        if is_fallback(v.due(r.mine)):
+        if v.due(r.mine) in self.fallbacks:
             observed = (self.published[o, seq]["ids"] for o, (seq, _) in r.mine["later"].items())
             self.fallbacks[r.mine["due"]].update(mine, *observed)
         known = {d: x for d, x in self.deadlines.items() if d[0] in told}
