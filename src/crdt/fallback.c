@@ -62,21 +62,22 @@ static bool outlives(const struct share *share, const struct late_expiry *expiry
 struct fallback_plan fallback_decide(const struct window *w, const struct share *shares, uint32_t count, uint32_t own,
                                      const struct late_expiry *expiry)
 {
-    const struct share *survivor = NULL; /* a local share that outlives the expiry; the own one if possible */
+    const struct extras *mine = NULL; /* its mark also stands for the shares of former ids */
     struct stamp known = { 0 };
-    bool covers = false, is_anchored = w->has_value;
+    bool covers = false, has_survivor = false, is_anchored = w->has_value;
     uint32_t existing = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = shares[i].entry.extras;
+        if (shares[i].replica == own) mine = x;
         if (x && stamp_is_later(w->replicas, latest_stamp(w->replicas, x), known)) known = latest_stamp(w->replicas, x);
         if (!share_exists(shares, count, i)) continue;
         existing++;
+        const bool is_local = shares[i].replica == own || share_is_former(w->replicas, &shares[i]);
+        has_survivor |= is_local && outlives(&shares[i], expiry);
         if (is_covered(shares, count, i, expiry))
             covers = true;
-        else
+        else if (!is_local)
             is_anchored |= window_is_anchor(w, shares, count, i);
-        const bool is_local = shares[i].replica == own || (!survivor && share_is_former(w->replicas, &shares[i]));
-        if (is_local && outlives(&shares[i], expiry)) survivor = &shares[i];
     }
     const bool is_new = stamp_is_later(w->replicas, expiry->stamp, known);
     const bool is_latest = is_new || stamp_equal(expiry->stamp, known);
@@ -85,13 +86,11 @@ struct fallback_plan fallback_decide(const struct window *w, const struct share 
     struct fallback_plan plan = { .ends_counter = is_latest && is_original && (covers || w->has_value) };
     /* An odd "none" is that of a DEL, unless its stamp is just before a known expiry's. */
     const bool is_of_fallback = w->assigned.time == expiry->stamp.time + 1;
-    if (!survivor || (expiry->is_concluded && !is_original && !is_of_fallback)) return plan;
+    if (!has_survivor || (expiry->is_concluded && !is_original && !is_of_fallback)) return plan;
     const bool is_deleted = is_overridden && !stamp_is_of_deadline(w->assigned);
     const bool loses_support = covers && !is_anchored && !is_deleted && !window_governs_all(w);
-    plan.sets_deadline =
-        (plan.ends_counter && is_new) || (loses_support && window_is_dependent(survivor->entry.extras));
-    plan.sets_dependent = !plan.sets_deadline && is_new && existing > 1 && survivor->replica == own &&
-                          window_may_depend(w, survivor->entry.extras);
+    plan.sets_deadline = (plan.ends_counter && is_new) || (loses_support && window_is_dependent(mine));
+    plan.sets_dependent = !plan.sets_deadline && is_new && existing > 1 && window_may_depend(w, mine);
     return plan;
 }
 
