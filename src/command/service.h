@@ -28,7 +28,7 @@ struct service_info {
     uint64_t client_bytes, client_bytes_max;
     uint64_t cpu_user_us, cpu_system_us;
     uint64_t journal_bytes, snapshot_bytes;
-    bool durability_sync, data_dir_none;
+    bool durability_sync, data_dir_none, is_cluster_mode;
     uint64_t journal_sync_p99_us;
 };
 

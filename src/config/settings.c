@@ -77,6 +77,12 @@ static enum err check_listen(const struct settings *s, const struct words *w)
         "a loopback address, --peer-secret-file or --tls-ca with users or client certificates, or --insecure");
 }
 
+static enum err check_routing(const struct settings *s, const struct words *w)
+{
+    if (!s->is_cluster_mode || !s->sentinel[0]) return ERR_OK;
+    return words_reject(w, ROW_SENTINEL, "conflicts with --cluster-mode", "only one of the two");
+}
+
 static enum err check_tls(const struct settings *s, const struct words *w)
 {
     if (s->tls_cert[0] && !s->tls_key[0])
@@ -118,6 +124,7 @@ static enum err check_order(const struct words *w, enum row_id low, enum row_id 
 static enum err settings_check(const struct settings *s, const struct words *w)
 {
     enum err err = check_tls(s, w);
+    if (err == ERR_OK) err = check_routing(s, w);
     if (err == ERR_OK) err = check_listen(s, w);
     if (err == ERR_OK) err = check_discover(s, w);
     if (err == ERR_OK) {

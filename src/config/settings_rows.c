@@ -219,6 +219,26 @@ static enum err parse_initial_sync(const struct row *row, struct bytes value, st
     return err;
 }
 
+static enum err parse_cluster_mode(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    enum err err = choice(row, value, &index);
+    s->is_cluster_mode = index == 1;
+    return err;
+}
+
+/* Clients split the +switch-master message at spaces. */
+static enum err parse_sentinel(const struct row *row, struct bytes value, struct settings *s)
+{
+    (void)row;
+    if (value.len == 0 || value.len >= sizeof s->sentinel || value.ptr[0] == '-') return ERR_INVALID;
+    for (size_t i = 0; i < value.len; i++) {
+        if (value.ptr[i] <= ' ' || value.ptr[i] > '~') return ERR_INVALID;
+    }
+    memcpy(s->sentinel, value.ptr, value.len);
+    return ERR_OK;
+}
+
 static enum err parse_discover(const struct row *row, struct bytes value, struct settings *s)
 {
     unsigned index = 0;
@@ -353,6 +373,12 @@ const struct row settings_rows[ROW_COUNT] = {
                              "CPU time after which a Lua script is aborted", parse_script_timeout_ms, 20, 600000 },
     [ROW_CLUSTER] = { "--cluster", "QUIPU_CLUSTER", "NAME", "quipu", "1 to 255 bytes of printable UTF-8",
                       "cluster name; nodes with different cluster names never connect", parse_cluster, 0, 0 },
+    [ROW_CLUSTER_MODE] = { "--cluster-mode", "QUIPU_CLUSTER_MODE", NULL, "0", "0, 1",
+                           "redirect each key to its preferred node; all Redis clients must then be cluster clients",
+                           parse_cluster_mode, 0, 0 },
+    [ROW_SENTINEL] = { "--sentinel", "QUIPU_SENTINEL", "NAME", NULL,
+                       "a name such as mymaster: up to 255 ASCII characters without spaces",
+                       "answer Redis Sentinel clients under this master name", parse_sentinel, 0, 0 },
     [ROW_DISCOVER] = { "--discover", "QUIPU_DISCOVER", "HOW", NULL, "off, loopback, lan",
                        "automatic peer discovery: on this machine (loopback) or by multicast (lan) (default: loopback "
                        "if the bind address is loopback, otherwise off)",

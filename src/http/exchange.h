@@ -49,7 +49,8 @@ handler route_get, route_set, route_delete, route_drain, route_increment, route_
 handler route_hash_get, route_hash_delete, route_field_get, route_field_set, route_field_delete, route_field_increment;
 handler route_list, route_list_hashes, route_explain;
 handler watch_get;
-handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_get, metrics_get;
+handler cluster_get, cluster_forget, cluster_leave, verify_get, live_get, ready_get, synced_get, primary_get,
+    metrics_get;
 handler openapi_get, dashboard_get, backup_get;
 
 /* Reads what a write says of ?ack=. False: the exchange was answered. */

@@ -68,6 +68,9 @@ static const struct route routes[] = {
     { "/v1/backup", STYLE_PROBLEM, .get = backup_get, .needs_data = true, .look = RIGHT_ADMIN },
     { "/livez", STYLE_PROBLEM, .get = live_get, .any_host = true, .look = RIGHT_OPEN },
     { "/readyz", STYLE_PROBLEM, .get = ready_get, .probe = ready_get, .any_host = true, .look = RIGHT_OPEN },
+    { "/readyz/synced", STYLE_PROBLEM, .get = synced_get, .probe = synced_get, .any_host = true, .look = RIGHT_OPEN },
+    { "/readyz/primary", STYLE_PROBLEM, .get = primary_get, .probe = primary_get, .any_host = true,
+      .look = RIGHT_OPEN },
     { "/metrics", STYLE_PROBLEM, .get = metrics_get, .any_host = true, .look = RIGHT_READ },
     { "/", STYLE_PROBLEM, .get = dashboard_get, .probe = probe_root, .look = RIGHT_OPEN }, /* a static page */
     { "/openapi.json", STYLE_PROBLEM, .get = openapi_get, .look = RIGHT_READ },

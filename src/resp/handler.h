@@ -12,6 +12,7 @@
 #include "resp/reply.h"
 #include "resp/session.h"
 #include "resp/table.h"
+#include "resp/topology/redirect.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -58,6 +59,7 @@ struct resp_session {
     bool close;                        /* nothing is read or executed any more */
     struct pause pause;
     struct chore chore;
+    struct redirect redirect;
     struct ears *ears;               /* NULL: it never listened to a channel */
     struct monitor *monitor;         /* NULL: it has not sent MONITOR */
     struct transaction *transaction; /* NULL: there is neither a MULTI nor a WATCH */
@@ -157,7 +159,7 @@ void client_note(struct resp_session *s, const struct command *c);
 
 /* As they are written in the table. */
 command_handler command_ping, command_echo, command_quit, command_hang_up, command_hello, command_auth, command_reset,
-    command_select, command_accept /* +OK, for what is so anyway */;
+    command_select;
 command_handler client_id, client_list, client_kill, client_getname, client_setname, client_setinfo, client_info,
     client_reply, client_switch /* NO-EVICT and NO-TOUCH */;
 command_handler command_all, command_count, command_info, command_docs, command_list, command_getkeys,

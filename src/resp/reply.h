@@ -15,7 +15,9 @@
     X(ERR)                                                                                                             \
     X(EXECABORT)                                                                                                       \
     X(LOADING)                                                                                                         \
-    X(MISCONF) X(NOAUTH) X(NOPERM) X(NOPROTO) X(NOSCRIPT) X(NOTBUSY) X(OOM) X(UNKILLABLE) X(WRONGPASS) X(WRONGTYPE)
+    X(CLUSTERDOWN)                                                                                                     \
+    X(MISCONF)                                                                                                         \
+    X(MOVED) X(NOAUTH) X(NOPERM) X(NOPROTO) X(NOSCRIPT) X(NOTBUSY) X(OOM) X(UNKILLABLE) X(WRONGPASS) X(WRONGTYPE)
 #define X(name) REPLY_##name,
 enum reply_error { REPLY_ERRORS(X) REPLY_ERROR_COUNT };
 #undef X

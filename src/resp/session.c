@@ -42,6 +42,7 @@ struct resp_session *resp_session_new(const struct service *service, const struc
     s->reply.version = 2;
     s->is_fresh = service->is_fresh;
     s->client.peer = peer;
+    s->redirect.demotions = atomic_load(&service->resp->failover.demotions);
     login_begin(s);
     clients_add(&service->resp->clients, &s->client);
     return s;
@@ -157,7 +158,8 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         reply_unknown(s, q);
     else if (!command_takes(c, q->argc))
         reply_arity(s, parent, c);
-    else if (s->service->resp->access && !login_permits(s, q, parent, c))
+    else if ((s->service->resp->access && !login_permits(s, q, parent, c)) ||
+             (s->redirect.view && redirect_refuses(s, q, c)))
         return NULL;
     else if (c->flags & COMMAND_NO_MULTI && transaction_length(s) >= 0)
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
@@ -399,6 +401,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     s->is_loading = status_is_loading(s->service);
     s->may_defer = s->is_loading || s->is_fresh;
     s->looks_closer = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
+    if (s->service->resp->is_cluster_mode || s->service->resp->failover.name) redirect_begin(s);
     if (s->ears) ears_take(s);
     const bool is_sampled = s->service->tally->batches++ % TALLY_SAMPLE == 0;
     const uint64_t start_us = is_sampled ? session_now_us(s) : 0;
@@ -415,6 +418,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         used += bytes;
         goes_on = pause_is_over(s);
     }
+    if (s->redirect.view) redirect_end(s);
     if (s->monitor) monitor_deliver(s);
     s->context.blocked.is_awake = false;
     barrier_note_input(&s->context.barrier, input.len - used);

@@ -11,6 +11,7 @@
 #include "resp/diagnostics/tally.h"
 #include "resp/pubsub/audience.h"
 #include "resp/script/engine.h"
+#include "resp/topology/failover.h"
 
 struct resp_shared {
     const struct access *access; /* NULL: there are no users; does not change while there are sessions */
@@ -20,6 +21,8 @@ struct resp_shared {
     struct slowlog slowlog;
     struct latency latency;
     struct monitors monitors;
+    struct failover failover;
+    bool is_cluster_mode; /* constant while there are sessions */
     struct tallies tallies;
     atomic_uint_fast64_t stats_since[STAT_COUNT], expired_since; /* at the last CONFIG RESETSTAT */
 };

@@ -6,6 +6,7 @@
 #include "resp/consistency.h"
 #include "resp/handler.h"
 #include "resp/script/commands.h"
+#include "resp/topology/commands.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -58,6 +59,23 @@ static const struct command client_children[] = {
       .handler = client_setinfo, ABOUT("7.2.0", "connection", "Records the client library's LIB-NAME or LIB-VER.") },
     { NAME("setname"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .categories = CATEGORY_CONNECTION,
       .handler = client_setname, ABOUT("2.6.9", "connection", "Names this connection.") },
+};
+
+static const struct command cluster_children[] = {
+    { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
+      ABOUT("5.0.0", "cluster", "Lists the subcommands.") },
+    { NAME("info"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_info,
+      ABOUT("3.0.0", "cluster", "Summarizes the slot map.") },
+    { NAME("keyslot"), NEEDS(READ), .arity = 3, .flags = COMMAND_STALE, .handler = cluster_keyslot,
+      ABOUT("3.0.0", "cluster", "Returns a key's slot.") },
+    { NAME("myid"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_myid,
+      ABOUT("3.0.0", "cluster", "Returns this node's ID in the slot map.") },
+    { NAME("nodes"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_nodes,
+      ABOUT("3.0.0", "cluster", "Describes the members and their slots, one per line.") },
+    { NAME("shards"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_shards,
+      ABOUT("7.0.0", "cluster", "Lists the slots of each available member.") },
+    { NAME("slots"), NEEDS(READ), .arity = 2, .flags = COMMAND_STALE, .handler = cluster_slots,
+      ABOUT("3.0.0", "cluster", "Lists the preferred node of each slot range.") },
 };
 
 static const struct command command_children[] = {
@@ -148,6 +166,23 @@ static const struct command script_children[] = {
       ABOUT("2.6.0", "scripting", "Caches a script and returns its SHA-1.") },
 };
 
+static const struct command sentinel_children[] = {
+    { NAME("get-master-addr-by-name"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT,
+      .handler = sentinel_address, ABOUT("2.8.4", "sentinel", "Returns the primary's host and port.") },
+    { NAME("help"), NEEDS(READ), .arity = 2, .flags = ANYTIME, .handler = command_help,
+      ABOUT("6.2.0", "sentinel", "Lists the subcommands.") },
+    { NAME("master"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = sentinel_master,
+      ABOUT("2.8.4", "sentinel", "Describes the primary.") },
+    { NAME("masters"), NEEDS(READ), .arity = 2, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = sentinel_masters,
+      ABOUT("2.8.4", "sentinel", "Describes the primary, in a list.") },
+    { NAME("replicas"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = sentinel_replicas,
+      ABOUT("5.0.0", "sentinel", "Returns an empty list: no node is read-only.") },
+    { NAME("sentinels"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = sentinel_sentinels,
+      ABOUT("2.8.4", "sentinel", "Describes the other members.") },
+    { NAME("slaves"), NEEDS(READ), .arity = 3, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = sentinel_replicas,
+      ABOUT("2.8.0", "sentinel", "The same as REPLICAS.") },
+};
+
 static const struct command slowlog_children[] = {
     { NAME("get"), NEEDS(ADMIN), .arity = -2, .flags = ADMINISTRATIVE & ~COMMAND_NOSCRIPT, .traits = TRAIT_NOT_AUDITED,
       .handler = slowlog_get, ABOUT("2.2.12", "server", "Returns recent slow log entries.") },
@@ -166,6 +201,8 @@ static const struct command commands[] = {
     { NAME("bgsave"), NEEDS(ADMIN), .arity = -1, .flags = COMMAND_ADMIN | COMMAND_NOSCRIPT, .handler = server_bgsave,
       ABOUT("1.0.0", "server", "No effect: writes are persisted automatically.") },
     { NAME("client"), .arity = -2, CHILDREN(client_children), ABOUT("2.4.0", "connection", "Connection subcommands.") },
+    { NAME("cluster"), .arity = -2, CHILDREN(cluster_children),
+      ABOUT("3.0.0", "cluster", "Slot map subcommands, for --cluster-mode.") },
     { NAME("command"), NEEDS(READ), .arity = -1, .flags = ANYTIME, .categories = CATEGORY_CONNECTION,
       .handler = command_all, CHILDREN(command_children), ABOUT("2.8.13", "server", "Describes all commands.") },
     { NAME("config"), .arity = -2, CHILDREN(config_children), ABOUT("2.0.0", "server", "Configuration subcommands.") },
@@ -333,10 +370,11 @@ static const struct command commands[] = {
       .categories = CATEGORY_CONNECTION, .handler = quipu_consistency,
       ABOUT("0.3.0", "connection", "Shows or sets whether this connection's commands wait for peers' writes.") },
     { NAME("quipu.drain"), NEEDS(WRITE), .arity = 2, .flags = COMMAND_WRITE | COMMAND_FAST,
-      .categories = CATEGORY_STRING, ONE_KEY, .handler = quipu_drain,
+      .categories = CATEGORY_STRING, ONE_KEY, .traits = TRAIT_NODE_LOCAL, .handler = quipu_drain,
       ABOUT("0.1.0", "string", "Returns and resets the amount that was counted on this node.") },
     { NAME("quipu.explain"), NEEDS(READ), .arity = 2, .flags = LOOK, .categories = CATEGORY_STRING, ONE_KEY,
-      .handler = quipu_explain, ABOUT("0.1.0", "string", "Returns each replica's contribution to a counter.") },
+      .traits = TRAIT_NODE_LOCAL, .handler = quipu_explain,
+      ABOUT("0.1.0", "string", "Returns each replica's contribution to a counter.") },
     { NAME("quipu.forget"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .handler = quipu_forget,
       ABOUT("0.1.0", "server", "Removes a member that is permanently down; its counts are kept.") },
     { NAME("quipu.join"), NEEDS(ADMIN), .arity = 2, .flags = ADMINISTRATIVE, .handler = quipu_join,
@@ -353,9 +391,9 @@ static const struct command commands[] = {
     { NAME("randomkey"), NEEDS(READ_ALL), .arity = 1, .flags = COMMAND_READONLY, .categories = CATEGORY_KEYSPACE,
       .handler = scan_randomkey, ABOUT("1.0.0", "generic", "Returns a random key.") },
     { NAME("readonly"), NEEDS(READ), .arity = 1, .flags = CONNECTION, .categories = CATEGORY_CONNECTION,
-      .handler = command_accept, ABOUT("3.0.0", "cluster", "No effect: every node serves reads.") },
+      .handler = cluster_readonly, ABOUT("3.0.0", "cluster", "Stops redirecting this connection's reads.") },
     { NAME("readwrite"), NEEDS(READ), .arity = 1, .flags = CONNECTION, .categories = CATEGORY_CONNECTION,
-      .handler = command_accept, ABOUT("3.0.0", "cluster", "No effect: every node accepts writes.") },
+      .handler = cluster_readwrite, ABOUT("3.0.0", "cluster", "Undoes READONLY.") },
     { NAME("rename"), NEEDS(WRITE), .arity = 3, .flags = COMMAND_WRITE, .categories = CATEGORY_KEYSPACE, TWO_KEYS,
       .handler = keys_rename, ABOUT("1.0.0", "generic", "Copies a key and deletes the original.") },
     { NAME("renamenx"), NEEDS(WRITE), .arity = 3, .flags = COMMAND_WRITE | COMMAND_FAST,
@@ -364,6 +402,8 @@ static const struct command commands[] = {
     { NAME("reset"), NEEDS(OPEN), .arity = 1, .flags = GREETING, .categories = CATEGORY_CONNECTION,
       .traits = TRAIT_NOT_QUEUED | TRAIT_WHILE_SUBSCRIBED, .handler = command_reset,
       ABOUT("6.2.0", "connection", "Restores the connection's initial state.") },
+    { NAME("role"), NEEDS(READ), .arity = 1, .flags = CONNECTION | COMMAND_NOSCRIPT, .handler = server_role,
+      ABOUT("2.8.12", "server", "Returns master: every node accepts writes.") },
     { NAME("save"), NEEDS(ADMIN), .arity = 1, .flags = COMMAND_ADMIN | COMMAND_NOSCRIPT | COMMAND_NO_MULTI,
       .handler = server_save, ABOUT("1.0.0", "server", "Waits until all earlier writes are durable.") },
     { NAME("scan"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY, .categories = CATEGORY_KEYSPACE,
@@ -372,6 +412,8 @@ static const struct command commands[] = {
     { NAME("select"), NEEDS(READ), .traits = TRAIT_SELECTS_DB, .arity = 2, .flags = CONNECTION,
       .categories = CATEGORY_CONNECTION, .handler = command_select,
       ABOUT("1.0.0", "connection", "Selects a database, 0 to 15.") },
+    { NAME("sentinel"), .arity = -2, CHILDREN(sentinel_children),
+      ABOUT("2.8.4", "sentinel", "Discovery subcommands, for --sentinel.") },
     { NAME("set"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_DENYOOM, .categories = CATEGORY_STRING,
       ONE_KEY, .traits = TRAIT_TTL_OPTION, .handler = assign_set,
       ABOUT("1.0.0", "string", "Sets a counter; increments that this node has not seen yet are added to it.") },

@@ -78,6 +78,7 @@ enum command_trait {
     TRAIT_RUNS_SCRIPT = 1 << 10,     /* its keys follow a count, and it may read or write anything */
     TRAIT_SELECTS_DB = 1 << 11,      /* decides where later commands write */
     TRAIT_CHANGES_TTL = 1 << 12,     /* of an existing key; a miss takes the read barrier */
+    TRAIT_NODE_LOCAL = 1 << 13,      /* concerns this node's part of a key, so it is never redirected */
 };
 
 struct command {

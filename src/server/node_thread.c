@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #define VIEW_PERIOD_MS 250
+#define USAGE_PERIOD_MS 2000
 #define INLINE_STEPS_MAX 4
 /* That connected. Each may cost an earlier one its place (links.c), which is to be read from before that happens, and
  * whatever strangers do, heartbeats and commits have their turn. */
@@ -56,6 +57,7 @@ struct node_thread {
     struct names names;
     struct post *posts, **posts_last; /* out of the inbox, and not taken yet */
     bool is_stop_asked;
+    uint64_t measure_at_ms;
     struct views views;
     atomic_bool is_lock_wanted; /* by the node thread */
     /* Under the node lock. */
@@ -169,8 +171,18 @@ static void step(struct node_thread *nt, struct event *event)
 
 /* Views */
 
+static void report_usage(struct node_thread *nt)
+{
+    if (clock_ms() < nt->measure_at_ms) return;
+    nt->measure_at_ms = clock_ms() + USAGE_PERIOD_MS;
+    struct member_usage usage;
+    nt->options.measure(nt->options.context, &usage);
+    node_report_usage(nt->node, &usage);
+}
+
 static void publish_view(struct node_thread *nt)
 {
+    report_usage(nt);
     const struct view *fresh = NULL;
     uint64_t version = node_view_version(nt->node), ticket = views_wanted(&nt->views);
     if (node_view(nt->node, clock_ms(), &fresh) != ERR_OK) {
@@ -178,6 +190,7 @@ static void publish_view(struct node_thread *nt)
         return;
     }
     views_replace(&nt->views, fresh, ticket);
+    nt->options.published(nt->options.context, fresh);
     nt->view_version = version;
 }
 

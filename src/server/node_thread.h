@@ -28,6 +28,8 @@ struct node_thread_options {
     /* On the node thread. */
     void (*stopped)(void *context); /* all is durable, the peers know, links are closed; also when the node left */
     void (*ended)(void *context);   /* the thread is about to end */
+    void (*measure)(void *context, struct member_usage *ret_usage);
+    void (*published)(void *context, const struct view *view);
     void (*changed)(void *context); /* on any thread: there may be something new in the feed */
     void *context;
 };

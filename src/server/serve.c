@@ -100,6 +100,18 @@ static void report_changed(void *context)
     for (uint32_t i = 0; i < s->server.workers_count; i++) worker_ring(s->server.workers[i]);
 }
 
+static void measure_usage(void *context, struct member_usage *ret_usage)
+{
+    const struct serve *s = context;
+    server_usage(&s->server, ret_usage);
+}
+
+static void report_view(void *context, const struct view *view)
+{
+    struct serve *s = context;
+    failover_observe(&s->server.resp->failover, view);
+}
+
 /* Connections */
 
 /* The workers close silent ones for those that come; here one may be ahead of them. */
@@ -384,6 +396,8 @@ static enum err make_node_thread_and_writer(struct serve *s)
         .peers_count = server->settings->peers_count,
         .stopped = report_replica_stopped,
         .ended = report_replica_ended,
+        .measure = measure_usage,
+        .published = report_view,
         .changed = report_changed,
         .context = s,
     };
@@ -441,6 +455,8 @@ static enum err make_threads(struct serve *s)
     enum err err = resp_shared_new(&server->resp);
     if (err == ERR_OK) {
         server->resp->access = access;
+        server->resp->is_cluster_mode = server->settings->is_cluster_mode;
+        server->resp->failover.name = server->settings->sentinel[0] ? server->settings->sentinel : NULL;
         server->resp->scripting.is_disabled = !server->settings->runs_scripts;
         server->resp->scripting.timeout_ms = server->settings->script_timeout_ms;
         server->resp->scripting.is_shared = server->settings->runs_scripts;

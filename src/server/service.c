@@ -3,6 +3,7 @@
 
 #include "os/clock.h"
 #include "os/loop.h"
+#include "server/disk/files.h"
 #include "server/ops/audit_log.h"
 #include "server/ops/backup.h"
 #include "server/ops/loading_wait.h"
@@ -14,6 +15,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/resource.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 static const struct view *service_view(void *server)
@@ -71,12 +73,24 @@ static void service_info(void *server, struct service_info *ret_info)
         .cpu_user_us = timeval_us(usage.ru_utime),
         .cpu_system_us = timeval_us(usage.ru_stime),
         .durability_sync = s->settings->durability_sync,
+        .is_cluster_mode = s->settings->is_cluster_mode,
         .data_dir_none = s->settings->data_dir_none,
         .journal_sync_p99_us = writer_sync_p99_us(s->writer),
     };
     const struct flush_state journal = flush_state(writer_queue(s->writer));
     ret_info->journal_bytes = journal.bytes;
     ret_info->snapshot_bytes = journal.snapshot_bytes;
+}
+
+void server_usage(const struct server *s, struct member_usage *ret_usage)
+{
+    *ret_usage = (struct member_usage){ .version = QUIPU_VERSION, .memory_bytes = resident_bytes() };
+    if (!s->files) return;
+    const struct flush_state journal = flush_state(writer_queue(s->writer));
+    ret_usage->disk_bytes = journal.bytes + journal.snapshot_bytes;
+    struct statvfs system;
+    if (fstatvfs(files_directory(s->files), &system) == 0)
+        ret_usage->disk_free_bytes = (uint64_t)system.f_bavail * system.f_frsize;
 }
 
 static uint64_t service_stat(void *server, enum stats_item stat)

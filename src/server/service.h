@@ -43,6 +43,7 @@ struct server {
 };
 
 extern const struct service_ops server_service_ops;
+void server_usage(const struct server *s, struct member_usage *ret_usage);
 /* What sessions use to log clients in. */
 struct access server_access(const struct users *users);
 

@@ -447,6 +447,8 @@ STORIES = {
         SELECT x
         READONLY
         READWRITE
+        ROLE
+        CLUSTER SLOTS
         AUTH
         AUTH x
         AUTH default x
@@ -542,6 +544,7 @@ STORIES["refused"] = lines("""
     PUBSUB HELP a
     READONLY a
     READWRITE a
+    ROLE a
     RESET a
     SELECT 0 1
     SHUTDOWN FORCE BOGUS
@@ -600,6 +603,10 @@ STORIES.update(SCRIPT_STORIES)
 
 # Commands that are not sent to both, or only to be refused, and what shows instead that they are right.
 NOT_COMPARED = {
+    **{f"cluster {name}": "[Routing](ROUTING.md)"
+       for name in ("help", "info", "keyslot", "myid", "nodes", "shards", "slots")},
+    **{f"sentinel {name}": "[Routing](ROUTING.md)"
+       for name in ("get-master-addr-by-name", "help", "master", "masters", "replicas", "sentinels", "slaves")},
     "client id": "connection IDs differ; `test_resp.c`",
     "client info": "same fields, different values; `test_resp.c`",
     "client no-touch": "not in 7.0; `test_resp.c`",

@@ -229,7 +229,7 @@ def test_cluster_as_a_node_sees_it(nodes):
     assert seen["node"] == first.id and seen["cluster"] == first.cluster.name
     assert re.fullmatch("[0-9a-f]{32}", seen["replica"])
     assert {member["node"]: member["state"] for member in seen["members"]} == {node.id: "alive" for node in nodes}
-    assert all(set(member) == {"node", "state", "address", "rtt_ms", "last_heard_ms", "lag_entries", "lag_ms",
+    assert all(set(member) >= {"node", "state", "address", "rtt_ms", "last_heard_ms", "lag_entries", "lag_ms",
                                "ever_heard"}
                for member in seen["members"])
     third.freeze()

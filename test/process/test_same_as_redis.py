@@ -324,7 +324,7 @@ def test_nothing_of_the_table_is_left_out(cluster, redis_port):
     missing, known = [], 0
     for name in all_commands(cluster.new("--data-dir", "none").start().redis()):
         docs = theirs.execute_command("COMMAND DOCS", name.replace(" ", "|"))
-        if not docs:
+        if not docs or name.startswith("cluster "):  # a standalone Redis describes these, but refuses them
             assert name.startswith("quipu.") or name in NOT_COMPARED, name
             continue
         known += 1

@@ -14,7 +14,18 @@ static void write_id(struct buffer *out, const struct id128 *id)
     buffer_u8(out, '"');
 }
 
-static void write_member(struct buffer *out, const struct view_member *member)
+static void write_status(struct buffer *out, const struct member_status *status, bool is_primary)
+{
+    const struct member_usage *usage = &status->usage;
+    if (!usage->version[0]) return; /* an older release, or not reached yet */
+    buffer_printf(out, ",\"ready\":%s,\"synced\":%s,\"primary\":%s,\"version\":", status->is_ready ? "true" : "false",
+                  status->rank > 0 ? "true" : "false", is_primary ? "true" : "false");
+    json_write_text(out, bytes_of_text(usage->version));
+    buffer_printf(out, ",\"memory_bytes\":%" PRIu64 ",\"disk_bytes\":%" PRIu64 ",\"disk_free_bytes\":%" PRIu64,
+                  usage->memory_bytes, usage->disk_bytes, usage->disk_free_bytes);
+}
+
+static void write_member(struct buffer *out, const struct view *view, const struct view_member *member)
 {
     buffer_text(out, "{\"node\":");
     json_write_text(out, bytes_of_text(member->node));
@@ -25,6 +36,7 @@ static void write_member(struct buffer *out, const struct view_member *member)
     buffer_printf(out, ",\"rtt_ms\":%" PRIu64 ".%03" PRIu64, member->rtt_us / 1000, member->rtt_us % 1000);
     buffer_printf(out, ",\"last_heard_ms\":%" PRIu64, member->last_heard_ms);
     buffer_printf(out, ",\"ever_heard\":%s", member->ever_heard ? "true" : "false");
+    write_status(out, &member->status, member == view->primary);
     buffer_printf(out, ",\"lag_entries\":%" PRIu64 ",\"lag_ms\":%" PRIu64 "}", member->lag_entries, member->lag_ms);
 }
 
@@ -69,7 +81,7 @@ void cluster_get(struct exchange *x)
                   view->clock_is_off ? "off" : "ok");
     for (uint32_t i = 0; i < view->members_count; i++) {
         if (i > 0) buffer_u8(body, ',');
-        write_member(body, &view->members[i]);
+        write_member(body, view, &view->members[i]);
     }
     buffer_u8(body, ']');
     write_contacts(body, view);
@@ -167,4 +179,29 @@ void ready_get(struct exchange *x)
     buffer_text(&x->answer->body, reason);
     buffer_u8(&x->answer->body, '\n');
     view_drop(view);
+}
+
+static void ready_to_route(struct exchange *x, bool must_be_primary)
+{
+    ready_get(x);
+    if (x->answer->status != 200) return;
+    const struct view *view = x->service->ops->view(x->service->server);
+    const char *reason = NULL;
+    if (must_be_primary && view->primary != view->self) reason = "not the primary\n";
+    if (view->self->status.rank == 0) reason = "not synced: catching up, no majority reachable, or clock skewed\n";
+    view_drop(view);
+    if (!reason) return;
+    x->answer->status = 503;
+    buffer_clear(&x->answer->body);
+    buffer_text(&x->answer->body, reason);
+}
+
+void synced_get(struct exchange *x)
+{
+    ready_to_route(x, false);
+}
+
+void primary_get(struct exchange *x)
+{
+    ready_to_route(x, true);
 }

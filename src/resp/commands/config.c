@@ -25,6 +25,11 @@ static const char *choose_appendfsync(const struct service_info *i)
     return i->durability_sync ? "always" : "everysec";
 }
 
+static const char *choose_cluster_enabled(const struct service_info *i)
+{
+    return i->is_cluster_mode ? "yes" : "no";
+}
+
 static uint64_t number_port(const struct service_info *i)
 {
     return i->port;
@@ -62,7 +67,7 @@ _Static_assert(ARGUMENT_BYTES_MAX == 1048576, "proto-max-bulk-len below says so"
 static const struct setting settings[] = {
     { .name = "appendfsync", .choose = choose_appendfsync },
     { .name = "appendonly", .choose = choose_appendonly },
-    { .name = "cluster-enabled", .text = "no" },
+    { .name = "cluster-enabled", .choose = choose_cluster_enabled },
     { .name = "databases", .text = "16" },
     { .name = "io-threads", .number = number_workers },
     { .name = LATENCY_SETTING },

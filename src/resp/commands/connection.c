@@ -42,12 +42,6 @@ void command_hang_up(struct resp_session *s, const struct request *q)
     s->close = true;
 }
 
-void command_accept(struct resp_session *s, const struct request *q)
-{
-    (void)q;
-    reply_ok(&s->reply);
-}
-
 void command_select(struct resp_session *s, const struct request *q)
 {
     if (read_database(s, request_arg(q, 1), &s->context.db)) reply_ok(&s->reply);
@@ -61,6 +55,7 @@ void command_reset(struct resp_session *s, const struct request *q)
     transaction_discard(s);
     login_begin(s);
     s->context.db = 0;
+    s->redirect.reads_locally = false;
     consistency_set(s, s->service->is_fresh);
     s->reply.version = 2;
     if (s->mode != REPLY_SKIP) s->mode = REPLY_ON; /* a skip is for this very reply */

@@ -56,7 +56,7 @@ static void put_server(struct buffer *out, const struct sources *from)
     put_text(out, "quipu_version", info->version);
     put_text(out, "redis_git_sha1", "00000000");
     put_text(out, "redis_git_dirty", "0");
-    put_text(out, "redis_mode", "standalone");
+    put_text(out, "redis_mode", service->resp->is_cluster_mode ? "cluster" : "standalone");
     put_number(out, "arch_bits", sizeof(void *) * 8);
     put_number(out, "process_id", info->pid);
     put_text(out, "run_id", replica);
@@ -168,8 +168,7 @@ static void put_cpu(struct buffer *out, const struct sources *from)
 
 static void put_cluster(struct buffer *out, const struct sources *from)
 {
-    (void)from;
-    put_number(out, "cluster_enabled", 0); /* Redis Cluster, that is */
+    put_number(out, "cluster_enabled", from->session->service->resp->is_cluster_mode); /* Redis Cluster, that is */
 }
 
 static void put_keyspace(struct buffer *out, const struct sources *from)

@@ -171,7 +171,7 @@ static void hello_reply(struct resp_session *s, uint8_t version)
     reply_bulk_text(r, "id");
     reply_integer(r, (int64_t)s->context.peer->id);
     reply_bulk_text(r, "mode");
-    reply_bulk_text(r, "standalone");
+    reply_bulk_text(r, s->service->resp->is_cluster_mode ? "cluster" : "standalone");
     reply_bulk_text(r, "role");
     reply_bulk_text(r, "master");
     reply_bulk_text(r, "modules");

@@ -17,8 +17,6 @@ static bool looks_like_command(struct bytes name)
 void report_unsupported_command(const struct resp_session *s, struct bytes name)
 {
     if (!s->context.user) return; /* a port scan must not raise the alert */
-    /* Some clients probe for the topology with these, which a standalone Redis refuses too. */
-    if (arg_is(name, "cluster") || arg_is(name, "sentinel")) return;
     if (!looks_like_command(name)) name = bytes_of_text("(redacted)");
     stats_add(s->service->stats, STAT_unsupported_commands, 1);
     command_audit(&s->context, AUDIT_UNSUPPORTED_COMMAND, &name, 1);

@@ -36,8 +36,9 @@ struct ear_set {
 
 struct ears {
     struct listener listener;
-    struct ear_set sets[2]; /* enum audience_kind */
-    uint32_t all_count;     /* that hear all */
+    struct failover_watch *failover; /* NULL without --sentinel */
+    struct ear_set sets[2];          /* enum audience_kind */
+    uint32_t all_count;              /* that hear all */
     size_t patterns_bytes, channels_bytes;
     struct buffer out; /* not taken yet */
     bool has_missed;
@@ -113,13 +114,9 @@ static size_t prefix_write(const char *kind, uint32_t db, uint8_t ret_prefix[PRE
     return len + strlen("__:");
 }
 
-static void hear(struct resp_session *s, const char *kind, uint32_t db, struct bytes name, struct bytes text)
+static void deliver(struct resp_session *s, struct bytes whole, struct bytes text)
 {
     const struct ear_set *channels = &s->ears->sets[AUDIENCE_CHANNEL], *patterns = &s->ears->sets[AUDIENCE_PATTERN];
-    uint8_t channel[PREFIX_BYTES_MAX + NAME_BYTES_MAX];
-    const size_t prefix_len = prefix_write(kind, db, channel);
-    memcpy(channel + prefix_len, name.ptr, name.len);
-    const struct bytes whole = bytes_of(channel, prefix_len + name.len);
     if (channels->count > 0 && *ear_find(channels, command_hash(&s->context, whole), whole))
         put_message(s, NULL, whole, text);
     for (uint32_t i = 0; patterns->count > 0 && i < patterns->cap; i++) {
@@ -127,6 +124,14 @@ static void hear(struct resp_session *s, const char *kind, uint32_t db, struct b
             if (glob_match_exactly(ear_name(one), whole)) put_message(s, one, whole, text);
         }
     }
+}
+
+static void hear(struct resp_session *s, const char *kind, uint32_t db, struct bytes name, struct bytes text)
+{
+    uint8_t channel[PREFIX_BYTES_MAX + NAME_BYTES_MAX];
+    const size_t prefix_len = prefix_write(kind, db, channel);
+    memcpy(channel + prefix_len, name.ptr, name.len);
+    deliver(s, bytes_of(channel, prefix_len + name.len), text);
 }
 
 static void on_told(void *context, const struct told *told)
@@ -155,6 +160,16 @@ static void on_wake(void *context)
     if (ears->out.len > 0 || ears->out.failed || ears->has_missed) blocked_wake(&s->context.blocked);
 }
 
+static void on_failover(void *context, const struct buffer *message)
+{
+    struct resp_session *s = context;
+    if (message->failed)
+        s->ears->has_missed = true;
+    else
+        deliver(s, bytes_of_text(FAILOVER_CHANNEL), buffer_view(message));
+    on_wake(s);
+}
+
 void ears_take(struct resp_session *s)
 {
     struct ears *ears = s->ears;
@@ -171,6 +186,10 @@ static enum err ears_open(struct resp_session *s)
 {
     if (!s->ears) s->ears = mem_alloc_zero(1, sizeof *s->ears);
     if (!s->ears) return ERR_NOMEM;
+    if (s->service->resp->failover.name && !s->ears->failover) {
+        const enum err err = failover_watch_new(s->service, on_failover, s, &s->ears->failover);
+        if (err != ERR_OK) return err;
+    }
     struct listener *l = &s->ears->listener;
     if (listener_is_on(l)) return ERR_OK;
     l->tell = on_told;
@@ -332,6 +351,7 @@ void ears_release(struct resp_session *s)
 {
     if (!s->ears) return;
     ears_close(s);
+    failover_watch_free(s->ears->failover);
     mem_free(s->ears->sets[AUDIENCE_CHANNEL].homes);
     mem_free(s->ears->sets[AUDIENCE_PATTERN].homes);
     buffer_release(&s->ears->out);

@@ -54,6 +54,7 @@ static inline void world_init(struct world *w)
                              .replica = id,
                              .ready = true,
                              .members = w->members,
+                             .self = &w->members[0],
                              .members_count = 4,
                              .replicas = w->view_replicas,
                              .replicas_count = 1 };

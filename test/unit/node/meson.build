@@ -14,5 +14,6 @@ unit_tests = {
   'protocol': { 'link': node, 'threaded': false },
   'protocol_limits': { 'link': node, 'threaded': false },
   'records': { 'link': node, 'threaded': false },
+  'routing': { 'link': sim, 'threaded': false },
   'wrong_clocks': { 'link': sim, 'threaded': false },
 }

@@ -9,5 +9,6 @@ unit_tests = {
   'script': { 'link': resp, 'threaded': false },
   'script_vm': { 'link': resp, 'threaded': false, 'needs': lua },
   'short_ways': { 'link': resp, 'threaded': false },
+  'topology': { 'link': resp, 'threaded': false },
   'transaction': { 'link': resp, 'threaded': false },
 }

@@ -8,6 +8,7 @@
 #include "command/herald.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/keyspace_replica.h"
+#include "node/routing.h"
 #include "resp/session.h"
 #include "resp/shared.h"
 #include "test/unit/node/order_fixture.h"
@@ -22,7 +23,7 @@ struct resp_fixture {
     struct random random;
     struct service service;
     struct peer_info peer;
-    struct view_member members[3];
+    struct view_member members[3], *ring[3];
     struct view view;
     char joined[64]; /* the last address that was to be joined */
 };
@@ -123,6 +124,8 @@ static inline void resp_fixture_init(struct resp_fixture *f)
     f->view.ready = true;
     f->view.members = f->members;
     f->view.members_count = 3;
+    f->view.ring = f->ring;
+    routing_prepare(&f->view);
 }
 
 static inline void resp_fixture_release(struct resp_fixture *f)

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* commands: the handlers of CLUSTER, SENTINEL and ROLE, which present node/routing.h to Redis clients.
+ *
+ * CLUSTER and SENTINEL are off by default. Some libraries probe with them, and would bypass their load balancer if the
+ * probe succeeded. */
+#ifndef QUIPU_RESP_TOPOLOGY_COMMANDS_H
+#define QUIPU_RESP_TOPOLOGY_COMMANDS_H
+
+#include "resp/table.h"
+
+command_handler cluster_info, cluster_keyslot, cluster_myid, cluster_nodes, cluster_shards, cluster_slots;
+command_handler cluster_readonly, cluster_readwrite;
+command_handler sentinel_address, sentinel_master, sentinel_masters, sentinel_replicas, sentinel_sentinels, server_role;
+
+#endif

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* failover: follows changes of the primary for Sentinel clients. The node thread reports each view; subscribed sessions
+ * are woken on their workers and publish +switch-master. */
+#ifndef QUIPU_RESP_TOPOLOGY_FAILOVER_H
+#define QUIPU_RESP_TOPOLOGY_FAILOVER_H
+
+#include "base/lock.h"
+#include "command/service.h"
+
+#define FAILOVER_CHANNEL "+switch-master"
+
+struct failover_watch;
+
+struct failover {
+    const char *name;      /* --sentinel; NULL: off. Constant while there are sessions */
+    atomic_uint demotions; /* how often another member has replaced this node as the primary */
+    struct spinlock lock;  /* for the rest */
+    char primary[ADDRESS_BYTES_MAX];
+    struct failover_watch *watches;
+};
+
+void failover_observe(struct failover *f, const struct view *view);
+
+/* Runs on the service's worker, and may free the watch. The message has failed if memory ran out. */
+typedef void failover_notify(void *context, const struct buffer *message);
+MUST_USE enum err failover_watch_new(const struct service *service, failover_notify *notify, void *context,
+                                     struct failover_watch **ret_watch);
+void failover_watch_free(struct failover_watch *w); /* NULL is fine */
+
+#endif

@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+resp_sources += files(
+  'address.c',
+  'cluster.c',
+  'failover.c',
+  'redirect.c',
+  'sentinel.c',
+)

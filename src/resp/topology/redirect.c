@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/topology/redirect.h"
+
+#include "node/routing.h"
+#include "resp/locking.h"
+#include "resp/shared.h"
+#include "resp/topology/address.h"
+#include "resp/transaction.h"
+
+void redirect_begin(struct resp_session *s)
+{
+    const struct resp_shared *shared = s->service->resp;
+    const uint32_t demotions = atomic_load(&shared->failover.demotions);
+    if (!shared->is_cluster_mode && s->redirect.demotions == demotions) return;
+    const struct view *view = s->service->ops->view(s->service->server);
+    if (!shared->is_cluster_mode && view->primary == view->self) { /* it is the primary again */
+        s->redirect.demotions = demotions;
+        view_drop(view);
+        return;
+    }
+    s->redirect.view = view;
+    s->looks_closer = true;
+}
+
+void redirect_end(struct resp_session *s)
+{
+    view_drop(s->redirect.view);
+    s->redirect.view = NULL;
+}
+
+/* Keys of different slots have no common owner, and this node holds them all. */
+static bool refuses_slot(struct resp_session *s, const struct request *q, struct key_range keys)
+{
+    const uint32_t slot = routing_key_slot(request_arg(q, keys.first));
+    for (uint32_t i = keys.first + keys.step; i < keys.end; i += keys.step) {
+        if (routing_key_slot(request_arg(q, i)) != slot) return false;
+    }
+    if (!s->redirect.view->primary) {
+        reply_error(&s->reply, "CLUSTERDOWN " NO_CANDIDATE_TEXT);
+        return true;
+    }
+    const struct view_member *owner = routing_slot_owner(s->redirect.view, slot);
+    if (owner->is_self) return false;
+    const struct redis_address address = redis_address_of(owner->node);
+    reply_errorf(&s->reply, "MOVED %u %s:%u", slot, address.host, address.port);
+    return true;
+}
+
+bool redirect_refuses(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    const struct key_range keys = request_keys(q, c);
+    if (keys.first >= keys.end || c->traits & TRAIT_NODE_LOCAL) return false;
+    if (s->redirect.reads_locally && c->flags & COMMAND_READONLY) return false;
+    if (transaction_length(s) > 0) return false; /* its first command has chosen the node */
+    if (s->service->resp->is_cluster_mode) return refuses_slot(s, q, keys);
+    s->close = true;
+    return true;
+}

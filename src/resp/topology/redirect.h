@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* redirect: moves a client that uses the wrong node. Cluster clients get MOVED. Sentinel clients look for the primary
+ * only when they connect, so a former primary closes their connections. Either happens before the command runs, so the
+ * client can safely send it again. */
+#ifndef QUIPU_RESP_TOPOLOGY_REDIRECT_H
+#define QUIPU_RESP_TOPOLOGY_REDIRECT_H
+
+#include "node/view.h"
+#include "resp/table.h"
+
+#define NO_CANDIDATE_TEXT "this node is not ready and reaches no member that is; retry, or use another node"
+
+struct redirect {
+    const struct view *view; /* held while input is executed; NULL: no command of it is redirected */
+    uint32_t demotions;      /* failover.demotions when the client connected */
+    bool reads_locally;      /* READONLY */
+};
+
+/* Call around the execution of a session's input. */
+void redirect_begin(struct resp_session *s);
+void redirect_end(struct resp_session *s);
+/* Requires redirect.view. True: the command must not run; an error was written, or the session is closing. */
+bool redirect_refuses(struct resp_session *s, const struct request *q, const struct command *c);
+
+#endif

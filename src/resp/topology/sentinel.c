@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* SENTINEL: every node is a sentinel, and names the primary as the master. No replicas are listed, because clients
+ * reject a replica whose role is master. */
+#include "resp/topology/commands.h"
+
+#include "resp/handler.h"
+#include "resp/shared.h"
+#include "resp/topology/address.h"
+
+static void put_field(struct reply *r, const char *name, const char *value)
+{
+    reply_bulk_text(r, name);
+    reply_bulk_text(r, value);
+}
+
+/* The caller appends `more` fields. Without a name, the member's ID stands for it. */
+static void put_instance(struct reply *r, const struct view_member *m, const char *name, const char *flags,
+                         uint64_t more)
+{
+    const struct redis_address address = redis_address_of(m->node);
+    reply_map(r, 5 + more);
+    put_field(r, "name", name ? name : address.id);
+    put_field(r, "ip", address.host);
+    reply_bulk_text(r, "port");
+    reply_bulk_integer(r, address.port);
+    put_field(r, "runid", address.id);
+    put_field(r, "flags", flags);
+}
+
+static void put_master(struct resp_session *s)
+{
+    struct reply *r = &s->reply;
+    const struct view *view = s->service->ops->view(s->service->server);
+    put_instance(r, view->primary ? view->primary : view->self, s->service->resp->failover.name,
+                 view->primary ? "master" : "s_down,o_down,master", 4);
+    put_field(r, "role-reported", "master");
+    put_field(r, "num-slaves", "0");
+    put_field(r, "quorum", "1");
+    reply_bulk_text(r, "num-other-sentinels");
+    reply_bulk_integer(r, view->ring_count - 1);
+    view_drop(view);
+}
+
+/* These two return false after an error reply. */
+static bool check_enabled(struct resp_session *s)
+{
+    if (s->service->resp->failover.name) return true;
+    reply_error(&s->reply, "ERR unknown command 'SENTINEL': to enable it, start every node with --sentinel NAME");
+    return false;
+}
+
+static bool check_name(struct resp_session *s, const struct request *q)
+{
+    const char *name = s->service->resp->failover.name;
+    if (!check_enabled(s)) return false;
+    if (bytes_equal(request_arg(q, 2), bytes_of_text(name))) return true;
+    reply_errorf(&s->reply, "ERR No such master with that name; this node has --sentinel %s", name);
+    return false;
+}
+
+void sentinel_masters(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    if (!check_enabled(s)) return;
+    reply_array(&s->reply, 1);
+    put_master(s);
+}
+
+void sentinel_master(struct resp_session *s, const struct request *q)
+{
+    if (check_name(s, q)) put_master(s);
+}
+
+void sentinel_replicas(struct resp_session *s, const struct request *q)
+{
+    if (check_name(s, q)) reply_array(&s->reply, 0);
+}
+
+void sentinel_sentinels(struct resp_session *s, const struct request *q)
+{
+    if (!check_name(s, q)) return;
+    const struct view *view = s->service->ops->view(s->service->server);
+    reply_array(&s->reply, view->ring_count - 1);
+    for (uint32_t i = 0; i < view->ring_count; i++) {
+        const struct view_member *m = view->ring[i];
+        if (m->is_self) continue;
+        put_instance(&s->reply, m, NULL, m->status.is_ready ? "sentinel" : "s_down,sentinel,disconnected", 0);
+    }
+    view_drop(view);
+}
+
+/* After a null reply, clients ask the next sentinel. */
+void sentinel_address(struct resp_session *s, const struct request *q)
+{
+    if (!check_enabled(s)) return;
+    const struct view *view = s->service->ops->view(s->service->server);
+    if (view->primary && bytes_equal(request_arg(q, 2), bytes_of_text(s->service->resp->failover.name))) {
+        const struct redis_address address = redis_address_of(view->primary->node);
+        reply_array(&s->reply, 2);
+        reply_bulk_text(&s->reply, address.host);
+        reply_bulk_integer(&s->reply, address.port);
+    } else {
+        reply_null_array(&s->reply);
+    }
+    view_drop(view);
+}
+
+void server_role(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    reply_array(&s->reply, 3);
+    reply_bulk_text(&s->reply, "master");
+    reply_integer(&s->reply, 0);
+    reply_array(&s->reply, 0);
+}

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// An ioredis cluster or Sentinel client for test_routing.py. For each line [key, count] it sends that many INCRs at
+// once, and prints their replies, with null for an error.
+const fs = require('fs');
+const readline = require('readline');
+const Redis = require('ioredis');
+
+const { sentinel, nodes, password, ca } = JSON.parse(process.argv[2]);
+const tls = ca ? { ca: fs.readFileSync(ca), servername: 'localhost' } : undefined;
+const client = sentinel
+  ? new Redis({
+    name: sentinel, sentinels: nodes, password, sentinelPassword: password,
+    tls, sentinelTLS: tls, enableTLSForSentinelMode: Boolean(tls),
+  })
+  : new Redis.Cluster(nodes, { redisOptions: { password, tls } });
+
+function report(error) {
+  console.error(error.message);
+  return null;
+}
+
+client.on('error', report);
+readline.createInterface({ input: process.stdin })
+  .on('line', async (line) => {
+    const [key, count] = JSON.parse(line);
+    const replies = Array.from({ length: count }, () => client.incr(key).catch(report));
+    console.log(JSON.stringify(await Promise.all(replies)));
+  })
+  .on('close', () => process.exit());

@@ -1,0 +1,319 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Exact limits and failover with cluster clients, Sentinel clients, and the proxy configurations in packaging/.
+
+A client here is a function (key, count) that increments the key and returns the replies, with None for a failure.
+"""
+import contextlib
+import itertools
+import json
+import random
+import select
+import subprocess
+import time
+from binascii import crc_hqx
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
+
+import pytest
+import redis
+from redis.cluster import ClusterNode, RedisCluster
+from redis.sentinel import Sentinel
+
+from certificates import Authority, Visitor
+from cluster import QUIPU, ROOT, Cluster, Http, NoAnswer, Node, Process, clean_environment, free_port, wait_digests
+from npm_clients import start_node_js
+from programs import needs
+from raw_resp import Raw
+from waiting import SLOW, eventually
+
+CONFIGS = ROOT / "packaging" / "proxy"
+PASSWORD = "correct-horse-battery"
+FAILOVER_S = 3 + 2  # the default peer timeout plus two seconds
+serials = itertools.count()
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as made:
+        yield made
+
+
+def start_group(cluster, count, *flags, host="127.0.0.1", authority=None):
+    """Nodes that require a password, and TLS if there is an authority."""
+    users = cluster.folder / "users"
+    if not users.exists():
+        hashed = subprocess.check_output([QUIPU, "hash-password"], input=PASSWORD, text=True)
+        users.write_text(f"default admin * {hashed}")
+    if authority:
+        pair = authority.vouch("node", hosts=f"DNS:localhost,IP:{host.strip('[]')}")
+        flags += ("--tls-only", "--tls-cert", pair.cert, "--tls-key", pair.key, "--tls-ca", authority.ca)
+    nodes = [Node(cluster, port, [], {}, host) for port in sorted(free_port() for _ in range(count))]
+    cluster.nodes += nodes
+    for node in nodes:
+        node.flags = ["--node-id", node.id, "--peers", ",".join(peer.id for peer in nodes), "--discover", "off",
+                      "--data-dir", node.data, "--workers", 2, "--users-file", users, *flags]
+        node.host, node.login, node.visitor = host.strip("[]"), ("default", PASSWORD), authority and Visitor(authority)
+        node.http = node.new_http()
+        node.start()
+    agreed_primary(nodes)
+    return nodes
+
+
+def agreed_primary(nodes):
+    """Waits until exactly these nodes are synced in each one's view."""
+    def check():
+        views = [node.members() for node in nodes]
+        for view in views:
+            assert {name for name in view if view[name].get("synced")} == {node.id for node in nodes}, view
+        return next((node for node in nodes if all(view[node.id]["primary"] for view in views)), None)
+    return eventually(check, 15, "the nodes agree on a primary")
+
+
+def one_by_one(increment):
+    def attempt(key):
+        try:
+            return increment(key)
+        except (redis.RedisError, NoAnswer):
+            return None
+    return lambda key, count: [attempt(key) for _ in range(count)]
+
+
+def ioredis(stack, nodes, **options):
+    options.update(nodes=[{"host": node.host, "port": node.port} for node in nodes], password=PASSWORD)
+    process = stack.enter_context(start_node_js("routed.js", json.dumps(options), stdin=subprocess.PIPE,
+                                                stdout=subprocess.PIPE))
+    stack.callback(process.kill)
+
+    def client(key, count):
+        print(json.dumps([key, count]), file=process.stdin, flush=True)
+        assert select.select([process.stdout], [], [], 30)[0], "ioredis does not reply"
+        return json.loads(process.stdout.readline())
+    return client
+
+
+def login_options(node):
+    return {"password": PASSWORD, "socket_timeout": 10, **(node.visitor.redis if node.visitor else {})}
+
+
+def cluster_client(nodes):
+    # redis-py 4.3 cannot reconnect to a seed node that has failed, so it keeps the given ones and starts at the first.
+    return one_by_one(RedisCluster(startup_nodes=[ClusterNode(node.host, node.port) for node in nodes],
+                                   dynamic_startup_nodes=False, **login_options(nodes[0])).incr)
+
+
+def sentinel_client(nodes):
+    options = login_options(nodes[0])
+    sentinel = Sentinel([(node.host, node.port) for node in nodes], sentinel_kwargs=options, **options)
+    return one_by_one(sentinel.master_for("mymaster").incr)
+
+
+def plain_client(port, node):
+    return one_by_one(redis.Redis("127.0.0.1", port, **login_options(node)).incr)
+
+
+def http_client(stack, port, node, request):
+    http = Http("127.0.0.1", port, 10, None, node.login, node.visitor and node.visitor.context)
+    stack.callback(http.close)
+
+    def increment(key):
+        answer = http.post(*request(key))
+        return answer.json.get("value", answer.json.get("count")) if answer.status == 200 else None
+    return one_by_one(increment)
+
+
+def start_proxy(stack, folder, words, variables={}):
+    log = folder / f"proxy-{next(serials)}.log"
+    process = Process(words, log, clean_environment(variables), folder)
+    stack.callback(lambda: print(log.read_text()))
+    stack.callback(process.wait, 10)
+    stack.callback(process.popen.kill)
+
+
+class Haproxy:
+    def __init__(self, stack, folder, nodes, **variables):
+        self.resp, self.http, self.stats, self.nodes = free_port(), free_port(), free_port(), nodes
+        extra = folder / f"stats-{self.stats}.cfg"
+        extra.write_text(f"global\n maxconn 100\nlisten stats\n mode http\n bind 127.0.0.1:{self.stats}\n"
+                         " stats uri /\n")
+        variables.update(zip(("NODE_A", "NODE_B", "NODE_C"), itertools.cycle(node.id for node in nodes)),
+                         PROXY_RESP=f"127.0.0.1:{self.resp}", PROXY_HTTP=f"127.0.0.1:{self.http}")
+        start_proxy(stack, folder, [needs("/usr/sbin/haproxy"), "-db", "-f", CONFIGS / "haproxy.cfg", "-f", extra],
+                    variables)
+
+    def wait_checked(self):
+        """Until the health checks reflect the running nodes."""
+        primary = agreed_primary([node for node in self.nodes if node.alive])
+
+        def check():
+            with contextlib.closing(Http("127.0.0.1", self.stats, 10, None)) as http:
+                rows = [line.split(",") for line in http.get("/;csv").body.decode().splitlines() if line]
+            status = {(row[0], row[1]): row[17] for row in rows}
+            for name, node in zip("abc", itertools.cycle(self.nodes)):
+                assert status["resp", name] == ("UP" if node is primary else "DOWN"), status
+                assert status["http", name] == ("UP" if node.alive else "DOWN"), status
+            return True
+        eventually(check, 10, "HAProxy has checked the nodes")
+
+
+def start_twemproxy(stack, folder, groups):
+    port, config = free_port(), folder / "nutcracker.yml"
+    text = (CONFIGS / "nutcracker.yml").read_text().replace("# redis_auth: PASSWORD", f"redis_auth: {PASSWORD}")
+    for default, actual in (22121, port), (6379, groups[0].resp), (6380, groups[1].resp):
+        text = text.replace(f":{default}", f":{actual}")
+    config.write_text(text)
+    start_proxy(stack, folder, [needs("/usr/sbin/nutcracker"), "-c", config, "-a", "127.0.0.1", "-s", free_port()])
+    return port
+
+
+def at_once(function, items):
+    with ThreadPoolExecutor(len(items)) as pool:
+        return list(pool.map(function, items))
+
+
+class Limit:
+    """Clients that share one key, which was incremented `used` times before."""
+
+    def __init__(self, key, *clients, used=1):
+        self.key, self.clients, self.outcomes = key, list(clients), [True] * used
+
+    def reconnect(self):
+        def succeeds(client):
+            [reply] = client(self.key, 1)
+            self.outcomes.append(reply is not None)
+            return reply
+        at_once(lambda client: eventually(lambda: succeeds(client), 15, f"{self.key} is served"), self.clients)
+
+    def assert_exact(self, nodes):
+        self.reconnect()
+        wait_digests(nodes)
+        used = nodes[0].count(quote(self.key))
+        bursts = at_once(lambda client: client(self.key, 600 // len(self.clients)), self.clients)
+        replies = list(itertools.chain(*bursts))
+        assert Counter(replies) == Counter(range(used + 1, used + 601)), self.key
+        assert sum(reply - used <= 100 for reply in replies) == 100
+        self.outcomes += [True] * 600
+
+
+def check_failover(nodes, victim, limits, proxies=()):
+    def assert_exact():
+        running = [node for node in nodes if node.alive]
+        primary = agreed_primary(running)
+        for proxy in proxies:
+            proxy.wait_checked()
+        for limit in limits:
+            limit.assert_exact(running)
+        return primary
+
+    assert_exact()
+    victim.kill()
+    killed = time.monotonic()
+    at_once(Limit.reconnect, limits)
+    assert time.monotonic() - killed < FAILOVER_S * SLOW
+    successor = assert_exact()
+    victim.start()
+    assert assert_exact() is successor
+    assert victim.metric("quipu_unsupported_commands_total") == 0
+    wait_digests(nodes)
+    for limit in limits:
+        assert sum(limit.outcomes) <= victim.count(quote(limit.key)) <= len(limit.outcomes) + len(limit.clients)
+
+
+def key_served_by(node, client):
+    for _ in range(100):
+        key, before = f"user:{next(serials)}", node.metric("quipu_increments_total")
+        eventually(lambda: client(key, 1)[0], 10)
+        if node.metric("quipu_increments_total") > before:
+            return key
+    raise AssertionError(f"no key reaches {node.id}")
+
+
+def test_cluster_clients_over_tls_and_ipv6(cluster, stack):
+    authority = Authority(cluster.folder)
+    nodes = a, b, c = start_group(cluster, 3, "--cluster-mode", host="[::1]", authority=authority)
+    clients = [cluster_client([a]), cluster_client([c]), ioredis(stack, [b], ca=str(authority.ca))]
+    check_failover(nodes, b, [Limit(key_served_by(b, clients[0]), *clients)])
+    assert b.metric("quipu_increments_total") >= 600, "the clients have returned"
+
+
+def test_sentinel_clients_and_haproxy_over_tls(cluster, stack):
+    authority = Authority(cluster.folder)
+    nodes = start_group(cluster, 3, "--sentinel", "mymaster", authority=authority)
+    primary = agreed_primary(nodes)
+    bundle = cluster.folder / "proxy.pem"
+    bundle.write_text("".join(path.read_text() for path in authority.vouch("proxy")))
+    proxy = Haproxy(stack, cluster.folder, nodes, PROXY_CA=str(authority.ca), PROXY_CERT=str(bundle))
+    proxy.wait_checked()
+    resp = [sentinel_client(nodes), sentinel_client(nodes[::-1]), plain_client(proxy.resp, primary),
+            ioredis(stack, [primary], sentinel="mymaster", ca=str(authority.ca))]
+    http = [http_client(stack, proxy.http, primary, request) for request in (
+        lambda key: (f"/v1/counters/{key}/increment", {}),
+        lambda key: (f"/v1/counters/{quote(key)}/increment", {}),
+        lambda key: ("/increment", {"increment_count": 1, "counter": key}))]
+    keys = {node: key_served_by(node, http[0]) for node in nodes}
+    limits = [Limit("resp", *resp, used=0), Limit(keys[primary], *http)]
+    check_failover(nodes, primary, limits, [proxy])
+    for node in nodes[:2]:
+        node.kill()
+    eventually(lambda: nodes[2].http.get("/readyz/synced").status == 503)
+    at_once(Limit.reconnect, limits)  # a minority keeps counting
+
+
+def test_twemproxy_over_two_groups(cluster, stack):
+    nodes, [other] = start_group(cluster, 3), start_group(cluster, 1, "--cluster", "second")
+    proxies = [Haproxy(stack, cluster.folder, group) for group in (nodes, [other])]
+    port, primary = start_twemproxy(stack, cluster.folder, proxies), agreed_primary(nodes)
+    proxies[0].wait_checked()
+    clients = [plain_client(port, primary) for _ in range(3)]
+    here, there = key_served_by(primary, clients[0]), key_served_by(other, clients[0])
+    check_failover(nodes, primary, [Limit(here, *clients)], proxies)
+
+    client = redis.Redis("127.0.0.1", port, **login_options(other))
+    assert client.mset({here: 1, there: 2}) and client.mget(here, there) == [b"1", b"2"]
+    assert other.redis().mget(here, there) == [None, b"2"]
+    assert client.hincrby(f"{{{there}}}:hash", "field") == 1 == other.redis().hlen(f"{{{there}}}:hash")
+    assert client.expire(there, 100) and client.ttl(there) > 0 and client.getdel(there) == b"2"
+    assert client.eval("return redis.call('INCREX', KEYS[1], 'UBOUND', 5)", 1, there) == [1, 1]
+    for command in ("INCREX k", "MULTI", "SCAN 0", "KEYS *", "SCRIPT LOAD x", "INFO", "HELLO 3", "WAIT 1 1",
+                    "SELECT 1", "SUBSCRIBE c", "QUIPU.DRAIN k", "EXPIRE k 1 NX", "EXPIRETIME k"):
+        with pytest.raises(redis.RedisError):
+            client.execute_command(*command.split())
+
+
+def test_former_primary_disconnects_its_clients(cluster):
+    nodes = cluster.start(3, "--sentinel", "mymaster", *Cluster.QUICK, "--peer-timeout-ms", 1500)
+    old = agreed_primary(nodes)
+    others = [node for node in nodes if node is not old]
+    idle, events = old.redis(single_connection_client=True), others[0].redis().pubsub()
+    events.subscribe("+switch-master")
+    assert idle.incr("k") == 1 and events.get_message(timeout=10)["type"] == "subscribe"
+    old.freeze()
+    new = agreed_primary(others)
+    assert events.get_message(timeout=10)["data"].decode() == f"mymaster localhost {old.port} localhost {new.port}"
+    old.thaw()
+    assert agreed_primary(nodes) is new
+    assert [node.http.get("/readyz/primary").status for node in (old, new)] == [503, 200]
+    with pytest.raises(redis.ConnectionError):
+        idle.incr("k")
+    assert old.redis().incr("k") == 2
+
+
+def test_slot_map_and_member_status(cluster):
+    nodes = cluster.start(3, "--cluster-mode")
+    agreed_primary(nodes)
+    raws = [Raw(node.host, node.port) for node in nodes]
+    for subcommand in "SLOTS", "SHARDS":
+        assert len({raw.ask("CLUSTER", subcommand) for raw in raws}) == 1
+    report = subprocess.run([needs("redis-cli"), "--cluster", "check", nodes[0].id], capture_output=True, text=True,
+                            timeout=30, check=True).stdout
+    assert "All nodes agree" in report and "All 16384 slots covered" in report
+    client, chance = nodes[0].redis(), random.Random(1)
+    for length in range(100):
+        key = chance.randbytes(length).replace(b"{", b"")
+        assert client.execute_command("CLUSTER", "KEYSLOT", key) == crc_hqx(key, 0) % 16384
+    status = nodes[0].http.get("/v1/cluster").json
+    for member in status["members"]:
+        assert member["version"] == status["version"] and min(member["memory_bytes"], member["disk_free_bytes"]) > 1e6
+    before = nodes[0].members()[nodes[1].id]["disk_bytes"]
+    nodes[1].increment(counter="x" * 1000)
+    eventually(lambda: nodes[0].members()[nodes[1].id]["disk_bytes"] > before + 1000, 10)

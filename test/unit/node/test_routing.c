@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The slot map, and which members are candidates after a crash, a partition or a broken link. */
+#include "test/unit/node/sim_stage.h"
+
+#include "node/routing.h"
+
+#define MEMBERS 5u
+#define COUNTERS 3000u
+
+static uint32_t slot_of(const char *key)
+{
+    return routing_key_slot(bytes_of_text(key));
+}
+
+static void test_hash_tags(void **state)
+{
+    (void)state;
+    assert_int_equal(slot_of("123456789"), 0x31c3);
+    assert_int_equal(slot_of("}x{a}{b}"), slot_of("a"));
+    assert_int_equal(slot_of("{{a}}"), slot_of("{a"));
+    assert_int_not_equal(slot_of("{}{a}"), slot_of("a"));
+    assert_int_not_equal(slot_of("{}{a}"), slot_of(""));
+}
+
+static void map_slots(uint32_t ready_mask, uint8_t owners[ROUTING_SLOTS])
+{
+    struct view_member members[MEMBERS + 1] = { [MEMBERS].state = MEMBER_LEFT }, *ring[MEMBERS + 1];
+    struct view view = { .members = members, .members_count = MEMBERS + 1, .ring = ring };
+    for (uint32_t i = 0; i < MEMBERS; i++) members[i].status.is_ready = ready_mask >> i & 1;
+    routing_prepare(&view);
+    for (uint32_t slot = 0; slot < ROUTING_SLOTS; slot++)
+        owners[slot] = (uint8_t)(routing_slot_owner(&view, slot) - members);
+}
+
+static void test_a_failure_moves_only_the_failed_members_slots(void **state)
+{
+    (void)state;
+    static uint8_t owners[1 << MEMBERS][ROUTING_SLOTS];
+    for (uint32_t mask = 1; mask < 1 << MEMBERS; mask++) {
+        map_slots(mask, owners[mask]);
+        const uint32_t ready = (uint32_t)__builtin_popcount(mask);
+        for (uint32_t failed = 0; failed < MEMBERS; failed++) {
+            const uint32_t rest = mask & ~(1u << failed);
+            uint32_t owned = 0, moved = 0;
+            for (uint32_t slot = 0; slot < ROUTING_SLOTS; slot++) {
+                owned += owners[mask][slot] == failed;
+                moved += rest == 0 || owners[mask][slot] != owners[rest][slot];
+            }
+            assert_int_equal(moved, owned);
+            if (rest != mask && ready >= MEMBERS - 1)
+                assert_in_range(owned, ROUTING_SLOTS / ready - 2, ROUTING_SLOTS / ready + 2);
+        }
+    }
+}
+
+static uint32_t primary_at(struct sim *s, uint32_t node)
+{
+    const struct view *view = sim_view(s, node);
+    assert_non_null(view->primary);
+    const uint32_t index = (uint32_t)(view->primary - view->members);
+    view_drop(view);
+    return index;
+}
+
+static bool is_candidate_at(struct sim *s, uint32_t node, uint32_t member)
+{
+    const struct view *view = sim_view(s, node);
+    const bool is_candidate = view->members[member].is_candidate;
+    view_drop(view);
+    return is_candidate;
+}
+
+static struct sim *slow_cluster(void)
+{
+    struct sim *s = sim_new(&(struct sim_options){
+        .nodes = 3, .seed = 1, .tidies = true, .unchecked = true, .link_bytes_per_ms = 5, .backoff_ms_max = 1000 });
+    sim_start_all(s);
+    sim_run_ms(s, 5000);
+    return s;
+}
+
+static void expect_returns_caught_up(bool crashes)
+{
+    struct sim *s = slow_cluster();
+    const uint32_t old = primary_at(s, 0), a = (old + 1) % 3, b = (old + 2) % 3;
+    if (crashes) sim_kill(s, old);
+    sim_cut_both(s, old, a);
+    sim_cut_both(s, old, b);
+    count(s, a, 10, COUNTERS / 10);
+    sim_run_ms(s, 30000);
+    const uint32_t successor = primary_at(s, a);
+    assert_int_not_equal(successor, old);
+    if (crashes)
+        sim_start(s, old);
+    else
+        assert_int_equal(primary_at(s, old), old); /* it serves its side of the partition */
+    sim_mend_all(s);
+    uint32_t ms = 0;
+    for (; ms < 60000 && !is_candidate_at(s, a, old); ms += 10) sim_run_ms(s, 10);
+    assert_in_range(ms, READY_AFTER_MS, 59000);
+    assert_int_equal(keyspace_count(node_keyspace(sim_node(s, old))), COUNTERS + 1);
+    for (uint32_t node = 0; node < 3; node++) assert_int_equal(primary_at(s, node), successor);
+    sim_free(s);
+}
+
+static void test_returning_node_gets_no_clients_until_it_has_caught_up(void **state)
+{
+    (void)state;
+    expect_returns_caught_up(true);
+    expect_returns_caught_up(false);
+}
+
+static void test_one_broken_link_does_not_divide_the_clients(void **state)
+{
+    (void)state;
+    struct sim *s = slow_cluster();
+    const uint32_t primary = primary_at(s, 0);
+    sim_cut_both(s, primary, (primary + 1) % 3);
+    for (uint32_t i = 0; i < 300; i++) {
+        sim_run_ms(s, 100);
+        assert_int_equal(primary_at(s, i % 3), primary);
+    }
+    sim_free(s);
+}
+
+static void test_status_may_grow_but_not_shrink(void **state)
+{
+    (void)state;
+    struct member_status read, sent = { true, 7, { "1.2.3", 1, 300, UINT64_MAX } };
+    struct buffer body = { 0 };
+    member_status_write(&body, &sent);
+    for (size_t len = 0; len < body.len; len++)
+        assert_int_equal(member_status_read(bytes_of(body.ptr, len), &read), ERR_CORRUPT);
+    buffer_u8(&body, 9);
+    assert_ok(member_status_read(buffer_view(&body), &read));
+    assert_memory_equal(&read.usage, &sent.usage, sizeof sent.usage);
+    buffer_release(&body);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_hash_tags),
+        cmocka_unit_test(test_a_failure_moves_only_the_failed_members_slots),
+        cmocka_unit_test(test_returning_node_gets_no_clients_until_it_has_caught_up),
+        cmocka_unit_test(test_one_broken_link_does_not_divide_the_clients),
+        cmocka_unit_test(test_status_may_grow_but_not_shrink),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
