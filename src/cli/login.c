@@ -3,6 +3,8 @@
 
 #include "access/lines.h"
 #include "access/password.h"
+#include "access/token.h"
+#include "cli/nodes.h"
 #include "cli/verbs.h"
 #include "config/users_file.h"
 #include "http/json.h"
@@ -28,85 +30,6 @@ static bool find_password(struct bytes text, struct line *ret_line)
     if (!lines_next(&text, ret_line)) *ret_line = (struct line){ 0 };
     return false;
 }
-
-static enum err set_password(struct options *o, struct bytes password, struct buffer *field)
-{
-    struct buffer plain = { 0 };
-    buffer_printf(&plain, "%s:", o->user);
-    buffer_bytes(&plain, password);
-    secret_release(field);
-    buffer_text(field, "Basic ");
-    base64_write(field, buffer_view(&plain));
-    buffer_u8(field, '\0');
-    const enum err err = plain.failed ? ERR_NOMEM : buffer_end(field);
-    secret_release(&plain);
-    o->caller.authorization = err == ERR_OK ? (const char *)field->ptr : NULL;
-    return err;
-}
-
-/* Other failures are left for the subcommand's own request to report. */
-static bool is_rejected(const struct options *o)
-{
-    const struct call call = {
-        .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/peers", .timeout_ms = CLIENT_TIMEOUT_MS
-    };
-    struct answer answer;
-    struct failure failure;
-    if (client_call(&call, &answer, &failure) != ERR_OK) return false;
-    buffer_release(&answer.body);
-    return answer.status == 401;
-}
-
-/* Blanks may be part of a password, and release 0.2.0 hashes the first line verbatim. If the file can be read in
- * several ways, the node decides which one is right. ERR_NOT_FOUND: the file is empty and the node requires a login. */
-static enum err choose_password(struct options *o, struct bytes text, struct buffer *field)
-{
-    struct line line, first = { 0 };
-    (void)find_password(text, &line);
-    (void)lines_next(&text, &first);
-    const struct bytes readings[] = { line.text, line.padded, first.verbatim };
-    enum err err = set_password(o, readings[0], field);
-    for (size_t i = 1; err == ERR_OK && i < sizeof readings / sizeof *readings; i++) {
-        if (bytes_equal(readings[i], readings[i - 1])) continue;
-        if (!is_rejected(o)) break;
-        err = set_password(o, readings[i], field);
-    }
-    return err == ERR_OK && line.padded.len == 0 && is_rejected(o) ? ERR_NOT_FOUND : err;
-}
-
-static bool read_password(const struct output *out, struct options *o, struct buffer *ret_memory)
-{
-    struct buffer text = { 0 };
-    if (!o->password_file) return true;
-    enum err err = file_read_whole(o->password_file, TEXT_BYTES_MAX, &text);
-    const bool is_utf16 = lines_are_utf16(buffer_view(&text));
-    if (err == ERR_OK) err = is_utf16 ? ERR_INVALID : choose_password(o, buffer_view(&text), ret_memory);
-    if (err != ERR_OK) {
-        const char *reason = err == ERR_IO ? strerror(errno) : err_text(err);
-        if (err == ERR_NOT_FOUND) reason = "the file is empty; put the password on its first line";
-        output_complain(out, "password file %s: %s", o->password_file, is_utf16 ? LINES_UTF16_ERROR : reason);
-    }
-    secret_release(&text);
-    return err == ERR_OK;
-}
-
-bool login_read(const struct output *out, struct options *o, struct buffer *ret_secret)
-{
-    char error[TLS_KEYS_ERROR_BYTES];
-    if (o->tls && tls_keys_read(&o->tls_files, &o->caller.tls, error) != ERR_OK) {
-        output_complain(out, "%s", error);
-        return false;
-    }
-    return read_password(out, o, ret_secret);
-}
-
-void login_forget(struct options *o, struct buffer *secret)
-{
-    tls_keys_drop(o->caller.tls);
-    secret_release(secret);
-}
-
-/* Making a hash */
 
 /* Whether the password's line is complete; a terminal has no comments. */
 static bool has_password(struct bytes text, bool is_terminal)
@@ -144,6 +67,100 @@ static enum err read_secretly(struct buffer *text)
     }
     return err == ERR_OK ? buffer_end(text) : err;
 }
+
+static enum err set_password(struct options *o, struct bytes user, struct bytes password, struct buffer *field)
+{
+    struct buffer plain = { 0 };
+    buffer_bytes(&plain, user);
+    buffer_u8(&plain, ':');
+    buffer_bytes(&plain, password);
+    secret_release(field);
+    buffer_text(field, "Basic ");
+    base64_write(field, buffer_view(&plain));
+    buffer_u8(field, '\0');
+    const enum err err = plain.failed ? ERR_NOMEM : buffer_end(field);
+    secret_release(&plain);
+    o->caller.authorization = err == ERR_OK ? (const char *)field->ptr : NULL;
+    return err;
+}
+
+/* Other failures are left for the subcommand's own request to report. */
+static bool is_rejected(const struct options *o)
+{
+    const struct call call = {
+        .node = &o->node, .caller = &o->caller, .method = "GET", .path = "/peers", .timeout_ms = CLIENT_TIMEOUT_MS
+    };
+    struct answer answer;
+    struct failure failure;
+    if (client_call(&call, &answer, &failure) != ERR_OK) return false;
+    buffer_release(&answer.body);
+    return answer.status == 401;
+}
+
+/* Blanks may be part of a password, and release 0.2.0 hashes the first line verbatim. If the file can be read in
+ * several ways, the node decides which one is right. ERR_NOT_FOUND: the file is empty and the node requires a login. */
+static enum err choose_password(struct options *o, struct bytes text, struct buffer *field)
+{
+    struct line line, first = { 0 };
+    (void)find_password(text, &line);
+    (void)lines_next(&text, &first);
+    const struct bytes readings[] = { line.text, line.padded, first.verbatim };
+    enum err err = set_password(o, bytes_of_text(o->user), readings[0], field);
+    for (size_t i = 1; err == ERR_OK && i < sizeof readings / sizeof *readings; i++) {
+        if (bytes_equal(readings[i], readings[i - 1])) continue;
+        if (!is_rejected(o)) break;
+        err = set_password(o, bytes_of_text(o->user), readings[i], field);
+    }
+    return err == ERR_OK && line.padded.len == 0 && is_rejected(o) ? ERR_NOT_FOUND : err;
+}
+
+static enum err use_token(struct options *o, struct bytes text, struct buffer *field)
+{
+    struct line line;
+    struct bytes user, password;
+    if (!find_password(text, &line) || !token_split(line.text, &user, &password)) return ERR_INVALID;
+    return set_password(o, user, password, field);
+}
+
+static bool read_password(const struct output *out, struct options *o, struct buffer *ret_memory)
+{
+    struct buffer text = { 0 };
+    const char *path = o->token_file ? o->token_file : o->password_file;
+    if (!path && !o->user) return true;
+    enum err err = path ? file_read_whole(path, TEXT_BYTES_MAX, &text) : read_secretly(&text);
+    const bool is_utf16 = lines_are_utf16(buffer_view(&text));
+    if (err == ERR_OK)
+        err = is_utf16 ? ERR_INVALID : (o->token_file ? use_token : choose_password)(o, buffer_view(&text), ret_memory);
+    if (err != ERR_OK) {
+        const char *reason = err == ERR_IO ? strerror(errno) : err_text(err);
+        if (err == ERR_NOT_FOUND) reason = "the file is empty; put the password on its first line";
+        if (err == ERR_INVALID) reason = is_utf16 ? LINES_UTF16_ERROR : "expected a token from quipu create-token";
+        if (path)
+            output_complain(out, "%s file %s: %s", o->token_file ? "token" : "password", path, reason);
+        else
+            output_complain(out, "no password was entered");
+    }
+    secret_release(&text);
+    return err == ERR_OK;
+}
+
+bool login_read(const struct output *out, struct options *o, struct buffer *ret_secret)
+{
+    char error[TLS_KEYS_ERROR_BYTES];
+    if (o->tls && tls_keys_read(&o->tls_files, &o->caller.tls, error) != ERR_OK) {
+        output_complain(out, "%s", error);
+        return false;
+    }
+    return nodes_choose(o, out) && read_password(out, o, ret_secret);
+}
+
+void login_forget(struct options *o, struct buffer *secret)
+{
+    tls_keys_drop(o->caller.tls);
+    secret_release(secret);
+}
+
+/* Making a hash */
 
 int verb_hash_password(const struct options *o, struct output *out)
 {

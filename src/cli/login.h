@@ -7,8 +7,8 @@
 #include "cli/options.h"
 #include "cli/output.h"
 
-/* Fills in o->caller: reads the password file and the files for TLS, if there are any. login_forget releases what that
- * holds. False after a message. */
+/* Chooses o->node and fills in o->caller: reads the password file and the files for TLS, if there are any. login_forget
+ * releases what that holds. False after a message. */
 bool login_read(const struct output *out, struct options *o, struct buffer *ret_secret);
 void login_forget(struct options *o, struct buffer *secret);
 

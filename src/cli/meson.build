@@ -4,6 +4,7 @@ cli_sources = files(
   'client.c',
   'events.c',
   'login.c',
+  'nodes.c',
   'options.c',
   'output.c',
   'replies.c',

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/options.h"
 
+#include "config/spelling.h"
 #include "node/counters.h"
 #include "os/text.h"
 
@@ -8,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define NODE_DEFAULT "localhost:8000"
 #define VALUE_SHOWN_BYTES 72
@@ -35,6 +37,7 @@ enum {
     VALUE_NODE,
     VALUE_USER,
     VALUE_PASSWORD_FILE,
+    VALUE_TOKEN_FILE,
     VALUE_TLS_CA,
     VALUE_TLS_CERT,
     VALUE_TLS_KEY,
@@ -48,6 +51,7 @@ static const struct {
     [VALUE_NODE] = { "--node", NULL, ENDPOINT_ALLOWED }, /* see resolve_node */
     [VALUE_USER] = { "--user", "QUIPU_USER", "a user name" },
     [VALUE_PASSWORD_FILE] = { "--password-file", "QUIPU_PASSWORD_FILE", "a path" },
+    [VALUE_TOKEN_FILE] = { "--token-file", "QUIPU_TOKEN_FILE", "a path" },
     [VALUE_TLS_CA] = { "--tls-ca", "QUIPU_TLS_CA", "a path" },
     [VALUE_TLS_CERT] = { "--tls-cert", "QUIPU_TLS_CERT", "a path" },
     [VALUE_TLS_KEY] = { "--tls-key", "QUIPU_TLS_KEY", "a path" },
@@ -101,18 +105,35 @@ static enum err resolve_node(struct options *o, const char *given, char ret_erro
         value = getenv(name);
     }
     if (!value || (!given && value[0] == '\0')) value = NODE_DEFAULT;
-    if (endpoint_parse(bytes_of_text(value), &o->node) == ERR_OK) return ERR_OK;
-    text_show(bytes_of_text(value), shown, sizeof shown);
-    return fail(ret_error, "%s: \"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, name, shown);
+    spelling_show(value, shown, sizeof shown);
+    if (strchr(value, '@')) return fail(ret_error, "%s: remove the credentials; use --user and --password-file", name);
+    o->nodes = value;
+    for (struct bytes list = bytes_of_text(value); list.len > 0 || o->nodes_count == 0; o->nodes_count++) {
+        struct typed_address address;
+        if (spelling_address(spelling_next_item(&list), PORT_DEFAULT, &address) != ERR_OK)
+            return fail(ret_error, "%s: \"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, name, shown);
+        if (o->nodes_count > 0 && address.db != o->db)
+            return fail(ret_error, "%s: the URLs name different databases", name);
+        if (o->nodes_count == 0) o->node = address.endpoint;
+        o->db = address.db;
+        o->tls |= address.uses_tls;
+    }
+    return ERR_OK;
 }
 
 /* The flags beat the variables. Who has a password alone is `default`, as with Redis. */
 static enum err resolve_user(struct options *o, const char *const values[VALUES_COUNT],
                              char ret_error[OPTIONS_ERROR_BYTES])
 {
+    const bool names_user = values[VALUE_USER] || values[VALUE_PASSWORD_FILE];
+    if (names_user && values[VALUE_TOKEN_FILE])
+        return fail(ret_error, "--token-file: cannot be combined with --user or --password-file");
+    if (!names_user) o->token_file = value_or_variable(values, VALUE_TOKEN_FILE);
+    if (o->token_file) return ERR_OK;
     o->user = value_or_variable(values, VALUE_USER);
     o->password_file = value_or_variable(values, VALUE_PASSWORD_FILE);
-    if (o->user && !o->password_file) return fail(ret_error, "--user: needs a password; add --password-file FILE");
+    if (o->user && !o->password_file && !isatty(STDIN_FILENO))
+        return fail(ret_error, "--user: needs a password; add --password-file FILE");
     if (o->user && strchr(o->user, ':')) return fail(ret_error, "--user: a user name cannot contain a colon");
     if (o->password_file && !o->user) o->user = "default";
     return ERR_OK;
@@ -124,7 +145,8 @@ static enum err resolve_tls(struct options *o, const char *const values[VALUES_C
 {
     const char *variable = getenv("QUIPU_TLS");
     if (values[VALUE_TLS_CA] || values[VALUE_TLS_CERT] || values[VALUE_TLS_KEY]) o->tls = true;
-    if (variable && strcmp(variable, "1") == 0) o->tls = true;
+    bool is_on;
+    if (variable && spelling_boolean(bytes_of_text(variable), &is_on) == ERR_OK) o->tls |= is_on;
     if (!o->tls) return ERR_OK;
     const char *ca = value_or_variable(values, VALUE_TLS_CA), *cert = value_or_variable(values, VALUE_TLS_CERT),
                *key = value_or_variable(values, VALUE_TLS_KEY);
@@ -147,7 +169,7 @@ static enum err resolve_keys(struct options *o, const char *const values[VALUES_
         text_show(bytes_of_text(db_text), shown, sizeof shown);
         return fail(ret_error, "--db: \"%s\" is not a database; allowed: %s", shown, valued[VALUE_DB].allowed);
     }
-    o->db = (uint32_t)db;
+    if (values[VALUE_DB]) o->db = (uint32_t)db;
     o->hash = values[VALUE_HASH];
     if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
     return fail(ret_error, "--hash: the name is %zu bytes long; allowed: %s", strlen(o->hash),

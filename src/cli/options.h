@@ -14,8 +14,11 @@
 struct options {
     const char *verb; /* NULL: none */
     bool help, version, json;
-    bool check;                       /* status, verify and join: a warning is a failure */
-    struct endpoint node;             /* only with a verb other than serve, and without help and version */
+    bool check;           /* status, verify and join: a warning is a failure */
+    struct endpoint node; /* only with a verb other than serve, and without help and version */
+    const char *nodes;    /* the list that `node` is chosen from: see nodes.h */
+    uint32_t nodes_count;
+    const char *token_file;           /* or NULL */
     const char *user, *password_file; /* the same; NULL: nobody logs in */
     bool tls;                         /* the same: whether the node is to be asked over TLS */
     struct tls_files tls_files;       /* then */

@@ -54,6 +54,8 @@ static const struct verb verbs[] = {
     { "restore", "FILE DIR", "create the data directory DIR from a backup; - is standard input", verb_restore, 2, 2 },
     { "check", "DIR", "validate a stopped node's data directory; exit status 1 if it is corrupt", verb_check, 1, 1 },
     { "hash-password", "", "hash a password from standard input for the users file", verb_hash_password, 0, 0 },
+    { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", "add a user to the users file and print its bearer token",
+      verb_create_token, 3, 4 },
     { "help", "[SUBCOMMAND]", "show help for a subcommand", verb_help, 0, 1 },
 };
 #define VERBS_COUNT (sizeof verbs / sizeof *verbs)
@@ -94,9 +96,11 @@ static const char *misplaced_option(const struct verb *verb, const struct option
 static void help_options(struct output *out)
 {
     buffer_text(&out->text,
-                "  --node HOST:PORT  node to connect to (default: NODE_ID, or localhost:8000)\n"
-                "  --user NAME       user to log in as (QUIPU_USER)\n"
+                "  --node HOST:PORT  node to connect to, as an address or URL; of a list, the first ready one "
+                "(default: NODE_ID, or localhost:8000)\n"
+                "  --user NAME       user to log in as; prompts without --password-file (QUIPU_USER)\n"
                 "  --password-file FILE  read the password from this file (QUIPU_PASSWORD_FILE)\n"
+                "  --token-file FILE  log in with the token in this file (QUIPU_TOKEN_FILE)\n"
                 "  --tls             use TLS and verify the node's certificate and host name (QUIPU_TLS=1)\n"
                 "  --tls-ca FILE     trust these CA certificates instead of the system's (QUIPU_TLS_CA)\n"
                 "  --tls-cert FILE, --tls-key FILE  client certificate and key (QUIPU_TLS_CERT, QUIPU_TLS_KEY)\n"
@@ -131,9 +135,9 @@ static void help_one(struct output *out, const struct verb *verb)
     buffer_printf(&out->text, "usage: quipu %s%s%s\n\n%s\n", verb->name, verb->arguments[0] ? " " : "", verb->arguments,
                   verb->help);
     if (verb->run == verb_serve) {
-        buffer_text(
-            &out->text,
-            "\nsettings (a flag overrides its environment variable; if a flag is repeated, the last is used):\n");
+        buffer_text(&out->text,
+                    "\nsettings (a flag overrides its environment variable; if a flag is repeated, the last is used):\n"
+                    "  BYTES and MS accept units, as in 2gb, 512MiB, 30s and 7d; a switch accepts true and false\n");
         settings_help(&out->text);
     } else {
         buffer_text(&out->text, "\noptions:\n");
@@ -248,10 +252,15 @@ static int run(const struct options *o, struct output *out)
         output_complain(out, "%s does not apply to %s", misplaced_option(verb, o), verb->name);
         return EXIT_USAGE;
     }
+    if (o->nodes_count > 1 && (verb->run == verb_leave || verb->run == verb_drain || verb->run == verb_join)) {
+        output_complain(out, "%s acts on one particular node; give --node a single address", verb->name);
+        return EXIT_USAGE;
+    }
     if (o->words_count < verb->words_min) return complain_words(out, verb, true);
     if (o->words_count > verb->words_max) return complain_words(out, verb, false);
     const bool has_node = verb->run != verb_serve && verb->run != verb_restore && verb->run != verb_check;
-    const bool asks = has_node && verb->run != verb_help && verb->run != verb_hash_password;
+    const bool asks =
+        has_node && verb->run != verb_help && verb->run != verb_hash_password && verb->run != verb_create_token;
     return asks ? run_as_user(verb, o, out) : verb->run(o, out);
 }
 

@@ -24,6 +24,7 @@ int verb_join(const struct options *o, struct output *out);
 int verb_forget(const struct options *o, struct output *out);
 int verb_leave(const struct options *o, struct output *out);
 int verb_status(const struct options *o, struct output *out);
+int verb_create_token(const struct options *o, struct output *out);
 int verb_hash_password(const struct options *o, struct output *out);
 int verb_bench(const struct options *o, struct output *out);
 int verb_top(const struct options *o, struct output *out);

@@ -20,14 +20,14 @@ struct typed_address {
     bool uses_tls; /* https:// or rediss:// */
     uint32_t db;   /* the path of a redis:// URL, or 0 */
 };
-/* "host:port", "host", or a URL without credentials. */
+/* "host:port", "host", or a URL without credentials. With a default port of 0, a bare host is invalid. */
 MUST_USE enum err spelling_address(struct bytes text, uint16_t default_port, struct typed_address *ret_address);
 /* As text_show, but hides the credentials of a URL. */
 void spelling_show(const char *text, char *ret_shown, size_t cap);
 
 /* Without surrounding spaces and tabs. */
 struct bytes spelling_trim(struct bytes text);
-/* Removes the first item from a non-empty comma-separated list, and returns it trimmed. */
+/* Removes the first item from a comma-separated list, and returns it trimmed. */
 struct bytes spelling_next_item(struct bytes *list);
 
 #endif

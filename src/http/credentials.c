@@ -2,9 +2,9 @@
 #include "http/credentials.h"
 
 #include "access/password.h"
+#include "access/token.h"
 #include "http/json.h"
 
-#define SCHEME "basic "
 #define DECODED_BYTES_MAX (USER_NAME_BYTES_MAX + 1 + PASSWORD_BYTES_MAX)
 
 void credentials_release(struct credentials *c)
@@ -13,14 +13,21 @@ void credentials_release(struct credentials *c)
     secret_release(&c->right);
 }
 
-/* What stands behind the scheme: base64 of name:password. False: it is something else. */
+static bool has_scheme(struct bytes field, const char *scheme)
+{
+    return field.len > strlen(scheme) && bytes_equal_folded(bytes_of(field.ptr, strlen(scheme)), scheme);
+}
+
+/* Reads a token, or base64 of name:password. False: the field is neither. */
 static bool decode(struct bytes field, uint8_t *decoded, struct bytes *ret_name, struct bytes *ret_password)
 {
-    const size_t scheme = sizeof SCHEME - 1;
+    const bool is_token = has_scheme(field, "bearer ");
+    const size_t scheme = strlen(is_token ? "bearer " : "basic ");
     size_t len;
-    if (field.len <= scheme || !bytes_equal_folded(bytes_of(field.ptr, scheme), SCHEME)) return false;
+    if (!is_token && !has_scheme(field, "basic ")) return false;
     struct bytes text = bytes_of(field.ptr + scheme, field.len - scheme);
     while (text.len > 0 && text.ptr[0] == ' ') text = bytes_of(text.ptr + 1, text.len - 1);
+    if (is_token) return text.len <= DECODED_BYTES_MAX && token_split(text, ret_name, ret_password);
     if (base64_read(text, decoded, DECODED_BYTES_MAX, &len) != ERR_OK || len == 0) return false;
     const uint8_t *colon = memchr(decoded, ':', len);
     if (!colon) return false;
@@ -44,8 +51,10 @@ bool credentials_take(struct credentials *c, const struct access *access, struct
         buffer_bytes(&c->asked, field);
         is_blocked = !c->asked.failed && command_log_in(caller, access, name, password) == ERR_OK;
         c->is_unchecked = !is_blocked;
+    } else if (has_scheme(field, "bearer ")) {
+        c->error = "The token is malformed; create one with quipu create-token";
     } else if (field.len > 0) {
-        c->error = "Authorization must be Basic, with a user name and password";
+        c->error = "Authorization must be Basic, with a user name and password, or Bearer";
     }
     secret_wipe(decoded, sizeof decoded);
     if (!is_blocked) secret_release(&c->asked);
@@ -56,7 +65,9 @@ void credentials_note(struct credentials *c, enum err err, const struct user *us
 {
     c->user = user;
     c->is_unchecked = err == ERR_FULL;
-    if (err == ERR_INVALID) c->error = "The user name or password is wrong";
+    if (err == ERR_INVALID)
+        c->error = has_scheme(buffer_view(&c->asked), "bearer ") ? "The token is wrong or was revoked"
+                                                                 : "The user name or password is wrong";
     if (err != ERR_OK) {
         secret_release(&c->asked);
         return;

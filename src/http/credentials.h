@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* credentials: who asks, by the Authorization of each request (Basic, RFC 7617). To verify a password takes long, so
+/* credentials: who asks, by the Authorization of each request (Basic or Bearer). To verify a password takes long, so
  * a connection remembers the last field that was right, and whose it is, until it ends. */
 #ifndef QUIPU_HTTP_CREDENTIALS_H
 #define QUIPU_HTTP_CREDENTIALS_H

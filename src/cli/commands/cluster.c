@@ -2,8 +2,8 @@
 /* The verbs about nodes: peers, join, forget, leave. */
 #include "cli/ask.h"
 #include "cli/verbs.h"
+#include "config/spelling.h"
 #include "os/clock.h"
-#include "os/text.h"
 
 #include <uv.h>
 
@@ -89,14 +89,14 @@ static int await_join(const struct options *o, const struct output *out, const c
 
 int verb_join(const struct options *o, struct output *out)
 {
-    struct endpoint other;
+    struct typed_address other;
     char shown[72];
-    if (endpoint_parse(bytes_of_text(o->words[0]), &other) != ERR_OK) {
-        text_show(bytes_of_text(o->words[0]), shown, sizeof shown);
+    if (spelling_address(bytes_of_text(o->words[0]), 0, &other) != ERR_OK) {
+        spelling_show(o->words[0], shown, sizeof shown);
         output_complain(out, "\"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, shown);
         return EXIT_USAGE;
     }
-    json_t *body = json_pack("{s:s}", "id", other.text);
+    json_t *body = json_pack("{s:s}", "id", other.endpoint.text);
     if (!body) {
         output_complain(out, "%s", err_text(ERR_NOMEM));
         return EXIT_FAILED;
@@ -108,7 +108,7 @@ int verb_join(const struct options *o, struct output *out)
     json_t *peers = ask(out, &q, &missing);
     json_decref(body);
     if (!peers) return EXIT_FAILED;
-    const int status = json_is_array(peers) ? await_join(o, out, other.text) : ask_misfit(out, &o->node);
+    const int status = json_is_array(peers) ? await_join(o, out, other.endpoint.text) : ask_misfit(out, &o->node);
     json_decref(peers);
     return status == EXIT_OK ? verb_peers(o, out) : status;
 }

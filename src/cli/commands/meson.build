@@ -5,6 +5,7 @@ cli_sources += files(
   'check.c',
   'cluster.c',
   'counters.c',
+  'create_token.c',
   'import.c',
   'list.c',
   'load.c',

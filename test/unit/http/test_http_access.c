@@ -11,7 +11,7 @@
 #define UNAUTHENTICATED(detail) PROBLEM("unauthenticated", "A user name and password are required", "401", detail)
 #define STRANGER UNAUTHENTICATED("A user name and password are required")
 #define WRONG UNAUTHENTICATED("The user name or password is wrong")
-#define NOT_BASIC UNAUTHENTICATED("Authorization must be Basic, with a user name and password")
+#define NOT_BASIC UNAUTHENTICATED("Authorization must be Basic, with a user name and password, or Bearer")
 #define FORBIDDEN PROBLEM("forbidden", "Permission denied", "403", "Permission denied")
 #define NOT_HIS PROBLEM("forbidden", "Permission denied", "403", "the key is outside the user's allowed prefixes")
 
@@ -71,7 +71,7 @@ static void test_what_is_no_login_is_not_verified(void **state)
 {
     (void)state;
     static const char *const fields[] = {
-        "Authorization: Bearer YW5uOmFubidz\r\n", "Authorization: Basic\r\n",
+        "Authorization: Digest YW5uOmFubidz\r\n", "Authorization: Basic\r\n",
         "Authorization: Basic YW5uOmFubid\r\n",   "Authorization: Basic YW5u\r\n",
         "Authorization: Basic ====\r\n",          "Authorization: YW5uOmFubidz\r\n",
     };

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/nodes.h"
+
+#include "config/spelling.h"
+
+#define PROBE_TIMEOUT_MS 2000
+
+struct endpoint nodes_at(const struct options *o, uint32_t index)
+{
+    struct bytes list = bytes_of_text(o->nodes);
+    struct typed_address address;
+    for (index %= o->nodes_count; index > 0; index--) spelling_next_item(&list);
+    REQUIRE(spelling_address(spelling_next_item(&list), PORT_DEFAULT, &address) == ERR_OK);
+    return address.endpoint;
+}
+
+bool nodes_choose(struct options *o, const struct output *out)
+{
+    if (o->nodes_count == 1) return true;
+    struct failure failure = { 0 };
+    bool has_response = false;
+    for (uint32_t i = 0; i < o->nodes_count; i++) {
+        const struct endpoint node = nodes_at(o, i);
+        const struct call call = {
+            .node = &node, .caller = &o->caller, .method = "GET", .path = "/readyz", .timeout_ms = PROBE_TIMEOUT_MS
+        };
+        struct answer answer;
+        if (client_call(&call, &answer, &failure) != ERR_OK) continue;
+        buffer_release(&answer.body);
+        if (answer.status == 200 || !has_response) o->node = node;
+        if (answer.status == 200) return true;
+        has_response = true;
+    }
+    if (!has_response) output_complain(out, "none of the %u nodes responds; %s", o->nodes_count, failure.text);
+    return has_response;
+}
