@@ -223,6 +223,27 @@ MUTANTS = (
         "    if (a->reacts && (has_stamp || !is_new)) err = shard_follow(k, s, *number, by);\n",
         ""),
     Mutant(
+        "late_expiry_is_ignored",
+        "increments on top of a value expire even if their node learns of its TTL too late",
+        "src/crdt/fallback.c",
+        "(plan.ends_counter && is_new) ||",
+        "",
+        scenario="SIM-35"),
+    Mutant(
+        "fallback_skips_former_ids",
+        "a fallback deadline also ends what the node counted under a former replica id",
+        "src/crdt/fallback.c",
+        "i + 1 < count && err == ERR_OK;",
+        "i + 1 < count && err != ERR_OK;",
+        scenario="SIM-35"),
+    Mutant(
+        "fallback_skips_other_fields",
+        "a late expiry also ends the fields that its node had not seen",
+        "src/keyspace/hash/hash.c",
+        "    if (name_decode(name).kind != NAME_FIELD) return ERR_OK;\n",
+        "    if (name_decode(name).kind != NAME_HASH_TTL) return ERR_OK;\n",
+        scenario="SIM-35"),
+    Mutant(
         "fallback_lasts_too_long",
         "increments that missed an expiry end within one TTL of their node learning of it",
         "src/crdt/fallback.c",

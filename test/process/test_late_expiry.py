@@ -21,7 +21,8 @@ def test_window_ends_although_its_ttl_arrives_late(cluster, setter):
     assert b.redis().incr("k") == 2
     if has_hash:
         client = b.redis()
-        assert (client.hincrby("h", "shared", 1), client.hincrby("h", "new", 1), client.hset("h", "set", 5)) == (2, 1, 1)
+        assert (client.hincrby("h", "shared", 1), client.hincrby("h", "new", 1)) == (2, 1)
+        assert client.hset("h", "set", 5) == 1
     b.kill()
     if setter != "current":
         a.program = build(commit_of(dict(listed_versions())[setter]))
