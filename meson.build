@@ -3,7 +3,7 @@ project('quipu', 'c',
   version: '0.3.0-dev',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
-  default_options: ['c_std=gnu17', 'warning_level=2', 'werror=true', 'buildtype=debugoptimized'])
+  default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized', 'b_lto=true'])
 
 add_project_arguments('-Wshadow', '-Wconversion', language: 'c')
 # On x86 GCC copies and clears a struct of a few hundred bytes by `rep`, which takes longer to start than libc to end.
@@ -12,6 +12,14 @@ add_project_arguments(meson.get_compiler('c').get_supported_arguments('-mstringo
 # from before 2014 pass over the instruction.
 if host_machine.cpu_family() == 'x86_64'
   add_project_arguments('-mprfchw', language: 'c')
+endif
+if get_option('hardening')
+  add_project_arguments(
+    meson.get_compiler('c').get_supported_arguments('-fstack-protector-strong', '-fstack-clash-protection'),
+    language: 'c')
+  if get_option('optimization') not in ['0', 'plain'] # a plain build gets it from the packager's flags
+    add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'c')
+  endif
 endif
 if get_option('b_sanitize').contains('address')
   add_project_arguments('-DQUIPU_CHECK', language: 'c') # src/base/invariant.h

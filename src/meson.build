@@ -29,7 +29,7 @@ hiredis = dependency('hiredis', include_type: 'system')
 libcsv = meson.get_compiler('c').find_library('csv', has_headers: 'csv.h') # it has no pkg-config file
 lua = [dependency('lua5.1', include_type: 'system'), dependency('lua5.1-cjson'), dependency('lua5.1-bitop')]
 
-# Without a system llhttp (Debian 12), compile the sources that ./dev setup unpacked, with their warnings off.
+# Without a system llhttp (Debian 12), compile the sources of node-llhttp, unpacked by ./dev setup or installed.
 llhttp = dependency('libllhttp', required: false)
 if not llhttp.found()
   fs = import('fs')
@@ -38,8 +38,10 @@ if not llhttp.found()
     llhttp_root = meson.project_source_root() / llhttp_root
   endif
   if not fs.exists(llhttp_root / 'usr/share/llhttp/llhttp.c')
-    error('libllhttp is not installed and its sources are not in',
-      llhttp_root + ': run ./dev setup, or name its place with -Dllhttp=')
+    llhttp_root = '/'
+  endif
+  if not fs.exists(llhttp_root / 'usr/share/llhttp/llhttp.c')
+    error('llhttp is missing: install libllhttp-dev (node-llhttp on Debian 12), or run ./dev setup')
   endif
   llhttp_headers = ['-isystem', llhttp_root / 'usr/share/include/llhttp']
   llhttp = declare_dependency(
@@ -90,4 +92,4 @@ cli = static_library('cli', cli_sources, include_directories: root, c_args: shel
 
 # Symbols are bound at the start: to bind one later puts registers on the stack, perhaps with a part of a password.
 quipu = executable('quipu', main_source, include_directories: root, c_args: '-D_GNU_SOURCE', link_with: cli,
-  link_args: ['-Wl,-z,relro,-z,now'], install: true)
+  link_args: ['-Wl,-z,relro,-z,now'], pie: get_option('hardening'), install: true)

@@ -19,6 +19,7 @@
 #include "os/entropy.h"
 #include "os/log.h"
 #include "os/loop.h"
+#include "os/notify.h"
 #include "resp/shared.h"
 #include "server/boot.h"
 #include "server/reload.h"
@@ -184,6 +185,7 @@ static void finish(struct serve *s)
 {
     struct server *server = &s->server;
     s->phase = SERVE_FINISHING;
+    notify_service_manager("STOPPING=1");
     listener_stop(s->listener);
     discovery_stop(s->discovery);
     s->discovery = NULL;
@@ -530,6 +532,7 @@ static enum err start(struct serve *s)
     listener_log_addresses(s->listener, &s->server.settings->listen, &s->server.settings->node);
     log_started(s->server.settings);
     log_line(LOG_INFO, "listening on %s", s->server.settings->listen.text);
+    notify_service_manager("READY=1");
     return ERR_OK;
 }
 

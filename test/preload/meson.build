@@ -6,5 +6,6 @@ foreach layer : ['power', 'clock']
   shared_library(layer, layer + '.c',
     dependencies: dependency('threads'),
     c_args: '-D_GNU_SOURCE',
+    build_by_default: false,
     override_options: ['b_sanitize=none', 'b_lto=false'])
 endforeach

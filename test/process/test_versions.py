@@ -101,7 +101,7 @@ def build_locked(commit: str) -> Path:
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         tar.extractall(folder)  # git made it from our own tree
     run_quietly("/usr/bin/meson", "setup", folder / "build", folder, "-Doptimization=1", "-Dtests=disabled",
-                "-Ddebug=false", "-Dwerror=false", *llhttp_options(folder))
+                "-Ddebug=false", "-Dwerror=false", "-Db_lto=false", *llhttp_options(folder))
     run_quietly("ninja", "-C", folder / "build", "src/quipu")
     return program
 
