@@ -10,6 +10,7 @@ fuzz_targets = {
   'frame': node,
   'glob': resp,
   'http': http,
+  'import': cli,
   'journal': sim,
   'json': http,
   'lz4': cluster,

@@ -2,12 +2,14 @@
 #include "cli/client.h"
 
 #include "access/password.h"
+#include "base/alloc.h"
 #include "cli/response.h"
 #include "net/tls.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -345,4 +347,63 @@ void client_escape(struct buffer *path, struct bytes name)
         else
             buffer_printf(path, "%%%02X", c);
     }
+}
+
+/* Streams */
+
+struct client_stream {
+    struct call call;
+    struct exchange exchange;
+    uint8_t input[READ_BYTES];
+};
+
+enum err client_stream_open(const struct endpoint *node, const struct caller *caller, struct failure *failure,
+                            struct client_stream **ret_stream)
+{
+    struct client_stream *s = mem_alloc(sizeof *s);
+    if (!s) return fail(&(struct exchange){ .failure = failure }, "%s", err_text(ERR_NOMEM));
+    struct exchange *x = &s->exchange;
+    s->call = (struct call){ .node = node, .caller = caller, .timeout_ms = CLIENT_TIMEOUT_MS };
+    *x = (struct exchange){
+        .call = &s->call, .failure = failure, .deadline_ms = now_ms() + CLIENT_TIMEOUT_MS, .fd = -1
+    };
+    enum err err = exchange_connect(x);
+    if (err == ERR_OK && setsockopt(x->fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int)) != 0)
+        err = fail(x, "cannot configure the connection to %s: %s", node->text, strerror(errno));
+    if (err == ERR_OK) err = exchange_secure(x);
+    if (err == ERR_OK)
+        *ret_stream = s;
+    else
+        client_stream_close(s);
+    return err;
+}
+
+enum err client_stream_send(struct client_stream *s, struct bytes bytes)
+{
+    s->exchange.deadline_ms = now_ms() + CLIENT_SILENCE_MS;
+    return send_request(&s->exchange, bytes);
+}
+
+enum err client_stream_receive(struct client_stream *s, uint32_t timeout_ms, struct bytes *ret_bytes)
+{
+    struct bytes received = { 0 };
+    s->call.timeout_ms = timeout_ms;
+    s->exchange.deadline_ms = now_ms() + timeout_ms;
+    for (bool is_end = false; received.len == 0;) {
+        if (is_end) return fail(&s->exchange, "%s closed the connection", s->call.node->text);
+        enum err err = receive(&s->exchange, s->input, &received);
+        if (err == ERR_OK) err = hear(&s->exchange, &received, &is_end);
+        if (err != ERR_OK) return err;
+    }
+    *ret_bytes = received;
+    return ERR_OK;
+}
+
+void client_stream_close(struct client_stream *s)
+{
+    if (!s) return;
+    tls_free(s->exchange.tls);
+    buffer_release(&s->exchange.plain);
+    if (s->exchange.fd >= 0) close(s->exchange.fd);
+    mem_free(s);
 }

@@ -57,6 +57,15 @@ MUST_USE enum err client_call(const struct call *call, struct answer *ret_answer
 MUST_USE enum err client_connect(const struct endpoint *node, uint32_t timeout_ms, int *ret_fd,
                                  struct failure *ret_failure);
 
+/* A connection for another protocol, with the caller's TLS settings. Every call describes its error in *failure, which
+ * must outlive the stream, like `node` and `caller`. Received bytes are valid until the next call. */
+struct client_stream;
+MUST_USE enum err client_stream_open(const struct endpoint *node, const struct caller *caller, struct failure *failure,
+                                     struct client_stream **ret_stream);
+MUST_USE enum err client_stream_send(struct client_stream *s, struct bytes bytes);
+MUST_USE enum err client_stream_receive(struct client_stream *s, uint32_t timeout_ms, struct bytes *ret_bytes);
+void client_stream_close(struct client_stream *s); /* NULL is fine */
+
 /* Adds name as one segment of a path: all that is not a letter, a digit or one of -._~ as %HH. */
 void client_escape(struct buffer *path, struct bytes name);
 

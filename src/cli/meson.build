@@ -13,3 +13,4 @@ cli_sources = files(
 )
 main_source = files('main.c')
 subdir('commands')
+subdir('transfer')

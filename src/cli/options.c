@@ -32,6 +32,11 @@ static bool looks_like_option(const char *word)
     return word[0] == '-' && word[1] != '\0' && !(word[1] >= '0' && word[1] <= '9');
 }
 
+bool options_is_option(const struct options *o, int at)
+{
+    return at < o->words_count - o->literal_count && looks_like_option(o->words[at]);
+}
+
 /* Options with a value, and the variables that stand in for some of them. */
 enum {
     VALUE_NODE,
@@ -170,6 +175,7 @@ static enum err resolve_keys(struct options *o, const char *const values[VALUES_
         return fail(ret_error, "--db: \"%s\" is not a database; allowed: %s", shown, valued[VALUE_DB].allowed);
     }
     if (values[VALUE_DB]) o->db = (uint32_t)db;
+    o->has_db = values[VALUE_DB] || o->db > 0;
     o->hash = values[VALUE_HASH];
     if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
     return fail(ret_error, "--hash: the name is %zu bytes long; allowed: %s", strlen(o->hash),
@@ -185,7 +191,7 @@ static bool verb_parses_itself(const struct options *o)
 /* What is no option of all verbs may be one of its own. */
 static bool verb_has_options(const struct options *o)
 {
-    return o->verb && strcmp(o->verb, "bench") == 0;
+    return o->verb && (strcmp(o->verb, "bench") == 0 || is_either(o->verb, "import", "export"));
 }
 
 static bool verb_has_check(const struct options *o)
@@ -202,6 +208,7 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     for (; at < argc && !verb_parses_itself(&o); at++) {
         char *word = argv[at];
         if (options_ended || !looks_like_option(word)) {
+            o.literal_count += o.verb && options_ended;
             if (o.verb)
                 argv[o.words_count++] = word;
             else

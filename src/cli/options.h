@@ -24,13 +24,17 @@ struct options {
     struct tls_files tls_files;       /* then */
     struct caller caller;             /* what login.h makes of all these */
     uint32_t db;                      /* --db */
+    bool has_db;                      /* whether --db was given */
     const char *hash;                 /* --hash: names are fields of this hash; or NULL */
     int words_count;                  /* what follows the verb: of serve all words, else those that are no options */
+    int literal_count;                /* how many of the words follow "--" */
     char **words;                     /* words[words_count] is NULL */
 };
 
 /* Moves the words of argv together in place. ERR_INVALID with one line in ret_error: exit status 2. */
 MUST_USE enum err options_parse(int argc, char **argv, struct options *ret_options,
                                 char ret_error[OPTIONS_ERROR_BYTES]);
+/* Whether words[at] is an option that the subcommand parses itself. */
+bool options_is_option(const struct options *o, int at);
 
 #endif

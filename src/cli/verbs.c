@@ -4,6 +4,7 @@
 #include "access/password.h"
 #include "cli/commands/bench.h"
 #include "cli/login.h"
+#include "cli/transfer/arguments.h"
 #include "config/settings.h"
 #include "config/users_file.h"
 #include "net/tls_door.h"
@@ -40,8 +41,10 @@ static const struct verb verbs[] = {
     { "del-hash", "NAME...", "delete hashes with all their fields", verb_del, 1, INT_MAX },
     { "watch", "[NAME...]", "print counters as they change; NAME* matches a prefix", verb_watch, 0, INT_MAX },
     { "top", "[NAME...]", "show the fastest-changing counters; NAME* matches a prefix", verb_top, 0, INT_MAX },
-    { "import", "[FILE]", "add tab-separated names and amounts, as printed by list, from FILE or standard input",
-      verb_import, 0, 1 },
+    { "import", "[FILE|URL]", "add the rows of a CSV, TSV or JSON Lines file, or copy from redis://HOST:PORT/DB",
+      verb_import, 0, INT_MAX },
+    { "export", "", "write the counters and hashes of all databases, or of --db, to standard output", verb_export, 0,
+      INT_MAX },
     { "peers", "", "list the node's connected peers", verb_peers, 0, 0 },
     { "join", "HOST:PORT", "connect the node to another node and its cluster", verb_join, 1, 1 },
     { "leave", "", "hand the node's data to its peers, remove it from the cluster and stop it", verb_leave, 0, 0 },
@@ -88,7 +91,7 @@ static const char *misplaced_option(const struct verb *verb, const struct option
     snprintf(word, sizeof word, " %s ", verb->name);
     if (strstr(" get incr set del list ", word)) return NULL;
     if (o->hash) return "--hash";
-    return o->db > 0 && !strstr(" drain hashes del-hash watch top import ", word) ? "--db" : NULL;
+    return o->db > 0 && !strstr(" drain hashes del-hash watch top import export ", word) ? "--db" : NULL;
 }
 
 /* Help */
@@ -142,6 +145,8 @@ static void help_one(struct output *out, const struct verb *verb)
     } else {
         buffer_text(&out->text, "\noptions:\n");
         if (verb->run == verb_bench) buffer_text(&out->text, BENCH_OPTIONS);
+        if (verb->run == verb_import) buffer_text(&out->text, IMPORT_OPTIONS);
+        if (verb->run == verb_export) buffer_text(&out->text, EXPORT_OPTIONS);
         if (verb->run == verb_status || verb->run == verb_verify || verb->run == verb_join)
             buffer_text(&out->text, "  --check           exit status 1 on any warning, such as an unreachable node\n");
         help_options(out);

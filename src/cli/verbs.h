@@ -29,6 +29,7 @@ int verb_hash_password(const struct options *o, struct output *out);
 int verb_bench(const struct options *o, struct output *out);
 int verb_top(const struct options *o, struct output *out);
 int verb_import(const struct options *o, struct output *out);
+int verb_export(const struct options *o, struct output *out);
 int verb_verify(const struct options *o, struct output *out);
 int verb_backup(const struct options *o, struct output *out);
 int verb_restore(const struct options *o, struct output *out);

@@ -190,7 +190,8 @@ def test_import_says_where_it_stopped(node, tmp_path):
     lines = [f"n{number}\t1" for number in range(1500)]
     path = tmp_path / "counters"
     path.write_text("\n".join([*lines, "no number\tx"]))
-    run = quipu("import", path, node=node)
+    assert "line 1501" in fails(1, "import", path, node=node) and node.redis().dbsize() == 0
+    run = quipu("import", node=node, stdin=None, input=path.read_bytes())
     assert run.returncode == 1 and b"line 1501" in run.stderr and b"lines 1 to 1000 were added" in run.stderr, run
     assert node.redis().dbsize() == 1000
     path.write_text(f"n1\t{2**63 - 1}\nn2000\t1\nn2\t{2**63 - 1}\n")

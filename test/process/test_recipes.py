@@ -12,7 +12,7 @@ import threading
 import pytest
 import redis
 
-from cluster import QUIPU, ROOT, clean_environment, wait_counts, wait_mesh
+from cluster import ROOT, wait_counts, wait_mesh
 from npm_clients import start_node_js
 from programs import compile_go_redis, compile_hiredis, needs
 from test_joining import half_filled, valve  # noqa: F401 (a fixture)
@@ -154,21 +154,3 @@ def test_tools(cluster, words):
     for node in nodes[:2]:
         node.start()
     wait_counts(nodes, 10000, counter="recipe")
-
-
-def test_moving_in_from_redis(cluster, redis_port, tmp_path):
-    """The lines of docs/OPERATING.md as they stand there. One name that is no UTF-8 made grep leave out others."""
-    text = (ROOT / "docs" / "OPERATING.md").read_text().split("## Moving in from Redis")[1]
-    lines = text.split("```sh\n")[1].split("```")[0]
-    node, source = cluster.new().start(), redis.Redis(port=redis_port)
-    source.flushall()
-    counts = {b"latin-\xfc": 9, b"back\\slash": 7, b"\\x41": 1, "umlaut-\xfc".encode(): 8, b"sp ace": -5,
-              b"tab\tname": 3, **{f"page-{number}".encode(): number for number in range(1, 20)}}
-    source.mset(counts)
-    source.mset({"word": "hello", "long": "9" * 20, "led": "007", "half": "1.5"})
-    source.lpush("list", 1)
-    lines = lines.replace("redis-cli", f"redis-cli -p {redis_port}").replace("quipu import", f"{QUIPU} import")
-    subprocess.run(["bash", "-ec", lines], check=True, cwd=tmp_path, timeout=60,
-                   env=clean_environment({"NODE_ID": node.id, "LC_ALL": "C.UTF-8"}))
-    moved = node.redis()
-    assert {name: int(moved.get(name)) for name in moved.scan_iter()} == counts

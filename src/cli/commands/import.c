@@ -1,168 +1,157 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verb import: adds what lines say, as `quipu list` prints them. They go to the node a thousand at a time, each
- * thousand as one request: what is wrong with a line is said before anything of its thousand counts. */
-#include "cli/ask.h"
+/* import: loads a file or a Redis database. A regular file is read twice, so that nothing is written unless all of it
+ * is valid. A pipe may never end, so it is applied in batches as it arrives. */
 #include "cli/commands/saving.h"
+#include "cli/transfer/import_redis.h"
+#include "cli/transfer/loader.h"
+#include "cli/transfer/row_reader.h"
 #include "cli/verbs.h"
-#include "http/json.h"
+#include "command/glob.h"
 #include "os/clock.h"
-#include "os/text.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-#define ITEMS_MAX 1000u
-#define ITEM_BYTES_MAX (128u << 10) /* of names; a request may have 1 MiB, and JSON six bytes for one */
+#define CHUNK_BYTES (64u << 10)
 
 struct import {
-    const struct options *o;
+    const struct options *options;
+    struct transfer_arguments arguments;
     struct output *out;
-    FILE *file;
     const char *name;
-    struct progress progress;
-    json_t *items;
-    size_t items_bytes;
-    uint64_t line, sent, added; /* read; up to where all was added; how many that were */
+    int fd;
+    uint64_t size;  /* for the progress display; 0: unknown */
+    uint64_t limit; /* bytes to read: the second pass stops where the first did */
+    bool is_validated, writes, needs_resp;
+    uint32_t databases; /* a bit for each that the file names */
+    uint64_t rows, expired;
+    struct input input;
+    struct loader loader;
 };
 
-/* Lines */
-
-static json_t *item_of(struct bytes name, int64_t delta)
+static void warn(void *context, uint64_t line, const char *text)
 {
-    json_t *text = json_stringn((const char *)name.ptr, name.len); /* NULL: it is no UTF-8, or there is no memory */
-    struct buffer coded = { 0 };
-    if (!text) {
-        base64_write(&coded, name);
-        if (!coded.failed) text = json_stringn((const char *)coded.ptr, coded.len);
-    }
-    json_t *item = json_pack("{s:o,s:I}", coded.len > 0 ? "name_base64" : "name", text, "delta", (json_int_t)delta);
-    buffer_release(&coded);
-    return item;
+    const struct import *m = context;
+    output_complain(m->out, "warning: %s, line %" PRIu64 ": %s", m->name, line, text);
 }
 
-/* False after a message. */
-static bool take_line(struct import *m, struct bytes line)
+static bool take_row(void *context, const struct row *parsed)
 {
-    uint8_t name[NAME_BYTES_MAX];
-    size_t len = 0;
-    int64_t delta = 0;
-    const uint8_t *tab = memrchr(line.ptr, '\t', line.len);
-    const size_t before = tab ? (size_t)(tab - line.ptr) : 0;
-    const bool is_read = tab && text_read_shown(bytes_of(line.ptr, before), name, sizeof name, &len) && len > 0 &&
-                         bytes_to_int64(bytes_of(tab + 1, line.len - before - 1), &delta) == ERR_OK;
-    if (!is_read) {
-        char shown[72];
-        text_show(line, shown, sizeof shown);
-        output_complain(m->out, "%s, line %" PRIu64 ": \"%s\" is invalid; allowed: a name, a tab and an integer",
-                        m->name, m->line, shown);
-        return false;
+    struct import *m = context;
+    struct row row = *parsed;
+    if (m->arguments.match && !glob_match_exactly(bytes_of_text(m->arguments.match), row.name)) return true;
+    if (m->input.is_list && row.value == 0 && !m->arguments.sets) return true; /* as in release 0.2.0 */
+    if (row.has_db) m->databases |= 1U << row.db;
+    if (m->options->has_db && (m->databases & (m->databases - 1)))
+        return input_fail(&m->input, "the file has several databases, which --db would merge; omit --db");
+    if (m->options->has_db) row.db = m->options->db;
+    if (row.expires_at_ms > 0 && (uint64_t)row.expires_at_ms <= clock_wall_us() / 1000) {
+        m->expired++;
+        return true;
     }
-    if (delta == 0) return true;
-    m->items_bytes += len;
-    if (json_array_append_new(m->items, item_of(bytes_of(name, len), delta)) == 0) return true;
-    output_complain(m->out, "%s", err_text(ERR_NOMEM));
+    m->rows++;
+    m->needs_resp |= !loader_is_plain(&m->loader, &row);
+    return !m->writes || loader_add(&m->loader, &row);
+}
+
+static bool fail_io(const struct import *m)
+{
+    output_complain(m->out, "%s: %s", m->name, strerror(errno));
     return false;
 }
 
-/* Requests */
-
-/* Each increment stands alone: a counter may have no room for its own, or the node is told to stop between two. False
- * after a message. */
-static bool check_results(struct import *m, const json_t *answer)
+static bool feed(struct import *m, struct row_reader *reader)
 {
-    const json_t *results = json_object_get(answer, "results");
-    size_t refused = 0;
-    if (json_array_size(results) != json_array_size(m->items)) {
-        (void)ask_misfit(m->out, &m->o->node);
-        return false;
+    struct progress progress = { .what = m->writes ? "imported" : "checked", .began_ms = clock_ms(), .total = m->size };
+    uint8_t chunk[CHUNK_BYTES];
+    for (;;) {
+        const uint64_t left = m->limit - progress.done;
+        const ssize_t len = interruptions_noted() ? 0 : read(m->fd, chunk, left < sizeof chunk ? left : sizeof chunk);
+        if (interruptions_noted()) return false;
+        if (len < 0) return fail_io(m);
+        if (len == 0 && left > 0 && m->is_validated) return input_fail(&m->input, "the file shrank during the import");
+        if (!row_reader_feed(reader, bytes_of(chunk, (size_t)len))) return false;
+        if (len == 0) break;
+        progress_add(&progress, (uint64_t)len);
     }
-    for (size_t i = 0; i < json_array_size(results); i++) {
-        const json_t *item = json_array_get(m->items, i);
-        const char *error = ask_text(json_array_get(results, i), "error"), *name = ask_text(item, "name");
-        if (!error) continue;
-        refused++;
-        output_complain(m->out, "%s was not added: %s", name ? name : ask_text(item, "name_base64"), error);
-    }
-    if (refused == 0) return true;
-    m->sent = 0; /* this says it all */
-    output_complain(m->out, "all other lines up to line %" PRIu64 " were added", m->line);
-    return false;
+    m->limit = progress.done;
+    return true;
 }
 
-static bool send_items(struct import *m)
+static bool read_pass(struct import *m)
 {
-    bool missing = false;
-    if (json_array_size(m->items) == 0) return true;
-    const struct question q = { .node = &m->o->node,
-                                .caller = &m->o->caller,
-                                .method = "POST",
-                                .path = "/v1/increments",
-                                .db = m->o->db,
-                                .body = m->items,
-                                .unsure_text = "the last batch may or may not have been applied" };
-    json_t *answer = ask(m->out, &q, &missing);
-    const bool is_well = answer && check_results(m, answer);
-    json_decref(answer);
-    if (!is_well) return false;
-    m->sent = m->line;
-    m->added += json_array_size(m->items);
-    m->items_bytes = 0;
-    return json_array_clear(m->items) == 0;
+    struct row_reader reader;
+    m->input = (struct input){ .consume = take_row,
+                               .warn = m->is_validated ? NULL : warn,
+                               .context = m,
+                               .format = m->arguments.format,
+                               .skip = m->arguments.skip };
+    m->rows = m->expired = 0;
+    row_reader_init(&reader, &m->input, m->arguments.encoding);
+    const bool ok = feed(m, &reader);
+    row_reader_release(&reader);
+    output_progress(NULL);
+    if (m->input.error[0])
+        output_complain(m->out, "%s, line %" PRIu64 ": %s%s", m->name, m->input.line, m->input.error,
+                        m->writes ? "" : " (nothing was imported)");
+    return ok;
 }
 
-static bool import_all(struct import *m)
+static bool import_file(struct import *m)
 {
-    char *line = NULL;
-    size_t cap = 0;
-    ssize_t len = 0;
-    bool is_well = true;
+    struct stat about;
+    if (m->fd < 0 || fstat(m->fd, &about) != 0) return fail_io(m);
+    const off_t start = S_ISREG(about.st_mode) ? lseek(m->fd, 0, SEEK_CUR) : -1;
+    if (start >= 0 && about.st_size > start) m->size = (uint64_t)(about.st_size - start);
+    if (m->arguments.is_dry_run) return read_pass(m);
+    if (start >= 0) {
+        if (!read_pass(m)) return false;
+        if (m->rows == 0) return true;
+        if (lseek(m->fd, start, SEEK_SET) < 0) return fail_io(m);
+        m->is_validated = true;
+    } else {
+        m->loader.batch_rows = LOADER_SMALL_BATCH_ROWS;
+    }
+    m->writes = loader_open(&m->loader) && (!m->needs_resp || loader_require_resp(&m->loader));
     interruptions_note();
-    while (is_well && !interruptions_noted() && (len = getline(&line, &cap, m->file)) >= 0) {
-        m->line++;
-        progress_add(&m->progress, (uint64_t)len);
-        const size_t end = len > 0 && line[len - 1] == '\n' ? (size_t)len - 1 : (size_t)len;
-        if (end > 0) is_well = take_line(m, bytes_of(line, end));
-        if (is_well && (json_array_size(m->items) == ITEMS_MAX || m->items_bytes >= ITEM_BYTES_MAX))
-            is_well = send_items(m);
+    return loader_close(&m->loader, m->writes && read_pass(m));
+}
+
+static void report(const struct import *m)
+{
+    struct buffer *text = &m->out->text;
+    const char *action = m->arguments.sets ? "set" : "added";
+    if (m->out->json) {
+        buffer_printf(text, "{\"%s\":%" PRIu64, action, m->rows);
+        if (m->expired > 0) buffer_printf(text, ",\"expired\":%" PRIu64, m->expired);
+        buffer_text(text, m->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
+    } else {
+        buffer_printf(text, "%" PRIu64 " %s %s\n", m->rows, m->arguments.is_dry_run ? "would be" : "were", action);
+        if (m->expired > 0) buffer_printf(text, "skipped %" PRIu64 ": already expired\n", m->expired);
     }
-    if (interruptions_noted()) {
-        is_well = false;
-    } else if (is_well && ferror(m->file)) {
-        output_complain(m->out, "%s: %s", m->name, strerror(errno));
-        is_well = false;
-    }
-    free(line);
-    return is_well && send_items(m);
 }
 
 int verb_import(const struct options *o, struct output *out)
 {
-    const bool is_input = o->words_count == 0 || strcmp(o->words[0], "-") == 0;
-    struct import m = { .o = o, .out = out, .name = is_input ? "standard input" : o->words[0], .items = json_array() };
-    struct stat about;
-    m.progress = (struct progress){ .what = "read", .began_ms = clock_ms() };
-    m.file = is_input ? stdin : fopen(o->words[0], "re");
-    if (!m.file) {
-        output_complain(out, "%s: %s", m.name, strerror(errno));
-        json_decref(m.items);
+    struct import m = { .options = o, .out = out, .limit = UINT64_MAX };
+    if (!transfer_arguments_parse(o, out, &m.arguments)) return EXIT_USAGE;
+    if (m.arguments.is_redis) return import_redis(o, &m.arguments, out);
+    const bool is_stdin = !m.arguments.source || strcmp(m.arguments.source, "-") == 0;
+    m.name = is_stdin ? "standard input" : m.arguments.source;
+    m.fd = is_stdin ? STDIN_FILENO : open(m.name, O_RDONLY | O_CLOEXEC);
+    if (m.fd < 0 && strstr(m.name, "://")) { /* not quoted, since it may contain a password */
+        output_complain(out, "the URL must start with redis:// or rediss://");
         return EXIT_FAILED;
     }
-    if (fstat(fileno(m.file), &about) == 0 && S_ISREG(about.st_mode)) m.progress.total = (uint64_t)about.st_size;
-    const bool is_well = m.items && import_all(&m);
-    output_progress(NULL);
-    if (!is_well && m.sent > 0)
-        output_complain(out, "lines 1 to %" PRIu64 " were added; resume after them to avoid counting them twice",
-                        m.sent);
-    if (is_well && o->json)
-        buffer_printf(&out->text, "{\"added\":%" PRIu64 "}\n", m.added);
-    else if (is_well)
-        buffer_printf(&out->text, "%" PRIu64 " were added\n", m.added);
-    if (!is_input) (void)fclose(m.file); /* it was only read */
-    json_decref(m.items);
-    if (!is_well) interruptions_obey(); /* else it came too late */
-    return is_well ? EXIT_OK : EXIT_FAILED;
+    m.loader = (struct loader){ .options = o, .out = out, .sets = m.arguments.sets };
+    const bool ok = import_file(&m);
+    if (!is_stdin && m.fd >= 0) (void)close(m.fd); /* it was only read */
+    if (ok)
+        report(&m);
+    else
+        interruptions_obey();
+    return ok ? EXIT_OK : EXIT_FAILED;
 }

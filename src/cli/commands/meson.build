@@ -6,6 +6,7 @@ cli_sources += files(
   'cluster.c',
   'counters.c',
   'create_token.c',
+  'export.c',
   'import.c',
   'list.c',
   'load.c',

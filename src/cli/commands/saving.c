@@ -26,20 +26,28 @@ void size_text(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES])
     (void)snprintf(ret_text, SIZE_TEXT_BYTES, "%.1f %s", size, units[unit]);
 }
 
-void progress_add(struct progress *p, uint64_t bytes)
+void progress_add(struct progress *p, uint64_t amount)
 {
     const uint64_t now_ms = clock_ms();
-    char done[SIZE_TEXT_BYTES], total[SIZE_TEXT_BYTES], text[80];
-    p->done += bytes;
+    char done[32], total[32], text[160];
+    p->done += amount;
     if (now_ms - p->began_ms < PROGRESS_AFTER_MS || now_ms - p->shown_ms < PROGRESS_PERIOD_MS) return;
     p->shown_ms = now_ms;
-    size_text(p->done, done);
-    size_text(p->total, total);
-    if (p->total > 0)
-        (void)snprintf(text, sizeof text, "%s %s of %s, %" PRIu64 " %%", p->what, done, total,
-                       p->done * 100 / p->total);
-    else
+    if (p->unit) {
+        (void)snprintf(done, sizeof done, "%" PRIu64 " %s", p->done, p->unit);
+        (void)snprintf(total, sizeof total, "%" PRIu64, p->total);
+    } else {
+        size_text(p->done, done);
+        size_text(p->total, total);
+    }
+    if (p->done > 0 && p->done <= p->total) {
+        const uint64_t left_s =
+            (uint64_t)((uint128)(now_ms - p->began_ms) * (p->total - p->done) / p->done + 999) / 1000;
+        (void)snprintf(text, sizeof text, "%s %s of %s, %" PRIu64 " %%, %" PRIu64 ":%02" PRIu64 " left", p->what, done,
+                       total, p->done * 100 / p->total, left_s / 60, left_s % 60);
+    } else {
         (void)snprintf(text, sizeof text, "%s %s", p->what, done);
+    }
     output_progress(text);
 }
 

@@ -11,10 +11,11 @@
 /* From the second second on, a line on a terminal. Begin with what is done, the time, and zeros. */
 struct progress {
     const char *what;  /* "saved" */
+    const char *unit;  /* "keys"; NULL: bytes */
     uint64_t began_ms; /* by clock_ms */
     uint64_t done, total, shown_ms;
 };
-void progress_add(struct progress *p, uint64_t bytes);
+void progress_add(struct progress *p, uint64_t amount);
 /* "16.0 MiB" */
 #define SIZE_TEXT_BYTES 16
 void size_text(uint64_t bytes, char ret_text[SIZE_TEXT_BYTES]);

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The input is read as a file, as a Redis URL, and as a name and field to export. Parsing must not depend on chunk
+ * boundaries, and every row must survive export and import in each format. */
+#include "cli/transfer/redis_url.h"
+#include "cli/transfer/row_reader.h"
+#include "cli/transfer/row_writer.h"
+#include "fuzz/harness.h"
+
+static bool record(void *context, const struct row *row)
+{
+    REQUIRE(row->name.len > 0 && row->name.len <= NAME_BYTES_MAX && row->field.len <= NAME_BYTES_MAX);
+    REQUIRE(row->db < DATABASES && row->ttl_ms >= 0 && row->expires_at_ms >= 0);
+    buffer_string(context, row->name);
+    buffer_string(context, row->field);
+    buffer_u8(context, row->is_field);
+    buffer_u32(context, row->db);
+    buffer_signed(context, row->value);
+    buffer_signed(context, row->expires_at_ms);
+    return true;
+}
+
+static bool parse(struct bytes text, size_t step, row_consumer *consume, struct buffer *rows)
+{
+    struct input in = { .consume = consume, .context = rows };
+    struct row_reader reader;
+    bool ok = true;
+    row_reader_init(&reader, &in, NULL);
+    for (size_t at = 0; ok && at < text.len; at += step)
+        ok = row_reader_feed(&reader, bytes_of(text.ptr + at, text.len - at < step ? text.len - at : step));
+    ok = ok && row_reader_feed(&reader, bytes_of_text(""));
+    REQUIRE(ok == (in.error[0] == '\0'));
+    row_reader_release(&reader);
+    return ok;
+}
+
+static bool round_trip(void *context, const struct row *row)
+{
+    for (enum file_format format = FILE_JSONL; format <= FILE_TSV; format++) {
+        struct buffer text = { 0 }, expected = { 0 }, found = { 0 };
+        row_write_header(&text, format);
+        row_write(&text, format, row);
+        REQUIRE(record(&expected, row) && parse(buffer_view(&text), text.len, record, &found));
+        REQUIRE(bytes_equal(buffer_view(&expected), buffer_view(&found)));
+        buffer_release(&text);
+        buffer_release(&expected);
+        buffer_release(&found);
+    }
+    return record(context, row);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const struct bytes input = bytes_of(data, size);
+    struct buffer whole = { 0 }, chunked = { 0 }, text = { 0 };
+    struct redis_url url;
+    REQUIRE(parse(input, size, round_trip, &whole) == parse(input, 1 + size % 7, record, &chunked));
+    REQUIRE(bytes_equal(buffer_view(&whole), buffer_view(&chunked)));
+    if (size > 0 && size <= NAME_BYTES_MAX)
+        round_trip(&whole, &(struct row){ .name = input, .field = bytes_of(data, size / 2), .is_field = true });
+    buffer_bytes(&text, input);
+    buffer_u8(&text, '\0');
+    REQUIRE(redis_url_parse((const char *)text.ptr, &url) || url.server.port > 0);
+    redis_url_release(&url);
+    buffer_release(&text);
+    buffer_release(&whole);
+    buffer_release(&chunked);
+    return 0;
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* export: writes counters and hashes to standard output, in a form that import restores. */
+#include "cli/transfer/arguments.h"
+#include "cli/transfer/row_writer.h"
+#include "cli/transfer/scanner.h"
+#include "cli/verbs.h"
+#include "os/clock.h"
+
+#define FLUSH_BYTES (64u << 10)
+
+struct exporter {
+    struct output *out;
+    enum file_format format;
+};
+
+static bool write_row(void *context, const struct row *row)
+{
+    const struct exporter *e = context;
+    row_write(&e->out->text, e->format, row);
+    if (e->out->text.len < FLUSH_BYTES) return true;
+    if (e->out->table) output_progress(NULL);
+    return output_flush(e->out);
+}
+
+/* Finds the databases that have keys. Asking avoids SELECT, which nodes of release 0.2.0 refuse. */
+static bool find_databases(struct scanner *s, bool selected[DATABASES])
+{
+    pipeline_command(&s->pages, "INFO", 1);
+    pipeline_bytes(&s->pages, bytes_of_text("keyspace"));
+    redisReply *info = pipeline_expect(&s->pages, "INFO", REDIS_REPLY_STRING);
+    if (!info) return false;
+    for (unsigned db = 0; db < DATABASES; db++) {
+        char label[16];
+        snprintf(label, sizeof label, "\ndb%u:", db);
+        if (strstr(info->str, label)) selected[db] = true;
+    }
+    freeReplyObject(info);
+    return true;
+}
+
+int verb_export(const struct options *o, struct output *out)
+{
+    struct transfer_arguments arguments;
+    if (!transfer_arguments_parse(o, out, &arguments)) return EXIT_USAGE;
+    struct exporter e = { out, arguments.format == FILE_DETECT ? FILE_JSONL : arguments.format };
+    struct scanner s = { .consume = write_row,
+                         .context = &e,
+                         .match = arguments.match,
+                         .reads_absolute = true,
+                         .progress = { .what = "scanned", .unit = "keys", .began_ms = clock_ms() } };
+    bool selected[DATABASES] = { 0 };
+    int64_t keys;
+    selected[o->db] = true;
+    bool ok = scanner_open(&s, &(struct pipeline_target){ .server = &o->node, .caller = &o->caller }) &&
+              (o->has_db || find_databases(&s, selected));
+    for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(&s, db, &keys);
+    if (ok) row_write_header(&out->text, e.format);
+    for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_run(&s, db);
+    scanner_close(&s, out);
+    for (size_t i = 0; i < s.skipped_count; i++) {
+        if (strcmp(s.skipped[i].reason, SKIP_GONE) == 0) continue;
+        output_complain(out, "keys were omitted: %s, such as \"%s\"", s.skipped[i].reason, s.skipped[i].example);
+        ok = false;
+    }
+    return ok ? EXIT_OK : EXIT_FAILED;
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cell: numbers, times and text as they are written in the cells of a table. */
+#ifndef QUIPU_CLI_TRANSFER_CELL_H
+#define QUIPU_CLI_TRANSFER_CELL_H
+
+#include "base/bytes.h"
+
+struct bytes cell_trim(struct bytes text);
+bool cell_starts_with(struct bytes text, const char *prefix);
+/* Whether the text is meant as a number, even if cell_read_integer rejects it. */
+bool cell_is_numeric(struct bytes text);
+/* Whether a spreadsheet could evaluate the text, once leading apostrophes and spaces are removed. */
+bool cell_is_formula(struct bytes text);
+
+/* These return NULL, or the end of a sentence that says why the text was rejected. */
+const char *cell_read_integer(struct bytes text, int64_t *ret_value);
+const char *cell_read_time(struct bytes text, int64_t *ret_unix_ms);
+
+/* RFC 3339, which spreadsheets leave alone; they round a 13-digit number. After the year 9999: Unix milliseconds. */
+void cell_write_time(struct buffer *out, int64_t unix_ms);
+
+#endif

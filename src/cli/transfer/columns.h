@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* columns: what the columns of a table, or the members of a JSON line, mean. Validates them and builds a row. */
+#ifndef QUIPU_CLI_TRANSFER_COLUMNS_H
+#define QUIPU_CLI_TRANSFER_COLUMNS_H
+
+#include "cli/transfer/row.h"
+
+enum column {
+    COLUMN_IGNORED,
+    COLUMN_NAME,
+    COLUMN_NAME_BASE64,
+    COLUMN_VALUE,
+    COLUMN_VALUE_STRING,
+    COLUMN_DB,
+    COLUMN_TYPE,
+    COLUMN_FIELD,
+    COLUMN_FIELD_BASE64,
+    COLUMN_ENCODING,
+    COLUMN_EXPIRES_AT, /* the expiry columns come last */
+    COLUMN_EXPIRES_AT_MS,
+    COLUMN_TTL_MS,
+    COLUMN_TTL_SECONDS,
+    COLUMN_TTL_NO_UNIT,
+    COLUMNS_COUNT
+};
+
+enum input_warning { WARN_COLUMN, WARN_QUOTES, WARN_SPACES, WARN_TAB, WARN_NOT_UTF8, WARN_TOTAL };
+
+#define INPUT_ERROR_BYTES 512
+#define INPUT_SHOWN_BYTES 72
+
+/* The state that the parsers of all formats share. */
+struct input {
+    row_consumer *consume;
+    void (*warn)(void *context, uint64_t line, const char *text); /* once per kind; may be NULL */
+    void *context;
+    enum file_format format; /* FILE_DETECT is replaced once the format is known */
+    uint64_t skip;           /* this many lines produce no rows; a header among them still applies */
+
+    bool is_list; /* the format of `quipu list`: TSV without a header or quoting */
+    uint64_t line;
+    unsigned warned;
+    uint64_t rows;
+    int128 sum;
+    char error[INPUT_ERROR_BYTES]; /* about `line`; empty if the consumer stopped the input */
+};
+
+/* Both return false. The second writes: what "text" reason. */
+bool input_fail(struct input *in, const char *format, ...) __attribute__((format(printf, 2, 3)));
+bool input_reject(struct input *in, const char *what, struct bytes text, const char *reason);
+void input_warn(struct input *in, enum input_warning kind, const char *what, struct bytes text, const char *reason);
+
+/* Ignores letter case, spaces and punctuation. */
+enum column column_find(struct bytes title);
+/* Passes one row to the consumer. An absent cell has a NULL pointer. */
+MUST_USE bool columns_emit(struct input *in, const struct bytes cells[COLUMNS_COUNT]);
+
+#endif

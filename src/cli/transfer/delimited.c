@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/delimited.h"
+
+#include "cli/transfer/cell.h"
+#include "os/text.h"
+
+#include <inttypes.h>
+
+#define TITLE_LINES_MAX 100
+#define ROW_LINES_MAX 2100 /* a name and a field may consist of line feeds */
+#define ADD_HEADER "add a header that names the columns, such as name, value and ttl_ms"
+
+/* Splitting */
+
+static int is_padding(unsigned char byte)
+{
+    return byte == ' ' || byte == '\r';
+}
+
+static int is_line_feed(unsigned char byte)
+{
+    return byte == '\n';
+}
+
+static void on_cell(void *text, size_t len, void *context)
+{
+    struct delimited *d = context;
+    buffer_bytes(&d->text, bytes_of(text, len));
+    buffer_bytes(&d->ends, bytes_of(&d->text.len, sizeof d->text.len));
+}
+
+static void on_row_end(int terminator, void *context)
+{
+    (void)terminator;
+    ((struct delimited *)context)->open_line = 0;
+}
+
+static size_t cell_count(const struct delimited *d)
+{
+    return d->ends.len / sizeof(size_t);
+}
+
+static struct bytes cell_at(const struct delimited *d, size_t index)
+{
+    const size_t *ends = (const void *)d->ends.ptr;
+    if (index >= cell_count(d) || d->text.len == 0) return bytes_of_text("");
+    const size_t start = index > 0 ? ends[index - 1] : 0;
+    return bytes_of(d->text.ptr + start, ends[index] - start);
+}
+
+static void restart(struct delimited *d, uint8_t delimiter)
+{
+    csv_free(&d->csv);
+    REQUIRE(csv_init(&d->csv, 0) == 0);
+    csv_set_delim(&d->csv, delimiter);
+    csv_set_space_func(&d->csv, is_padding);
+    csv_set_term_func(&d->csv, is_line_feed);
+    d->open_line = 0;
+}
+
+static bool has_quoted_cell(struct bytes line, uint8_t delimiter)
+{
+    bool at_start = true;
+    for (size_t i = 0; i < line.len; i++) {
+        if (at_start && line.ptr[i] == '"') return true;
+        at_start = line.ptr[i] == delimiter || (at_start && is_padding(line.ptr[i]));
+    }
+    return false;
+}
+
+/* A stray quote, as in 5" disk, is text unless the row also uses quoting. */
+static enum err split(struct delimited *d, struct bytes line)
+{
+    if (d->open_line == 0) {
+        const bool is_strict = has_quoted_cell(line, csv_get_delim(&d->csv));
+        REQUIRE(csv_set_opts(&d->csv, is_strict ? CSV_REPALL_NL | CSV_STRICT : CSV_REPALL_NL) == 0);
+        buffer_clear(&d->text);
+        buffer_clear(&d->ends);
+        d->open_line = d->in->line;
+    }
+    if (csv_parse(&d->csv, line.ptr, line.len, on_cell, on_row_end, d) != line.len ||
+        csv_parse(&d->csv, "\n", 1, on_cell, on_row_end, d) != 1)
+        return csv_error(&d->csv) == CSV_EPARSE ? ERR_INVALID : ERR_NOMEM;
+    if (d->text.failed || d->ends.failed) return ERR_NOMEM;
+    return d->open_line > 0 ? ERR_PARTIAL : ERR_OK;
+}
+
+/* Headers */
+
+static bool is_header(const struct delimited *d)
+{
+    bool has_name = false, has_value = false;
+    for (size_t i = 0; i < cell_count(d); i++) {
+        const enum column column = column_find(cell_at(d, i));
+        has_name |= column == COLUMN_NAME || column == COLUMN_NAME_BASE64;
+        has_value |= column == COLUMN_VALUE || column == COLUMN_VALUE_STRING;
+    }
+    return has_name && has_value;
+}
+
+static bool read_header(struct delimited *d)
+{
+    d->has_header = true;
+    buffer_clear(&d->columns);
+    for (size_t i = 0; i < cell_count(d); i++) {
+        const struct bytes title = cell_at(d, i);
+        const enum column column = column_find(title);
+        if (column != COLUMN_IGNORED && d->columns.len > 0 && memchr(d->columns.ptr, (int)column, d->columns.len))
+            return input_reject(d->in, "the column", title, "means the same as an earlier one; rename one");
+        if (column == COLUMN_IGNORED && title.len > 0)
+            input_warn(d->in, WARN_COLUMN, "the column", title, "is ignored, like all unknown columns");
+        buffer_u8(&d->columns, (uint8_t)column);
+    }
+    if (d->columns.failed) return input_fail(d->in, "%s", err_text(ERR_NOMEM));
+    while (cell_at(d, d->columns.len - 1).len == 0) d->columns.len--;
+    return true;
+}
+
+/* Rows */
+
+/* Splits at the last tab. False if there is none. */
+static bool split_list_line(struct bytes line, struct bytes *ret_name, struct bytes *ret_value)
+{
+    const struct bytes trimmed = cell_trim(line);
+    const uint8_t *end = trimmed.ptr + trimmed.len, *tab = memrchr(line.ptr, '\t', (size_t)(end - line.ptr));
+    if (!tab) return false;
+    *ret_name = bytes_of(line.ptr, (size_t)(tab - line.ptr));
+    *ret_value = bytes_of(tab + 1, (size_t)(end - tab - 1));
+    return true;
+}
+
+/* A name may contain a tab, unless what it separates looks like an empty or numeric column. */
+static bool has_extra_column(struct bytes name)
+{
+    for (const uint8_t *tab; (tab = memrchr(name.ptr, '\t', name.len)); name.len = (size_t)(tab - name.ptr)) {
+        const struct bytes part = cell_trim(bytes_of(tab + 1, (size_t)(name.ptr + name.len - tab - 1)));
+        if (tab == name.ptr || part.len == 0 || cell_is_numeric(part)) return true;
+    }
+    return false;
+}
+
+static bool read_list_line(struct input *in, struct bytes line)
+{
+    struct bytes cells[COLUMNS_COUNT] = { 0 };
+    if (!split_list_line(line, &cells[COLUMN_NAME], &cells[COLUMN_VALUE]))
+        return input_reject(in, "the row", line, "has no value; allowed: a name, a tab and an integer");
+    const struct bytes name = cells[COLUMN_NAME];
+    if (has_extra_column(name))
+        return input_reject(in, "the row", line,
+                            "has more than two columns; " ADD_HEADER ", or write a tab in a name as \\x09");
+    if (memchr(name.ptr, '\t', name.len))
+        input_warn(in, WARN_TAB, "the name", name, "includes a tab; if these are columns, add a header");
+    if (name.len > 1 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
+        input_warn(in, WARN_QUOTES, "the name", name, "includes its quotes; --format csv removes them");
+    if (cell_trim(name).len != name.len)
+        input_warn(in, WARN_SPACES, "the name", name, "includes outer spaces; --format csv removes them");
+    return columns_emit(in, cells);
+}
+
+static bool read_cells(struct delimited *d)
+{
+    struct bytes cells[COLUMNS_COUNT] = { 0 };
+    if (d->text.len == 0) return true;
+    for (size_t i = 0; i < d->columns.len; i++) cells[d->columns.ptr[i]] = cell_at(d, i);
+    if (!cell_is_numeric(cells[COLUMN_VALUE]) && cells[COLUMN_VALUE].len > 0 && is_header(d)) {
+        if (d->has_header) return read_header(d); /* concatenated files */
+        return input_fail(d->in, "a header follows rows of data; if those are titles, pass --skip %" PRIu64,
+                          d->in->line - 1);
+    }
+    if (d->in->line <= d->in->skip) return true;
+    for (size_t i = d->columns.len; i < cell_count(d); i++) {
+        if (cell_at(d, i).len == 0) continue;
+        return input_reject(d->in, "the cell", cell_at(d, i),
+                            d->has_header ? "is beyond the header's columns; quote cells that contain the delimiter"
+                                          : "makes more than two columns; " ADD_HEADER);
+    }
+    return columns_emit(d->in, cells);
+}
+
+static bool fail_open_quote(struct delimited *d)
+{
+    d->in->line = d->open_line;
+    return input_fail(d->in, "a quote is not closed");
+}
+
+static bool read_row(struct delimited *d, struct bytes line)
+{
+    if (d->in->is_list) return read_list_line(d->in, line);
+    const enum err err = split(d, line);
+    if (err == ERR_OK) return read_cells(d);
+    if (err == ERR_NOMEM) return input_fail(d->in, "%s", err_text(err));
+    if (err == ERR_PARTIAL && d->in->line - d->open_line < ROW_LINES_MAX) return true;
+    if (d->open_line < d->in->line) return fail_open_quote(d);
+    return input_reject(d->in, "the row", line, "has a misplaced quote; quote the whole cell and double quotes in it");
+}
+
+/* Detection */
+
+static void choose(struct delimited *d, uint8_t delimiter)
+{
+    d->delimiter = delimiter;
+    if (d->in->format == FILE_DETECT) d->in->format = delimiter == '\t' ? FILE_TSV : FILE_CSV;
+}
+
+static bool fail_title(struct delimited *d)
+{
+    d->in->line = d->title_line;
+    return input_fail(d->in,
+                      "\"%s\" is neither a header with the columns name and value, nor a name and an integer separated "
+                      "by a tab, comma or semicolon; correct it, or omit it with --skip %" PRIu64,
+                      d->title, d->title_line);
+}
+
+static bool start_without_header(struct delimited *d, uint8_t delimiter, struct bytes line)
+{
+    if (d->in->line <= d->in->skip) return true;
+    if (d->title_line > 0) return fail_title(d);
+    choose(d, delimiter);
+    buffer_u8(&d->columns, COLUMN_NAME);
+    buffer_u8(&d->columns, COLUMN_VALUE);
+    return d->columns.failed ? input_fail(d->in, "%s", err_text(ERR_NOMEM)) : read_row(d, line);
+}
+
+/* The semicolon is tried before the comma, so that a;1,5 is a fraction and not the name "a;1". */
+static bool detect(struct delimited *d, struct bytes line)
+{
+    struct input *in = d->in;
+    struct bytes name, value;
+    if (in->format != FILE_CSV && split_list_line(line, &name, &value) && cell_is_numeric(value)) {
+        in->is_list = in->line > in->skip;
+        return start_without_header(d, '\t', line);
+    }
+    for (const char *next = in->format == FILE_TSV ? "\t" : "\t;|,"; *next; next++) {
+        restart(d, (uint8_t)*next);
+        const enum err err = split(d, line);
+        d->open_line = 0;
+        if (err == ERR_NOMEM) return input_fail(in, "%s", err_text(err));
+        if (err != ERR_OK) continue;
+        if (d->text.len == 0) return true;
+        if (cell_is_numeric(cell_at(d, 1))) return start_without_header(d, (uint8_t)*next, line);
+        if (!is_header(d)) continue;
+        choose(d, (uint8_t)*next);
+        return read_header(d);
+    }
+    const bool is_excel_hint = cell_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
+    if (in->line <= in->skip || is_excel_hint) return true;
+    if (d->title_line == 0) {
+        d->title_line = in->line;
+        text_show(cell_trim(line), d->title, sizeof d->title);
+    }
+    return in->line - d->title_line < TITLE_LINES_MAX || fail_title(d);
+}
+
+/* A name may start with # too, so a comment has no delimiter. */
+static bool is_comment(const struct delimited *d, struct bytes line)
+{
+    if (!cell_starts_with(line, "# ")) return false;
+    for (size_t i = 0; i < line.len; i++)
+        if (d->delimiter ? line.ptr[i] == d->delimiter : strchr("\t;|,", line.ptr[i]) != NULL) return false;
+    return true;
+}
+
+void delimited_init(struct delimited *d, struct input *in)
+{
+    *d = (struct delimited){ .in = in };
+    REQUIRE(csv_init(&d->csv, 0) == 0);
+}
+
+void delimited_release(struct delimited *d)
+{
+    csv_free(&d->csv);
+    buffer_release(&d->columns);
+    buffer_release(&d->text);
+    buffer_release(&d->ends);
+}
+
+bool delimited_read_line(struct delimited *d, struct bytes line)
+{
+    if (d->open_line == 0 && (cell_trim(line).len == 0 || is_comment(d, line))) return true;
+    return d->delimiter ? read_row(d, line) : detect(d, line);
+}
+
+bool delimited_finish(struct delimited *d)
+{
+    if (d->open_line > 0) return fail_open_quote(d);
+    return d->delimiter || d->title_line == 0 || fail_title(d);
+}

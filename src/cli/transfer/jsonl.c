@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/jsonl.h"
+
+#include "cli/transfer/cell.h"
+#include "http/json.h"
+
+#include <stdio.h>
+
+#define EXACT_DOUBLE_MAX 9007199254740991.0
+#define ONE_PER_LINE "write one object per line (jq -c '.[]' converts an array)"
+
+struct members {
+    struct bytes cells[COLUMNS_COUNT];
+    char digits[COLUMNS_COUNT][INT128_TEXT_BYTES];
+};
+
+bool jsonl_detect(struct bytes line)
+{
+    line = cell_trim(line);
+    if (line.len == 0 || (line.ptr[0] != '{' && line.ptr[0] != '[')) return false;
+    const uint8_t *tab = memrchr(line.ptr, '\t', line.len);
+    if (tab && cell_is_numeric(bytes_of(tab + 1, (size_t)(line.ptr + line.len - tab - 1)))) return false;
+    const struct bytes rest = cell_trim(bytes_of(line.ptr + 1, line.len - 1));
+    return rest.len == 0 || rest.ptr[0] == (line.ptr[0] == '{' ? '"' : '{');
+}
+
+static bool add_member(struct input *in, struct members *m, const struct json_field *member)
+{
+    const enum column column = column_find(member->key);
+    if (column == COLUMN_IGNORED)
+        input_warn(in, WARN_COLUMN, "the member", member->key, "is ignored, like all unknown members");
+    else if (m->cells[column].ptr)
+        return input_reject(in, "the member", member->key, "means the same as an earlier one; remove one");
+    else if (member->kind == JSON_KIND_TEXT)
+        m->cells[column] = member->text;
+    else if (member->kind == JSON_KIND_INTEGER)
+        m->cells[column] = bytes_of_text(int128_text(member->integer, m->digits[column]));
+    else
+        return input_reject(in, "the member", member->key, "must be a string or an exact integer");
+    return true;
+}
+
+static struct json_field member_of(const char *key, const json_t *value)
+{
+    struct json_field member = { .key = bytes_of_text(key), .kind = JSON_KIND_INTEGER };
+    const double real = json_real_value(value);
+    if (json_is_integer(value)) {
+        member.integer = json_integer_value(value);
+    } else if (json_is_real(value) && real >= -EXACT_DOUBLE_MAX && real <= EXACT_DOUBLE_MAX &&
+               real == (double)(int64_t)real) {
+        member.integer = (int64_t)real;
+    } else {
+        member.kind = json_is_string(value) ? JSON_KIND_TEXT : JSON_KIND_OTHER;
+        member.text = bytes_of(json_string_value(value), json_string_length(value));
+    }
+    return member;
+}
+
+static bool read_tree(struct input *in, struct members *m, json_t *root)
+{
+    if (!json_is_object(root)) return input_fail(in, "the line is not a JSON object; " ONE_PER_LINE);
+    for (void *at = json_object_iter(root); at; at = json_object_iter_next(root, at)) {
+        const json_t *value = json_object_iter_value(at);
+        const struct json_field member = member_of(json_object_iter_key(at), value);
+        if (!json_is_null(value) && !add_member(in, m, &member)) return false;
+    }
+    return columns_emit(in, m->cells);
+}
+
+bool jsonl_read_line(struct input *in, struct bytes line)
+{
+    struct members m;
+    struct json_object object;
+    json_error_t error;
+    if (in->line <= in->skip || cell_trim(line).len == 0) return true;
+    memset(m.cells, 0, sizeof m.cells);
+    if (json_read_plain(line, &object)) {
+        for (uint32_t i = 0; i < object.count; i++)
+            if (!add_member(in, &m, &object.fields[i])) return false;
+        return columns_emit(in, m.cells);
+    }
+    if (!utf8_is_valid(line)) return input_fail(in, "the line is not UTF-8; name the encoding with --encoding");
+    json_t *root = json_loadb((const char *)line.ptr, line.len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
+    if (!root) {
+        const bool is_cut = json_error_code(&error) == json_error_premature_end_of_input;
+        return input_fail(in, "invalid JSON at column %d: %s%s", error.column, error.text,
+                          is_cut ? "; " ONE_PER_LINE : "");
+    }
+    const bool ok = read_tree(in, &m, root);
+    json_decref(root);
+    return ok;
+}

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* jsonl: parses JSON Lines, one object per row. */
+#ifndef QUIPU_CLI_TRANSFER_JSONL_H
+#define QUIPU_CLI_TRANSFER_JSONL_H
+
+#include "cli/transfer/columns.h"
+
+/* Whether a file that starts with this line is JSON. Names such as {user}:1 also start with a brace. */
+bool jsonl_detect(struct bytes line);
+MUST_USE bool jsonl_read_line(struct input *in, struct bytes line);
+
+#endif

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/loader.h"
+
+#include "base/alloc.h"
+#include "cli/ask.h"
+#include "http/json.h"
+#include "os/text.h"
+
+#include <inttypes.h>
+
+#define BATCH_ROWS 10000u
+#define BATCH_NAME_BYTES (1u << 20)
+#define HTTP_NAME_BYTES (128u << 10) /* a request may have 1 MiB, and JSON needs up to six bytes for one */
+#define UNSURE "the last batch may or may not have been applied"
+
+static const char *past_tense(const struct loader *l)
+{
+    return l->sets ? "set" : "added";
+}
+
+static bool has_expiry(const struct row *row)
+{
+    return row->expires_at_ms > 0 || row->ttl_ms > 0;
+}
+
+/* Refused rows */
+
+static void report_refusal(struct loader *l)
+{
+    const struct row *first = l->refusal.first, *last = l->refusal.last;
+    char name[128], place[64] = "";
+    if (!first) return;
+    text_show(first->name, name, sizeof name);
+    if (first == last) {
+        if (first->line > 0) snprintf(place, sizeof place, "line %" PRIu64 ": ", first->line);
+        output_complain(l->out, "%s%s was not %s: %s", place, name, past_tense(l), l->refusal.reason);
+    } else {
+        if (first->line > 0)
+            snprintf(place, sizeof place, "lines %" PRIu64 " to %" PRIu64 ": ", first->line, last->line);
+        output_complain(l->out, "%s%s and %td more were not %s: %s", place, name, last - first, past_tense(l),
+                        l->refusal.reason);
+    }
+    l->refusal.first = NULL;
+}
+
+static void refuse(struct loader *l, struct row *row, const char *reason)
+{
+    if (!l->refusal.first || l->refusal.last + 1 != row || strcmp(reason, l->refusal.reason) != 0) {
+        report_refusal(l);
+        l->refusal.first = row;
+        snprintf(l->refusal.reason, sizeof l->refusal.reason, "%s", reason);
+    }
+    l->refusal.last = row;
+    l->refused++;
+    row->expires_at_ms = row->ttl_ms = 0; /* for expire_hashes */
+}
+
+/* RESP */
+
+static void queue_row(struct loader *l, const struct row *row)
+{
+    struct pipeline *p = &l->node;
+    const bool expires = !row->is_field && has_expiry(row);
+    if (row->starts_hash) {
+        pipeline_command(p, "DEL", 1);
+        pipeline_bytes(p, row->name);
+    }
+    if (row->is_field)
+        pipeline_command(p, l->sets ? "HSET" : "HINCRBY", 3);
+    else if (l->sets)
+        pipeline_command(p, "SET", expires ? 4 : 2);
+    else
+        pipeline_command(p, expires ? "INCREX" : "INCRBY", expires ? 5 : 2);
+    pipeline_bytes(p, row->name);
+    if (row->is_field) pipeline_bytes(p, row->field);
+    if (expires && !l->sets) pipeline_bytes(p, bytes_of_text("BYINT"));
+    pipeline_integer(p, row->value);
+    if (!expires) return;
+    pipeline_bytes(p, bytes_of_text(row->ttl_ms > 0 ? "PX" : "PXAT"));
+    pipeline_integer(p, row->ttl_ms > 0 ? row->ttl_ms : row->expires_at_ms);
+}
+
+static void read_result(struct loader *l, struct row *row)
+{
+    int64_t deleted;
+    if (row->starts_hash && !pipeline_expect_integer(&l->node, "DEL", &deleted)) return;
+    redisReply *reply = pipeline_read(&l->node);
+    if (!reply) return;
+    if (reply->type == REDIS_REPLY_ERROR)
+        refuse(l, row, reply->str);
+    else if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 2 && reply->element[1]->integer != row->value)
+        refuse(l, row, "the value would overflow"); /* INCREX then adds 0 */
+    freeReplyObject(reply);
+}
+
+/* Whether this is the last of consecutive rows that give one hash a TTL. */
+static bool sets_hash_ttl(const struct row *row, const struct row *end)
+{
+    const struct row *next = row + 1;
+    if (!row->is_field || !has_expiry(row)) return false;
+    return next == end || !next->is_field || !has_expiry(next) || !bytes_equal(next->name, row->name);
+}
+
+/* Runs after the fields are acknowledged. Otherwise a refused field could put its TTL on a counter of the same name. */
+static void expire_hashes(struct loader *l)
+{
+    const struct row *const end = l->sent.rows + l->sent.count;
+    for (const struct row *row = l->sent.rows; row < end; row++) {
+        if (!sets_hash_ttl(row, end)) continue;
+        pipeline_command(&l->node, row->ttl_ms > 0 ? "PEXPIRE" : "PEXPIREAT", 2);
+        pipeline_bytes(&l->node, row->name);
+        pipeline_integer(&l->node, row->ttl_ms > 0 ? row->ttl_ms : row->expires_at_ms);
+    }
+    for (const struct row *row = l->sent.rows; row < end; row++) {
+        if (!sets_hash_ttl(row, end)) continue;
+        redisReply *reply = pipeline_read(&l->node);
+        if (redis_reply_is_error(reply, "")) {
+            char name[128];
+            text_show(row->name, name, sizeof name);
+            output_complain(l->out, "the hash %s was written without its TTL: %s", name, reply->str);
+            l->refused++;
+        }
+        freeReplyObject(reply);
+    }
+}
+
+static bool read_results(struct loader *l)
+{
+    for (size_t i = 0; i < l->sent.count; i++) read_result(l, &l->sent.rows[i]);
+    expire_hashes(l);
+    if (!l->node.failed) return true;
+    const uint64_t first = l->sent.rows[0].line, last = l->sent.rows[l->sent.count - 1].line;
+    output_complain(l->out, "%s", l->node.failure.text);
+    if (last > 0) output_complain(l->out, UNSURE ": lines %" PRIu64 " to %" PRIu64, first, last);
+    return false;
+}
+
+static bool connect_node(struct loader *l)
+{
+    pipeline_close(&l->node);
+    l->db = 0;
+    return pipeline_open(&l->node,
+                         &(struct pipeline_target){ .server = &l->options->node, .caller = &l->options->caller });
+}
+
+/* The connection may have been closed while the input was idle. Nothing is outstanding, so reconnecting is safe. */
+static bool prepare(struct loader *l, uint32_t db)
+{
+    const bool ok =
+        (pipeline_keep_alive(&l->node) || connect_node(l)) && (db == l->db || pipeline_select(&l->node, db));
+    if (!ok) output_complain(l->out, "%s", l->node.failure.text);
+    l->db = db;
+    return ok;
+}
+
+/* HTTP */
+
+static json_t *increments_of(const struct row_batch *batch)
+{
+    struct buffer text = { 0 };
+    for (size_t i = 0; i < batch->count; i++) {
+        buffer_text(&text, i == 0 ? "[{" : ",{");
+        json_write_name(&text, batch->rows[i].name);
+        buffer_printf(&text, ",\"delta\":%" PRId64 "}", batch->rows[i].value);
+    }
+    buffer_u8(&text, ']');
+    json_t *items = text.failed ? NULL : json_loadb((const char *)text.ptr, text.len, JSON_ALLOW_NUL, NULL);
+    buffer_release(&text);
+    return items;
+}
+
+static bool post_increments(struct loader *l)
+{
+    json_t *items = increments_of(&l->sent);
+    const struct question q = { .node = &l->options->node,
+                                .caller = &l->options->caller,
+                                .method = "POST",
+                                .path = "/v1/increments",
+                                .db = l->sent.rows[0].db,
+                                .body = items,
+                                .unsure_text = UNSURE };
+    if (!items) output_complain(l->out, "%s", err_text(ERR_NOMEM));
+    json_t *answer = items ? ask(l->out, &q, NULL) : NULL;
+    const json_t *results = json_object_get(answer, "results");
+    const bool ok = json_array_size(results) == l->sent.count;
+    if (answer && !ok) (void)ask_misfit(l->out, q.node);
+    for (size_t i = 0; ok && i < l->sent.count; i++) {
+        const char *error = ask_text(json_array_get(results, i), "error");
+        if (error) refuse(l, &l->sent.rows[i], error);
+    }
+    json_decref(answer);
+    json_decref(items);
+    return ok;
+}
+
+/* Batches */
+
+static bool complete_sent(struct loader *l)
+{
+    if (l->sent.count == 0) return !l->failed;
+    const bool is_acknowledged = l->uses_http ? post_increments(l) : read_results(l);
+    report_refusal(l);
+    if (is_acknowledged) l->acknowledged_line = l->sent.rows[l->sent.count - 1].line;
+    l->sent.count = 0;
+    buffer_clear(&l->sent.names);
+    l->failed = !is_acknowledged || l->refused > 0;
+    return !l->failed;
+}
+
+static bool send_batch(struct loader *l)
+{
+    if (l->filling.count == 0) return true;
+    if (!complete_sent(l) || (!l->uses_http && !prepare(l, l->filling.rows[0].db))) return false;
+    const struct row_batch empty = l->sent;
+    l->sent = l->filling;
+    l->filling = empty;
+    if (l->uses_http) return complete_sent(l);
+    for (size_t i = 0; i < l->sent.count; i++) {
+        queue_row(l, &l->sent.rows[i]);
+        if (i % LOADER_SMALL_BATCH_ROWS == 0 && !pipeline_flush(&l->node)) break; /* lets the node start */
+    }
+    return pipeline_flush(&l->node) || complete_sent(l);
+}
+
+static struct bytes keep(struct row_batch *batch, struct bytes name)
+{
+    buffer_bytes(&batch->names, name);
+    return bytes_of(batch->names.ptr + batch->names.len - name.len, name.len);
+}
+
+static bool allocate(struct row_batch *batch)
+{
+    batch->rows = mem_alloc_zero(BATCH_ROWS, sizeof *batch->rows);
+    return batch->rows && buffer_reserve(&batch->names, BATCH_NAME_BYTES + 2 * NAME_BYTES_MAX);
+}
+
+bool loader_open(struct loader *l)
+{
+    if (!allocate(&l->filling) || !allocate(&l->sent)) {
+        output_complain(l->out, "%s", err_text(ERR_NOMEM));
+        return false;
+    }
+    if (l->batch_rows == 0) l->batch_rows = BATCH_ROWS;
+    if (connect_node(l)) return true;
+    l->uses_http = l->node.needs_http;
+    l->batch_rows = LOADER_SMALL_BATCH_ROWS;
+    if (!l->uses_http) output_complain(l->out, "%s", l->node.failure.text);
+    return l->uses_http;
+}
+
+bool loader_is_plain(const struct loader *l, const struct row *row)
+{
+    return !l->sets && !row->is_field && !has_expiry(row);
+}
+
+bool loader_require_resp(const struct loader *l)
+{
+    if (l->uses_http)
+        output_complain(l->out, "%s; setting values, TTLs and hashes needs a node's own address, not an HTTP proxy",
+                        l->node.failure.text);
+    return !l->uses_http;
+}
+
+bool loader_add(struct loader *l, const struct row *row)
+{
+    struct row_batch *batch = &l->filling;
+    if (!loader_is_plain(l, row) && !loader_require_resp(l)) return false;
+    if (batch->count > 0 && batch->rows[0].db != row->db && !send_batch(l)) return false;
+    struct row *copy = &batch->rows[batch->count++];
+    *copy = *row;
+    copy->name = keep(batch, row->name);
+    copy->field = keep(batch, row->field);
+    const size_t bytes_max = l->uses_http ? HTTP_NAME_BYTES : BATCH_NAME_BYTES;
+    return (batch->count < l->batch_rows && batch->names.len < bytes_max) || send_batch(l);
+}
+
+bool loader_flush(struct loader *l)
+{
+    return send_batch(l) && complete_sent(l);
+}
+
+bool loader_close(struct loader *l, bool is_complete)
+{
+    is_complete = is_complete && send_batch(l);
+    is_complete = complete_sent(l) && is_complete;
+    if (!is_complete && l->acknowledged_line > 0)
+        output_complain(l->out, "%s %" PRIu64 " were %s; resume after them with --skip %" PRIu64,
+                        l->refused > 0 ? "all other lines up to line" : "lines 1 to", l->acknowledged_line,
+                        past_tense(l), l->acknowledged_line);
+    pipeline_close(&l->node);
+    mem_free(l->filling.rows);
+    mem_free(l->sent.rows);
+    buffer_release(&l->filling.names);
+    buffer_release(&l->sent.names);
+    return is_complete;
+}

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/pipeline.h"
+
+#include "access/password.h"
+#include "http/json.h"
+#include "os/clock.h"
+
+#include <stdarg.h>
+#include <uv.h>
+
+#define REPLY_TIMEOUT_MS 30000
+#define LOADING_POLL_MS 100
+#define IDLE_MS 500
+#define BASIC "Basic "
+
+bool pipeline_fail(struct pipeline *p, const char *format, ...)
+{
+    if (p->failed) return false;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(p->failure.text, sizeof p->failure.text, format, args);
+    va_end(args);
+    p->failed = true;
+    return false;
+}
+
+/* Commands */
+
+static void queue_length(struct pipeline *p, char type, size_t length)
+{
+    char text[24], *end = text + sizeof text, *at = end;
+    *--at = '\n';
+    *--at = '\r';
+    do *--at = (char)('0' + length % 10);
+    while ((length /= 10) > 0);
+    *--at = type;
+    buffer_bytes(&p->queued, bytes_of(at, (size_t)(end - at)));
+}
+
+void pipeline_bytes(struct pipeline *p, struct bytes argument)
+{
+    queue_length(p, '$', argument.len);
+    buffer_bytes(&p->queued, argument);
+    buffer_bytes(&p->queued, bytes_of_text("\r\n"));
+}
+
+void pipeline_integer(struct pipeline *p, int64_t argument)
+{
+    char digits[INT128_TEXT_BYTES];
+    pipeline_bytes(p, bytes_of_text(int128_text(argument, digits)));
+}
+
+void pipeline_command(struct pipeline *p, const char *name, size_t arguments)
+{
+    queue_length(p, '*', arguments + 1);
+    pipeline_bytes(p, bytes_of_text(name));
+}
+
+bool pipeline_flush(struct pipeline *p)
+{
+    if (p->queued.failed) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
+    if (p->failed || p->queued.len == 0) return !p->failed;
+    p->sent_ms = clock_ms();
+    p->failed = client_stream_send(p->stream, buffer_view(&p->queued)) != ERR_OK;
+    buffer_clear(&p->queued);
+    return !p->failed;
+}
+
+/* Replies */
+
+static redisReply *read_within(struct pipeline *p, uint32_t timeout_ms)
+{
+    void *reply = NULL;
+    if (!pipeline_flush(p)) return NULL;
+    while (redisReaderGetReply(p->reader, &reply) == REDIS_OK) {
+        struct bytes received;
+        if (reply) return reply;
+        p->failed = client_stream_receive(p->stream, timeout_ms, &received) != ERR_OK;
+        if (p->failed || redisReaderFeed(p->reader, (const char *)received.ptr, received.len) != REDIS_OK) break;
+    }
+    pipeline_fail(p, "%s does not answer in the Redis protocol: %s", p->server, p->reader->errstr);
+    return NULL;
+}
+
+redisReply *pipeline_read(struct pipeline *p)
+{
+    return read_within(p, REPLY_TIMEOUT_MS);
+}
+
+bool redis_reply_is_error(const redisReply *reply, const char *code)
+{
+    return reply && reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, code, strlen(code)) == 0;
+}
+
+bool pipeline_reject(struct pipeline *p, const char *command, const redisReply *reply)
+{
+    p->is_loading = redis_reply_is_error(reply, "LOADING");
+    if (redis_reply_is_error(reply, "")) return pipeline_fail(p, "%s refused %s: %s", p->server, command, reply->str);
+    return pipeline_fail(p, "unexpected reply to %s from %s", command, p->server);
+}
+
+redisReply *pipeline_expect(struct pipeline *p, const char *command, int type)
+{
+    redisReply *reply = pipeline_read(p);
+    if (!reply || reply->type == type) return reply;
+    pipeline_reject(p, command, reply);
+    freeReplyObject(reply);
+    return NULL;
+}
+
+bool pipeline_expect_integer(struct pipeline *p, const char *command, int64_t *ret_value)
+{
+    redisReply *reply = pipeline_expect(p, command, REDIS_REPLY_INTEGER);
+    if (!reply) return false;
+    *ret_value = reply->integer;
+    freeReplyObject(reply);
+    return true;
+}
+
+bool pipeline_select(struct pipeline *p, uint32_t db)
+{
+    pipeline_command(p, "SELECT", 1);
+    pipeline_integer(p, db);
+    freeReplyObject(pipeline_expect(p, "SELECT", REDIS_REPLY_STATUS));
+    return !p->failed;
+}
+
+bool pipeline_keep_alive(struct pipeline *p)
+{
+    if (clock_ms() - p->sent_ms < IDLE_MS) return !p->failed;
+    pipeline_command(p, "PING", 0);
+    freeReplyObject(read_within(p, REPLY_TIMEOUT_MS));
+    return !p->failed;
+}
+
+/* Connecting */
+
+static bool log_in(struct pipeline *p, struct bytes user, struct bytes password)
+{
+    pipeline_command(p, "AUTH", user.len > 0 ? 2 : 1);
+    if (user.len > 0) pipeline_bytes(p, user);
+    pipeline_bytes(p, password);
+    const size_t len = p->queued.len;
+    freeReplyObject(pipeline_expect(p, "the login", REDIS_REPLY_STATUS));
+    secret_wipe(p->queued.ptr, len);
+    return !p->failed;
+}
+
+/* Uses the credentials that login.h chose for HTTP. */
+static bool log_in_to_node(struct pipeline *p, const char *authorization)
+{
+    uint8_t plain[4096];
+    size_t len = 0;
+    const bool is_basic =
+        authorization && strncmp(authorization, BASIC, strlen(BASIC)) == 0 &&
+        base64_read(bytes_of_text(authorization + strlen(BASIC)), plain, sizeof plain, &len) == ERR_OK;
+    const uint8_t *colon = is_basic ? memchr(plain, ':', len) : NULL;
+    if (!colon) return pipeline_fail(p, "%s requires a login; pass --user and --password-file", p->server);
+    const size_t user_len = (size_t)(colon - plain);
+    const bool ok = log_in(p, bytes_of(plain, user_len), bytes_of(colon + 1, len - user_len - 1));
+    secret_wipe(plain, len);
+    return ok;
+}
+
+static bool greet(struct pipeline *p, const struct pipeline_target *target)
+{
+    pipeline_command(p, "PING", 0);
+    redisReply *reply = read_within(p, CLIENT_TIMEOUT_MS);
+    const bool needs_login = redis_reply_is_error(reply, "NOAUTH");
+    p->needs_http = !reply;
+    if (redis_reply_is_error(reply, "") && !needs_login && !redis_reply_is_error(reply, "NOPERM"))
+        pipeline_reject(p, "the connection", reply);
+    freeReplyObject(reply);
+    if (p->failed) return false;
+    if (!needs_login && target->user.len == 0) return true;
+    if (!target->login_hint) return log_in_to_node(p, target->caller->authorization);
+    if (target->password.len == 0) return pipeline_fail(p, "%s requires a password; %s", p->server, target->login_hint);
+    return log_in(p, target->user, target->password);
+}
+
+static bool open_once(struct pipeline *p, const struct pipeline_target *target)
+{
+    int64_t keys;
+    *p = (struct pipeline){ .server = target->server->text, .reader = redisReaderCreate() };
+    if (!p->reader) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
+    p->failed = client_stream_open(target->server, target->caller, &p->failure, &p->stream) != ERR_OK;
+    if (p->failed || !greet(p, target)) return false;
+    pipeline_command(p, "DBSIZE", 0); /* unlike PING, it fails during the initial sync */
+    return pipeline_expect_integer(p, "DBSIZE", &keys);
+}
+
+bool pipeline_open(struct pipeline *p, const struct pipeline_target *target)
+{
+    const uint64_t until_ms = clock_ms() + CLIENT_TIMEOUT_MS;
+    while (!open_once(p, target) && p->is_loading && clock_ms() < until_ms) {
+        pipeline_close(p);
+        uv_sleep(LOADING_POLL_MS);
+    }
+    return !p->failed;
+}
+
+void pipeline_close(struct pipeline *p)
+{
+    client_stream_close(p->stream);
+    if (p->reader) redisReaderFree(p->reader);
+    buffer_release(&p->queued);
+    *p = (struct pipeline){ 0 };
+}

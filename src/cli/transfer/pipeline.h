@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* pipeline: a blocking, pipelined RESP connection to Redis or a node. hiredis parses the replies. The transport is
+ * client.h, because hiredis has no TLS in Debian 12, and later versions would add a second TLS library.
+ *
+ * After the first failure, every call fails and `failure` keeps the cause. */
+#ifndef QUIPU_CLI_TRANSFER_PIPELINE_H
+#define QUIPU_CLI_TRANSFER_PIPELINE_H
+
+#include "cli/client.h"
+
+#include <hiredis/hiredis.h>
+
+struct pipeline_target {
+    const struct endpoint *server;
+    const struct caller *caller; /* TLS, and the credentials for a node */
+    struct bytes user, password; /* the credentials for Redis */
+    const char *login_hint;      /* how to supply credentials; NULL for a node */
+};
+
+struct pipeline {
+    const char *server;
+    struct client_stream *stream;
+    redisReader *reader;
+    struct buffer queued;
+    uint64_t sent_ms;
+    bool failed, is_loading;
+    bool needs_http; /* pipeline_open connected, but got no RESP reply */
+    struct failure failure;
+};
+
+/* Connects, logs in and waits briefly for a server that is loading. Call pipeline_close also after false. */
+MUST_USE bool pipeline_open(struct pipeline *p, const struct pipeline_target *target);
+void pipeline_close(struct pipeline *p);
+/* Returns false. */
+bool pipeline_fail(struct pipeline *p, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Queues a command, whose arguments must follow. */
+void pipeline_command(struct pipeline *p, const char *name, size_t arguments);
+void pipeline_bytes(struct pipeline *p, struct bytes argument);
+void pipeline_integer(struct pipeline *p, int64_t argument);
+MUST_USE bool pipeline_flush(struct pipeline *p);
+
+/* Flushes, and returns the next reply for freeReplyObject, or NULL. */
+MUST_USE redisReply *pipeline_read(struct pipeline *p);
+/* The same, but a reply of another type is a failure of `command`. */
+MUST_USE redisReply *pipeline_expect(struct pipeline *p, const char *command, int type);
+MUST_USE bool pipeline_expect_integer(struct pipeline *p, const char *command, int64_t *ret_value);
+/* Fails because of this reply. Returns false. */
+bool pipeline_reject(struct pipeline *p, const char *command, const redisReply *reply);
+/* No reply may be outstanding. */
+MUST_USE bool pipeline_select(struct pipeline *p, uint32_t db);
+/* Pings a connection that has been idle. No reply may be outstanding. */
+MUST_USE bool pipeline_keep_alive(struct pipeline *p);
+
+bool redis_reply_is_error(const redisReply *reply, const char *code);
+static inline struct bytes redis_reply_bytes(const redisReply *reply)
+{
+    return bytes_of(reply->str, reply->len);
+}
+
+#endif

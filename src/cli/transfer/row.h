@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* row: one counter or hash field, the unit of import and export.
+ *
+ *   file --> row_reader --+          +--> loader --> node
+ *                         +-- rows --+
+ *   server --> scanner ---+          +--> row_writer --> file */
+#ifndef QUIPU_CLI_TRANSFER_ROW_H
+#define QUIPU_CLI_TRANSFER_ROW_H
+
+#include "base/bytes.h"
+#include "node/counters.h"
+
+enum file_format { FILE_DETECT, FILE_JSONL, FILE_CSV, FILE_TSV };
+
+struct row {
+    struct bytes name, field;
+    int64_t value;
+    int64_t expires_at_ms, ttl_ms; /* 0: not given; at most one is */
+    uint64_t line;                 /* where the row ends in its file; 0 for a row from a server */
+    uint32_t db;
+    bool has_db, is_field;
+    bool starts_hash; /* the first field of a complete hash */
+};
+
+/* The row is valid during the call. False stops the producer; the consumer reports the reason. */
+typedef bool row_consumer(void *context, const struct row *row);
+
+#endif

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/row_reader.h"
+
+#include "cli/transfer/cell.h"
+#include "cli/transfer/jsonl.h"
+
+#include <errno.h>
+
+#define LINE_BYTES_MAX (1u << 20)
+#define SIGNATURE_BYTES 4
+#define UTF8_BOM "\xef\xbb\xbf"
+
+/* For an error in a line that has not been counted yet. */
+static struct input *next_line(struct row_reader *r)
+{
+    r->in->line++;
+    return r->in;
+}
+
+static const char *detect_encoding(struct bytes head, const char *fallback)
+{
+    if (cell_starts_with(head, UTF8_BOM)) return NULL;
+    if (head.len >= 4 && (memcmp(head.ptr, "\xff\xfe\0\0", 4) == 0 || memcmp(head.ptr, "\0\0\xfe\xff", 4) == 0))
+        return "UTF-32";
+    if (cell_starts_with(head, "\xff\xfe") || cell_starts_with(head, "\xfe\xff")) return "UTF-16";
+    if (fallback || head.len < 4) return fallback;
+    if (head.ptr[0] && !head.ptr[1] && head.ptr[2] && !head.ptr[3]) return "UTF-16LE";
+    return !head.ptr[0] && head.ptr[1] && !head.ptr[2] && head.ptr[3] ? "UTF-16BE" : NULL;
+}
+
+static bool start(struct row_reader *r)
+{
+    const struct bytes head = buffer_view(&r->raw);
+    r->has_started = true;
+    if (cell_starts_with(head, "\x1f\x8b")) return input_fail(next_line(r), "the file is compressed; run gunzip first");
+    if (cell_starts_with(head, "PK\x03\x04") || cell_starts_with(head, "\xd0\xcf\x11\xe0"))
+        return input_fail(next_line(r), "the file is a workbook or a zip archive; save the sheet as CSV");
+    r->encoding = detect_encoding(head, r->encoding);
+    if (!r->encoding) return true;
+    r->converter = iconv_open("UTF-8", r->encoding);
+    r->converts = (intptr_t)r->converter != -1;
+    return r->converts || input_fail(next_line(r), "the encoding \"%s\" is unknown; see iconv --list", r->encoding);
+}
+
+/* Moves complete characters from raw to text. False at an invalid one. */
+static bool convert(struct row_reader *r)
+{
+    if (!r->converts || r->raw.len == 0) {
+        buffer_bytes(&r->text, buffer_view(&r->raw));
+        buffer_clear(&r->raw);
+        return true;
+    }
+    char *from = (char *)r->raw.ptr;
+    size_t left = r->raw.len;
+    int cause = E2BIG;
+    while (cause == E2BIG) {
+        char converted[1 << 14], *to = converted;
+        size_t room = sizeof converted;
+        cause = iconv(r->converter, &from, &left, &to, &room) == (size_t)-1 ? errno : 0;
+        buffer_bytes(&r->text, bytes_of(converted, sizeof converted - room));
+    }
+    buffer_drop(&r->raw, r->raw.len - left);
+    return cause != EILSEQ;
+}
+
+static bool read_line(struct row_reader *r, struct bytes line)
+{
+    struct input *in = next_line(r);
+    if (line.len > LINE_BYTES_MAX) return input_fail(in, "the line is longer than 1 MiB; write one row per line");
+    /* Concatenated files have byte order marks on later lines too. */
+    if (cell_starts_with(line, UTF8_BOM)) line = bytes_of(line.ptr + 3, line.len - 3);
+    if (in->format == FILE_DETECT && r->table.title_line == 0 && jsonl_detect(line)) in->format = FILE_JSONL;
+    return in->format == FILE_JSONL ? jsonl_read_line(in, line) : delimited_read_line(&r->table, line);
+}
+
+static bool read_lines(struct row_reader *r, bool is_end)
+{
+    size_t at = 0;
+    if (r->text.len == 0) return true;
+    if (!r->line_end) {
+        const bool is_full = r->text.len > LINE_BYTES_MAX;
+        const bool has_line_feed = memchr(r->text.ptr, '\n', is_full ? LINE_BYTES_MAX + 1 : r->text.len);
+        if (!has_line_feed && !is_full && !is_end) return true;
+        r->line_end = has_line_feed ? '\n' : '\r';
+    }
+    while (at < r->text.len) {
+        const uint8_t *line = r->text.ptr + at, *end = memchr(line, r->line_end, r->text.len - at);
+        const size_t len = end ? (size_t)(end - line) : r->text.len - at;
+        if (!end && !is_end && len <= LINE_BYTES_MAX) break;
+        if (!read_line(r, bytes_of(line, len))) return false;
+        at += len + (end != NULL);
+    }
+    buffer_drop(&r->text, at);
+    return true;
+}
+
+void row_reader_init(struct row_reader *r, struct input *in, const char *encoding)
+{
+    *r = (struct row_reader){ .in = in, .encoding = encoding };
+    delimited_init(&r->table, in);
+}
+
+void row_reader_release(struct row_reader *r)
+{
+    if (r->converts) REQUIRE(iconv_close(r->converter) == 0);
+    buffer_release(&r->raw);
+    buffer_release(&r->text);
+    delimited_release(&r->table);
+}
+
+bool row_reader_feed(struct row_reader *r, struct bytes chunk)
+{
+    const bool is_end = chunk.len == 0;
+    buffer_bytes(&r->raw, chunk);
+    if (r->raw.failed) return input_fail(r->in, "%s", err_text(ERR_NOMEM));
+    if (!r->has_started && r->raw.len < SIGNATURE_BYTES && !is_end) return true;
+    if (!r->has_started && !start(r)) return false;
+    const bool is_valid = convert(r) && !(is_end && r->raw.len > 0);
+    if (r->text.failed) return input_fail(r->in, "%s", err_text(ERR_NOMEM));
+    if (!read_lines(r, is_end && is_valid)) return false;
+    if (!is_valid) return input_fail(next_line(r), "the text is not valid %s; save the file as UTF-8", r->encoding);
+    return !is_end || delimited_finish(&r->table);
+}

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/row_writer.h"
+
+#include "cli/transfer/cell.h"
+#include "http/json.h"
+#include "os/text.h"
+
+#include <ctype.h>
+
+static void write_json(struct buffer *out, const struct row *row)
+{
+    buffer_u8(out, '{');
+    json_write_name(out, row->name);
+    if (row->is_field && utf8_is_valid(row->field)) {
+        buffer_text(out, ",\"field\":");
+        json_write_text(out, row->field);
+    } else if (row->is_field) {
+        buffer_text(out, ",\"field_base64\":\"");
+        base64_write(out, row->field);
+        buffer_u8(out, '"');
+    }
+    buffer_text(out, ",\"value\":");
+    buffer_decimal(out, row->value);
+    buffer_text(out, ",\"db\":");
+    buffer_decimal(out, row->db);
+    if (row->expires_at_ms > 0) {
+        buffer_text(out, ",\"expires_at_ms\":");
+        buffer_decimal(out, row->expires_at_ms);
+    }
+    buffer_u8(out, '}');
+}
+
+/* As `quipu list`, but also escapes what a spreadsheet would evaluate, unquote or trim. */
+static void write_tsv_text(struct buffer *out, struct bytes text)
+{
+    for (struct bytes rest = text; rest.len > 0;) {
+        char shown[TEXT_CHARACTER_BYTES_MAX];
+        const uint8_t byte = rest.ptr[0];
+        const bool is_first = rest.len == text.len;
+        const size_t len = text_show_next(&rest, shown);
+        if (byte == '"' || (byte == ' ' && (is_first || rest.len == 0)) || (is_first && cell_is_formula(text)))
+            buffer_printf(out, "\\x%02x", byte);
+        else
+            buffer_bytes(out, bytes_of(shown, len));
+    }
+}
+
+static void write_csv_text(struct buffer *out, struct bytes text)
+{
+    if (text.len == 0) return;
+    buffer_text(out, cell_is_formula(text) ? "\"'" : "\"");
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.ptr[i] == '"') buffer_u8(out, '"');
+        buffer_u8(out, text.ptr[i]);
+    }
+    buffer_u8(out, '"');
+}
+
+static void write_csv_base64(struct buffer *out, struct bytes bytes)
+{
+    struct buffer encoded = { 0 };
+    base64_write(&encoded, bytes);
+    out->failed |= encoded.failed;
+    write_csv_text(out, buffer_view(&encoded));
+    buffer_release(&encoded);
+}
+
+static bool is_binary(struct bytes text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (iscntrl(text.ptr[i])) return true;
+    return !utf8_is_valid(text);
+}
+
+static void write_cells(struct buffer *out, const struct row *row, uint8_t delimiter,
+                        void (*write_text)(struct buffer *, struct bytes))
+{
+    write_text(out, row->name);
+    buffer_u8(out, delimiter);
+    buffer_decimal(out, row->value);
+    buffer_u8(out, delimiter);
+    buffer_decimal(out, row->db);
+    buffer_u8(out, delimiter);
+    buffer_text(out, row->is_field ? "hash" : "counter");
+    buffer_u8(out, delimiter);
+    write_text(out, row->field);
+    buffer_u8(out, delimiter);
+    if (row->expires_at_ms > 0) cell_write_time(out, row->expires_at_ms);
+}
+
+void row_write_header(struct buffer *out, enum file_format format)
+{
+    if (format == FILE_CSV) buffer_text(out, "name,value,db,type,field,expires_at,encoding\n");
+    if (format == FILE_TSV) buffer_text(out, "name\tvalue\tdb\ttype\tfield\texpires_at\n");
+}
+
+void row_write(struct buffer *out, enum file_format format, const struct row *row)
+{
+    if (format == FILE_CSV) {
+        const bool encodes = is_binary(row->name) || is_binary(row->field);
+        write_cells(out, row, ',', encodes ? write_csv_base64 : write_csv_text);
+        buffer_text(out, encodes ? ",base64" : ",");
+    } else if (format == FILE_TSV) {
+        write_cells(out, row, '\t', write_tsv_text);
+    } else {
+        write_json(out, row);
+    }
+    buffer_u8(out, '\n');
+}

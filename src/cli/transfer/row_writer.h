@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* row_writer: formats rows so that row_reader restores them exactly and spreadsheets evaluate no name. */
+#ifndef QUIPU_CLI_TRANSFER_ROW_WRITER_H
+#define QUIPU_CLI_TRANSFER_ROW_WRITER_H
+
+#include "cli/transfer/row.h"
+
+void row_write_header(struct buffer *out, enum file_format format);
+/* Writes expires_at_ms, not ttl_ms. */
+void row_write(struct buffer *out, enum file_format format, const struct row *row);
+
+#endif

@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/scanner.h"
+
+#include "base/alloc.h"
+#include "command/glob.h"
+#include "os/text.h"
+
+#define PAGE_KEYS 1000
+#define FIRST_PAGE_FIELDS 100 /* requested for all hashes of a page at once */
+#define INTEGER_BYTES_MAX 20
+#define TTL_NONE (-1)
+
+enum key_state { KEY_UNKNOWN, KEY_INTEGER, KEY_TEXT, KEY_HASH, KEY_DONE };
+
+struct scanned_key {
+    struct bytes name;
+    enum key_state state;
+    int64_t value, expiry;
+    redisReply *fields; /* the current page of a hash */
+};
+
+struct key_page {
+    redisReply *reply; /* owns the names */
+    struct scanned_key *keys;
+    size_t count;
+    bool is_last;
+};
+
+static void skip(struct scanner *s, struct scanned_key *key, const char *reason)
+{
+    size_t at = 0;
+    while (at < s->skipped_count && strcmp(s->skipped[at].reason, reason) != 0 && at < SKIP_REASONS_MAX - 1) at++;
+    struct skipped *entry = &s->skipped[at];
+    key->state = KEY_DONE;
+    if (entry->keys++ > 0) return;
+    s->skipped_count++;
+    snprintf(entry->reason, sizeof entry->reason, "%s", at < SKIP_REASONS_MAX - 1 ? reason : "other reasons");
+    text_show(key->name, entry->example, sizeof entry->example);
+}
+
+static struct row row_of(struct scanner *s, const struct scanned_key *key)
+{
+    struct row row = { .name = key->name, .value = key->value, .db = s->db, .has_db = true };
+    if (key->expiry == TTL_NONE) return row;
+    *(s->reads_absolute ? &row.expires_at_ms : &row.ttl_ms) = key->expiry;
+    s->with_ttl++;
+    return row;
+}
+
+static const char *expiry_command(const struct scanner *s)
+{
+    return s->reads_absolute ? "PEXPIRETIME" : "PTTL";
+}
+
+/* Cursors */
+
+/* SCAN, or HSCAN of `hash`. */
+static void queue_scan(struct pipeline *p, const struct scanned_key *hash, struct bytes cursor, int64_t count)
+{
+    pipeline_command(p, hash ? "HSCAN" : "SCAN", hash ? 4 : 3);
+    if (hash) pipeline_bytes(p, hash->name);
+    pipeline_bytes(p, cursor);
+    pipeline_bytes(p, bytes_of_text("COUNT"));
+    pipeline_integer(p, count);
+}
+
+static bool is_scan_reply(const redisReply *reply)
+{
+    if (!reply || reply->type != REDIS_REPLY_ARRAY || reply->elements != 2) return false;
+    const redisReply *items = reply->element[1];
+    if (reply->element[0]->type != REDIS_REPLY_STRING || items->type != REDIS_REPLY_ARRAY) return false;
+    for (size_t i = 0; i < items->elements; i++)
+        if (items->element[i]->type != REDIS_REPLY_STRING) return false;
+    return true;
+}
+
+static bool ends_scan(const redisReply *reply)
+{
+    return strcmp(reply->element[0]->str, "0") == 0;
+}
+
+/* Hashes */
+
+/* Returns the reason for skipping the hash, or NULL. */
+static const char *store_fields(const redisReply *items, struct buffer *fields)
+{
+    for (size_t i = 0; i + 1 < items->elements; i += 2) {
+        int64_t value;
+        if (items->element[i]->len > NAME_BYTES_MAX) return "hash with a field name over 1024 bytes";
+        if (bytes_to_int64(redis_reply_bytes(items->element[i + 1]), &value) != ERR_OK)
+            return "hash with a value that is not a 64-bit integer";
+        buffer_string(fields, redis_reply_bytes(items->element[i]));
+        buffer_u64(fields, (uint64_t)value);
+    }
+    return NULL;
+}
+
+static bool collect_fields(struct scanner *s, struct scanned_key *key, struct buffer *fields)
+{
+    const char *reason = SKIP_GONE;
+    while (!redis_reply_is_error(key->fields, "WRONGTYPE")) {
+        if (!is_scan_reply(key->fields)) return pipeline_reject(&s->details, "HSCAN", key->fields);
+        reason = store_fields(key->fields->element[1], fields);
+        if (fields->failed) return pipeline_fail(&s->details, "%s", err_text(ERR_NOMEM));
+        if (reason || ends_scan(key->fields)) break;
+        queue_scan(&s->details, key, redis_reply_bytes(key->fields->element[0]), PAGE_KEYS);
+        freeReplyObject(key->fields);
+        key->fields = pipeline_read(&s->details);
+        reason = SKIP_GONE;
+    }
+    if (reason || fields->len == 0) skip(s, key, reason ? reason : SKIP_GONE);
+    return true;
+}
+
+static bool emit_hash(struct scanner *s, struct scanned_key *key)
+{
+    struct buffer fields = { 0 };
+    bool ok = collect_fields(s, key, &fields);
+    if (ok && key->state == KEY_HASH) {
+        struct reader r;
+        struct row row = row_of(s, key);
+        row.is_field = row.starts_hash = true;
+        s->hashes++;
+        for (reader_init(&r, buffer_view(&fields)); ok && reader_left(&r) > 0; row.starts_hash = false) {
+            row.field = reader_string(&r, NAME_BYTES_MAX);
+            row.value = (int64_t)reader_u64(&r);
+            s->fields++;
+            ok = s->consume(s->context, &row);
+        }
+    }
+    buffer_release(&fields);
+    return ok;
+}
+
+static bool read_type(struct scanner *s, struct scanned_key *key)
+{
+    char type[32], reason[64];
+    redisReply *reply = pipeline_expect(&s->details, "TYPE", REDIS_REPLY_STATUS);
+    if (!reply) return false;
+    text_show(redis_reply_bytes(reply), type, sizeof type);
+    freeReplyObject(reply);
+    snprintf(reason, sizeof reason, "unsupported type %s", type);
+    if (strcmp(type, "hash") == 0)
+        key->state = KEY_HASH;
+    else
+        skip(s, key, strcmp(type, "none") == 0 || strcmp(type, "string") == 0 ? SKIP_GONE : reason);
+    return true;
+}
+
+static bool emit_hashes(struct scanner *s, struct key_page *page)
+{
+    struct scanned_key *const end = page->keys + page->count, *key;
+    for (key = page->keys; key < end; key++) {
+        if (key->state != KEY_UNKNOWN) continue;
+        pipeline_command(&s->details, "TYPE", 1);
+        pipeline_bytes(&s->details, key->name);
+    }
+    for (key = page->keys; key < end; key++)
+        if (key->state == KEY_UNKNOWN && !read_type(s, key)) return false;
+    for (key = page->keys; key < end; key++)
+        if (key->state == KEY_HASH) queue_scan(&s->details, key, bytes_of_text("0"), FIRST_PAGE_FIELDS);
+    for (key = page->keys; key < end; key++)
+        if (key->state == KEY_HASH) key->fields = pipeline_read(&s->details);
+    for (key = page->keys; key < end; key++)
+        if (key->state == KEY_HASH && !emit_hash(s, key)) return false;
+    return true;
+}
+
+/* Pages */
+
+static void queue_reads(struct scanner *s, const struct key_page *page)
+{
+    struct pipeline *p = &s->pages;
+    if (!s->reads_singly && page->count > 0) pipeline_command(p, "MGET", page->count);
+    for (size_t i = 0; i < page->count; i++) {
+        if (s->reads_singly) pipeline_command(p, "GETRANGE", 3);
+        pipeline_bytes(p, page->keys[i].name);
+        if (!s->reads_singly) continue;
+        pipeline_integer(p, 0);
+        pipeline_integer(p, INTEGER_BYTES_MAX); /* inclusive, so a truncated value is never an integer */
+    }
+    for (size_t i = 0; i < page->count; i++) {
+        pipeline_command(p, expiry_command(s), 1);
+        pipeline_bytes(p, page->keys[i].name);
+    }
+}
+
+/* Reads a page of names, and requests the next page and then this page's values. The pattern is applied here and not by
+ * the server, so that the progress display can count all keys. */
+static bool request_page(struct scanner *s, struct key_page *page)
+{
+    page->reply = pipeline_read(&s->pages);
+    if (!is_scan_reply(page->reply)) return pipeline_reject(&s->pages, "SCAN", page->reply);
+    const redisReply *names = page->reply->element[1];
+    page->keys = mem_alloc_zero(names->elements, sizeof *page->keys);
+    if (!page->keys) return pipeline_fail(&s->pages, "%s", err_text(ERR_NOMEM));
+    for (size_t i = 0; i < names->elements; i++) {
+        struct scanned_key key = { .name = redis_reply_bytes(names->element[i]) };
+        if (s->match && !glob_match_exactly(bytes_of_text(s->match), key.name)) continue;
+        if (key.name.len == 0 || key.name.len > NAME_BYTES_MAX)
+            skip(s, &key, "name that is empty or over 1024 bytes");
+        else
+            page->keys[page->count++] = key;
+    }
+    progress_add(&s->progress, names->elements);
+    page->is_last = ends_scan(page->reply);
+    if (!page->is_last) queue_scan(&s->pages, NULL, redis_reply_bytes(page->reply->element[0]), PAGE_KEYS);
+    queue_reads(s, page);
+    return pipeline_flush(&s->pages);
+}
+
+static void store_value(struct scanner *s, struct scanned_key *key, const redisReply *reply)
+{
+    if (reply->type == REDIS_REPLY_STRING)
+        key->state = bytes_to_int64(redis_reply_bytes(reply), &key->value) == ERR_OK ? KEY_INTEGER : KEY_TEXT;
+    else if (reply->type != REDIS_REPLY_NIL && !redis_reply_is_error(reply, "WRONGTYPE"))
+        pipeline_reject(&s->pages, "a read", reply);
+}
+
+static bool read_values(struct scanner *s, struct key_page *page)
+{
+    if (s->reads_singly) {
+        for (size_t i = 0; i < page->count; i++) {
+            redisReply *reply = pipeline_read(&s->pages);
+            if (reply) store_value(s, &page->keys[i], reply);
+            freeReplyObject(reply);
+        }
+    } else {
+        redisReply *values = pipeline_expect(&s->pages, "MGET", REDIS_REPLY_ARRAY);
+        if (!values) return false;
+        if (values->elements != page->count) pipeline_reject(&s->pages, "MGET", values);
+        for (size_t i = 0; i < page->count && !s->pages.failed; i++) store_value(s, &page->keys[i], values->element[i]);
+        freeReplyObject(values);
+    }
+    return !s->pages.failed;
+}
+
+static bool emit_page(struct scanner *s, struct key_page *page)
+{
+    if (page->count == 0) return true;
+    if (!read_values(s, page)) return false;
+    for (struct scanned_key *key = page->keys; key < page->keys + page->count; key++) {
+        if (!pipeline_expect_integer(&s->pages, expiry_command(s), &key->expiry)) return false;
+        if (key->expiry <= 0 && key->expiry != TTL_NONE) skip(s, key, SKIP_GONE);
+        if (key->state == KEY_TEXT) skip(s, key, "string that is not a 64-bit integer");
+        if (key->state != KEY_INTEGER) continue;
+        const struct row row = row_of(s, key);
+        s->counters++;
+        if (!s->consume(s->context, &row)) return false;
+    }
+    return emit_hashes(s, page);
+}
+
+static void release_page(struct key_page *page)
+{
+    for (size_t i = 0; i < page->count; i++) freeReplyObject(page->keys[i].fields);
+    freeReplyObject(page->reply);
+    mem_free(page->keys);
+}
+
+/* Databases */
+
+static bool select_db(struct scanner *s, uint32_t db)
+{
+    if (db == s->db) return true;
+    s->db = db;
+    return pipeline_select(&s->pages, db) && pipeline_select(&s->details, db);
+}
+
+bool scanner_open(struct scanner *s, const struct pipeline_target *target)
+{
+    return pipeline_open(&s->pages, target) && pipeline_open(&s->details, target);
+}
+
+bool scanner_count(struct scanner *s, uint32_t db, int64_t *ret_keys)
+{
+    if (!select_db(s, db)) return false;
+    pipeline_command(&s->pages, "DBSIZE", 0);
+    if (!pipeline_expect_integer(&s->pages, "DBSIZE", ret_keys)) return false;
+    s->progress.total += (uint64_t)*ret_keys;
+    return true;
+}
+
+bool scanner_run(struct scanner *s, uint32_t db)
+{
+    struct key_page page = { 0 };
+    bool ok = select_db(s, db);
+    queue_scan(&s->pages, NULL, bytes_of_text("0"), PAGE_KEYS);
+    while (ok && !page.is_last) {
+        struct key_page next = { 0 };
+        ok =
+            !interruptions_noted() && request_page(s, &next) && emit_page(s, &page) && pipeline_keep_alive(&s->details);
+        ok = ok && (!s->after_page || s->after_page(s->context));
+        release_page(&page);
+        page = next;
+    }
+    ok = ok && emit_page(s, &page);
+    release_page(&page);
+    return ok;
+}
+
+void scanner_close(struct scanner *s, const struct output *out)
+{
+    output_progress(NULL);
+    if (s->pages.failed || s->details.failed)
+        output_complain(out, "%s", s->pages.failed ? s->pages.failure.text : s->details.failure.text);
+    pipeline_close(&s->pages);
+    pipeline_close(&s->details);
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* scanner: reads the integers and the hashes of integers in a database of Redis or a node, with read-only commands.
+ *
+ * One connection requests each page of keys, values and TTLs while the previous page is processed. A second connection
+ * asks the follow-up questions about keys that are not strings. A hash is held in memory until all of it is valid. */
+#ifndef QUIPU_CLI_TRANSFER_SCANNER_H
+#define QUIPU_CLI_TRANSFER_SCANNER_H
+
+#include "cli/commands/saving.h"
+#include "cli/transfer/pipeline.h"
+#include "cli/transfer/row.h"
+
+#define SKIP_REASONS_MAX 24
+#define SKIP_GONE "expired or changed type during the scan"
+
+struct skipped {
+    char reason[64], example[72];
+    uint64_t keys;
+};
+
+struct scanner {
+    row_consumer *consume;
+    bool (*after_page)(void *context); /* may be NULL; false stops the scan */
+    void *context;
+    const char *match;   /* a glob pattern, or NULL */
+    bool reads_absolute; /* rows get expires_at_ms instead of ttl_ms */
+    bool reads_singly;   /* one bounded read per key instead of MGET */
+    struct progress progress;
+
+    struct pipeline pages, details;
+    uint32_t db;
+    uint64_t counters, hashes, fields, with_ttl;
+    struct skipped skipped[SKIP_REASONS_MAX];
+    size_t skipped_count;
+};
+
+MUST_USE bool scanner_open(struct scanner *s, const struct pipeline_target *target);
+/* Adds the keys of a database to the total of the progress display. */
+MUST_USE bool scanner_count(struct scanner *s, uint32_t db, int64_t *ret_keys);
+MUST_USE bool scanner_run(struct scanner *s, uint32_t db);
+/* Reports why a call failed, unless the consumer stopped the scan. */
+void scanner_close(struct scanner *s, const struct output *out);
+
+#endif

@@ -1,0 +1,192 @@
+# SPDX-License-Identifier: Apache-2.0
+"""import and export: files as people save them, round trips, and copies from a real Redis."""
+import contextlib
+import csv
+import http.server
+import json
+import subprocess
+import threading
+
+import pytest
+import redis
+
+from certificates import Authority
+from cluster import free_port
+from programs import needs
+from test_cli import fails, out, quipu
+from test_users import hash_of
+from waiting import eventually
+
+NAMES = [b"plain", b"=1+1", b"'=x", b" @a ", b"-1", b'"q"', b"a,b;c", b"\\x41", b"\xfb\x00\r\n\t", b"# x", b"name",
+         "zähler".encode(), b"\x01" * 1024]
+A_IS_ONE = [b"\xef\xbb\xbfa\t1\n", b"a\t1\r\n", b"name\tvalue\na\t1", b"a\t1 \n", b"a,1", b'"a";"1,00"\r\n;\r\n',
+            b'"a"\t"1"', b"key,count\ra, +1\r", b"sep=;\na;1", b"Report,,\n,,\n,Value,Name\n,1,a\n",
+            "a\t1\r\n".encode("utf-16"), "a,1".encode("utf-16-be"), b'\n{"name":"a","value":1.0,"ttl_ms":null}\r\n',
+            b'{"name":"a","value":1,"value_string":"1"}', b"name,value\na,2\nname,value\na,-1\n", b"a\t1\nb\t0\n",
+            b"name,value,expires_at\na,1,\nb,1,2001-01-01T00:00:00Z"]
+LIST_NAMES = {b'"a"': b"quotes", b"a ": b"spaces", b"caf\xe9": b"not UTF-8", b"tab\tname": b"tab", b'{"a":1}': b"",
+              b"# a": b"", b"a,1": b"", b"name": b""}
+REFUSED = [(b"a\t1\t60000", 1, "more than two columns"), (b"a\t\t1", 1, "more than two columns"),
+           (b"CORP\\ann\t1", 1, "backslash"), (b"a,1\nb,1.000", 2, "thousands"), (b"a;1,5", 1, "fraction"),
+           (b"a,1.2E+12", 1, "scientific"), (b"a,x\nb,1", 1, "--skip 1"), (b'a,1\n"b,1\nc,1', 2, "not closed"),
+           (b"caf\xe9,1", 1, "--encoding"), (b"name,value,ttl\na,1,5", 2, "no unit"), (b"a,%d" % 2**63, 1, "64-bit"),
+           (b"name,value,\na,1,234", 2, "beyond"), (b'{"name":"a","value":1,}', 1, "column 23"),
+           (b"name,value,expires_at_ms\na,1,1900000000", 2, "unit"), (b"a" * 1025 + b",1", 1, "1024")]
+
+
+def contents(client):
+    return {name: client.hgetall(name) if client.type(name) == b"hash" else client.get(name) for name in client.keys()}
+
+
+def expiries(client):
+    return {name: client.execute_command("PEXPIRETIME", name) for name in client.keys()}
+
+
+def fill(client):
+    client.mset({**{name: at for at, name in enumerate(NAMES)}, "min": -2**63, "max": 2**63 - 1})
+    client.hset(b"hash\xff", mapping=dict.fromkeys([b"", *NAMES], 0))
+    client.hset("large", mapping={at: at for at in range(12000)})
+    for name, ttl_ms in (("plain", 900000), ("large", 800000), ("max", 10**15)):
+        assert client.pexpire(name, ttl_ms)
+
+
+@contextlib.contextmanager
+def redis_server(folder, *flags, password=None):
+    port = free_port()
+    command = [needs("redis-server"), "--bind", "127.0.0.1", "--port", str(port), "--save", "", *map(str, flags)]
+    with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
+        try:
+            client = redis.Redis("127.0.0.1", port, db=3, password=password)
+
+            def answers():
+                with contextlib.suppress(redis.ConnectionError):
+                    return client.ping()
+            eventually(answers, 10)
+            yield client, f"redis://127.0.0.1:{port}"
+        finally:
+            process.kill()
+
+
+@pytest.fixture
+def node(cluster):
+    return cluster.new().start()
+
+
+@pytest.fixture
+def load(node, tmp_path):
+    def run(data, *flags):
+        (tmp_path / "input").write_bytes(data)
+        return quipu("import", tmp_path / "input", *flags, node=node)
+    return run
+
+
+def test_files_as_people_save_them(node, load):
+    for data in A_IS_ONE:
+        assert load(data).stderr == b"" and contents(node.redis()) == {b"a": b"1"}, data
+        node.redis().flushall()
+
+
+def test_list_format_keeps_names_verbatim(node, load):
+    for name, warning in LIST_NAMES.items():
+        run = load(name + b"\t1\n")
+        assert node.redis().get(name) == b"1" and warning in run.stderr and bool(warning) == bool(run.stderr), run
+
+
+def test_invalid_file_writes_nothing(node, load):
+    for data, line, cause in REFUSED:
+        run = load(data)
+        assert run.returncode == 1 and b"line %d: " % line in run.stderr and cause.encode() in run.stderr, (data, run)
+    assert b"several databases" in load(b"name,value,db\na,1,1\na,1,2", "--db", 0).stderr
+    assert node.redis().dbsize() == 0
+
+
+def test_options(node, load):
+    data = b"name,value,TTL (s)\na,1,\n\xe9,2,900\n"
+    for flags, said in (("--dry-run", b"2 would be added"), ("--json", b'{"added":2}'), ("--set", b"2 were set"),
+                        ("--skip=2", b"1 were added"), ("--match=x*", b"0 were added")):
+        assert load(data, "--encoding", "windows-1252", flags).stdout == said + b"\n"
+    assert node.redis().mget("a", "é") == [b"1", b"4"] and 800 < node.redis().ttl("é") <= 900
+    assert "unknown option" in fails(2, "import", "--sett", node=node)
+    assert "No such file" in fails(1, "import", "--", "--set", node=node)
+
+
+def test_refused_row_leaves_the_key_alone(node, load):
+    node.redis().set("a", 1)
+    for row in (b"a,f,1,900000", b"a,,%d,900000" % (2**63 - 1)):
+        assert b"line 2: a was not added" in load(b"name,field,value,ttl_ms\n" + row).stderr
+        assert (node.redis().get("a"), node.redis().ttl("a")) == (b"1", -1)
+
+
+@pytest.mark.parametrize("form, flags", [("jsonl", []), ("csv", ["--set"]), ("tsv", [])])
+def test_round_trip(node, load, form, flags):
+    clients = [node.redis(db=db) for db in (0, 15)]
+    clients[0].set("plain", 7)
+    fill(clients[1])
+    before = [(contents(client), expiries(client)) for client in clients]
+    assert out("export", "--db", 0, node=node) == '{"name":"plain","value":7,"db":0}\n'
+    text = out("export", "--format", form, node=node)
+    if form != "jsonl":
+        for row in csv.DictReader(text.splitlines(), delimiter="," if form == "csv" else "\t"):
+            assert not any(row[column].lstrip().startswith(tuple("=+-@")) for column in ("name", "field"))
+    clients[0].flushall()
+    assert load(text.encode(), *flags).stderr == b""
+    assert [(contents(client), expiries(client)) for client in clients] == before
+
+
+def test_import_through_an_http_proxy(node, load):
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            answer = node.http.post(self.path, self.rfile.read(int(self.headers["Content-Length"])))
+            self.send_response(answer.status)
+            self.end_headers()
+            self.wfile.write(json.dumps(answer.json).encode())
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Proxy) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        address = f"--node=127.0.0.1:{proxy.server_port}"
+        added, replaced = load(b"a\t1\n" * 1500, address), load(b"a\t1\n", address, "--set")
+        proxy.shutdown()
+    assert added.returncode == 0 and b"HTTP proxy" in replaced.stderr and node.count("a") == 1500
+
+
+@pytest.mark.parametrize("text_bytes, command", [(5, "mget"), (8 << 20, "getrange")])
+def test_copy_from_redis(node, tmp_path, text_bytes, command):
+    with redis_server(tmp_path) as (source, url):
+        fill(source)
+        expected, times, target = contents(source), expiries(source), node.redis(db=3)
+        many = {f"n:{at}": b"%d" % at for at in range(5000)}
+        source.mset({**many, "text": "1" * text_bytes + "x", "padded": "007", "": 1})
+        source.hset("mixed", mapping={"a": 1, "b": "x"})
+        source.lpush("list", 1)
+        assert b"database 3 also has keys" in quipu("import", url, node=node).stderr
+        assert "would copy 5000 " in out("import", url + "/3", "--dry-run", "--match", "n:*", node=node)
+        assert target.dbsize() == 0
+        for _ in range(2):
+            target.hset("large", "stale", 1)
+            report = json.loads(out("import", url + "/3", "--json", node=node))
+        assert f"cmdstat_{command}" in source.info("commandstats")
+    assert sorted(entry["keys"] for entry in report.pop("skipped")) == [1, 1, 1, 2]
+    assert report == {"counters": 5015, "hashes": 2, "fields": 12014, "with_ttl": 3}
+    assert target.mget(many) == list(many.values())
+    target.delete(*many)
+    assert contents(target) == expected and expiries(target) == pytest.approx(times, abs=30000)
+
+
+def test_passwords_and_tls(cluster, tmp_path):
+    authority, port = Authority(tmp_path), free_port()
+    pair = authority.vouch("server")
+    (tmp_path / "users").write_text(f"default writer * {hash_of('p@ss')}\n")
+    (tmp_path / "password").write_text("p@ss\r\n")
+    node = cluster.new("--users-file", tmp_path / "users", "--tls-cert", pair.cert, "--tls-key", pair.key).start()
+    login = ["--password-file", tmp_path / "password", "--tls-ca", authority.ca, "--node", node.id, "--db", 0]
+    with redis_server(tmp_path, "--requirepass", "p@ss", "--tls-port", port, "--tls-cert-file", pair.cert,
+                      "--tls-key-file", pair.key, "--tls-auth-clients", "no", password="p@ss") as (source, url):
+        source.mset(dict.fromkeys(range(3000), 1))
+        secure = f"rediss://default:p%40ss@127.0.0.1:{port}/3"
+        assert "requires a password" in fails(1, "import", url, *login)
+        assert "WRONGPASS" in fails(1, "import", url, *login, environment={"REDISCLI_AUTH": "wrong"})
+        assert "TLS handshake" in fails(1, "import", secure, *login)
+        assert "copied 3000 " in out("import", secure, "--source-tls-ca", authority.ca, *login)
+        assert "copied 3000 " in out("import", url + "/3", "--source-password-file", tmp_path / "password", *login)
+    assert "requires a login" in fails(1, "export", node=node)
+    assert len(out("export", *login).splitlines()) == 3000
