@@ -242,6 +242,12 @@ static void forge_barrier(struct random *r, struct buffer *out)
     for (int words = 0; words <= message; words++) buffer_u64(out, random_below(r, 3));
 }
 
+static void forge_status(struct random *r, struct buffer *out)
+{
+    member_status_write(out,
+                        &(struct member_status){ one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -262,8 +268,7 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         buffer_u64(out, random_below(r, 3));
         break;
     case FRAME_STATUS:
-        member_status_write(
-            out, &(struct member_status){ one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });
+        forge_status(r, out);
         break;
     case FRAME_SCRIPTS:
         buffer_u8(out, (uint8_t)random_below(r, 5));

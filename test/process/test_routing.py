@@ -287,6 +287,7 @@ def test_former_primary_disconnects_its_clients(cluster):
     idle, events = old.redis(single_connection_client=True), others[0].redis().pubsub()
     events.subscribe("+switch-master")
     assert idle.incr("k") == 1 and events.get_message(timeout=10)["type"] == "subscribe"
+    wait_digests(nodes)
     old.freeze()
     new = agreed_primary(others)
     assert events.get_message(timeout=10)["data"].decode() == f"mymaster localhost {old.port} localhost {new.port}"

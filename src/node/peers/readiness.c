@@ -4,6 +4,8 @@
 #include "node/internal.h"
 #include "node/replication/gossip.h"
 
+#define STALL_SLACK_MS 200u /* an idle node steps once per heartbeat, and up to this much later */
+
 bool readiness_serves(const struct node *n)
 {
     return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n);
@@ -61,6 +63,7 @@ static uint32_t next_rank(struct node *n)
         if (l->stage != LINK_TALKING) continue;
         const struct member *m = &n->members.members[l->member];
         if (!l->digest.heard_whole || (format_link_reads(l, FORMAT_3) && m->status_link != l->id)) return 0;
+        if (l->answered_us < n->readiness.resumed_us) return 0; /* its claims may predate the stall */
         if (m->status.rank > highest) highest = m->status.rank;
     }
     return gossip_is_behind(n) ? 0 : highest + (highest < UINT32_MAX);
@@ -80,9 +83,23 @@ static void send_status(struct node *n)
     }
 }
 
+/* The peers may have replaced a stalled node, which need not notice: new links can arrive before the old ones end. */
+static void detect_stall(struct node *n)
+{
+    struct readiness *r = &n->readiness;
+    const uint64_t gap_ms = r->step_ms > 0 ? n->now_ms - r->step_ms : 0;
+    r->step_ms = n->now_ms;
+    if (gap_ms + n->heartbeat_ms <= n->members.peer_timeout_ms || gap_ms <= n->heartbeat_ms + STALL_SLACK_MS) return;
+    r->resumed_us = n->now_us;
+    r->own.rank = 0;
+    r->has_changed = true;
+    n->view_version++;
+}
+
 void readiness_step(struct node *n, bool timed)
 {
     struct readiness *r = &n->readiness;
+    detect_stall(n);
     if (!timed && !r->is_due && r->own.rank > 0) return;
     if (timed || r->is_due) review_members(n);
     const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;

@@ -4,7 +4,7 @@
  *
  *  (1) A node takes a rank when it is ready, reaches a majority of the members and holds all that its peers claim.
  *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
- *  (3) It drops the rank when it is not ready or loses the majority, and so has to catch up after a partition too.
+ *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.
  *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while
  *      other members reach that peer, so that one broken link does not divide the clients. */
 #ifndef QUIPU_NODE_READINESS_H
@@ -14,6 +14,8 @@
 
 struct readiness {
     struct member_status own;
+    uint64_t step_ms;    /* of the last step */
+    uint64_t resumed_us; /* the end of the last stall */
     bool has_majority;
     bool is_due;      /* a link or the usage is new */
     bool has_changed; /* since `own` was last sent */

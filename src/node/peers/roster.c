@@ -135,7 +135,8 @@ void roster_ask(struct node *n, struct peer_link *l, struct bytes body)
     bool heard = false;
     if (index != MEMBER_NOBODY) {
         const struct member *m = &n->members.members[index];
-        heard = m->link != 0 && n->now_ms - m->heard_ms <= n->members.peer_timeout_ms;
+        /* Less than the timeout: a failed member's last messages to its peers are up to a heartbeat apart. */
+        heard = m->link != 0 && n->now_ms - m->heard_ms <= (n->members.peer_timeout_ms + n->heartbeat_ms) / 2;
     }
     struct buffer answer = { 0 };
     heard_write(&answer, body, heard);

@@ -123,6 +123,37 @@ static void test_one_broken_link_does_not_divide_the_clients(void **state)
     sim_free(s);
 }
 
+static void test_stalled_primary_steps_down_even_if_its_links_survive(void **state)
+{
+    (void)state;
+    struct sim *s = slow_cluster();
+    const uint32_t old = primary_at(s, 0);
+    sim_pause(s, old);
+    sim_run_ms(s, sim_node(s, old)->members.peer_timeout_ms - 400);
+    sim_resume(s, old);
+    sim_run_ms(s, 3000);
+    for (uint32_t node = 0; node < 3; node++) {
+        assert_int_not_equal(primary_at(s, node), old);
+        assert_true(is_candidate_at(s, node, old));
+    }
+    sim_free(s);
+}
+
+static void test_silent_primary_is_replaced_after_one_timeout(void **state)
+{
+    (void)state;
+    struct sim *s = slow_cluster();
+    for (uint32_t round = 0; round < 20; round++) {
+        const uint32_t old = primary_at(s, 0);
+        sim_power_cut(s, old);
+        sim_run_ms(s, sim_node(s, (old + 1) % 3)->members.peer_timeout_ms + 1000);
+        for (uint32_t i = 1; i < 3; i++) assert_false(is_candidate_at(s, (old + i) % 3, old));
+        sim_start(s, old);
+        sim_run_ms(s, 5000 + 37 * round);
+    }
+    sim_free(s);
+}
+
 static void test_status_may_grow_but_not_shrink(void **state)
 {
     (void)state;
@@ -144,6 +175,8 @@ int main(void)
         cmocka_unit_test(test_a_failure_moves_only_the_failed_members_slots),
         cmocka_unit_test(test_returning_node_gets_no_clients_until_it_has_caught_up),
         cmocka_unit_test(test_one_broken_link_does_not_divide_the_clients),
+        cmocka_unit_test(test_stalled_primary_steps_down_even_if_its_links_survive),
+        cmocka_unit_test(test_silent_primary_is_replaced_after_one_timeout),
         cmocka_unit_test(test_status_may_grow_but_not_shrink),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
