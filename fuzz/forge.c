@@ -263,10 +263,7 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_BARRIER:
         forge_barrier(r, out);
         break;
-    case FRAME_RECEIPTS: /* fuzz_receipts.c covers the contents */
-        buffer_u8(out, (uint8_t)random_below(r, 3));
-        buffer_u64(out, random_below(r, 3));
-        break;
+    case FRAME_RECEIPTS: /* malformed; fuzz_receipts.c has valid ones */
     case FRAME_STATUS:
         forge_status(r, out);
         break;

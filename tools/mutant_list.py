@@ -841,7 +841,7 @@ MUTANTS = (
         "src/node/ids/receipt_sync.c",
         "trail_split_id(&log->writer, log->nonce)",
         "log->writer",
-        scenario="SIM-25"),
+        scenario="SIM-25c"),
     Mutant(
         "cleared_duplicate_counts",
         "a duplicate that a reset cleared is not subtracted",
@@ -873,9 +873,9 @@ MUTANTS = (
     Mutant(
         "corrected_below_horizon",
         "a duplicate below the horizon may have been corrected already",
-        "src/keyspace/receipts/duplicates.c",
-        "e->may_correct && !e->is_closed",
-        "e->may_correct",
+        "src/node/ids/receipt_sync.c",
+        "receipts_raise_horizon(r, horizon_ms);",
+        "receipts_raise_horizon(r, elects ? 0 : horizon_ms);",
         scenario="SIM-25c"),
     Mutant(
         "horizon_passes_duplicates",

@@ -209,6 +209,7 @@ void story_ids_with_resets(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 2000);
     (void)apply(s, 1, add_one, 4);
     heal_to(s, 1, "an expired duplicate is not subtracted from the next window");
+    story_expect(s, stats_at(s, 0).corrected == 1, "not even until GC has cleared it");
 
     duplicate(s, 1, 2, 5);
     sim_run_ms(s, 2 * IDS_WINDOW_MS);

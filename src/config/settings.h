@@ -38,7 +38,9 @@ struct settings {
     bool consistency_fresh;
     uint32_t barrier_timeout_ms;
     uint32_t workers;
-    uint64_t max_memory;             /* 0: no limit */
+    uint64_t max_memory; /* 0: no limit */
+    uint32_t id_window_ms;
+    uint64_t id_memory;
     uint64_t max_client_memory;      /* for the buffers of all clients together */
     bool reclaims;                   /* what deleted counters leave behind goes */
     bool serves_partial;             /* clients do not wait for the initial sync */

@@ -310,6 +310,8 @@ NUMBER_PARSER(port, uint16_t)
 NUMBER_PARSER(workers, uint32_t)
 NUMBER_PARSER(max_memory, uint64_t)
 NUMBER_PARSER(max_client_memory, uint64_t)
+NUMBER_PARSER(id_window_ms, uint32_t)
+NUMBER_PARSER(id_memory, uint64_t)
 NUMBER_PARSER(discover_port, uint16_t)
 NUMBER_PARSER(script_timeout_ms, uint32_t)
 NUMBER_PARSER(barrier_timeout_ms, uint32_t)
@@ -361,6 +363,14 @@ const struct row settings_rows[ROW_COUNT] = {
                                 "a number of bytes, at least 67108864 (64 MiB)",
                                 "memory for all client buffers together; above it the largest clients are disconnected",
                                 parse_max_client_memory, 64 << 20, INT64_MAX },
+    [ROW_ID_WINDOW] = { "--id-window-ms", "QUIPU_ID_WINDOW_MS", "MS", "600000", "1000 to 2592000000 (30 days)",
+                        "how long an increment with an id can be retried; use the same value on all nodes",
+                        parse_id_window_ms, 1000, 2592000000 },
+    [ROW_ID_MEMORY] = { "--id-memory", "QUIPU_ID_MEMORY", "BYTES", "268435456",
+                        "a number of bytes, at least 1048576 (1 MiB)",
+                        "memory for the ids of the whole cluster, apart from --max-memory; at the limit, new ids are "
+                        "refused",
+                        parse_id_memory, 1 << 20, INT64_MAX },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
                       parse_reclaim, 0, 0 },

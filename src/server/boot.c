@@ -91,6 +91,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
     };
     enum err err = node_new(&options, &b->node);
     if (err == ERR_OK) keyspace_limit_bytes(node_keyspace(b->node), s->max_memory);
+    if (err == ERR_OK) keyspace_limit_ids(node_keyspace(b->node), s->id_window_ms, s->id_memory);
     return err;
 }
 

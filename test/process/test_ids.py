@@ -3,7 +3,7 @@
 import pytest
 import redis
 
-from cluster import Cluster, wait_counts, wait_mesh
+from cluster import Cluster, Http, wait_counts, wait_mesh
 from waiting import eventually
 
 
@@ -77,6 +77,26 @@ def test_http_batch(node):
     for wrong in ({"id": ""}, {"id": 1}, {"id": "y", "saturate": True}):
         assert node.http.post("/v1/increments", [{"name": "n"}, {"name": "n", **wrong}]).status == 400
     assert node.count("n") == 3
+
+
+def test_memory_limit_refuses_new_ids_only(cluster):
+    node = cluster.new("--id-memory", 1 << 20).start()
+    unchecked = Http(node.host, node.port, contract=None)  # validating such long replies takes seconds
+    for key in "abc":
+        assert unchecked.post("/v1/increments", [{"name": "n"}] * 9000, Idempotency_Key=key).status == 200
+    r = node.redis()
+    with pytest.raises(redis.ResponseError, match="no room for more ids"):
+        add(r, "x")
+    assert node.http.post("/v1/counters/n/increment", Idempotency_Key="x").status == 507
+    assert node.http.post("/v1/increments", [{"name": "n"}], Idempotency_Key="a").json["results"][0]["replayed"]
+    assert r.incr("n") == node.metric("quipu_ids") + 1
+
+
+def test_ids_expire_after_the_window(cluster):
+    node = cluster.new("--id-window-ms", 1000).start()
+    add(node.redis(), "x")
+    eventually(lambda: node.metric("quipu_ids_memory_bytes") == 0, 10)
+    assert add(node.redis(), "x") == [2, 1, 0]
 
 
 def test_retry_on_another_node_waits_for_the_original(cluster):

@@ -64,6 +64,7 @@ def ask_about_hashes(http: Http) -> None:
         assert http("PUT", f"/v1/{path}", {"value": 1}).status == 200
     for method, path, body in WRITES:
         assert path == "/v1/increments" or http(method, f"{path}?db=1", body).status == 409, (method, path)
+    assert http.post("/v1/increments?db=1", [{"name": "a"}], If_Match="*").status == 409
     assert http.get("/count").status == 409
     assert http("DELETE", "/v1/hashes/default").status == 204
     for path in ("/v1/counters/a", "/v1/counters/a/explain"):

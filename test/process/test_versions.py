@@ -301,3 +301,19 @@ def test_hashes_and_databases_wait_for_the_upgrade_and_then_lock_old_versions_ou
         node.program = earlier
         assert node.start(wait=False).wait_end() == 1
         assert "newer version" in node.log_tail() and read_directory(node.data) == files
+
+
+def test_ids_wait_for_the_upgrade(cluster, earlier):
+    old = cluster.new(*Cluster.QUICK)
+    new = cluster.new(*Cluster.QUICK, peers=[old])
+    run_on([earlier, QUIPU], [old, new])
+    new.wait_ready()
+    with pytest.raises(redis.ResponseError, match="a member does not support ids"):
+        new.redis().execute_command("INCREX", "default", "ID", "x")
+    assert new.http.post("/v1/increments", [{"name": "default"}, {"name": "default", "id": "x"}]).status == 409
+    old.stop()
+    old.program = QUIPU
+    old.start()
+    eventually(lambda: new.http.post("/increment", {}, Idempotency_Key="x").status == 200, 10)
+    eventually(lambda: old.count() == 1)
+    assert old.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 1]

@@ -305,7 +305,7 @@ static void test_batch_with_one_bad_item_applies_nothing(void **state)
         { "{\"name_base64\":\"YQ=\"}", "name_base64 must be padded base64" },
         { "{\"name\":\"a\",\"delta\":1.0}", "delta must be an integer" },
         { "{\"name\":\"a\",\"x\":1}",
-          "unknown field \\\"x\\\"; allowed: name, name_base64, delta, lower, upper, saturate, ttl_ms, only_new" },
+          "unknown field \\\"x\\\"; allowed: name, name_base64, delta, lower, upper, saturate, ttl_ms, only_new, id" },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct world w;
