@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The systemd unit, the packaged settings and the build's dependency lists."""
+import re
+import shutil
+import socket
+import subprocess
+
+import pytest
+
+from cluster import ROOT
+from programs import needs
+from test_users import hash_of
+
+PACKAGING = ROOT / "packaging"
+
+
+def test_unit_is_sandboxed():
+    report = subprocess.check_output([needs("systemd-analyze"), "security", "--offline=yes",
+                                      PACKAGING / "debian" / "quipu.service"], text=True)
+    assert float(re.search(r"Overall exposure level for quipu.service: ([\d.]+)", report)[1]) < 2.5
+
+
+@pytest.mark.parametrize("prefix", ["", "@"])
+def test_node_notifies_the_service_manager(cluster, prefix):
+    path = f"{prefix}{cluster.folder}/n"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.settimeout(20)
+        manager.bind(path.replace("@", "\0"))
+        node = cluster.new("--config", PACKAGING / "quipu.conf", environment={"NOTIFY_SOCKET": path}).start(wait=False)
+        assert manager.recv(100) == b"READY=1"
+        assert node.increment() == 1
+        assert node.stop() == 0
+        assert manager.recv(100) == b"STOPPING=1"
+
+
+def test_examples_in_the_packaged_settings_work(cluster):
+    text = re.sub(r"^# (?=[a-z])", "", (PACKAGING / "quipu.conf").read_text(), flags=re.MULTILINE)
+    (cluster.folder / "conf").write_text(text.replace("/etc/quipu", str(cluster.folder)))
+    (cluster.folder / "users").write_text(f"root admin * {hash_of('sesame')}")
+    (cluster.folder / "peers.secret").write_text("s" * 64)
+    node = cluster.new("--config", cluster.folder / "conf").start("--peers", "none")
+    node.login = ("root", "sesame")
+    assert node.redis().info("memory")["maxmemory"] == 2 << 30
+
+
+def test_package_declares_every_library_that_dev_installs():
+    installed = re.search(r"packages_build=\((.*?)\)", (ROOT / "dev").read_text(), re.DOTALL)[1].split()
+    declared = re.findall(r"[\w.-]+", (PACKAGING / "debian" / "control").read_text())
+    assert {name for name in installed if name.endswith("-dev")} - set(declared) == {"libc6-dev"}
+
+
+def test_without_apt_dev_lists_what_is_missing(tmp_path):
+    for name in ("bash", "dirname", "readlink", "gcc", "ninja", "pkg-config"):
+        (tmp_path / name).symlink_to(shutil.which(name, path="/usr/bin:/bin"))
+
+    def setup(**variables):
+        return subprocess.run([ROOT / "dev", "setup"], env={"PATH": str(tmp_path), **variables}, capture_output=True,
+                              text=True, check=False)
+    assert setup().returncode == 0
+    lacking = setup(PKG_CONFIG_LIBDIR=str(tmp_path))
+    assert lacking.returncode == 1 and "libuv jansson" in lacking.stderr and "gcc" not in lacking.stderr
