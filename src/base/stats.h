@@ -35,6 +35,8 @@
     X(journal_syncs, "Journal syncs to disk.")                                                                         \
     X(journal_holes, "Corrupt ranges found in the journal at startup.")                                                \
     X(snapshots, "Snapshots finished.")                                                                                \
+    X(snapshot_failures, "Snapshots that could not be written.")                                                       \
+    X(backups, "Backups sent in full.")                                                                                \
     X(barrier_waits, "Read barriers that clients waited for.")                                                         \
     X(barrier_fallbacks, "Read barriers after which a client used the local view, because a member did not answer.")   \
     X(barrier_rounds, "Read barrier rounds started; each serves all waiting clients.")                                 \
@@ -56,10 +58,15 @@ struct stats {
     _Alignas(64) atomic_uint_fast64_t values[STAT_COUNT];
 };
 
+/* For a count with a single writer, which needs no locked instruction. */
+static inline void count_add(atomic_uint_fast64_t *count, uint64_t more)
+{
+    atomic_store_explicit(count, atomic_load_explicit(count, memory_order_relaxed) + more, memory_order_relaxed);
+}
+
 static inline void stats_add(struct stats *s, enum stats_item stat, uint64_t count)
 {
-    uint64_t before = atomic_load_explicit(&s->values[stat], memory_order_relaxed);
-    atomic_store_explicit(&s->values[stat], before + count, memory_order_relaxed);
+    count_add(&s->values[stat], count);
 }
 
 static inline uint64_t stats_get(const struct stats *s, enum stats_item stat)

@@ -12,5 +12,6 @@ command_sources = files(
   'herald.c',
   'key_locks.c',
   'loading.c',
+  'metric.c',
   'scan.c',
 )

@@ -60,6 +60,8 @@ struct service_ops {
     void (*info)(void *server, struct service_info *ret_info);
     /* Sum over all threads. */
     uint64_t (*stat)(void *server, enum stats_item stat);
+    /* Appends the metrics that only the server can see, as Prometheus text. NULL: there are none. */
+    void (*metrics)(void *server, struct buffer *out);
     /* Walks all counters away from the loops and calls done on the caller's own loop, unless the returned handle was
      * cancelled before. NULL: no memory. */
     void *(*verify)(void *worker, verify_done *done, void *context);
@@ -104,6 +106,7 @@ struct barrier_queue;
 struct herald;
 struct key_locks;
 struct resp_shared;
+struct response_counts;
 struct tally;
 struct site;
 
@@ -121,6 +124,7 @@ struct service {
     struct barrier_queue *barriers; /* NULL: the node never has peers */
     bool is_fresh;                  /* --consistency */
     struct stats *stats;
+    struct response_counts *responses; /* of this worker; NULL: HTTP responses are not counted by route */
     struct random *random;
 };
 

@@ -43,6 +43,11 @@ static inline uint64_t status_key_bytes(const struct service *service)
     return keyspace_bytes(service->keyspace);
 }
 
+static inline struct tombstones status_tombstones(const struct service *service)
+{
+    return keyspace_tombstones(service->keyspace);
+}
+
 static inline struct id_stats status_ids(const struct service *service)
 {
     return keyspace_id_stats(service->keyspace);

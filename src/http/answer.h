@@ -17,6 +17,7 @@ struct page;
 struct answer {
     enum style style;
     unsigned status;
+    uint32_t route;          /* for router_path */
     const char *media;       /* NULL: no Content-Type */
     const char *allow;       /* the methods there are, for 405 and OPTIONS */
     const char *consistency; /* what a request for `fresh` has got; otherwise NULL */

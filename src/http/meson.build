@@ -10,6 +10,7 @@ http_sources = files(
   'precondition.c',
   'query.c',
   'request.c',
+  'response_counts.c',
   'router.c',
   'session.c',
   'site.c',

@@ -76,6 +76,13 @@ static const struct route routes[] = {
     { "/openapi.json", STYLE_PROBLEM, .get = openapi_get, .look = RIGHT_READ },
 };
 
+_Static_assert(sizeof routes / sizeof routes[0] < ROUTES_MAX, "raise ROUTES_MAX");
+
+const char *router_path(uint32_t route)
+{
+    return route > 0 ? routes[route - 1].path : "other";
+}
+
 /* Cuts one segment, from its slash to the next, off the front. */
 static struct bytes segment_take(struct bytes *path)
 {
@@ -294,6 +301,7 @@ handler *router_find(struct exchange *x)
     const struct request *r = x->request;
     const struct route *route = route_find(x);
     answer_begin(x->answer, route ? route->style : STYLE_PROBLEM);
+    x->answer->route = route ? (uint32_t)(route - routes) + 1 : 0;
     if (r->method == METHOD_UNKNOWN) return refuse(x, FAULT_UNKNOWN_METHOD, NULL);
     if (!check_caller(x, route)) return NULL;
     if (bytes_equal(r->path, bytes_of_text("*"))) {

@@ -5,6 +5,10 @@
 
 #include "http/exchange.h"
 
+#define ROUTES_MAX 36
+
+/* The pattern of the route that router_find noted in an answer; "other" for 0, which means that none matched. */
+const char *router_path(uint32_t route);
 /* Finds the route before anything is decoded and begins the answer in its style. NULL: the request was answered
  * (unknown path, method, media, query), without a look at its body. Also sets x->segment. */
 handler *router_find(struct exchange *x);

@@ -13,6 +13,7 @@
 #include "http/exchange.h"
 #include "http/grammar.h"
 #include "http/habit.h"
+#include "http/response_counts.h"
 #include "http/router.h"
 #include "http/routes/backup.h"
 #include "http/routes/watch.h"
@@ -145,6 +146,7 @@ static void session_answer(struct http_session *s, struct feeding *f)
     answer_write(a, &frame, f->out);
     stats_add(s->context.service->stats, STAT_http_requests, 1);
     if (a->status >= 400) stats_add(s->context.service->stats, STAT_http_errors, 1);
+    if (s->context.service->responses) response_counts_add(s->context.service->responses, s->request.method, a);
     feed_gate(s, f);
     f->result.close = !keeps;
     s->phase = keeps ? PHASE_HEAD : PHASE_CLOSED;

@@ -10,6 +10,7 @@ keyspace_sources = files(
   'keyspace_prefetch.c',
   'keyspace_reset.c',
   'section.c',
+  'tombstones.c',
 )
 subdir('hash')
 subdir('merge')

@@ -94,6 +94,16 @@ void tls_door_remind(struct tls_door *d, time_t now)
                  (int)((end - now) / DAY_S));
 }
 
+struct tls_expiry tls_door_expiry(struct tls_door *d)
+{
+    spinlock_take(&d->lock);
+    struct tls_keys *keys = tls_keys_hold(d->keys);
+    spinlock_give(&d->lock);
+    const struct tls_expiry expiry = { tls_keys_end(keys), tls_keys_ca_expiry(keys) };
+    tls_keys_drop(keys);
+    return expiry;
+}
+
 static enum err begin(struct tls_door *d, struct tls_options *options, struct tls **ret_tls)
 {
     spinlock_take(&d->lock);

@@ -21,6 +21,12 @@ MUST_USE enum err tls_door_renew(struct tls_door *d, char ret_error[TLS_KEYS_ERR
 /* Says in the log, once a day, that the certificate or a CA certificate expires soon. */
 void tls_door_remind(struct tls_door *d, time_t now);
 
+/* Of the keys in use, as tls_keys_end and tls_keys_ca_expiry. */
+struct tls_expiry {
+    time_t certificate, ca;
+};
+struct tls_expiry tls_door_expiry(struct tls_door *d);
+
 /* The server's end, for whoever connects. ERR_NOMEM. */
 MUST_USE enum err tls_door_accept(struct tls_door *d, struct tls **ret_tls);
 /* The client's end, for a link to another node. ERR_NOMEM. */

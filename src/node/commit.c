@@ -457,6 +457,7 @@ void commit_snapshot_ended(struct node *n, enum err result)
         return;
     }
     n->commits.snapshot_retry_ms = n->now_ms + 10000;
+    stats_add(n->stats, STAT_snapshot_failures, 1);
     node_notice(n, NOTICE_SNAPSHOT_FAILED, n->name, 0, err_text(result));
 }
 

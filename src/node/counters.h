@@ -13,5 +13,6 @@
 #include "keyspace/keyspace_list.h"
 #include "keyspace/receipts/ids.h"
 #include "keyspace/section.h"
+#include "keyspace/tombstones.h"
 
 #endif

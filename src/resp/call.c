@@ -12,8 +12,12 @@ void tally_take(struct resp_session *s)
     s->errors_known = s->reply.errors;
     if (s->last_calls == 0) return;
     struct command_tally *t = &s->service->tally->commands[command_number(s->last)];
-    tally_add(&t->calls, s->last_calls);
-    if (errors > 0) tally_add(&t->failed, errors < s->last_calls ? errors : s->last_calls);
+    if (errors > 0) {
+        const uint64_t failed = errors < s->last_calls ? errors : s->last_calls;
+        count_add(&t->failed, failed);
+        s->last_calls -= failed;
+    }
+    count_add(&t->succeeded, s->last_calls);
     s->last_calls = 0;
 }
 
@@ -21,14 +25,20 @@ static void errors_count(struct resp_session *s)
 {
     stats_add(s->service->stats, STAT_resp_errors, s->reply.errors);
     for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
-        if (s->reply.errors_of[i] > 0) tally_add(&s->service->tally->errors[i], s->reply.errors_of[i]);
+        if (s->reply.errors_of[i] > 0) count_add(&s->service->tally->errors[i], s->reply.errors_of[i]);
         s->reply.errors_of[i] = 0;
     }
 }
 
 void session_count(struct resp_session *s)
 {
-    tally_take(s);
+    if (s->pause.waits && s->last_calls > 0) { /* the last call has no result yet */
+        s->last_calls--;
+        tally_take(s);
+        s->last_calls = 1;
+    } else {
+        tally_take(s);
+    }
     struct stats *stats = s->service->stats;
     if (s->commands > 0) stats_add(stats, STAT_resp_commands, s->commands);
     if (s->reply.errors > 0) errors_count(s);

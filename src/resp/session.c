@@ -186,7 +186,7 @@ static void command_run_slowly(struct resp_session *s, const struct request *q)
     const struct command *c = command_resolve(s, q);
     if (!c) {
         s->errors_known = s->reply.errors;
-        if (q->command) tally_add(&s->service->tally->commands[command_number(q->command)].rejected, 1);
+        if (q->command) count_add(&s->service->tally->commands[command_number(q->command)].rejected, 1);
         if (s->transaction) transaction_spoil(s);
     } else if (s->transaction && transaction_keeps(s, q, c)) {
         s->last = c;
@@ -424,7 +424,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     barrier_note_input(&s->context.barrier, input.len - used);
     gate_keep(s);
     if (is_sampled && s->last_calls > 0 && s->last_calls == s->commands) /* all of one command */
-        tally_add(&s->service->tally->commands[command_number(s->last)].us,
+        count_add(&s->service->tally->commands[command_number(s->last)].us,
                   session_us_since(s, start_us) * TALLY_SAMPLE);
     session_count(s);
     client_note(s, s->last);

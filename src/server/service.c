@@ -7,6 +7,7 @@
 #include "server/ops/audit_log.h"
 #include "server/ops/backup.h"
 #include "server/ops/loading_wait.h"
+#include "server/ops/metrics.h"
 #include "server/ops/node_call.h"
 #include "server/worker/turns.h"
 #include "server/worker/verifier.h"
@@ -157,6 +158,7 @@ const struct service_ops server_service_ops = {
     .join = service_join,
     .info = service_info,
     .stat = service_stat,
+    .metrics = server_write_metrics,
     .verify = service_verify,
     .verify_cancel = verifier_cancel,
     .wall_us = service_wall_us,

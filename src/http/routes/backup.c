@@ -90,5 +90,6 @@ bool backup_take(struct blocked *blocked, struct buffer *out)
     buffer_bytes(out, part);
     d->left -= part.len;
     if (d->left > 0) ask_for_part(d);
+    if (d->left == 0) stats_add(d->service->stats, STAT_backups, 1);
     return d->left > 0;
 }

@@ -1,19 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Prometheus text, format 0.0.4. Base units; one label per peer, never one per counter. */
+#include "command/metric.h"
 #include "http/exchange.h"
 
 #include <inttypes.h>
-
-static void write_head(struct buffer *out, const char *name, const char *type, const char *help)
-{
-    buffer_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
-}
-
-static void write_gauge(struct buffer *out, const char *name, uint64_t value, const char *help)
-{
-    write_head(out, name, "gauge", help);
-    buffer_printf(out, "%s %" PRIu64 "\n", name, value);
-}
 
 /* Shown as a decimal fraction with all its digits. */
 struct fraction {
@@ -40,25 +30,30 @@ static void write_label(struct buffer *out, const char *value)
     buffer_u8(out, '"');
 }
 
-static void write_total(struct buffer *out, const char *name, uint64_t value, const char *help)
-{
-    write_head(out, name, "counter", help);
-    buffer_printf(out, "%s %" PRIu64 "\n", name, value);
-}
-
 static void write_ids(struct buffer *out, const struct service *service)
 {
     const struct id_stats ids = status_ids(service);
-    write_gauge(out, "quipu_ids", ids.count, "Receipts held for increments with an id.");
-    write_gauge(out, "quipu_ids_memory_bytes", ids.bytes, "Memory used by receipts.");
-    write_gauge(out, "quipu_ids_memory_limit_bytes", ids.bytes_max,
-                "Memory at which old ids are abandoned or new ones refused.");
-    write_gauge(out, "quipu_duplicates_waiting", ids.waiting,
-                "Increments that count twice until all members are reachable.");
-    write_total(out, "quipu_duplicates_corrected_total", ids.corrected,
-                "Duplicate increments that this node has corrected.");
-    write_total(out, "quipu_ids_abandoned_total", ids.abandoned,
-                "Ids given up early, which may have been counted twice.");
+    metric_gauge(out, "quipu_ids", ids.count, "Receipts held for increments with an id.");
+    metric_gauge(out, "quipu_ids_memory_bytes", ids.bytes, "Memory used by receipts.");
+    metric_gauge(out, "quipu_ids_memory_limit_bytes", ids.bytes_max,
+                 "Memory at which old ids are abandoned or new ones refused.");
+    metric_gauge(out, "quipu_duplicates_waiting", ids.waiting,
+                 "Increments that count twice until all members are reachable.");
+    metric_total(out, "quipu_duplicates_corrected_total", ids.corrected,
+                 "Duplicate increments that this node has corrected.");
+    metric_total(out, "quipu_ids_abandoned_total", ids.abandoned,
+                 "Ids given up early, which may have been counted twice.");
+}
+
+static void write_expiry(struct buffer *out, const struct service *service)
+{
+    uint64_t expired = 0;
+    metric_gauge(out, "quipu_counters_with_ttl", status_volatile_count(service, &expired), "Counters with a TTL.");
+    metric_total(out, "quipu_counters_expired_total", expired, "Counters that have expired.");
+    const struct tombstones tombstones = status_tombstones(service);
+    metric_gauge(out, "quipu_tombstones", tombstones.count, "Deleted or expired counters awaiting garbage collection.");
+    metric_gauge(out, "quipu_tombstones_memory_bytes", tombstones.bytes,
+                 "Estimated part of the counters' memory that awaits garbage collection.");
 }
 
 static void write_stats(struct buffer *out, const struct service *service)
@@ -72,7 +67,7 @@ static void write_stats(struct buffer *out, const struct service *service)
     };
     for (int stat = 0; stat < STAT_COUNT; stat++) {
         uint64_t value = service->ops->stat(service->server, (enum stats_item)stat);
-        write_total(out, texts[stat].name, value, texts[stat].help);
+        metric_total(out, texts[stat].name, value, texts[stat].help);
     }
 }
 
@@ -80,29 +75,30 @@ static void write_service(struct buffer *out, const struct service *service)
 {
     struct service_info info = { 0 };
     service->ops->info(service->server, &info);
-    write_head(out, "quipu_build_info", "gauge", "Always 1; the label gives this node's version.");
+    metric_header(out, "quipu_build_info", "gauge", "Always 1; the label gives this node's version.");
     buffer_text(out, "quipu_build_info{version=");
     write_label(out, info.version);
     buffer_text(out, "} 1\n");
-    write_gauge(out, "quipu_connected_clients", info.clients, "Open client connections.");
-    write_gauge(out, "quipu_clients_memory_bytes", info.client_bytes, "Memory used by client buffers.");
-    write_gauge(out, "quipu_clients_memory_limit_bytes", info.client_bytes_max,
-                "Memory at which the largest clients are disconnected.");
-    write_gauge(out, "quipu_workers", info.workers, "Worker threads.");
-    write_gauge(out, "quipu_counters", status_key_count(service), "Number of counters.");
-    write_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory used by counters.");
-    write_gauge(out, "quipu_counters_memory_limit_bytes", info.max_memory,
-                "Memory at which new counters are refused, 0 for no limit.");
-    write_gauge(out, "quipu_journal_disk_bytes", info.journal_bytes, "Size of the journal on disk.");
-    write_gauge(out, "quipu_snapshot_disk_bytes", info.snapshot_bytes, "Size of the newest snapshot on disk.");
-    write_head(out, "quipu_journal_sync_p99_seconds", "gauge", "Journal sync latency, 99th percentile.");
+    metric_gauge(out, "quipu_connected_clients", info.clients, "Open client connections.");
+    metric_gauge(out, "quipu_clients_limit", info.clients_max, "Client connections at which new ones are refused.");
+    metric_gauge(out, "quipu_clients_memory_bytes", info.client_bytes, "Memory used by client buffers.");
+    metric_gauge(out, "quipu_clients_memory_limit_bytes", info.client_bytes_max,
+                 "Memory at which the largest clients are disconnected.");
+    metric_gauge(out, "quipu_workers", info.workers, "Worker threads.");
+    metric_gauge(out, "quipu_counters", status_key_count(service), "Number of counters.");
+    metric_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory used by counters.");
+    metric_gauge(out, "quipu_counters_memory_limit_bytes", info.max_memory,
+                 "Memory at which new counters are refused, 0 for no limit.");
+    metric_gauge(out, "quipu_journal_disk_bytes", info.journal_bytes, "Size of the journal on disk.");
+    metric_gauge(out, "quipu_snapshot_disk_bytes", info.snapshot_bytes, "Size of the newest snapshot on disk.");
+    metric_header(out, "quipu_journal_sync_p99_seconds", "gauge", "Journal sync latency, 99th percentile.");
     buffer_text(out, "quipu_journal_sync_p99_seconds");
     write_fraction(out, (struct fraction){ info.journal_sync_p99_us, 1000000 });
-    write_head(out, "process_cpu_seconds_total", "counter", "User and system CPU time.");
+    metric_header(out, "process_cpu_seconds_total", "counter", "User and system CPU time.");
     buffer_text(out, "process_cpu_seconds_total");
     write_fraction(out, (struct fraction){ info.cpu_user_us + info.cpu_system_us, 1000000 });
-    write_gauge(out, "process_resident_memory_bytes", info.memory_bytes, "Resident memory.");
-    write_gauge(out, "process_start_time_seconds", info.started_at_s, "Process start time as a Unix timestamp.");
+    metric_gauge(out, "process_resident_memory_bytes", info.memory_bytes, "Resident memory.");
+    metric_gauge(out, "process_start_time_seconds", info.started_at_s, "Process start time as a Unix timestamp.");
 }
 
 /* One metric with a line for each other member. */
@@ -147,7 +143,7 @@ static void write_peer_metric(struct buffer *out, const struct view *view, const
     for (uint32_t i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
         if (member->is_self || member->state == MEMBER_LEFT) continue;
-        if (!begun) write_head(out, metric->name, "gauge", metric->help);
+        if (!begun) metric_header(out, metric->name, "gauge", metric->help);
         begun = true;
         buffer_text(out, metric->name);
         buffer_text(out, "{peer=");
@@ -162,7 +158,7 @@ static void write_peer_metric(struct buffer *out, const struct view *view, const
     }
     for (uint32_t i = 0; metric->read == read_up && i < view->contacts_count; i++) {
         if (!view->contacts[i].is_unreached) continue;
-        if (!begun) write_head(out, metric->name, "gauge", metric->help);
+        if (!begun) metric_header(out, metric->name, "gauge", metric->help);
         begun = true;
         buffer_printf(out, "%s{peer=", metric->name);
         write_label(out, view->contacts[i].address);
@@ -176,18 +172,21 @@ static void write_cluster(struct buffer *out, const struct service *service)
     uint64_t up = 0;
     for (uint32_t i = 0; i < view->members_count; i++) up += view_member_is_peer(&view->members[i]);
     bool accepts = status_writes_refused(service) == ERR_OK;
-    write_gauge(out, "quipu_ready", view->ready && !view->stopping && accepts, "Whether /readyz returns 200.");
-    write_gauge(out, "quipu_writes_refused", !accepts, "Whether writes are refused: disk full or shutting down.");
-    write_gauge(out, "quipu_loading", status_is_loading(service), "Whether reads wait for the initial sync.");
-    write_head(out, "quipu_initial_sync_ratio", "gauge", "Progress of the initial sync, 1 if none is pending.");
+    metric_gauge(out, "quipu_ready", view->ready && !view->stopping && accepts, "Whether /readyz returns 200.");
+    metric_gauge(out, "quipu_writes_refused", !accepts, "Whether writes are refused: disk full or shutting down.");
+    metric_gauge(out, "quipu_loading", status_is_loading(service), "Whether reads wait for the initial sync.");
+    metric_header(out, "quipu_initial_sync_ratio", "gauge", "Progress of the initial sync, 1 if none is pending.");
     buffer_text(out, "quipu_initial_sync_ratio");
     write_fraction(out, (struct fraction){ (uint64_t)view->sync_percent * 10, 1000 });
-    write_gauge(out, "quipu_clock_off", view->clock_is_off, "Whether setting a TTL is refused because of clock skew.");
-    write_head(out, "quipu_clock_ahead_seconds", "gauge",
-               "How far this node's clock is ahead of the majority of its peers.");
+    metric_gauge(out, "quipu_clock_off", view->clock_is_off, "Whether setting a TTL is refused because of clock skew.");
+    metric_header(out, "quipu_clock_ahead_seconds", "gauge",
+                  "How far this node's clock is ahead of the majority of its peers.");
     buffer_printf(out, "quipu_clock_ahead_seconds %" PRId64 "\n", view->clock_ahead_ms / 1000);
-    write_gauge(out, "quipu_peers_up", up, "Directly reachable peers.");
-    write_gauge(out, "quipu_replicas", view->replicas_count, "Replica IDs known to this node.");
+    if (view->self && view->self->status.usage.disk_bytes > 0)
+        metric_gauge(out, "quipu_disk_free_bytes", view->self->status.usage.disk_free_bytes,
+                     "Free space on the data directory's file system.");
+    metric_gauge(out, "quipu_peers_up", up, "Directly reachable peers.");
+    metric_gauge(out, "quipu_replicas", view->replicas_count, "Replica IDs known to this node.");
     for (size_t i = 0; i < sizeof peer_metrics / sizeof peer_metrics[0]; i++) {
         write_peer_metric(out, view, &peer_metrics[i]);
     }
@@ -201,5 +200,7 @@ void metrics_get(struct exchange *x)
     write_service(body, x->service);
     write_stats(body, x->service);
     write_ids(body, x->service);
+    write_expiry(body, x->service);
     write_cluster(body, x->service);
+    if (x->service->ops->metrics) x->service->ops->metrics(x->service->server, body);
 }

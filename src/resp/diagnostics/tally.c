@@ -2,6 +2,10 @@
 #include "resp/diagnostics/tally.h"
 
 #include "base/alloc.h"
+#include "command/metric.h"
+#include "resp/table.h"
+
+#include <inttypes.h>
 
 struct tally *tally_new(struct tallies *all)
 {
@@ -25,8 +29,9 @@ void tallies_release(struct tallies *all)
 
 static void sum_add(struct tally_sum *sum, const struct command_tally *c)
 {
-    sum->calls += atomic_load_explicit(&c->calls, memory_order_relaxed);
-    sum->failed += atomic_load_explicit(&c->failed, memory_order_relaxed);
+    const uint64_t failed = atomic_load_explicit(&c->failed, memory_order_relaxed);
+    sum->calls += atomic_load_explicit(&c->succeeded, memory_order_relaxed) + failed;
+    sum->failed += failed;
     sum->rejected += atomic_load_explicit(&c->rejected, memory_order_relaxed);
     sum->us += atomic_load_explicit(&c->us, memory_order_relaxed);
 }
@@ -71,9 +76,45 @@ void tallies_reset(struct tallies *all)
     }
     for (uint32_t i = 0; i < TALLY_COMMANDS_MAX; i++) {
         const struct tally_sum ever = sum_ever(all, i);
-        atomic_store(&all->since[i].calls, ever.calls);
+        atomic_store(&all->since[i].succeeded, ever.calls - ever.failed);
         atomic_store(&all->since[i].failed, ever.failed);
         atomic_store(&all->since[i].rejected, ever.rejected);
         atomic_store(&all->since[i].us, ever.us);
     }
+}
+
+static void write_result(struct buffer *out, const char *command, const char *result, uint64_t count)
+{
+    buffer_printf(out, "quipu_commands_total{command=\"%s\",result=\"%s\"} %" PRIu64 "\n", command, result, count);
+}
+
+/* A command in use has all three series, because rate() misses the increase that creates a series. */
+static void write_command(struct tallies *all, struct buffer *out, const struct command *parent,
+                          const struct command *c)
+{
+    const struct tally_sum sum = sum_ever(all, command_number(c));
+    if (sum.calls + sum.rejected == 0) return;
+    char name[COMMAND_FULL_NAME_BYTES_MAX];
+    command_full_name(parent, c, name);
+    write_result(out, name, "ok", sum.calls - sum.failed);
+    write_result(out, name, "error", sum.failed);
+    write_result(out, name, "rejected", sum.rejected);
+}
+
+void tallies_write_metrics(struct tallies *all, struct buffer *out)
+{
+#define X(name) #name,
+    static const char *const codes[] = { REPLY_ERRORS(X) };
+#undef X
+    metric_header(out, "quipu_commands_total", "counter",
+                  "Redis protocol commands by name and result, including those that scripts call.");
+    for (uint32_t i = 0; i < command_table_count(); i++) {
+        const struct command *c = command_table_at(i);
+        write_command(all, out, NULL, c);
+        for (uint32_t k = 0; k < c->children_count; k++) write_command(all, out, c, &c->children[k]);
+    }
+    metric_header(out, "quipu_command_errors_total", "counter", "Redis protocol error replies by their first word.");
+    for (enum reply_error error = 0; error < REPLY_ERROR_COUNT; error++)
+        buffer_printf(out, "quipu_command_errors_total{code=\"%s\"} %" PRIu64 "\n", codes[error],
+                      errors_ever(all, error));
 }

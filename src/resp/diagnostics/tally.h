@@ -9,6 +9,7 @@
 
 #include "base/err.h"
 #include "base/lock.h"
+#include "base/stats.h"
 #include "resp/reply.h"
 
 #include <stdatomic.h>
@@ -21,7 +22,7 @@
 struct command;
 
 struct command_tally {
-    atomic_uint_fast64_t calls, failed, rejected, us;
+    atomic_uint_fast64_t succeeded, failed, rejected, us; /* disjoint, so that no reader sees a result decrease */
 };
 
 struct tally {
@@ -43,16 +44,13 @@ struct tallies {
 struct tally *tally_new(struct tallies *all);
 void tallies_release(struct tallies *all);
 
-static inline void tally_add(atomic_uint_fast64_t *count, uint64_t more)
-{
-    atomic_store_explicit(count, atomic_load_explicit(count, memory_order_relaxed) + more, memory_order_relaxed);
-}
-
 struct tally_sum {
     uint64_t calls, failed, rejected, us;
 };
 struct tally_sum tallies_sum(struct tallies *all, uint32_t number);
 uint64_t tallies_errors(struct tallies *all, enum reply_error error);
 void tallies_reset(struct tallies *all);
+/* As Prometheus text. These counts ignore CONFIG RESETSTAT. */
+void tallies_write_metrics(struct tallies *all, struct buffer *out);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/disk/writer.h"
 
+#include "command/metric.h"
 #include "os/clock.h"
 #include "os/histogram.h"
 #include "os/log.h"
@@ -23,8 +24,10 @@ struct writer_thread {
 };
 
 struct writer {
-    struct stats stats; /* written under journal_lock, like sync_times */
+    struct stats stats; /* written under journal_lock, like the next three */
     struct histogram sync_times;
+    struct durations sync_durations, commit_durations;
+    uint64_t commit_began_us; /* the first attempt to write the unacknowledged append; 0: none */
     struct writer_options options;
     struct flusher flush;
     struct snapshotter snapshotter;
@@ -73,6 +76,7 @@ static void complete_sync(struct writer *w)
     if (is_async) lock_journal(w);
     flush_sync_end(&w->flush);
     histogram_add(&w->sync_times, us);
+    durations_add(&w->sync_durations, us, 1);
     if (w->options.latency && latency_is_spike(w->options.latency, us))
         latency_record(w->options.latency, is_async ? LATENCY_BACKGROUND_FSYNC : LATENCY_FSYNC, clock_wall_us(), us);
     if (!is_async) atomic_store_explicit(&w->options.gate->is_quick, us < GATE_STAND_US, memory_order_relaxed);
@@ -91,6 +95,13 @@ static void complete_snapshot(struct writer *w)
     flush_snapshot_end(&w->flush, result);
 }
 
+static void acknowledge(struct writer *w, uint64_t commit)
+{
+    if (w->commit_began_us > 0) durations_add(&w->commit_durations, clock_us() - w->commit_began_us, 1);
+    w->commit_began_us = 0;
+    gate_raise(w->options.gate, commit);
+}
+
 /* The only route to the disk, for every thread. False: nothing was done. */
 static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
 {
@@ -101,6 +112,7 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
     enum flush_task task;
     const enum err err = flush_step(&w->flush, role, now_us, &task);
     exit_on_error(w, task == FLUSH_ROTATE ? "rotation" : "write", err);
+    if (task == FLUSH_WRITE && w->commit_began_us == 0) w->commit_began_us = now_us;
     const bool has_worked = task != FLUSH_NOTHING;
     if (task == FLUSH_WRITE && role == FLUSH_SYNCING_WORKER) /* before the writer thread is woken for the sync */
         exit_on_error(w, "write", flush_step(&w->flush, role, now_us, &task));
@@ -108,7 +120,7 @@ static bool flush_once(struct writer *w, enum flush_role role, uint64_t now_us)
     if (task == FLUSH_SNAPSHOT && w->flush.snapshot) complete_snapshot(w);
     const struct flush_state state = flush_state(&w->flush);
     const uint64_t commit = flush_acknowledged(&state);
-    if (commit > gate_released(w->options.gate)) gate_raise(w->options.gate, commit);
+    if (commit > gate_released(w->options.gate)) acknowledge(w, commit);
     uv_mutex_unlock(&w->journal_lock);
     if (!has_worked) return false;
     writer_wake(w);
@@ -230,6 +242,15 @@ const struct stats *writer_stats(const struct writer *w)
 uint64_t writer_sync_p99_us(const struct writer *w)
 {
     return histogram_percentile(&w->sync_times, 99);
+}
+
+void writer_write_metrics(const struct writer *w, struct buffer *out)
+{
+    const char *commit = "quipu_commit_duration_seconds", *sync = "quipu_fsync_duration_seconds";
+    metric_header(out, commit, "histogram", "Time to write a commit, and to sync it under --durability sync.");
+    metric_durations(out, commit, "", &w->commit_durations);
+    metric_header(out, sync, "histogram", "Time to sync the journal to disk.");
+    metric_durations(out, sync, "", &w->sync_durations);
 }
 
 void writer_files(struct writer *w, journal_file_visitor *visitor, void *context)

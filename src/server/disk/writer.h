@@ -43,6 +43,7 @@ void writer_try_flush(struct writer *w, enum flush_role role);
 void writer_hurry(struct writer *w, bool is_snapshot_awaited);
 const struct stats *writer_stats(const struct writer *w);
 uint64_t writer_sync_p99_us(const struct writer *w);
+void writer_write_metrics(const struct writer *w, struct buffer *out);
 /* journal_files under the journal lock, so that the files are consistent. May wait for the disk. */
 void writer_files(struct writer *w, journal_file_visitor *visitor, void *context);
 

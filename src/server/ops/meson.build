@@ -3,5 +3,6 @@ server_sources += files(
   'audit_log.c',
   'backup.c',
   'loading_wait.c',
+  'metrics.c',
   'node_call.c',
 )

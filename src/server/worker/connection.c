@@ -66,6 +66,7 @@ void connection_close(struct connection *c)
 {
     if (c->phase == PHASE_CLOSED) return;
     c->phase = PHASE_CLOSED;
+    if (c->timer.weight > 0) request_timer_stop(&c->timer, clock_us()); /* the client may have timed out */
     connections_charge(c, 0);
     connections_unwait(c);
     connections_unsilence(c);
@@ -137,6 +138,7 @@ static void begin_session(struct connection *c, enum sniff kind)
     if (is_made) {
         connections_unsilence(c);
         c->protocol = kind == SNIFF_HTTP ? PROTOCOL_HTTP : PROTOCOL_RESP;
+        c->timer.sampler = kind == SNIFF_HTTP ? &set->http_times : &set->resp_times;
         c->stranger_since_ms = c->since_ms;
         return;
     }
@@ -236,8 +238,10 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
 {
     *ret_result = (struct session_result){ 0 };
     struct buffer *out = &c->out.bytes;
-    if (!c->set->fed)
-        keyspace_tick_clock(c->set->options.service.keyspace, clock_wall_us(), clock_us()); /* once a turn */
+    if (!c->set->fed) { /* once a turn */
+        c->set->fed_at_us = clock_us();
+        keyspace_tick_clock(c->set->options.service.keyspace, clock_wall_us(), c->set->fed_at_us);
+    }
     c->set->fed = true;
     if (!out->ptr) *out = connections_get_buffer(c->set);
     size_t before = out->len;
@@ -402,6 +406,8 @@ static void mind_stranger(struct connection *c, size_t got)
 void connection_hear(struct connection *c, struct bytes input, size_t got)
 {
     take_input(c, input);
+    if (request_timer_is_due(&c->timer) && (c->is_held || !outbox_is_empty(&c->out)))
+        request_timer_start(&c->timer, c->set->fed_at_us);
     if (c->set->options.has_users) mind_stranger(c, got);
 }
 

@@ -19,6 +19,7 @@
 #include "server/worker/client_memory.h"
 #include "server/worker/moderation.h"
 #include "server/worker/outbox.h"
+#include "server/worker/request_timer.h"
 #include "server/worker/serving.h"
 
 #include <sys/socket.h>
@@ -88,6 +89,8 @@ struct connections {
     uint64_t fed_bytes; /* with so much */
     bool answered;      /* and got a reply that need not wait for the gate */
     struct moderation moderation;
+    uint64_t fed_at_us; /* when `fed` was set */
+    struct request_sampler resp_times, http_times;
     uint64_t swept_ms;
     int64_t unpublished_bytes; /* not yet added to traffic->memory */
 };

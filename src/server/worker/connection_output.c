@@ -3,6 +3,8 @@
  * batch is encrypted in steps, each when the one before has left: what waits for a slow reader waits plain. */
 #include "server/worker/connection_private.h"
 
+#include "os/clock.h"
+
 #include <errno.h>
 #include <sys/socket.h>
 
@@ -133,11 +135,20 @@ static bool wait_for_gate(struct connection *c)
     return true;
 }
 
+/* A streamed response is timed up to its header. */
+__attribute__((cold)) static void time_reply(struct connection *c)
+{
+    if (c->is_held && !c->streams) return;
+    if (request_timer_is_released(&c->timer, &c->out, gate_released(c->set->options.gate)))
+        request_timer_stop(&c->timer, clock_us());
+}
+
 bool connection_flush(struct connection *c)
 {
     if (c->phase == PHASE_CLOSED) return false;
     do {
         outbox_release(&c->out, gate_released(c->set->options.gate));
+        if (c->timer.weight > 0) time_reply(c);
         if (!(c->tls ? write_coded(c) : write_now(c))) return false;
     } while (!wait_for_gate(c));
     if (c->out.bytes.ptr && c->out.bytes.len == 0) connections_give_buffer(c->set, &c->out.bytes);

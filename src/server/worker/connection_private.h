@@ -43,6 +43,7 @@ struct connection {
     size_t in_at;
     size_t session_bytes, charged_bytes; /* held by the session; and with the buffers, as last counted */
     struct outbox out;
+    struct request_timer timer;
     struct buffer writing;                                   /* while is_writing: owned by libuv */
     size_t writing_bytes;                                    /* of that, at first */
     size_t stalled_bytes;                                    /* what was not taken at the last sweep */

@@ -397,6 +397,8 @@ void connections_sweep(struct connections *set)
     uint64_t now_ms = uv_now(set->options.loop);
     const bool stood_still = now_ms - set->swept_ms >= STANDSTILL_MS;
     set->swept_ms = now_ms;
+    request_sampler_begin_period(&set->resp_times);
+    request_sampler_begin_period(&set->http_times);
     evict_largest(set);
     for (struct connection *c = set->all; c; c = c->next) {
         if (c->phase == PHASE_CLOSED) continue;

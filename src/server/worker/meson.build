@@ -7,6 +7,7 @@ server_sources += files(
   'connections.c',
   'logins.c',
   'outbox.c',
+  'request_timer.c',
   'serving.c',
   'stand_in.c',
   'turns.c',

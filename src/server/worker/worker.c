@@ -68,6 +68,7 @@ struct worker {
     atomic_bool listens; /* to be woken when there is something new in the feed; taken down by who does so */
     /* Written by the worker's thread, read by all. */
     struct stats stats;
+    struct response_counts responses;
 };
 
 /* The end */
@@ -298,6 +299,7 @@ static enum err connections_open(struct worker *w)
                      .is_fresh = server->settings->consistency_fresh,
                      .site = &server->site,
                      .stats = &w->stats,
+                     .responses = &w->responses,
                      .random = &w->random },
         .serving = server->serving,
         .worker = w->options.number,
@@ -428,6 +430,13 @@ void worker_quit(struct worker *w)
 const struct stats *worker_stats(const struct worker *w)
 {
     return &w->stats;
+}
+
+void worker_merge_metrics(const struct worker *w, struct request_metrics *sum)
+{
+    durations_merge(&sum->resp_times, &w->connections.resp_times.durations);
+    durations_merge(&sum->http_times, &w->connections.http_times.durations);
+    response_counts_merge(&sum->responses, &w->responses);
 }
 
 uv_loop_t *worker_loop(struct worker *w)

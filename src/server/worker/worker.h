@@ -9,6 +9,7 @@
 #define QUIPU_SERVER_WORKER_H
 
 #include "base/err.h"
+#include "http/response_counts.h"
 #include "server/worker/connection.h"
 
 struct server;
@@ -51,5 +52,12 @@ struct verifier *worker_verifier(struct worker *w);
 struct turns *worker_turns(struct worker *w);
 /* service_ops.alone */
 void worker_serve_alone(void *worker, bool is_alone);
+
+struct request_metrics {
+    struct durations resp_times, http_times;
+    struct response_counts responses;
+};
+/* Adds this worker's part. Any thread. */
+void worker_merge_metrics(const struct worker *w, struct request_metrics *sum);
 
 #endif

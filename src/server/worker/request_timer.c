@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "server/worker/request_timer.h"
+
+void request_sampler_begin_period(struct request_sampler *s)
+{
+    s->countdown = 0;
+    s->skips = s->samples = 0;
+}
+
+void request_timer_start(struct request_timer *t, uint64_t started_us)
+{
+    struct request_sampler *s = t->sampler;
+    if (t->weight == 0) t->started_us = started_us;
+    t->weight += s->skips + 1;
+    /* Gaps that grow by one give sqrt(2n) samples of n requests, and cannot follow a periodic workload. */
+    if (++s->samples >= SAMPLER_EXACT) s->skips++;
+    s->countdown = (int32_t)s->skips;
+}
+
+bool request_timer_is_released(struct request_timer *t, const struct outbox *out, uint64_t released)
+{
+    if (t->commit == 0 && out->marks_count > 0) t->commit = out->marks[out->marks_count - 1].commit;
+    return t->commit <= released;
+}
+
+void request_timer_stop(struct request_timer *t, uint64_t now_us)
+{
+    durations_add(&t->sampler->durations, now_us - t->started_us, t->weight);
+    t->weight = t->commit = 0;
+}

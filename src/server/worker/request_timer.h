@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* request_timer: request latency, from the start of the event-loop iteration that read a request until its reply may
+ * be sent. That includes waits for the disk and for peers. Requests that arrive in one read count as one.
+ *
+ *  (1) Reading the clock for every request would cost several percent. In each period, a worker times the first
+ *      SAMPLER_EXACT requests and then ever fewer. A sample counts for the requests skipped before it.
+ *  (2) A request is chosen when it arrives, so slow and fast ones are equally likely to be timed. */
+#ifndef QUIPU_SERVER_REQUEST_TIMER_H
+#define QUIPU_SERVER_REQUEST_TIMER_H
+
+#include "command/metric.h"
+#include "server/worker/outbox.h"
+
+#define SAMPLER_EXACT 32u
+
+/* One per worker and protocol. Zero-initialized is valid. */
+struct request_sampler {
+    int32_t countdown; /* requests still to skip */
+    uint32_t skips;    /* its initial value */
+    uint32_t samples;  /* in this period */
+    struct durations durations;
+};
+
+/* One per connection. */
+struct request_timer {
+    struct request_sampler *sampler; /* NULL until the protocol is known */
+    uint64_t weight;                 /* requests that the running sample counts for; 0: none is running */
+    uint64_t started_us;
+    uint64_t commit; /* that the reply waits for; 0: not known yet */
+};
+
+/* Call about once a second. */
+void request_sampler_begin_period(struct request_sampler *s);
+
+/* Call once per read. If true, call request_timer_start, or else the next read is due instead. */
+static inline bool request_timer_is_due(const struct request_timer *t)
+{
+    if (!t->sampler || --t->sampler->countdown >= 0) return false;
+    t->sampler->countdown = 0;
+    return true;
+}
+
+/* If a sample is running, the request is queued behind that one and joins it. */
+void request_timer_start(struct request_timer *t, uint64_t started_us);
+/* For a running sample whose reply is in the outbox: whether that reply may be sent. */
+bool request_timer_is_released(struct request_timer *t, const struct outbox *out, uint64_t released);
+void request_timer_stop(struct request_timer *t, uint64_t now_us);
+
+#endif
