@@ -103,8 +103,8 @@ static enum err carry_out(struct process *p, struct actions *actions)
         const struct action *a = &actions->items[i];
         if (a->kind == ACTION_ROTATE) p->rotate_due = true;
         if (a->kind == ACTION_SNAPSHOT) {
-            struct snapshot_options options = { p->journal, p->node->keyspace, p->node->replicas, a->as.append.segment,
-                                                RECORD_ENTRIES };
+            struct snapshot_options options = { p->journal,           p->node->keyspace, p->node->replicas,
+                                                a->as.append.segment, RECORD_ENTRIES,    RECORD_RECEIPTS };
             err = snapshot_begin(&options, &p->snapshot);
         }
         if (a->kind != ACTION_APPEND && a->kind != ACTION_SNAPSHOT) continue;
