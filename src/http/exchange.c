@@ -120,6 +120,8 @@ bool exchange_read_object(struct exchange *x, struct json_object *ret_object, js
         return true;
     }
     json_decref(root);
+    char room[JSON_DETAIL_BYTES];
+    if (x->answer->style == STYLE_PROBLEM) detail = json_locate_error(x->request->body, detail, room);
     answer_fail(x->answer, fault_of_err(err), err == ERR_NOMEM ? NULL : detail);
     return false;
 }

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 
 #include <pthread.h>
+#include <stdio.h>
 
 /* The plain reader */
 
@@ -129,6 +130,24 @@ static const char *tree_objection(struct bytes body)
     return has_nul ? not_json : tree_too_large(body);
 }
 
+static json_t *tree_load(struct bytes body, json_error_t *ret_error)
+{
+    const size_t bom = body.len >= 3 && memcmp(body.ptr, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    const char *text = body.len > 0 ? (const char *)body.ptr + bom : "";
+    return json_loadb(text, body.len - bom, JSON_REJECT_DUPLICATES | JSON_DECODE_ANY | JSON_ALLOW_NUL, ret_error);
+}
+
+const char *json_locate_error(struct bytes body, const char *detail, char room[JSON_DETAIL_BYTES])
+{
+    json_error_t error;
+    if (detail != not_json || tree_objection(body)) return detail;
+    json_decref(tree_load(body, &error));
+    const bool has_more = json_error_code(&error) == json_error_end_of_input_expected;
+    snprintf(room, JSON_DETAIL_BYTES, "%s at line %d, column %d%s", not_json, error.line, error.column,
+             has_more ? "; send one value, and a batch as an array" : "");
+    return room;
+}
+
 enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_detail)
 {
     static pthread_once_t setup_once = PTHREAD_ONCE_INIT;
@@ -139,9 +158,8 @@ enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_d
         return ERR_INVALID;
     }
     json_error_t error;
-    const char *text = body.len > 0 ? (const char *)body.ptr : "";
     ran_out = false;
-    json_t *root = json_loadb(text, body.len, JSON_REJECT_DUPLICATES | JSON_DECODE_ANY | JSON_ALLOW_NUL, &error);
+    json_t *root = tree_load(body, &error);
     if (ran_out) {
         json_decref(root);
         return ERR_NOMEM;

@@ -36,6 +36,9 @@ struct json_object {
 bool json_read_plain(struct bytes body, struct json_object *ret_object);
 /* The whole body as a tree, for json_decref. ERR_INVALID with *ret_detail saying why; ERR_NOMEM. */
 MUST_USE enum err json_read_tree(struct bytes body, json_t **ret_root, const char **ret_detail);
+/* Returns the detail from json_read_tree, with the position if it is a syntax error. */
+#define JSON_DETAIL_BYTES 128
+const char *json_locate_error(struct bytes body, const char *detail, char room[JSON_DETAIL_BYTES]);
 /* Views into the tree. ERR_INVALID: not an object, or one of more fields than any of ours. */
 MUST_USE enum err json_read_object(json_t *value, struct json_object *ret_object);
 

@@ -150,7 +150,7 @@ INVALID = r"""
 {"a":"b"}#|{"a":"b"}#{}|{ "foo" : "bar", "a" }|{"a":/*comment*/"b"}|{"a": true} "x"|{"x": true,|2@|{}}|{,|{|}|*|<.>|"
 'a'|abc|a\xc3\xa5| |"\UA66D"|""x|["\uD800\"]|["\uD800\u"]|["\uD800\u1"]|["\uD800\u1x"]|["\x00"]|["\\\"]|["\x09"]
 ["\x0a"]|["a\x00a"]|["\"]|["\u00A"]|["\uD834\uDd"]|["\u\xe5"]|["\a"]|["\uqqqq"]|["\\\xe5"]|["\xff"]|["\xc0\xaf"]
-["\xed\xa0\x80"]|["\xf4\xbf\xbf\xbf"]|["\x|[\u0020"a"]|[\n]|["a\xe5"]|\xef\xbb\xbf|\xef\xbb\xbf{}|\xe2\x81\xa0
+["\xed\xa0\x80"]|["\xf4\xbf\xbf\xbf"]|["\x|[\u0020"a"]|[\n]|["a\xe5"]|\xef\xbb\xbf|\xe2\x81\xa0
 [\xe2\x81\xa0]|\xff\xfe[\x00]\x00|\xe5
 """
 ESCAPE = re.compile(rb"(?<!\\)((?:\\\\)*)\\x([0-9a-f]{2})")
@@ -171,6 +171,13 @@ def test_json_is_read_strictly(node):
             assert ("is not valid JSON" not in answer.json["detail"]) == is_valid, (document, answer)
 
 
+def test_json_with_a_bom_or_as_lines(cluster):
+    node = cluster.new().start()
+    assert node.http.post("/v1/increments", b'\xef\xbb\xbf[{"name":"a"}]').status == 200 and node.count("a") == 1
+    detail = node.http.post("/v1/increments", b'{"name":"a"}\n{"name":"b"}\n').json["detail"]
+    assert "line 2, column 1" in detail and "array" in detail
+
+
 def test_json_test_suite(node):
     """All of its 318 documents. They are texts there, so what is no UTF-8 is in the tables above only."""
     objections = ("the body is not valid JSON", "the body is nested too deeply", "a number is out of range")
@@ -178,7 +185,7 @@ def test_json_test_suite(node):
     seen = {"y": 0, "n": 0, "i": 0}
     for case in suite:
         answer = node.http.post("/v1/increments", case["input"])
-        is_refused = answer.status == 400 and answer.json["detail"] in objections
+        is_refused = answer.status == 400 and answer.json["detail"].startswith(objections)
         seen[case["name"][0]] += 1
         assert answer.status in (200, 400), (case, answer)
         assert case["name"][0] == "i" or is_refused == case["name"].startswith("n"), (case, answer)

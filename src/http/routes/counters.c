@@ -281,7 +281,8 @@ void route_increments(struct exchange *x)
     json_t *items = NULL;
     enum err err = json_read_tree(x->request->body, &items, &detail);
     if (err != ERR_OK) {
-        answer_fail(x->answer, fault_of_err(err), detail);
+        char room[JSON_DETAIL_BYTES];
+        answer_fail(x->answer, fault_of_err(err), json_locate_error(x->request->body, detail, room));
         return;
     }
     if (exchange_check_key(x) && batch_check(x, items)) {

@@ -85,7 +85,7 @@ static void test_bad_increments_are_refused(void **state)
         { "{\"increment_count\":1}{}", NO_JSON },
         { "{\"increment_count\":1}//", NO_JSON },
         { "{\"increment_count\":NaN}", NO_JSON },
-        { "\xef\xbb\xbf{}", NO_JSON },
+        { "\xef\xbb\xbf", NO_JSON },
         { "", NO_JSON },
         { "{", NO_JSON },
         { "[]", NO_OBJECT },
@@ -214,7 +214,7 @@ static void test_bad_bodies_are_problems(void **state)
     expect_post("/v1/counters/a/increment", "{\"name\":\"a\"}",
                 INVALID("unknown field \\\"name\\\"; allowed: delta, lower, upper, saturate, ttl_ms, only_new"));
     expect_post("/v1/counters/a/increment", "{\"delta\":1,\"delta\":1}", INVALID("duplicate field in the body"));
-    expect_post("/v1/counters/a/increment", " ", INVALID(NO_JSON));
+    expect_post("/v1/counters/a/increment", " ", INVALID(NO_JSON " at line 1, column 1"));
     expect_post("/v1/counters/a/increment",
                 "{\"a\": true, \"b\": [ null,9999999999999999999999999999999999999999999999912345678901234567]}",
                 INVALID("a number is out of range"));
