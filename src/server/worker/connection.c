@@ -407,7 +407,7 @@ void connection_hear(struct connection *c, struct bytes input, size_t got)
 {
     take_input(c, input);
     if (request_timer_is_due(&c->timer) && (c->is_held || !outbox_is_empty(&c->out)))
-        request_timer_start(&c->timer, c->set->fed_at_us);
+        request_timer_start(&c->timer, c->set->fed_at_us, c->set->options.service.random);
     if (c->set->options.has_users) mind_stranger(c, got);
 }
 

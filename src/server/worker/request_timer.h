@@ -8,6 +8,7 @@
 #ifndef QUIPU_SERVER_REQUEST_TIMER_H
 #define QUIPU_SERVER_REQUEST_TIMER_H
 
+#include "base/random.h"
 #include "command/metric.h"
 #include "server/worker/outbox.h"
 
@@ -41,7 +42,7 @@ static inline bool request_timer_is_due(const struct request_timer *t)
 }
 
 /* If a sample is running, the request is queued behind that one and joins it. */
-void request_timer_start(struct request_timer *t, uint64_t started_us);
+void request_timer_start(struct request_timer *t, uint64_t started_us, struct random *random);
 /* For a running sample whose reply is in the outbox: whether that reply may be sent. */
 bool request_timer_is_released(struct request_timer *t, const struct outbox *out, uint64_t released);
 void request_timer_stop(struct request_timer *t, uint64_t now_us);

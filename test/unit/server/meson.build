@@ -3,6 +3,7 @@ unit_tests = {
   'connections': { 'link': server, 'threaded': false },
   'logins': { 'link': server, 'threaded': true },
   'moderation': { 'link': base, 'threaded': false },
+  'request_metrics': { 'link': server, 'threaded': false },
   'server_outbox': { 'link': server, 'threaded': false },
   'server_threads': { 'link': server, 'threaded': true },
   'serving': { 'link': server, 'threaded': true },
