@@ -71,7 +71,8 @@ static void tell_down(struct tcp_link *k)
     if (k->is_known)
         tcp_link_report(k, &event);
     else if (k->has_reason)
-        log_line(LOG_WARN, "link from %s refused: %s", k->address, k->reason);
+        log_event(LOG_WARN, "link from {peer} refused: {detail}", log_kind("link_refused"),
+                  log_text("peer", k->address), log_text("detail", k->reason));
     k->links->count--;
 }
 
@@ -215,7 +216,8 @@ static void strangers_make_room(struct links *l)
 {
     if (l->stopped || l->strangers_count < LINK_STRANGERS_MAX) return;
     struct tcp_link *k = least_welcome(l);
-    log_line(LOG_WARN, "too many pending peer handshakes: closing one from %s", k->address);
+    log_event(LOG_WARN, "too many pending peer handshakes: closing one from {peer}", log_kind("link_refused"),
+              log_text("peer", k->address));
     tcp_link_end(k, "handshake not completed");
     tell_down(k);
 }
@@ -226,7 +228,8 @@ void links_accept(struct links *l, int fd, struct tls *tls, struct bytes first, 
     bool has_room = !l->stopped && l->count < LINKS_MAX;
     struct tcp_link *k = has_room ? tcp_link_new(l, l->id_last + 2) : NULL;
     if (!k) {
-        log_line(LOG_WARN, "link from %s refused: %s", address, l->stopped ? "stopping" : "too many links");
+        log_event(LOG_WARN, "link from {peer} refused: {detail}", log_kind("link_refused"), log_text("peer", address),
+                  log_text("detail", l->stopped ? "stopping" : "too many links"));
         (void)close(fd);
         tls_free(tls);
         return;

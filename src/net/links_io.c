@@ -165,8 +165,8 @@ static bool wants_secret(struct tcp_link *k, struct bytes said)
 void tcp_link_hear(struct tcp_link *k, struct bytes said)
 {
     if (wants_secret(k, said)) {
-        log_line(LOG_WARN, "link from %s refused: the peer uses a secret, but this node has no --peer-secret-file",
-                 k->address);
+        log_event(LOG_WARN, "link from {peer} refused: the peer uses a secret, but this node has no --peer-secret-file",
+                  log_kind("link_refused"), log_text("peer", k->address));
         tcp_link_end(k, "no secret");
         return;
     }

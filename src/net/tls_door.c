@@ -65,13 +65,14 @@ static void warn_ca_expiry(const char *path, time_t expiry, time_t now)
 {
     if (expiry < 0 || expiry - now >= REMIND_DAYS * DAY_S) return;
     if (expiry <= now)
-        log_line(
-            LOG_ERROR,
-            "a CA certificate in %s has expired, so the certificates it issued are refused: replace it and send SIGHUP",
-            path);
+        log_event(LOG_ERROR,
+                  "a CA certificate in {path} has expired, so the certificates it issued are refused: replace it and "
+                  "send SIGHUP",
+                  log_kind("certificate_expired"), log_text("path", path));
     else
-        log_line(LOG_WARN, "a CA certificate in %s expires in %d days: replace it and send SIGHUP", path,
-                 (int)((expiry - now) / DAY_S));
+        log_event(LOG_WARN, "a CA certificate in {path} expires in {days} days: replace it and send SIGHUP",
+                  log_kind("certificate_expiring"), log_text("path", path),
+                  log_number("days", (int)((expiry - now) / DAY_S)));
 }
 
 void tls_door_remind(struct tls_door *d, time_t now)
@@ -86,12 +87,14 @@ void tls_door_remind(struct tls_door *d, time_t now)
     tls_keys_drop(keys);
     if (end < 0 || end - now >= REMIND_DAYS * DAY_S) return;
     if (end <= now)
-        log_line(LOG_ERROR,
-                 "TLS certificate %s has expired, so peers and clients refuse this node: replace it and send SIGHUP",
-                 d->files.cert);
+        log_event(
+            LOG_ERROR,
+            "TLS certificate {path} has expired, so peers and clients refuse this node: replace it and send SIGHUP",
+            log_kind("certificate_expired"), log_text("path", d->files.cert));
     else
-        log_line(LOG_WARN, "TLS certificate %s expires in %d days: replace it and send SIGHUP", d->files.cert,
-                 (int)((end - now) / DAY_S));
+        log_event(LOG_WARN, "TLS certificate {path} expires in {days} days: replace it and send SIGHUP",
+                  log_kind("certificate_expiring"), log_text("path", d->files.cert),
+                  log_number("days", (int)((end - now) / DAY_S)));
 }
 
 struct tls_expiry tls_door_expiry(struct tls_door *d)
@@ -146,8 +149,8 @@ bool tls_door_is_tls_only(const struct tls_door *d)
 void tls_door_warn_key_usage(const struct tls_door *d, const struct tls *tls, const char *address)
 {
     if (!tls || d->files.ca[0] == '\0' || !tls_lacks_key_usage(tls)) return;
-    log_line(LOG_WARN,
-             "the certificate of the peer at %s has no extendedKeyUsage, so a client with such a certificate can pass "
-             "as a peer: issue node certificates with serverAuth and client certificates with clientAuth only",
-             address);
+    log_event(LOG_WARN,
+              "the certificate of the peer at {peer} has no extendedKeyUsage, so a client with such a certificate can "
+              "pass as a peer: issue node certificates with serverAuth and client certificates with clientAuth only",
+              log_kind("certificate_usage_missing"), log_text("peer", address));
 }

@@ -210,12 +210,46 @@ static bool line_write(const struct line *l)
     return is_written;
 }
 
+/* The index of the field whose {key} begins the text, or count. */
+static size_t placeholder_at(struct bytes text, const struct log_field *fields, size_t count)
+{
+    const uint8_t *end = text.ptr[0] == '{' ? memchr(text.ptr, '}', text.len) : NULL;
+    for (size_t i = 0; end && i < count; i++) {
+        const struct bytes key = bytes_of(text.ptr + 1, (size_t)(end - text.ptr) - 1);
+        if (!fields[i].is_json_only && bytes_equal(key, bytes_of_text(fields[i].key))) return i;
+    }
+    return count;
+}
+
+/* Copies the message with its placeholders replaced, unescaped. Returns a bit for each field that it used. */
+static uint64_t line_expand(struct line *l, struct bytes message, const struct log_field *fields, size_t count)
+{
+    uint64_t used = 0;
+    REQUIRE(count <= 64);
+    for (size_t at = 0; at < message.len; at++) {
+        const size_t i = placeholder_at(bytes_of(message.ptr + at, message.len - at), fields, count);
+        struct bytes piece = bytes_of(message.ptr + at, 1);
+        char number[24];
+        if (i < count) {
+            snprintf(number, sizeof number, "%" PRId64, fields[i].number);
+            piece = fields[i].is_number ? bytes_of_text(number) : fields[i].text;
+            used |= UINT64_C(1) << i;
+            at += strlen(fields[i].key) + 1;
+        }
+        for (size_t k = 0; k < piece.len; k++) line_put(l, (const char *)piece.ptr + k, 1);
+    }
+    return used;
+}
+
 static bool write_line(enum log_level level, struct bytes message, const struct log_field *fields, size_t count,
                        uint64_t suppressed)
 {
-    struct line line = { .len = 0 };
-    line_head(&line, level, message);
-    for (size_t i = 0; i < count && !line.cut; i++) line_field(&line, &fields[i]);
+    struct line line = { .len = 0 }, expanded = { .limit = MESSAGE_BYTES_MAX };
+    const uint64_t used = line_expand(&expanded, message, fields, count);
+    line_head(&line, level, bytes_of(expanded.text, expanded.len));
+    for (size_t i = 0; i < count && !line.cut; i++) {
+        if (format_now == LOG_JSON || !(fields[i].is_json_only || used >> i & 1)) line_field(&line, &fields[i]);
+    }
     if (suppressed > 0 && !line.cut) {
         struct log_field field = log_number("suppressed", (int64_t)suppressed);
         line_field(&line, &field);

@@ -38,6 +38,7 @@ struct log_site {
 struct log_field {
     const char *key;
     bool is_number;
+    bool is_json_only;
     struct bytes text;
     int64_t number;
 };
@@ -62,7 +63,8 @@ void log_event_at(struct log_site *site, enum log_level level, const char *messa
         log_line_at(&log_site_here, level, __VA_ARGS__);                                                               \
     } while (0)
 
-/* log_event(LOG_INFO, "listening", log_text("address", text), log_number("workers", 2)) */
+/* log_event(LOG_INFO, "listening on {address}", log_kind("listening"), log_text("address", text))
+ * {key} in the message stands for that field. JSON has every field; text appends those that the message lacks. */
 #define log_event(level, message, ...)                                                                                 \
     do {                                                                                                               \
         static struct log_site log_site_here = LOG_SITE_INIT;                                                          \
@@ -82,6 +84,16 @@ static inline struct log_field log_bytes(const char *key, struct bytes bytes)
 static inline struct log_field log_number(const char *key, int64_t number)
 {
     return (struct log_field){ .key = key, .is_number = true, .number = number };
+}
+static inline struct log_field log_json_only(struct log_field field)
+{
+    field.is_json_only = true;
+    return field;
+}
+/* The name that programs filter by, which stays the same when the message is reworded. */
+static inline struct log_field log_kind(const char *name)
+{
+    return log_json_only(log_text("event", name));
 }
 
 /* One line for each site that has kept lines back and is quiet by now. Call it every few seconds, and at the end. */

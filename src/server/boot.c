@@ -7,7 +7,6 @@
 #include "server/disk/inspect.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -100,11 +99,12 @@ static void log_holes(const struct settings *s, const struct journal_report *rep
     char text[INSPECT_TEXT_BYTES];
     for (uint64_t i = 0; i < report->holes && i < JOURNAL_HOLES_MAX; i++) {
         inspect_hole_text(&report->hole[i], text);
-        log_line(LOG_ERROR, "%s: %s; the file is kept", s->data_dir, text);
+        log_event(LOG_ERROR, "{path}: {detail}; the file is kept", log_kind("journal_corrupt"),
+                  log_text("path", s->data_dir), log_text("detail", text));
     }
     if (report->holes > JOURNAL_HOLES_MAX)
-        log_line(LOG_ERROR, "%s: damaged: %" PRIu64 " more corrupt ranges", s->data_dir,
-                 report->holes - JOURNAL_HOLES_MAX);
+        log_event(LOG_ERROR, "{path}: damaged: {ranges} more corrupt ranges", log_kind("journal_corrupt"),
+                  log_text("path", s->data_dir), log_number("ranges", (int64_t)(report->holes - JOURNAL_HOLES_MAX)));
 }
 
 static enum err recover(const struct settings *s, struct boot *b, char ret_error[BOOT_ERROR_BYTES])
@@ -122,9 +122,13 @@ static enum err recover(const struct settings *s, struct boot *b, char ret_error
     if (s->data_dir_none) return ERR_OK;
     log_holes(s, &report);
     if (report.torn_bytes > 0)
-        log_line(LOG_WARN, "%s: truncated an incomplete write of %" PRIu64 " bytes", s->data_dir, report.torn_bytes);
-    log_line(LOG_INFO, "%s: %s, %" PRIu64 " records of %" PRIu64 " bytes in %" PRIu64 " ms", s->data_dir,
-             report.fresh ? "new" : "recovered", report.records, report.bytes, (uv_hrtime() - began_ns) / 1000000);
+        log_event(LOG_WARN, "{path}: truncated an incomplete write of {bytes} bytes", log_kind("journal_truncated"),
+                  log_text("path", s->data_dir), log_number("bytes", (int64_t)report.torn_bytes));
+    log_event(LOG_INFO, "{path}: {state}, {records} records of {bytes} bytes in {duration_ms} ms",
+              log_kind("journal_opened"), log_text("path", s->data_dir),
+              log_text("state", report.fresh ? "new" : "recovered"), log_number("records", (int64_t)report.records),
+              log_number("bytes", (int64_t)report.bytes),
+              log_number("duration_ms", (int64_t)((uv_hrtime() - began_ns) / 1000000)));
     return ERR_OK;
 }
 

@@ -73,7 +73,8 @@ struct node_thread {
 static _Noreturn void node_thread_die(const char *what, enum err err)
 {
     log_take_last_word();
-    log_line(LOG_ERROR, "fatal error, exiting: %s: %s", what, err_text(err));
+    log_event(LOG_ERROR, "fatal error, exiting: {operation}: {detail}", log_kind("fatal"), log_text("operation", what),
+              log_text("detail", err_text(err)));
     _exit(1); /* what was not answered yet never is; what was answered is in the journal */
 }
 
@@ -546,8 +547,8 @@ void node_thread_take_peer(void *node_thread, int fd, struct tls *tls, struct by
     const bool has_room = atomic_fetch_add(&nt->inbox.peers_waiting, 1) < PEERS_WAITING_MAX;
     struct post *post = has_room ? post_new(address, first) : NULL;
     if (!post) {
-        log_line(LOG_WARN, "link from %s refused: %s", address,
-                 has_room ? err_text(ERR_NOMEM) : "too many pending connections");
+        log_event(LOG_WARN, "link from {peer} refused: {detail}", log_kind("link_refused"), log_text("peer", address),
+                  log_text("detail", has_room ? err_text(ERR_NOMEM) : "too many pending connections"));
         atomic_fetch_sub(&nt->inbox.peers_waiting, 1);
         (void)close(fd);
         tls_free(tls);

@@ -3,6 +3,7 @@
 
 #include "os/log.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -53,6 +54,18 @@ static const char *const templates[NOTICE_COUNT] = {
 static const enum log_level levels[NOTICE_COUNT] = { NOTICE_LIST(X) };
 #undef X
 
+#define X(name, level) [NOTICE_##name] = #name,
+static const char *const names[NOTICE_COUNT] = { NOTICE_LIST(X) };
+#undef X
+
+/* The JSON key of %u, where it is not "count". */
+static const char *const number_keys[NOTICE_COUNT] = {
+    [NOTICE_RETRY] = "retry_ms",         [NOTICE_ROLLBACK] = "sequence",     [NOTICE_RESTORED] = "sequence",
+    [NOTICE_SPLIT] = "sequence",         [NOTICE_HISTORIES] = "sequence",    [NOTICE_PAUSED] = "duration_ms",
+    [NOTICE_FORMAT_UPGRADED] = "format", [NOTICE_CLOCK_OFF] = "skew_s",      [NOTICE_SYNC_PROGRESS] = "percent",
+    [NOTICE_SYNC_DONE] = "duration_ms",  [NOTICE_CAUGHT_UP] = "duration_ms",
+};
+
 static void put(char *text, size_t *len, const char *piece)
 {
     size_t room = NOTICE_TEXT_BYTES - *len;
@@ -77,11 +90,28 @@ void notice_text(const struct notice *notice, char ret_text[NOTICE_TEXT_BYTES])
     }
 }
 
+/* The values that the message shows. Returns their number. */
+static size_t notice_fields(const struct notice *notice, struct log_field ret_fields[3])
+{
+    const char *template = templates[notice->kind], *key = number_keys[notice->kind];
+    size_t count = 0;
+    if (strstr(template, "%n"))
+        ret_fields[count++] = log_json_only(log_text(notice->kind == NOTICE_STARTED ? "node" : "peer", notice->node));
+    if (strstr(template, "%u"))
+        ret_fields[count++] = log_json_only(log_number(key ? key : "count", (int64_t)notice->number));
+    if (strstr(template, "%d")) ret_fields[count++] = log_json_only(log_text("detail", notice->detail));
+    return count;
+}
+
 void notice_log(const struct notice *notice)
 {
     static struct log_site sites[NOTICE_COUNT] = { [0 ... NOTICE_COUNT - 1] = LOG_SITE_INIT };
     char text[NOTICE_TEXT_BYTES];
     if (!log_wants(levels[notice->kind])) return;
     notice_text(notice, text);
-    log_line_at(&sites[notice->kind], levels[notice->kind], "%s", text);
+    char name[32] = { 0 };
+    for (size_t i = 0; i < sizeof name - 1 && names[notice->kind][i]; i++)
+        name[i] = (char)tolower((unsigned char)names[notice->kind][i]);
+    struct log_field fields[4] = { log_kind(name) };
+    log_event_at(&sites[notice->kind], levels[notice->kind], text, fields, 1 + notice_fields(notice, fields + 1));
 }

@@ -22,11 +22,12 @@ static bool reload_users(const struct settings *settings, struct users *users)
     char error[USERS_FILE_ERROR_BYTES];
     struct users *fresh = NULL;
     if (!is_rereadable(settings->users_file, error) || users_file_read(settings, &fresh, error) != ERR_OK) {
-        log_line(LOG_ERROR, "SIGHUP: the old users are kept: %s", error);
+        log_event(LOG_ERROR, "SIGHUP: the old users are kept: {detail}", log_kind("reload_failed"),
+                  log_text("detail", error));
         return false;
     }
     const uint32_t revoked = users_replace(users, fresh);
-    log_event(LOG_INFO, "SIGHUP: users reloaded", log_number("removed_or_changed", revoked));
+    log_event(LOG_INFO, "SIGHUP: users reloaded", log_kind("reloaded"), log_number("removed_or_changed", revoked));
     return revoked > 0;
 }
 
@@ -35,20 +36,22 @@ static void reload_secrets(const struct settings *settings, struct secrets *secr
     char error[USERS_FILE_ERROR_BYTES];
     struct secrets *fresh = NULL;
     if (!is_rereadable(settings->peer_secret_file, error) || secrets_file_read(settings, &fresh, error) != ERR_OK) {
-        log_line(LOG_ERROR, "SIGHUP: the old peer secrets are kept: %s", error);
+        log_event(LOG_ERROR, "SIGHUP: the old peer secrets are kept: {detail}", log_kind("reload_failed"),
+                  log_text("detail", error));
         return;
     }
     secrets_replace(secrets, fresh);
-    log_line(LOG_INFO, "SIGHUP: peer secrets reloaded");
+    log_event(LOG_INFO, "SIGHUP: peer secrets reloaded", log_kind("reloaded"));
 }
 
 static void reload_certificates(struct tls_door *tls)
 {
     char error[TLS_KEYS_ERROR_BYTES];
     if (tls_door_renew(tls, error) == ERR_OK)
-        log_line(LOG_INFO, "SIGHUP: certificates reloaded for new connections");
+        log_event(LOG_INFO, "SIGHUP: certificates reloaded for new connections", log_kind("reloaded"));
     else
-        log_line(LOG_ERROR, "SIGHUP: the old certificates are kept: %s", error);
+        log_event(LOG_ERROR, "SIGHUP: the old certificates are kept: {detail}", log_kind("reload_failed"),
+                  log_text("detail", error));
 }
 
 bool reload_has_files(const struct guards *guards)

@@ -28,7 +28,6 @@
 #include "server/worker/stand_in.h"
 
 #include <fcntl.h>
-#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -164,7 +163,7 @@ static _Noreturn void serve_die(const char *why)
 {
     log_tell_suppressed();
     log_take_last_word();
-    log_line(LOG_ERROR, "%s", why);
+    log_event(LOG_ERROR, "{detail}", log_kind("fatal"), log_text("detail", why));
     _exit(1);
 }
 
@@ -213,7 +212,7 @@ static void end(struct serve *s)
     (void)signal(SIGALRM, on_alarm); /* cannot fail */
     (void)alarm(END_MS / 1000);
     if (!writer_quit(server->writer)) {
-        log_line(LOG_ERROR, "shutdown could not make all writes durable");
+        log_event(LOG_ERROR, "shutdown could not make all writes durable", log_kind("fatal"));
         status_at_end = s->status = 1;
     }
     for (uint32_t i = 0; i < server->workers_count; i++) worker_quit(server->workers[i]);
@@ -252,7 +251,8 @@ static void on_report(uv_async_t *async)
     struct serve *s = async->data;
     const bool has_left = atomic_load(&s->replica_has_stopped);
     if (s->phase == SERVE_RUNNING && (has_left || atomic_load(&s->server.is_stop_asked))) {
-        log_line(LOG_INFO, "%s: stopping", has_left ? "this node has left the cluster" : "SHUTDOWN");
+        log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"),
+                  log_text("detail", has_left ? "this node has left the cluster" : "SHUTDOWN"));
         finish(s);
     }
     if (s->phase == SERVE_FINISHING && atomic_load(&s->workers_finished) == s->server.workers_count) {
@@ -273,7 +273,8 @@ static void on_signal(uv_signal_t *signal, int number)
     struct serve *s = signal->data;
     signals_take_away(s);
     if (s->phase != SERVE_RUNNING) return;
-    log_line(LOG_INFO, "%s: stopping", number == SIGTERM ? "SIGTERM" : "SIGINT");
+    log_event(LOG_INFO, "{detail}: stopping", log_kind("stopping"),
+              log_text("detail", number == SIGTERM ? "SIGTERM" : "SIGINT"));
     finish(s);
 }
 
@@ -363,10 +364,12 @@ static void limit_clients(struct server *server, uint64_t descriptors)
     server->traffic.memory.bytes_max = server->settings->max_client_memory;
     traffic_limit(&server->traffic, descriptors > kept + CONNECTIONS_MIN ? descriptors - kept : CONNECTIONS_MIN);
     if (server->traffic.clients_max == CLIENTS_MAX) return;
-    log_line(LOG_WARN,
-             "the open file limit of %" PRIu64
-             " allows %u clients instead of %u; raise it with ulimit -n or LimitNOFILE",
-             descriptors, server->traffic.clients_max, CLIENTS_MAX);
+    log_event(LOG_WARN,
+              "the open file limit of {files} allows {clients} clients instead of {clients_wanted}; raise it with "
+              "ulimit -n or LimitNOFILE",
+              log_kind("file_limit_low"), log_number("files", (int64_t)descriptors),
+              log_number("clients", (int64_t)server->traffic.clients_max),
+              log_number("clients_wanted", (int64_t)CLIENTS_MAX));
 }
 
 static enum err loop_init(struct serve *s)
@@ -509,8 +512,8 @@ static void start_discovery(struct serve *s)
 static void log_started(const struct settings *settings)
 {
     const char *durability = settings->durability_sync ? "sync" : "async";
-    log_event(LOG_INFO, "started", log_text("version", QUIPU_VERSION), log_text("node", settings->node.text),
-              log_text("cluster", settings->cluster),
+    log_event(LOG_INFO, "started", log_kind("configured"), log_text("version", QUIPU_VERSION),
+              log_text("node", settings->node.text), log_text("cluster", settings->cluster),
               log_text("durability", settings->data_dir_none ? "none" : durability),
               log_number("workers", settings->workers),
               log_text("data_dir", settings->data_dir_none ? "none" : settings->data_dir));
@@ -531,7 +534,8 @@ static enum err start(struct serve *s)
     start_discovery(s);
     listener_log_addresses(s->listener, &s->server.settings->listen, &s->server.settings->node);
     log_started(s->server.settings);
-    log_line(LOG_INFO, "listening on %s", s->server.settings->listen.text);
+    log_event(LOG_INFO, "listening on {address}", log_kind("listening"),
+              log_text("address", s->server.settings->listen.text));
     notify_service_manager("READY=1");
     return ERR_OK;
 }
@@ -557,11 +561,11 @@ static void run(struct serve *s)
 {
     s->status = 1;
     if (loop_init(s) != ERR_OK) {
-        log_line(LOG_ERROR, "cannot start: %s", err_text(ERR_NOMEM));
+        log_event(LOG_ERROR, "cannot start: {detail}", log_kind("fatal"), log_text("detail", err_text(ERR_NOMEM)));
         return;
     }
     if (make_threads(s) != ERR_OK) {
-        log_line(LOG_ERROR, "cannot start: %s", err_text(ERR_NOMEM));
+        log_event(LOG_ERROR, "cannot start: {detail}", log_kind("fatal"), log_text("detail", err_text(ERR_NOMEM)));
         handles_close(s);
     } else if (start(s) != ERR_OK) {
         serve_die("cannot start: out of threads or file descriptors");
@@ -597,12 +601,12 @@ int serve_run(const struct settings *settings, const struct guards *guards)
         startup_end(startup);
     }
     if (err != ERR_OK) {
-        log_line(LOG_ERROR, "%s", error);
+        log_event(LOG_ERROR, "{detail}", log_kind("fatal"), log_text("detail", error));
     } else {
         run(&s);
     }
     release(&s);
     log_tell_suppressed();
-    if (err == ERR_OK && s.status == 0) log_line(LOG_INFO, "stopped");
+    if (err == ERR_OK && s.status == 0) log_event(LOG_INFO, "stopped", log_kind("stopped"));
     return s.status;
 }

@@ -42,9 +42,9 @@ static void exit_on_error(const struct writer *w, const char *what, enum err err
     if (err == ERR_OK) return;
     const int number = w->options.files ? files_last_error(w->options.files) : 0;
     log_take_last_word();
-    log_line(LOG_ERROR, "fatal journal error in %s, exiting: %s: %s",
-             w->options.directory ? w->options.directory : "memory", what,
-             number != 0 ? loop_strerror(-number) : err_text(err));
+    log_event(LOG_ERROR, "fatal journal error in {path}, exiting: {operation}: {detail}", log_kind("fatal"),
+              log_text("path", w->options.directory ? w->options.directory : "memory"), log_text("operation", what),
+              log_text("detail", number != 0 ? loop_strerror(-number) : err_text(err)));
     _exit(1);
 }
 

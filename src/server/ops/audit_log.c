@@ -5,34 +5,41 @@
 
 static struct audit_channel {
     enum log_level level;
-    const char *message;
+    const char *name, *message;
     struct log_site limit;
 } channels[AUDIT_KIND_COUNT] = {
-    [AUDIT_LOGIN_FAILED] = { LOG_WARN, "login failed", { .place = "failed logins" } },
-    [AUDIT_ADMIN_COMMAND] = { LOG_INFO, "admin command", { .place = "admin commands" } },
+    [AUDIT_LOGIN_FAILED] = { LOG_WARN, "login_failed", "login failed", { .place = "failed logins" } },
+    [AUDIT_ADMIN_COMMAND] = { LOG_INFO, "admin_command", "admin command", { .place = "admin commands" } },
     [AUDIT_UNSUPPORTED_COMMAND] = { LOG_WARN,
+                                    "unsupported_command",
                                     "unsupported command refused; the client's library may hide this error",
                                     { .place = "unsupported commands" } },
     [AUDIT_NON_INTEGER] = { LOG_WARN,
+                            "non_integer",
                             "write refused: the value is not an integer; keep other data in another store",
                             { .place = "non-integer values" } },
     [AUDIT_OUT_OF_MEMORY] = { LOG_WARN,
+                              "out_of_memory",
                               "write refused: out of memory; raise --max-memory or delete counters",
                               { .place = "refused writes" } },
     [AUDIT_OLD_MEMBER] = { LOG_WARN,
+                           "old_member",
                            "write refused: the first hash or key outside database 0 needs every member "
                            "connected and newer than 0.2.0; see quipu status",
                            { .place = "refused hash and database writes" } },
-    [AUDIT_SCRIPT_ABORTED] = { LOG_WARN, "script aborted by a limit or SCRIPT KILL", { .place = "aborted scripts" } },
-    [AUDIT_SCRIPT_DEBUG] = { LOG_DEBUG, "redis.log", { .place = "script debug messages" } },
-    [AUDIT_SCRIPT_NOTICE] = { LOG_INFO, "redis.log", { .place = "script notices" } },
-    [AUDIT_SCRIPT_WARNING] = { LOG_WARN, "redis.log", { .place = "script warnings" } },
+    [AUDIT_SCRIPT_ABORTED] = { LOG_WARN,
+                               "script_aborted",
+                               "script aborted by a limit or SCRIPT KILL",
+                               { .place = "aborted scripts" } },
+    [AUDIT_SCRIPT_DEBUG] = { LOG_DEBUG, "script_debug", "redis.log", { .place = "script debug messages" } },
+    [AUDIT_SCRIPT_NOTICE] = { LOG_INFO, "script_notice", "redis.log", { .place = "script notices" } },
+    [AUDIT_SCRIPT_WARNING] = { LOG_WARN, "script_warning", "redis.log", { .place = "script warnings" } },
 };
 
 void audit_log(const struct audit_event *event)
 {
     struct audit_channel *channel = &channels[event->kind];
-    const struct log_field fields[] = { log_text("user", event->user), log_text("address", event->address),
-                                        log_bytes("command", event->command) };
-    log_event_at(&channel->limit, channel->level, channel->message, fields, event->command.len > 0 ? 3 : 2);
+    const struct log_field fields[] = { log_kind(channel->name), log_text("user", event->user),
+                                        log_text("address", event->address), log_bytes("command", event->command) };
+    log_event_at(&channel->limit, channel->level, channel->message, fields, event->command.len > 0 ? 4 : 3);
 }

@@ -143,7 +143,7 @@ static void begin_session(struct connection *c, enum sniff kind)
         return;
     }
     atomic_fetch_sub(&set->options.traffic->clients, 1);
-    log_line(LOG_WARN, "connection from %s closed: out of memory", c->peer.address);
+    log_closed(LOG_WARN, c, "out of memory");
     connection_close(c);
 }
 
@@ -153,7 +153,8 @@ static void hand_over_peer(struct connection *c, struct bytes first)
     uv_os_fd_t fd = -1;
     int moved = uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
     if (moved < 0) { /* errno is fcntl's: the handle is open */
-        log_line(LOG_WARN, "connection of the peer at %s closed: %s", c->peer.address, loop_strerror(-errno));
+        log_event(LOG_WARN, "connection of the peer at {peer} closed: {detail}", log_kind("link_refused"),
+                  log_text("peer", c->peer.address), log_text("detail", loop_strerror(-errno)));
     } else {
         struct bytes rest = bytes_of(first.ptr + LINK_GREETING_BYTES, first.len - LINK_GREETING_BYTES);
         tls_door_warn_key_usage(c->set->options.tls, c->tls, c->peer.address);
@@ -184,7 +185,7 @@ static bool choose_protocol(struct connection *c, struct bytes first)
     enum sniff kind = sniff_protocol(first);
     const char *reason = kind == SNIFF_MORE ? NULL : objection(c, kind);
     if (reason) {
-        log_line(LOG_INFO, "connection from %s closed: %s", c->peer.address, reason);
+        log_closed(LOG_INFO, c, reason);
         if (!c->tls && kind != SNIFF_PEER && tls_door_is_tls_only(c->set->options.tls))
             refuse_client(c, kind, &tls_required);
         else
@@ -287,7 +288,7 @@ static size_t feed(struct connection *c, struct bytes input)
         feed_once(c, bytes_of(input.len > at ? input.ptr + at : NULL, input.len - at), &result);
         at += result.consumed;
         if (c->out.bytes.failed) {
-            log_line(LOG_WARN, "connection from %s closed: out of memory", c->peer.address);
+            log_closed(LOG_WARN, c, "out of memory");
             connection_close(c);
             return at;
         }
@@ -315,8 +316,7 @@ static void keep_rest(struct connection *c, struct bytes input, size_t consumed)
         buffer_bytes(&c->in, bytes_of(input.ptr + consumed, input.len - consumed));
     }
     if (c->in.failed || c->in.len - c->in_at > INPUT_BYTES_MAX) {
-        log_line(LOG_WARN, "connection from %s closed: %s", c->peer.address,
-                 c->in.failed ? "out of memory" : "a command is too large");
+        log_closed(LOG_WARN, c, c->in.failed ? "out of memory" : "a command is too large");
         connection_close(c);
     }
     if (c->in_at == c->in.len && c->in.ptr) {
@@ -352,7 +352,7 @@ static void on_wake(void *context)
 {
     struct connection *c = context;
     if (c->phase == PHASE_OPEN && c->listens && connection_unread_bytes(c) > UNREAD_BYTES_MAX) {
-        log_line(LOG_INFO, "connection from %s closed: subscriber output buffer limit exceeded", c->peer.address);
+        log_closed(LOG_INFO, c, "subscriber output buffer limit exceeded");
         connection_close(c);
     }
     if (c->phase == PHASE_CLOSED) { /* what has begun may have waited for this very call */
@@ -399,7 +399,7 @@ static void mind_stranger(struct connection *c, size_t got)
     }
     if (c->protocol == PROTOCOL_RESP) c->stranger_bytes += got;
     if (c->stranger_bytes <= STRANGER_BYTES_MAX && connection_unread_bytes(c) <= STRANGER_BYTES_MAX) return;
-    log_line(LOG_INFO, "connection from %s closed: too much data before authentication", c->peer.address);
+    log_closed(LOG_INFO, c, "too much data before authentication");
     connection_close(c);
 }
 

@@ -4,6 +4,7 @@
 #ifndef QUIPU_SERVER_CONNECTION_PRIVATE_H
 #define QUIPU_SERVER_CONNECTION_PRIVATE_H
 
+#include "os/log.h"
 #include "server/worker/connection.h"
 
 enum connection_phase {
@@ -54,6 +55,11 @@ struct connection {
     uint64_t heard;         /* for moderation_note */
     struct peer_info peer;
 };
+
+/* A macro, so that each call site has its own rate limit. */
+#define log_closed(level, c, reason)                                                                                   \
+    log_event(level, "connection from {address} closed: {detail}", log_kind("connection_closed"),                      \
+              log_text("address", (c)->peer.address), log_text("detail", reason))
 
 void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf);
 void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf);

@@ -14,7 +14,7 @@
 bool connection_begin_tls(struct connection *c)
 {
     if (tls_door_accept(c->set->options.tls, &c->tls) == ERR_OK) return true;
-    log_line(LOG_WARN, "connection from %s closed: out of memory", c->peer.address);
+    log_closed(LOG_WARN, c, "out of memory");
     connection_close(c);
     return false;
 }
@@ -22,7 +22,8 @@ bool connection_begin_tls(struct connection *c)
 /* Its alert is all that can still be said. */
 static void break_off(struct connection *c)
 {
-    log_line(LOG_INFO, "connection from %s closed: TLS: %s", c->peer.address, tls_reason(c->tls));
+    log_event(LOG_INFO, "connection from {address} closed: TLS: {detail}", log_kind("connection_closed"),
+              log_text("address", c->peer.address), log_text("detail", tls_reason(c->tls)));
     connection_end_session(c);
     connections_give_buffer(c->set, &c->out.bytes);
     c->out = (struct outbox){ 0 };

@@ -4,7 +4,6 @@
 #include "os/log.h"
 #include "server/worker/connection_private.h"
 
-#include <inttypes.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -165,7 +164,7 @@ static void make_room(struct connections *set)
 {
     struct connection *oldest = set->silent;
     if (!oldest || atomic_load(&set->options.traffic->open) <= set->options.traffic->quiet_max) return;
-    log_line(LOG_INFO, "connection from %s closed: it sent no request and its slot was needed", oldest->peer.address);
+    log_closed(LOG_INFO, oldest, "it sent no request and its slot was needed");
     connection_close(oldest);
 }
 
@@ -367,10 +366,12 @@ static void patience_renew(struct connection *c, uint64_t now_ms)
 
 static void evict(struct connection *c)
 {
-    log_line(LOG_WARN,
-             "connection from %s closed: all clients together exceed --max-client-memory (%" PRIu64
-             " bytes) and this one holds %zu; send shorter pipelines or raise the limit",
-             c->peer.address, c->set->options.traffic->memory.bytes_max, c->charged_bytes);
+    log_event(LOG_WARN,
+              "connection from {address} closed: all clients together exceed --max-client-memory ({limit_bytes} bytes) "
+              "and this one holds {bytes}; send shorter pipelines or raise the limit",
+              log_kind("client_evicted"), log_text("address", c->peer.address),
+              log_number("limit_bytes", (int64_t)c->set->options.traffic->memory.bytes_max),
+              log_number("bytes", (int64_t)c->charged_bytes));
     stats_add(c->set->options.service.stats, STAT_clients_evicted, 1);
     connection_close(c);
 }
@@ -406,7 +407,8 @@ void connections_sweep(struct connections *set)
         const char *reason = patience_ends(c, now_ms);
         if (!reason) continue;
         if (c->phase != PHASE_LINGERING)
-            log_line(LOG_INFO, "connection from %s closed: it %s", c->peer.address, reason);
+            log_event(LOG_INFO, "connection from {address} closed: it {detail}", log_kind("connection_closed"),
+                      log_text("address", c->peer.address), log_text("detail", reason));
         connection_close(c);
     }
 }

@@ -94,6 +94,23 @@ static void test_json_line_is_one_object(void **state)
                         "\"raw\":\"\\u0000\\ufffd\xc3\xa9\"}\n");
 }
 
+static void test_placeholders_are_filled_from_fields(void **state)
+{
+    (void)state;
+    static const char *const expected[] = {
+        [LOG_TEXT] = "from {n}\\x0a: 7 {unknown} {event} { extra=1\n",
+        [LOG_JSON] = "from {n}\\u000a: 7 {unknown} {event} "
+                     "{\",\"event\":\"closed\",\"peer\":\"{n}\\u000a\",\"n\":7,\"extra\":1}\n",
+    };
+    for (enum log_format format = LOG_TEXT; format <= LOG_JSON; format++) {
+        log_setup(format, LOG_INFO);
+        catch_begin();
+        log_event(LOG_INFO, "from {peer}: {n} {unknown} {event} {", log_kind("closed"), log_text("peer", "{n}\n"),
+                  log_number("n", 7), log_number("extra", 1));
+        assert_string_equal(strstr(catch_end(), "from"), expected[format]);
+    }
+}
+
 static void test_less_important_lines_are_left_out(void **state)
 {
     (void)state;
@@ -332,6 +349,7 @@ int main(void)
         cmocka_unit_test(test_text_line_has_time_level_message_and_fields),
         cmocka_unit_test(test_messages_stand_in_one_column_at_every_level),
         cmocka_unit_test(test_json_line_is_one_object),
+        cmocka_unit_test(test_placeholders_are_filled_from_fields),
         cmocka_unit_test(test_less_important_lines_are_left_out),
         cmocka_unit_test(test_strangers_bytes_cannot_forge_lines_or_fields),
         cmocka_unit_test(test_long_line_is_cut_and_stays_whole),
