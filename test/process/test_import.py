@@ -14,6 +14,7 @@ from certificates import Authority
 from cluster import free_port
 from programs import needs
 from test_cli import fails, out, quipu
+from test_routing import agreed_primary
 from test_users import hash_of
 from waiting import eventually
 
@@ -131,6 +132,14 @@ def test_round_trip(node, load, form, flags):
     clients[0].flushall()
     assert load(text.encode(), *flags).stderr == b""
     assert [(contents(client), expiries(client)) for client in clients] == before
+
+
+def test_cluster_mode_does_not_redirect(cluster):
+    nodes = cluster.start(2, "--cluster-mode")
+    agreed_primary(nodes)
+    rows = [f'{{"name":"n{at}","value":1,"db":0}}' for at in range(10, 99)]
+    out("import", node=nodes[0], stdin=None, input="\n".join(rows).encode())
+    assert sorted(out("export", node=nodes[0]).splitlines()) == rows
 
 
 def test_import_through_an_http_proxy(node, load):

@@ -91,7 +91,8 @@ static bool inspect_source(struct migration *m)
     const bool is_cluster = strstr(info, "\ncluster_enabled:1"), is_quipu = strstr(info, "\nquipu_version:");
     const bool is_small = memory && strtoll(memory + strlen(used_memory), NULL, 10) / SMALL_KEY_BYTES < keys;
     m->scanner.reads_singly = !is_quipu && (is_cluster || !is_small);
-    if (is_cluster) output_complain(m->out, "warning: this is one shard of a Redis Cluster; import from each primary");
+    if (is_cluster && !is_quipu)
+        output_complain(m->out, "warning: this is one shard of a Redis Cluster; import from each primary");
     if (!m->url.has_db) warn_of_other_databases(m, info);
     freeReplyObject(reply);
     return true;

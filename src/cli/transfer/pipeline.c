@@ -185,7 +185,9 @@ static bool open_once(struct pipeline *p, const struct pipeline_target *target)
     if (!p->reader) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
     p->failed = client_stream_open(target->server, target->caller, &p->failure, &p->stream) != ERR_OK;
     if (p->failed || !greet(p, target)) return false;
-    pipeline_command(p, "DBSIZE", 0); /* unlike PING, it fails during the initial sync */
+    pipeline_command(p, "QUIPU.LOCAL", 0);
+    freeReplyObject(pipeline_read(p)); /* Redis and older nodes refuse it, and redirect no key that they hold */
+    pipeline_command(p, "DBSIZE", 0);  /* unlike PING, it fails during the initial sync */
     return pipeline_expect_integer(p, "DBSIZE", &keys);
 }
 

@@ -183,6 +183,13 @@ void cluster_myid(struct resp_session *s, const struct request *q)
     reply_bulk_text(&s->reply, address.id);
 }
 
+void quipu_local(struct resp_session *s, const struct request *q)
+{
+    (void)q;
+    s->redirect.is_disabled = true;
+    reply_ok(&s->reply);
+}
+
 void cluster_readonly(struct resp_session *s, const struct request *q)
 {
     (void)q;

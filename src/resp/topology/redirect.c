@@ -49,7 +49,7 @@ static bool refuses_slot(struct resp_session *s, const struct request *q, struct
 bool redirect_refuses(struct resp_session *s, const struct request *q, const struct command *c)
 {
     const struct key_range keys = request_keys(q, c);
-    if (keys.first >= keys.end || c->traits & TRAIT_NODE_LOCAL) return false;
+    if (s->redirect.is_disabled || keys.first >= keys.end || c->traits & TRAIT_NODE_LOCAL) return false;
     if (s->redirect.reads_locally && c->flags & COMMAND_READONLY) return false;
     if (transaction_length(s) > 0) return false; /* its first command has chosen the node */
     if (s->service->resp->is_cluster_mode) return refuses_slot(s, q, keys);

@@ -14,6 +14,7 @@ struct redirect {
     const struct view *view; /* held while input is executed; NULL: no command of it is redirected */
     uint32_t demotions;      /* failover.demotions when the client connected */
     bool reads_locally;      /* READONLY */
+    bool is_disabled;        /* QUIPU.LOCAL */
 };
 
 /* Call around the execution of a session's input. */
