@@ -99,10 +99,10 @@ static void test_node_comes_from_the_environment_if_not_from_the_line(void **sta
     assert_string_equal(p.options.node.text, "far:9");
     parse(&p, "peers --node near:1");
     assert_string_equal(p.options.node.text, "near:1");
-    assert_int_equal(setenv("NODE_ID", "nonsense", 1), 0);
+    assert_int_equal(setenv("NODE_ID", "non:sense", 1), 0);
     parse(&p, "peers");
     assert_err(p.err, ERR_INVALID);
-    assert_non_null(strstr(p.error, "NODE_ID: \"nonsense\""));
+    assert_non_null(strstr(p.error, "NODE_ID: \"non:sense\""));
     parse(&p, "peers --help"); /* who asks for help needs no node */
     assert_ok(p.err);
     assert_true(p.options.help);
@@ -122,7 +122,7 @@ static void test_what_is_not_understood_is_said_in_one_line(void **state)
         { "get a --zzzzzzzzzz", "--zzzzzzzzzz: unknown option; see quipu --help" },
         { "get a -x", "-x: unknown option" },
         { "get a --node", "--node: a value is missing" },
-        { "get a --node nowhere", "--node: \"nowhere\" is invalid" },
+        { "get a --node no:where", "--node: \"no:where\" is invalid" },
         { "get a --node=", "--node: \"\" is invalid" },
         { "--json serve", "--json: client options do not apply to serve" },
         { "--node h:1 serve", "--node: client options do not apply to serve" },
@@ -303,6 +303,7 @@ static void test_running_out_of_memory_shows_in_the_output(void **state)
 
 int main(void)
 {
+    if (!freopen("/dev/null", "r", stdin)) return 1; /* on a terminal, --user would prompt */
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_options_may_stand_anywhere),
         cmocka_unit_test(test_serve_keeps_its_words),
