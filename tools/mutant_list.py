@@ -755,7 +755,8 @@ MUTANTS = (
         "vouched_by_anybody",
         "who is asked says whether it hears the member itself",
         "src/node/peers/roster.c",
-        "        heard = m->link != 0 && n->now_ms - m->heard_ms <= n->members.peer_timeout_ms;\n",
+        "        heard = m->link != 0 && n->now_ms - m->heard_ms <= "
+        "(n->members.peer_timeout_ms + n->heartbeat_ms) / 2;\n",
         "        heard = m->state == MEMBER_ALIVE || m->state == MEMBER_INDIRECT;\n"),
 
     # --- Read barrier
