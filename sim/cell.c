@@ -2,7 +2,7 @@
 #include "sim/cell.h"
 
 #include "crdt/replicas.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_table.h"
 
 #define XXH_INLINE_ALL
@@ -20,15 +20,9 @@ uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct s
 {
     const cell_ref ref = cell_of(k, name);
     const struct cell *c = ref > 0 ? shard_cell(&k->shards[ref >> 32], (uint32_t)ref) : NULL;
-    static struct unpacked all;
     if (!c || cell_is_compact(c)) return 0;
-    if (cell_is_packed(c)) {
-        packed_read(cell_packed(c), true, &all);
-        *ret_shares = all.shares;
-        return all.count;
-    }
     static struct counter_room room;
-    const struct counter_view view = shard_view(&k->shards[ref >> 32], (uint32_t)ref, &room);
+    const struct counter_view view = cell_view(&k->shards[ref >> 32], c, &room);
     *ret_shares = view.shares;
     return view.count;
 }

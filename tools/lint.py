@@ -83,12 +83,11 @@ COMMAND_LAYER_ONLY = re.compile(
 # --- Only the store knows how counters are encoded.
 
 STORE = "src/keyspace/store/"
-ENCODING_HEADER = re.compile(r"keyspace/store/(keyspace_(cell|form|full|packed|slab)|serialized)\.h")
-ENCODING_NAME = (r"\b(?:full|packed|slab)_\w+(?=\s*\()|\bstruct (?:full|packed\w*|unpacked|plain_share|weight)\b"
-                 r"|\b(?:cell_is_(?:full|packed|compact|serialized|expanded)|cell_(?:packed|head)"
-                 r"|cell_has_shares_outside|net_durable"
-                 r"|shard_(?:changed|resized|open_full)|CELL_(?:FULL|PACKED|INSIDE))\b|(?:->|\.)full->")
-ENCODING_FIELD = r"->(?:full|net|seq|replica|outside|serialized\w*)\b"  # of a cell
+ENCODING_HEADER = re.compile(r"keyspace/store/(keyspace_(cell|form|full|slab)|serialized|in_place|arena)\.h")
+ENCODING_NAME = (r"\b(?:full|serialized|slab|arena)_\w+(?=\s*\()|\bstruct (?:full|serialized\w*|weight)\b"
+                 r"|\b(?:cell_is_(?:compact|serialized|expanded|sum)|net_durable"
+                 r"|shard_(?:changed|resized|open_full)|CELL_(?:EXPANDED|SERIALIZED))\b|(?:->|\.)full->")
+ENCODING_FIELD = r"->(?:full|net|seq|replica|serialized\w*)\b"  # of a cell
 
 # --- Sizes.
 

@@ -61,6 +61,7 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     k->shift = 63 - (uint32_t)__builtin_ctz(options->shards);
     for (uint32_t i = 0; i < k->count; i++) {
         k->shards[i].number = 1;
+        k->shards[i].keyspace = k;
         table_init(&k->shards[i]);
     }
     k->receipts = receipts_new(options->hash_seed);
@@ -278,7 +279,7 @@ static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t f
     /* The cells of the next slice, and what those of this one point to. */
     for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(shard_cell(s, from + i));
     if (shard_points_much(s))
-        for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(shard_cell(s, from + i));
+        for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(s, shard_cell(s, from + i));
     for (uint32_t i = 1; i <= count; i++) {
         if (!cell_is_free(shard_cell(s, from + i))) shard_visit(k, s, from + i, by, visitor, context);
     }

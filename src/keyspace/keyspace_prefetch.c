@@ -59,7 +59,7 @@ static void ahead_load(struct ahead *a, const struct keyspace *k)
         spinlock_take(&s->lock);
         const struct cell *c = (uint32_t)a->pointing[i] <= s->cells.used ? cell_ref_cell(s, a->pointing[i]) : NULL;
         if (c && cell_has_long_name(c)) lines_add(&a->lines, c->name_long.bytes, c->name_long.len);
-        const struct bytes shares = c ? cell_shares_memory(c) : (struct bytes){ 0 };
+        const struct bytes shares = c ? cell_shares_memory(s, c) : (struct bytes){ 0 };
         if (shares.len > 0) lines_add(&a->lines, shares.ptr, shares.len);
         spinlock_give(&s->lock);
     }

@@ -113,7 +113,7 @@ static inline bool cell_encode_plain(const struct keyspace *k, const struct shar
     uint64_t durable;
     int64_t net;
     const struct buffer *out = taking->block->out;
-    if (!cell_seal_plain(c, item->seq, &net, &durable)) return false;
+    if (!cell_seal_plain(s, c, item->seq, &net, &durable)) return false;
     if (taking->loose && ((durable > 0 && durable <= taking->stood) || keyspace_older(k, s)->live > 0)) return false;
     const struct bytes name = cell_name(c);
     if (out->cap - out->len < block_put_bytes(name, &(struct entry){ .extras = NULL })) return false;
@@ -136,7 +136,7 @@ static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number
         err = cell_keep_older(keyspace_older(k, s), taking, number, own, &durable, item->seq, older, &older_count);
     }
     if (err == ERR_OK && !cell_reserve(c, older, older_count, taking->block->out)) err = ERR_NOMEM;
-    if (err == ERR_OK) err = cell_seal(k, s, number, item->seq, &entry, &item->wide);
+    if (err == ERR_OK) err = cell_seal(s, number, item->seq, &entry, &item->wide);
     if (err != ERR_OK) return err;
     if (!item->wide) item->net = (int64_t)entry.net;
     block_put_older(taking->block, k->replicas, cell_name(c), &entry, older, older_count);
@@ -176,7 +176,7 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
         open = records[count]->next[taking->commit % 2];
     }
     if (shard_points_much(s))
-        for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(cells[i]);
+        for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(s, cells[i]);
     for (uint32_t i = 0; i < count; i++) {
         struct cell *c = cells[i];
         enum err err = c->kind & dirty_bit(taking->commit) ? shard_encode_cell(k, s, c, records[i], taking) : ERR_OK;
@@ -290,10 +290,10 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
 /* Publishing */
 
 /* The short way, as in taking it. */
-static inline bool item_publish_plain(const struct keyspace *k, struct cell *c, struct open_record *record,
-                                      struct batch_item *item)
+static inline bool item_publish_plain(const struct keyspace *k, const struct shard *s, struct cell *c,
+                                      struct open_record *record, struct batch_item *item)
 {
-    if (item->wide || !cell_publish_plain(c, record, item->seq, item->net, &item->superseded)) return false;
+    if (item->wide || !cell_publish_plain(s, c, record, item->seq, item->net, &item->superseded)) return false;
     replicas_note_entry(k->replicas, atomic_load_explicit(&k->own, memory_order_relaxed), item->superseded, item->seq);
     return true;
 }
@@ -330,7 +330,7 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         REQUIRE(cells[i]->open);
         records[i] = shard_open_record(s, cells[i]->open);
         __builtin_prefetch(records[i], 1);
-        const struct bytes shares = cell_shares_memory(cells[i]);
+        const struct bytes shares = cell_shares_memory(s, cells[i]);
         if (shares.len > 0) __builtin_prefetch(shares.ptr, 1);
     }
     const bool is_plain = shard_is_plain(k, s);
@@ -338,7 +338,7 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         struct cell *c = cells[i];
         REQUIRE(records[i]->in_flight > 0);
         records[i]->in_flight--;
-        const bool is_done = is_plain && item_publish_plain(k, c, records[i], &items[i]);
+        const bool is_done = is_plain && item_publish_plain(k, s, c, records[i], &items[i]);
         if (!is_done) item_publish(k, s, c, records[i], &items[i]);
         shard_settle(s, c);
         if (!is_done) shard_fold(k, s, (uint32_t)items[i].cell);

@@ -2,13 +2,13 @@
 /* check: recomputes a shard's indexes, lists and totals from its cells (base/invariant.h). It changes nothing. */
 #include "crdt/replicas.h"
 #include "keyspace/hash/key_index.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_table.h"
 
 /* What the cells add up to. */
 struct totals {
     uint64_t existing, heap_bytes;
-    uint32_t free, packed, expiring, queued;
+    uint32_t free, expiring, queued;
     uint32_t dirty, listed[2]; /* listed: by parity of the commit number */
 };
 
@@ -34,38 +34,27 @@ static const char *check_shares(const struct keyspace *k, const struct share *sh
     return NULL;
 }
 
-static const char *check_full(const struct keyspace *k, const struct shard *s, uint32_t number)
+static const char *check_counter(const struct keyspace *k, const struct shard *s, uint32_t number)
 {
     const struct cell *c = shard_cell(s, number);
-    struct full head = { 0 };
-    struct counter_room room;
-    const struct full *f = cell_head(c, &head);
-    const struct counter_view view = shard_view(s, number, &room);
-    const struct ends *heap = keyspace_ends(k, s);
-    if (cell_is_packed(c) || f->count > f->cap) return "a counter's encoding is malformed";
-    if (f->open != (c->open > 0) || (f->open && f->own >= f->count))
+    const struct full *f = cell_is_expanded(c) ? c->full : NULL;
+    if (f && (cell_is_serialized(c) || f->count > f->cap)) return "a counter's encoding is malformed";
+    if (f ? f->open != (c->open > 0) || (f->open && f->own >= f->count) : c->open && !c->is_steady)
         return "a counter and its cell disagree on pending writes";
-    if ((c->heap_place > 0) != (f->until_ms < DEADLINE_NEVER) || c->heap_place > heap->count)
-        return "a counter's place in the expiry heap is wrong";
-    if (c->heap_place > 0 &&
-        (heap->items[c->heap_place - 1].cell != number || heap->items[c->heap_place - 1].at_ms != f->until_ms))
-        return "an item of the expiry heap differs from its counter";
+    const uint64_t until_ms = cell_times(s, c).until_ms;
+    if (until_ms < DEADLINE_NEVER && !ends_covers(keyspace_ends(k, s), number, until_ms))
+        return "the expiry index would miss a counter";
+    struct counter_room room;
+    const struct counter_view view = cell_view(s, c, &room);
     const char *violation = check_shares(k, view.shares, view.count);
     if (violation) return violation;
     /* A commit may set a baseline aside without re-evaluating the counter (base_list_doubt). */
     for (uint32_t i = 0; i < view.count; i++) {
         if (view.shares[i].entry.extras && view.shares[i].entry.extras->bases.has_parts) return NULL;
     }
-    return f->shown == shares_value(k->replicas, view.shares, view.count) ? NULL
-                                                                          : "a cached value differs from the shares";
-}
-
-static const char *check_packed(const struct keyspace *k, const struct cell *c)
-{
-    struct unpacked all;
-    if (!c->open && c->net != packed_value(cell_packed(c))) return "a cached value differs from the shares";
-    packed_read(cell_packed(c), true, &all);
-    return check_shares(k, all.shares, all.count);
+    return cell_exact_value(c) == shares_value(k->replicas, view.shares, view.count)
+               ? NULL
+               : "a cached value differs from the shares";
 }
 
 static const char *check_pending(const struct shard *s, uint32_t number)
@@ -91,18 +80,16 @@ static const char *check_cell(const struct keyspace *k, const struct shard *s, u
         return "a counter cannot be found by its name";
     const char *violation = check_pending(s, number);
     if (violation) return violation;
-    if (cell_is_full(c)) return check_full(k, s, number);
-    if (cell_is_packed(c)) return check_packed(k, c);
+    if (!cell_is_compact(c)) return check_counter(k, s, number);
     return check_shares(k, &(struct share){ .replica = c->replica }, 1);
 }
 
 static void totals_add(struct totals *t, const struct shard *s, const struct cell *c)
 {
     t->free += cell_is_free(c);
-    t->packed += cell_is_packed(c);
     t->existing += cell_exists(c);
-    t->expiring += cell_is_full(c) && c->heap_place > 0;
-    t->queued += cell_is_full(c) && c->is_queued;
+    t->expiring += cell_times(s, c).until_ms < DEADLINE_NEVER;
+    t->queued += (c->kind & CELL_QUEUED) != 0;
     t->heap_bytes += cell_heap_bytes(c);
     t->dirty += (c->kind & dirty_bit(s->number)) != 0;
     for (uint64_t commit = 0; commit < 2; commit++) t->listed[commit] += (c->kind & listed_bit(commit)) != 0;
@@ -138,19 +125,11 @@ static bool gc_queue_is_valid(const struct shard *s, const struct untidy_cells *
         for (uint32_t number = heads[i]; number > 0; left--) {
             if (left == 0 || !is_cell(s, number)) return false;
             const struct cell *c = shard_cell(s, number);
-            if (!cell_is_full(c) || !c->is_queued) return false;
+            if (cell_is_compact(c) || !(c->kind & CELL_QUEUED)) return false;
             number = c->queue_next;
         }
     }
     return left == 0;
-}
-
-static bool expiry_heap_is_valid(const struct ends *heap, uint32_t count)
-{
-    for (uint32_t i = 1; i < heap->count; i++) {
-        if (heap->items[(i - 1) / 2].at_ms > heap->items[i].at_ms) return false;
-    }
-    return heap->count == count;
 }
 
 static const char *shard_check(const struct keyspace *k, const struct shard *s)
@@ -163,8 +142,7 @@ static const char *shard_check(const struct keyspace *k, const struct shard *s)
     }
     const size_t at = (size_t)(s - k->shards);
     if (t.existing != s->existing) return "the number of counters is wrong";
-    if (t.heap_bytes != s->heap_bytes || (s->cells.list && t.packed != s->cells.list->packed))
-        return "the memory accounting is wrong";
+    if (t.heap_bytes != s->heap_bytes) return "the memory accounting is wrong";
     if (t.dirty != s->dirty_count || !dirty_list_is_valid(s, s->dirty, s->number, &t) ||
         !dirty_list_is_valid(s, s->taken, s->number - 1, &t))
         return "a dirty list is broken";
@@ -172,7 +150,7 @@ static const char *shard_check(const struct keyspace *k, const struct shard *s)
         return "the next commit would skip a dirty shard";
     if (t.free != shard_untidy(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
     if (!gc_queue_is_valid(s, shard_untidy(k, s), t.queued)) return "the GC queue is broken";
-    return expiry_heap_is_valid(keyspace_ends(k, s), t.expiring) ? index_check(k, s) : "the expiry heap is broken";
+    return keyspace_ends(k, s)->count == t.expiring ? index_check(k, s) : "the number of expiring counters is wrong";
 }
 
 const char *keyspace_check(const struct keyspace *k)

@@ -2,41 +2,36 @@
 #include "keyspace/store/counter.h"
 
 #include "base/alloc.h"
-#include "base/force.h"
 #include "crdt/replicas.h"
 #include "keyspace/hash/key_index.h"
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/in_place.h"
 #include "keyspace/store/keyspace_table.h"
 
 /* Reading */
 
 struct counter_view shard_view(const struct shard *s, uint32_t number, struct counter_room *room)
 {
-    return cell_view(shard_cell(s, number), room);
+    const struct cell *c = shard_cell(s, number);
+    return cell_is_free(c) || cell_is_compact(c) || cell_is_sum(c) ? (struct counter_view){ 0 } : cell_view(s, c, room);
 }
 
 enum err cell_read_current(const struct keyspace *k, const struct shard *s, const struct cell *c, counter_reader *read,
                            void *context)
 {
+    (void)k;
     struct counter_room room;
-    if (cell_is_full(c)) return read(context, cell_view(c, &room));
-    struct full *f;
-    enum err err = cell_unfold(k, s, c, &f);
-    if (err != ERR_OK) return err;
-    err = read(context, full_view(f));
-    full_free(f);
-    return err;
+    return read(context, cell_view(s, c, &room));
 }
 
 void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
                         void *context)
 {
-    struct unpacked all;
+    struct counter_room room;
     if (cell_is_expanded(c)) {
         visit->count = full_turn(c->full);
         visit->shares = c->full->shares;
     } else {
-        cell_read(s, c, &all);
+        const struct counter_view all = cell_view_durable(s, c, &room);
         visit->shares = all.shares;
         visit->count = all.count;
     }
@@ -47,8 +42,7 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
 
 int128 cell_exact_value(const struct cell *c)
 {
-    struct full room;
-    return cell_is_full(c) ? cell_head(c, &room)->shown : c->net;
+    return cell_is_expanded(c) ? c->full->shown : c->net;
 }
 
 /* Writes and edits */
@@ -102,7 +96,7 @@ static enum err shard_join_full(const struct keyspace *k, struct shard *s, uint3
                                 struct reader_view by, struct entry *entry)
 {
     struct cell *c = shard_cell(s, number);
-    enum err err = shard_spill(k, s, c);
+    enum err err = shard_spill(s, c);
     if (err != ERR_OK) return err;
     const struct weight before = full_weight(c->full);
     if (!full_find(c->full, replica)) {
@@ -119,7 +113,9 @@ enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t number, 
 {
     struct cell *c = shard_cell(s, number);
     REQUIRE(replica != atomic_load_explicit(&k->own, memory_order_relaxed) || !c->open);
-    enum err err = cell_is_full(c) ? ERR_TOO_LONG : shard_join_count(k, s, number, replica, old, entry);
+    REQUIRE(entry->seq > old->seq);
+    uint64_t old_seq;
+    enum err err = shard_join_count(s, number, &(struct share){ replica, *entry }, &old_seq);
     if (err == ERR_TOO_LONG) return shard_join_full(k, s, number, replica, by, entry);
     if (err == ERR_OK) extras_free(entry->extras);
     return err;
@@ -140,28 +136,21 @@ enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t ha
 
 bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica, const struct entry *entry)
 {
-    struct cell *c = shard_cell(s, number);
-    struct plain_share old;
-    int64_t value;
-    if (!entry_is_plain(entry) || !shard_is_plain(k, s) || FORCE(SPILL)) return false;
-    if (!cell_find_plain(c, replica, &old) || (c->open && c->replica == replica)) return false;
-    const int64_t net = (int64_t)entry->net;
-    if (entry->seq <= old.seq || __builtin_add_overflow((int128)c->net - old.net, net, &value)) return false;
-    if (cell_is_packed(c) && !packed_plain_fits(&old, entry->seq, net)) return false;
-    if (cell_is_packed(c))
-        packed_put_plain(cell_packed(c), &old, entry->seq, net);
-    else
-        c->seq = entry->seq;
-    c->net = value;
-    replicas_note_entry(k->replicas, replica, old.seq, entry->seq);
+    uint64_t old_seq;
+    if (!entry_is_plain(entry) || !shard_is_plain(k, s)) return false;
+    const enum err err = shard_join_count(s, number, &(struct share){ replica, *entry }, &old_seq);
+    if (err == ERR_NOMEM) mem_forgive();
+    if (err != ERR_OK) return false;
+    replicas_note_entry(k->replicas, replica, old_seq, entry->seq);
+    shard_arrange(k, s);
     return true;
 }
 
-/* Makes the cell a full one, with room in the expiry heap. */
+/* Makes the cell a full one, with room in the expiry index. */
 static enum err shard_promote(const struct keyspace *k, struct shard *s, struct cell *c)
 {
     const enum err err = ends_reserve(keyspace_ends(k, s));
-    return err == ERR_OK ? shard_spill(k, s, c) : err;
+    return err == ERR_OK ? shard_spill(s, c) : err;
 }
 
 enum err shard_split_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t from,
@@ -204,17 +193,15 @@ void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct e
 static void cell_release(struct shard *s, struct cell *c)
 {
     s->heap_bytes -= cell_heap_bytes(c);
-    if (cell_is_serialized(c)) mem_free(c->serialized);
     if (cell_is_expanded(c)) full_free(c->full);
-    slab_unpack(&s->cells, c);
-    if (cell_has_long_name(c)) mem_free(c->name_long.bytes);
 }
 
 void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    REQUIRE(!c->open && !cell_exists(c) && c->heap_place == 0);
+    REQUIRE(!c->open && !cell_exists(c) && cell_times(s, c).until_ms == DEADLINE_NEVER);
     index_remove_cell(k, s, number);
+    arena_free(&s->arena, number, cell_serialized_len(c) + (cell_has_long_name(c) ? c->name_long.len : 0u));
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };
     s->cells_free = number;
@@ -230,6 +217,7 @@ void shard_release(const struct keyspace *k, struct shard *s)
 void shard_release_empty(const struct keyspace *k, struct shard *s)
 {
     slab_release(&s->cells);
+    arena_release(&s->arena);
     pool_release(&s->opens, &s->opens_free);
     table_release(s);
     index_release(shard_index(k, s));
@@ -240,7 +228,7 @@ void shard_release_empty(const struct keyspace *k, struct shard *s)
 
 size_t shard_counter_bytes(const struct shard *s, uint32_t number)
 {
-    return slab_cell_bytes(&s->cells, number) + sizeof(uint32_t) + cell_heap_bytes(shard_cell(s, number));
+    return sizeof(struct cell) + sizeof(uint32_t) + cell_heap_bytes(shard_cell(s, number));
 }
 
 size_t assigned_counter_bytes(size_t name_len)

@@ -20,7 +20,7 @@ struct counter_view {
 struct share *view_find(struct counter_view view, uint32_t replica);
 /* Where shares and entries are decoded. Large: do not initialize it. */
 struct counter_room {
-    struct unpacked decoded;
+    struct decoded_shares decoded;
 };
 /* The shares, including pending changes; possibly a copy in *room. May be empty instead, if the counter has no TTL, no
  * baseline for another replica and is not queued for garbage collection. */
@@ -77,7 +77,8 @@ MUST_USE enum err own_change_may_add(const struct own_change *change, int64_t de
 
 /* --- Editing any share in place --- */
 
-/* Makes the shares editable until shard_fold. Those of a counter with a pending write always are. ERR_NOMEM. */
+/* Makes the shares that shard_view shows editable until shard_fold. They always are if the counter has both a pending
+ * write and a baseline for another replica. ERR_NOMEM. */
 MUST_USE enum err shard_expand(struct shard *s, uint32_t number);
 
 struct counter_edit {
@@ -120,7 +121,7 @@ MUST_USE enum err shard_split_entry(const struct keyspace *k, struct shard *s, u
 MUST_USE enum err shard_remove_entry(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
                                      struct reader_view by, struct entry *ret_entry);
 /* The node is about to change its replica id, and nothing of the cell is pending. */
-void shard_disown(struct shard *s, const struct cell *c);
+void shard_disown(struct shard *s, struct cell *c);
 /* Updates the replica's fingerprints for a replaced entry; seq 0 stands for none. */
 void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct entry *before,
                       const struct entry *after);
@@ -131,13 +132,14 @@ void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct e
 size_t cell_sealed_bytes(const struct cell *c);
 /* Gives the pending entry its sequence number. Unless *ret_entry is plain, *ret_wide is an allocated copy that owns the
  * extras; otherwise it may be left as it was. */
-MUST_USE enum err cell_seal(const struct keyspace *k, struct shard *s, uint32_t number, uint64_t seq,
-                            struct entry *ret_entry, struct entry **ret_wide);
+MUST_USE enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry,
+                            struct entry **ret_wide);
 /* Changes nothing, so the caller may still use cell_seal. *ret_durable is the sequence number of the durable entry. */
-bool cell_seal_plain(const struct cell *c, uint64_t seq, int64_t *ret_net, uint64_t *ret_durable);
+bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, int64_t *ret_net,
+                     uint64_t *ret_durable);
 /* The sealed entry is on disk and becomes the durable one. Takes over its extras. */
 void cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry);
-bool cell_publish_plain(struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
+bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
                         uint64_t *ret_superseded);
 
 /* --- The change feed (feed.h) --- */
@@ -171,7 +173,7 @@ void shard_release(const struct keyspace *k, struct shard *s);
 void shard_release_empty(const struct keyspace *k, struct shard *s);
 /* Moves the counter to the smallest encoding that holds it. Not during a change or an edit. */
 void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number);
-/* Does one step of rearranging the shard's cells. Invalidates pointers to them. */
+/* Does one step of compacting the shard's memory. Invalidates what cell_name returned. */
 void shard_arrange(const struct keyspace *k, struct shard *s);
 size_t shard_counter_bytes(const struct shard *s, uint32_t number);
 /* A lower bound for a counter that SET creates. */
@@ -180,14 +182,23 @@ size_t assigned_counter_bytes(size_t name_len);
 /* Whether enough cells point to other memory to make prefetching that worthwhile. */
 static inline bool shard_points_much(const struct shard *s)
 {
-    return slab_points_much(&s->cells, s->heap_bytes);
+    return s->heap_bytes > s->cells.used; /* at 30 bytes apiece, one cell in thirty */
 }
 
 /* What to prefetch of the shares, beyond the cell; may be empty. */
-static inline struct bytes cell_shares_memory(const struct cell *c)
+static inline struct bytes cell_shares_memory(const struct shard *s, const struct cell *c)
 {
-    if (cell_is_serialized(c)) return bytes_of(c->serialized, c->serialized_len);
-    return cell_has_shares_outside(c) ? bytes_of(c->outside, SHARES_ROOM_MIN) : (struct bytes){ 0 };
+    return cell_is_serialized(c) ? bytes_of(arena_at(&s->arena, c->serialized), c->serialized_len)
+                                 : (struct bytes){ 0 };
+}
+
+/* The first lines of what the cell points to. Always inline, like cell_prefetch. */
+__attribute__((always_inline)) static inline void cell_prefetch_heap(const struct shard *s, const struct cell *c)
+{
+    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
+    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes + NAME_INLINE_MAX);
+    if (cell_is_serialized(c)) __builtin_prefetch(arena_at(&s->arena, c->serialized));
+    if (cell_is_expanded(c)) __builtin_prefetch(c->full);
 }
 
 #endif

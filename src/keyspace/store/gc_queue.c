@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* gc_queue: the counters that garbage collection has to look at, as lists linked through the counters. */
-#include "base/alloc.h"
 #include "keyspace/store/counter.h"
 
 void gc_queue_push(struct shard *s, uint32_t *list, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
     c->queue_next = *list;
-    c->is_queued = true;
+    c->kind |= CELL_QUEUED;
     *list = number;
 }
 
@@ -15,9 +14,11 @@ void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t numbe
 {
     const struct cell *c = shard_cell(s, number);
     const struct full *f = c->full;
-    if (c->is_queued) shard_untidy(k, s)->round = 0; /* it may wait for what has happened now: a deadline passed */
-    if (!c->is_queued && (f->has_extras || !f->exists)) gc_queue_push(s, &shard_untidy(k, s)->changed, number);
-    if (!c->is_queued) return;
+    if (c->kind & CELL_QUEUED)
+        shard_untidy(k, s)->round = 0; /* it may wait for what has happened now: a deadline passed */
+    if (!(c->kind & CELL_QUEUED) && (f->has_extras || !f->exists))
+        gc_queue_push(s, &shard_untidy(k, s)->changed, number);
+    if (!(c->kind & CELL_QUEUED)) return;
     if (!atomic_load_explicit(&k->has_untidy, memory_order_relaxed))
         atomic_store_explicit((atomic_bool *)&k->has_untidy, true, memory_order_relaxed);
 }
@@ -27,13 +28,4 @@ uint32_t gc_queue_pop(struct shard *s, uint32_t *list)
     const uint32_t number = *list;
     *list = shard_cell(s, number)->queue_next;
     return number;
-}
-
-void gc_queue_dismiss(const struct keyspace *k, struct shard *s, uint32_t number)
-{
-    struct cell *c = shard_cell(s, number);
-    c->is_queued = false;
-    /* Without a TTL it may fit an encoding that takes increments in place. */
-    if (c->heap_place == 0 && cell_exists(c) && shard_expand(s, number) != ERR_OK) mem_forgive();
-    shard_fold(k, s, number);
 }

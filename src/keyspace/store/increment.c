@@ -1,30 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* increment: adding to a counter, with a fast path for each encoding. Whatever can fail comes before the first change.
  */
-#include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/replicas.h"
 #include "keyspace/hash/key_index.h"
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/in_place.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
 
 static enum err shard_add_first(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
-                                uint32_t own, struct reader_view by, struct seen *ret_seen, void **ret_retired)
+                                struct reader_view by, struct seen *ret_seen, void **ret_retired)
 {
     uint32_t number;
-    struct packed *packed = NULL;
     enum err err = held_is_full(k) ? ERR_NOMEM : shard_open_reserve(s);
-    /* It may have been here before: its entry begins anew, and is to say so (keyspace_full.h, full_open). */
-    if (err == ERR_OK && keyspace_gone(k) > 0) err = packed_new_own(k, own, &packed);
-    if (err == ERR_OK) err = shard_create(k, s, hash, name, &number, ret_retired);
-    if (err != ERR_OK) {
-        mem_free(packed);
-        return err;
-    }
+    if (err == ERR_OK) err = shard_create_own(k, s, hash, name, &number, ret_retired);
+    if (err != ERR_OK) return err;
     struct cell *c = shard_cell(s, number);
-    c->replica = (uint16_t)own;
-    if (packed) slab_adopt(&s->cells, number, packed);
     shard_open(s, number, c);
     c->net = delta;
     index_counter_changed(k, s, number, (struct counter_transition){ .exists = true });
@@ -56,7 +47,7 @@ static enum err shard_add_slowly(struct keyspace *k, struct shard *s, uint32_t n
 static enum err shard_add_plainly(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own)
 {
     struct cell *c = shard_cell(s, number);
-    enum err err = c->open && cell_is_full(c) ? ERR_OK : shard_open_full(k, s, number, c, own);
+    enum err err = c->open && cell_is_expanded(c) ? ERR_OK : shard_open_full(k, s, number, c, own);
     if (err != ERR_OK) return err;
     struct full *f = c->full;
     const bool existed = f->exists;
@@ -76,7 +67,7 @@ static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t num
 {
     const struct cell *c = shard_cell(s, number);
     if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
-    const struct full *f = cell_is_full(c) ? c->full : NULL;
+    const struct full *f = cell_is_expanded(c) ? c->full : NULL;
     const bool is_plain = !f || !f->has_extras || (f->is_steady && full_is_fresh(f, by));
     enum err err = is_plain ? shard_add_plainly(k, s, number, delta, own) : shard_add_slowly(k, s, number, delta, by);
     shard_see(k, s, number, by, ret_seen);
@@ -84,24 +75,41 @@ static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t num
     return err;
 }
 
+/* Whether an increment needs to change only the cell's `net`, as long as the last evaluation holds. */
+static inline bool cell_is_steady(const struct cell *c, uint32_t own)
+{
+    return cell_is_serialized(c) ? c->is_steady : !cell_is_expanded(c) && c->replica == own;
+}
+
+/* After shard_open_reserve. */
+static inline void shard_set_net(struct keyspace *k, struct shard *s, uint32_t number, struct cell *c, int64_t net,
+                                 struct seen *ret_seen)
+{
+    if (!c->open) shard_open(s, number, c);
+    c->net = net;
+    if (s->dirty == 0 || !(c->kind & dirty_bit(s->number))) shard_mark_dirty(k, s, c);
+    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
+}
+
 static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
                                  struct reader_view by, struct seen *ret_seen)
 {
     struct cell *c = shard_cell(s, number);
-    if (cell_is_full(c) || FORCE(SPILL)) return shard_add_full(k, s, number, delta, own, by, ret_seen);
+    const struct counter_times times = cell_times(s, c);
+    const bool is_additive = cell_is_compact(c) || cell_is_sum(c) || cell_is_steady(c, own);
+    if (!is_additive || !times_are_fresh(times, by) || FORCE(SPILL))
+        return shard_add_full(k, s, number, delta, own, by, ret_seen);
     int64_t net;
     if (__builtin_add_overflow(c->net, delta, &net)) {
         shard_see(k, s, number, by, ret_seen);
         return ERR_RANGE;
     }
     enum err err = c->open ? ERR_OK : shard_open_reserve(s);
-    if (err == ERR_OK && c->replica != own) err = shard_begin_count(k, s, number, own);
+    if (err == ERR_OK && !cell_is_steady(c, own)) err = shard_begin_count(s, number);
     if (err == ERR_TOO_LONG) return shard_add_full(k, s, number, delta, own, by, ret_seen);
     if (err != ERR_OK) return err;
-    if (!c->open) shard_open(s, number, c);
-    c->net = net;
-    shard_mark_dirty(k, s, c);
-    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
+    shard_set_net(k, s, number, c, net, ret_seen);
+    ret_seen->expires_ms = times.expires_ms;
     return ERR_OK;
 }
 
@@ -115,7 +123,7 @@ enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     REQUIRE(own != REPLICA_NONE);
     return number > 0 ? shard_add(k, s, number, delta, own, by, ret_seen)
-                      : shard_add_first(k, s, hash, name, delta, own, by, ret_seen, ret_retired);
+                      : shard_add_first(k, s, hash, name, delta, by, ret_seen, ret_retired);
 }
 
 enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
@@ -128,12 +136,10 @@ bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64
 {
     struct cell *c = shard_cell(s, number);
     int64_t net;
-    const bool is_own = c->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (cell_is_full(c) || !is_own || !(c->open || s->opens_free.at_hand) || FORCE(SPILL)) return false;
+    const bool is_steady = cell_is_steady(c, atomic_load_explicit(&k->own, memory_order_relaxed));
+    if (!is_steady || (cell_is_serialized(c) && c->is_timed) || !(c->open || s->opens_free.at_hand) || FORCE(SPILL))
+        return false;
     if (keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net)) return false;
-    if (!c->open) shard_open(s, number, c);
-    c->net = net;
-    if (s->dirty == 0 || !(c->kind & dirty_bit(s->number))) shard_mark_dirty(k, s, c);
-    *ret_seen = (struct seen){ .value = net, .exists = true, .commit = s->number };
+    shard_set_net(k, s, number, c, net, ret_seen);
     return true;
 }

@@ -16,8 +16,8 @@
 #define QUIPU_COUNT_KEYSPACE_CELL_H
 
 #include "base/bytes.h"
+#include "keyspace/store/arena.h"
 #include "keyspace/store/keyspace_full.h"
-#include "keyspace/store/keyspace_packed.h"
 #include "keyspace/store/serialized.h"
 
 #include <stdbool.h>
@@ -30,31 +30,34 @@
 enum cell_kind {
     CELL_DIRTY_EVEN = 1, /* has changes for an even commit number that no commit has encoded */
     CELL_DIRTY_ODD = 2,
-    CELL_FULL = 4,         /* `full` or `serialized` holds the counter */
-    CELL_PACKED = 8,       /* cell_packed has the shares */
+    CELL_EXPANDED = 4,
+    CELL_SERIALIZED = 8,
     CELL_LISTED_EVEN = 16, /* on the dirty list of an even commit number */
     CELL_LISTED_ODD = 32,
-    CELL_INSIDE = 64,  /* packed, and they are in the cell, a wide one (keyspace_slab.h) */
+    CELL_QUEUED = 64,  /* for garbage collection; never a compact cell */
     CELL_MARKED = 128, /* see keyspace_mark */
     CELL_DIRTY = CELL_DIRTY_EVEN | CELL_DIRTY_ODD,
     CELL_LISTED = CELL_LISTED_EVEN | CELL_LISTED_ODD,
 };
 
-/* A compact cell is one replica's entry without extras. It exists, and its value is net. The same holds for a packed
- * one, which has the shares of several. While nothing but increments happens a counter is one of these, and the first
- * of another replica makes the one the other; all else needs a full one. */
+/* A counter is in one of three states:
+ *   compact      one replica's entry without extras, in the cell itself
+ *   serialized   any entries, in the arena (serialized.h). They are durable; only increments can be pending, as the
+ *                difference between `net` and the open record's `net_durable`
+ *   expanded     a working copy (keyspace_full.h) for any other change, until that is durable */
 struct cell {
     union {
-        int64_t net; /* with everything pending; of a free cell the number of the next */
+        int64_t net; /* the value, with everything pending; of a free cell the number of the next */
         struct full *full;
-        struct serialized *serialized;
     };
     uint32_t open; /* the number of its open record; 0: nothing is pending */
     union {
-        uint16_t replica; /* of a packed one: the own one if it has a share, else REPLICA_NONE */
-        struct {          /* of a full one */
-            uint16_t serialized_len : SERIALIZED_LEN_BITS; /* 0: it is expanded, as always while a write is pending */
-            uint16_t is_queued : 1;                        /* for garbage collection */
+        uint16_t replica; /* of a compact one */
+        struct {
+            uint16_t serialized_len : SERIALIZED_LEN_BITS; /* an expanded one keeps its room for reuse */
+            uint16_t exists : 1, was_there : 1;            /* as in struct full */
+            uint16_t is_steady : 1;            /* the same; also, it has an own share and no lists of bases */
+            uint16_t is_timed : 1, is_sum : 1; /* as in struct serialized_draft */
         };
     };
     uint8_t kind;
@@ -68,56 +71,41 @@ struct cell {
         } name_long;
     };
     union {
-        uint64_t seq;            /* durable; 0: nothing is */
-        struct packed *outside;  /* shares that are inside begin here, too */
-        struct {                 /* of a full one */
-            uint32_t heap_place; /* in the expiry heap, from 1; 0: none */
+        uint64_t seq; /* of a compact one, durable; 0: nothing is */
+        struct {
+            arena_ref serialized;
             uint32_t queue_next; /* the next cell in its list of the GC queue */
         };
     };
 };
 _Static_assert(sizeof(struct cell) == 40, "a cell is what most of the memory goes to");
-#define CELL_WIDE_BYTES ((size_t)64)
-#define CELL_INSIDE_BYTES (CELL_WIDE_BYTES - offsetof(struct cell, outside))
 
 /* in_flight counts the commits that encoded the counter and were not published yet. The low halves of two numbers are
  * enough: the shard's number is not far above the one, the seq that was published last not far from the other. */
 struct open_record {
-    int64_t net_durable; /* of a compact cell */
+    int64_t net_durable; /* the value without pending increments; not of an expanded cell */
     uint32_t cell;
     uint32_t next[2]; /* on the dirty lists of even and odd numbers */
     uint32_t commit;  /* the last that encoded the counter */
-    uint32_t seq;     /* that it gave, to a compact cell */
+    uint32_t seq;     /* that it gave */
     uint32_t in_flight;
 };
 _Static_assert(sizeof(struct open_record) == 32, "two records share a line");
 
-static inline bool cell_is_full(const struct cell *c)
-{
-    return c->kind & CELL_FULL;
-}
-
 static inline bool cell_is_serialized(const struct cell *c)
 {
-    return cell_is_full(c) && c->serialized_len > 0;
+    return c->kind & CELL_SERIALIZED;
 }
 
 static inline bool cell_is_expanded(const struct cell *c)
 {
-    return cell_is_full(c) && c->serialized_len == 0;
+    return c->kind & CELL_EXPANDED;
 }
 
-/* A full cell's cached evaluation; see serialized_read_head for the fields. */
-static inline const struct full *cell_head(const struct cell *c, struct full *room)
+/* Serialized, and increments of any replica only add to the value. Garbage collection has nothing to do. */
+static inline bool cell_is_sum(const struct cell *c)
 {
-    if (!cell_is_serialized(c)) return c->full;
-    serialized_read_head(c->serialized, room);
-    return room;
-}
-
-static inline bool cell_is_packed(const struct cell *c)
-{
-    return c->kind & CELL_PACKED;
+    return (c->kind & (CELL_SERIALIZED | CELL_QUEUED)) == CELL_SERIALIZED && c->is_sum;
 }
 
 static inline bool cell_is_free(const struct cell *c)
@@ -128,23 +116,13 @@ static inline bool cell_is_free(const struct cell *c)
 /* As of its last evaluation. */
 static inline bool cell_exists(const struct cell *c)
 {
-    if (cell_is_serialized(c)) return c->serialized->exists;
-    return cell_is_full(c) ? c->full->exists : !cell_is_free(c);
+    if (cell_is_serialized(c)) return c->exists;
+    return cell_is_expanded(c) ? c->full->exists : !cell_is_free(c);
 }
 
 static inline bool cell_is_compact(const struct cell *c)
 {
-    return !(c->kind & (CELL_FULL | CELL_PACKED)) && !cell_is_free(c);
-}
-
-static inline bool cell_has_shares_outside(const struct cell *c)
-{
-    return (c->kind & (CELL_PACKED | CELL_INSIDE)) == CELL_PACKED;
-}
-
-static inline struct packed *cell_packed(const struct cell *c)
-{
-    return c->kind & CELL_INSIDE ? (struct packed *)((uintptr_t)c + offsetof(struct cell, outside)) : c->outside;
+    return !(c->kind & (CELL_EXPANDED | CELL_SERIALIZED)) && !cell_is_free(c);
 }
 
 static inline bool cell_has_long_name(const struct cell *c)
@@ -167,18 +145,16 @@ static inline struct bytes cell_name(const struct cell *c)
     return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len) : bytes_of(c->name, c->name_len);
 }
 
-/* What glibc's malloc takes for a small request: a header, in steps of 16. */
-static inline size_t allocated_bytes(size_t requested)
+static inline uint32_t cell_serialized_len(const struct cell *c)
 {
-    return requested <= 24 ? 32 : (requested + 8 + 15) / 16 * 16;
+    return c->kind & (CELL_EXPANDED | CELL_SERIALIZED) ? c->serialized_len : 0u;
 }
 
 /* The cell's part of its shard's heap_bytes. */
 static inline size_t cell_heap_bytes(const struct cell *c)
 {
     const size_t name = cell_has_long_name(c) ? c->name_long.len : 0u;
-    if (cell_is_serialized(c)) return name + allocated_bytes(c->serialized_len);
-    return name + (cell_is_full(c) ? full_bytes(c->full) : 0);
+    return name + cell_serialized_len(c) + (cell_is_expanded(c) ? full_bytes(c->full) : 0);
 }
 
 #endif

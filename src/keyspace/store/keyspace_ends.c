@@ -2,65 +2,84 @@
 #include "keyspace/store/keyspace_ends.h"
 
 #include "base/alloc.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "crdt/entry.h"
+
+#define FANOUT 8u
 
 void ends_release(struct ends *e)
 {
-    mem_free(e->items);
+    mem_free(e->times);
     *e = (struct ends){ .passed = e->passed };
 }
 
 size_t ends_bytes(const struct ends *e)
 {
-    return e->cap * sizeof *e->items;
+    return (e->inner + e->cap) * sizeof *e->times;
+}
+
+static uint32_t leaf_of(const struct ends *e, uint32_t cell)
+{
+    REQUIRE((cell - 1) / ENDS_BUCKET_CELLS < e->cap);
+    return e->inner + (cell - 1) / ENDS_BUCKET_CELLS;
+}
+
+/* The root is its own parent. */
+static uint32_t parent_of(uint32_t node)
+{
+    return node > 0 ? (node - 1) / FANOUT : 0;
+}
+
+static uint32_t earliest_child(const struct ends *e, uint32_t node)
+{
+    uint32_t earliest = node * FANOUT + 1;
+    for (uint32_t child = earliest + 1; child <= (node + 1) * FANOUT; child++) {
+        if (e->times[child] < e->times[earliest]) earliest = child;
+    }
+    return earliest;
 }
 
 enum err ends_reserve(struct ends *e)
 {
-    if (e->count < e->cap) return ERR_OK;
-    const uint32_t cap = e->cap + e->cap / 4 + 4;
-    struct end *items = mem_resize(e->items, cap * sizeof *items);
-    if (!items) return ERR_NOMEM;
-    e->items = items;
+    const uint32_t needed = e->cells / ENDS_BUCKET_CELLS + 1;
+    if (needed <= e->cap) return ERR_OK;
+    const uint32_t inner = (needed + needed / 4) / (FANOUT - 1) + 1, cap = inner * (FANOUT - 1) + 1;
+    uint64_t *times = mem_alloc((inner + cap) * sizeof *times);
+    if (!times) return ERR_NOMEM;
+    for (uint32_t i = 0; i < cap; i++) times[inner + i] = i < e->cap ? e->times[e->inner + i] : DEADLINE_NEVER;
+    mem_free(e->times);
+    e->times = times;
+    e->inner = inner;
     e->cap = cap;
+    for (uint32_t node = inner; node-- > 0;) times[node] = times[earliest_child(e, node)];
     return ERR_OK;
 }
 
-static void ends_put(struct ends *e, const struct shard *s, uint32_t at, struct end end)
+void ends_schedule(struct ends *e, uint32_t cell, uint64_t at_ms)
 {
-    e->items[at] = end;
-    shard_cell(s, end.cell)->heap_place = at + 1;
+    for (uint32_t node = leaf_of(e, cell); e->times[node] > at_ms; node = parent_of(node)) e->times[node] = at_ms;
 }
 
-/* Lets an item find its place from this one on, up or down. */
-static void ends_place(struct ends *e, const struct shard *s, uint32_t at, struct end end)
+uint32_t ends_due(const struct ends *e, uint64_t now_ms)
 {
-    while (at > 0 && e->items[(at - 1) / 2].at_ms > end.at_ms) {
-        ends_put(e, s, at, e->items[(at - 1) / 2]);
-        at = (at - 1) / 2;
-    }
-    for (uint32_t child = 2 * at + 1; child < e->count; child = 2 * at + 1) {
-        if (child + 1 < e->count && e->items[child + 1].at_ms < e->items[child].at_ms) child++;
-        if (e->items[child].at_ms >= end.at_ms) break;
-        ends_put(e, s, at, e->items[child]);
-        at = child;
-    }
-    ends_put(e, s, at, end);
+    if (e->cap == 0 || e->times[0] > now_ms) return 0;
+    uint32_t node = 0;
+    while (node < e->inner) node = earliest_child(e, node);
+    return (node - e->inner) * ENDS_BUCKET_CELLS + 1;
 }
 
-void ends_update(struct ends *e, const struct shard *s, uint32_t cell)
+void ends_correct(struct ends *e, uint32_t cell, uint64_t earliest_ms)
 {
-    struct cell *c = shard_cell(s, cell);
-    const struct full *f = c->full;
-    if (c->heap_place > 0 && e->items[c->heap_place - 1].at_ms == f->until_ms) return;
-    if (f->until_ms < DEADLINE_NEVER) {
-        REQUIRE(c->heap_place > 0 || e->count < e->cap);
-        const uint32_t at = c->heap_place > 0 ? c->heap_place - 1 : e->count++;
-        ends_place(e, s, at, (struct end){ f->until_ms, cell });
-    } else if (c->heap_place > 0) {
-        const uint32_t at = c->heap_place - 1;
-        const struct end last = e->items[--e->count];
-        c->heap_place = 0;
-        if (at < e->count) ends_place(e, s, at, last);
+    uint32_t node = leaf_of(e, cell);
+    e->times[node] = earliest_ms;
+    while (node > 0) {
+        node = parent_of(node);
+        e->times[node] = e->times[earliest_child(e, node)];
     }
+}
+
+bool ends_covers(const struct ends *e, uint32_t cell, uint64_t at_ms)
+{
+    uint32_t node = leaf_of(e, cell);
+    while (node > 0 && e->times[node] <= at_ms) node = parent_of(node);
+    return e->times[node] <= at_ms;
 }

@@ -8,6 +8,8 @@
 #include "keyspace/store/counter.h"
 #include "keyspace/store/keyspace_held.h"
 
+#define PADDING_BYTES_MAX 2u /* lengths vary by this much from one write to the next */
+
 /* Reading */
 
 struct share *view_find(struct counter_view view, uint32_t replica)
@@ -18,55 +20,45 @@ struct share *view_find(struct counter_view view, uint32_t replica)
     return NULL;
 }
 
-struct counter_view cell_view(const struct cell *c, struct counter_room *room)
+static struct entry compact_durable(const struct shard *s, const struct cell *c)
 {
-    if (!cell_is_serialized(c)) return cell_is_full(c) ? full_view(c->full) : (struct counter_view){ 0 };
-    serialized_read_shares(c->serialized, c->serialized_len, &room->decoded);
-    return (struct counter_view){ room->decoded.shares, room->decoded.count };
+    return (struct entry){ .seq = c->seq, .net = c->open ? shard_open_record(s, c->open)->net_durable : c->net };
+}
+
+/* Of a cell that is not expanded. The own share has seq 0 before its first commit. */
+static struct counter_view cell_decode(const struct shard *s, const struct cell *c, struct counter_room *room)
+{
+    if (cell_is_serialized(c)) {
+        serialized_read(cell_serialized(s, c), &room->decoded);
+        return (struct counter_view){ room->decoded.shares, room->decoded.count };
+    }
+    room->decoded.shares[0] = (struct share){ c->replica, compact_durable(s, c) };
+    return (struct counter_view){ room->decoded.shares, 1 };
+}
+
+struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room)
+{
+    struct counter_view view = cell_decode(s, c, room);
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].entry.seq == 0) view.shares[i] = view.shares[--view.count];
+    }
+    return view;
 }
 
 struct entry cell_durable(const struct shard *s, const struct cell *c, struct extras *room)
 {
-    struct entry entry = { .seq = c->seq };
-    if (cell_is_full(c)) return full_durable(c->full, c->full->own);
-    if (cell_is_packed(c))
-        (void)packed_find(cell_packed(c), c->replica, room, &entry);
-    else
-        entry.net = c->open ? shard_open_record(s, c->open)->net_durable : c->net;
-    return entry;
+    struct share_place place;
+    if (cell_is_serialized(c)) return serialized_find(cell_serialized(s, c), shard_own(s), room, &place);
+    return cell_is_expanded(c) ? full_durable(c->full, c->full->own) : compact_durable(s, c);
 }
 
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room)
 {
-    struct entry entry = { 0 };
-    if (cell_is_serialized(c)) {
-        const struct share *share = view_find(cell_view(c, room), replica);
-        return share ? share->entry : entry;
-    }
-    if (cell_is_full(c)) {
-        const struct share *share = full_find(c->full, replica);
-        return share ? full_durable(c->full, (uint32_t)(share - c->full->shares)) : entry;
-    }
-    if (!cell_is_packed(c)) return c->replica == replica ? cell_durable(s, c, NULL) : entry;
-    (void)packed_find(cell_packed(c), replica, room->decoded.extras, &entry);
-    return entry;
+    const struct counter_view view = cell_is_expanded(c) ? full_view(c->full) : cell_decode(s, c, room);
+    const struct share *share = view_find(view, replica);
+    if (!share) return (struct entry){ 0 };
+    return cell_is_expanded(c) ? full_durable(c->full, (uint32_t)(share - view.shares)) : share->entry;
 }
-
-void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret_unpacked)
-{
-    if (cell_is_serialized(c)) {
-        serialized_read_shares(c->serialized, c->serialized_len, ret_unpacked);
-        return;
-    }
-    if (cell_is_packed(c)) {
-        packed_read(cell_packed(c), false, ret_unpacked);
-        return;
-    }
-    ret_unpacked->shares[0] = (struct share){ c->replica, cell_durable(s, c, NULL) };
-    ret_unpacked->count = c->seq > 0;
-}
-
-/* To a full one */
 
 /* The highest seq that a commit has given the cell's own entry, which is durable at `seq`. That one may be long ago, so
  * the record's low half goes by what was published last. */
@@ -76,238 +68,186 @@ static uint64_t seq_given(const struct keyspace *k, uint64_t seq, const struct o
     return record->in_flight > 0 ? last + (uint64_t)(int32_t)(record->seq - (uint32_t)last) : seq;
 }
 
-/* The own share is the open version from now on: it has what is pending. */
-static enum err full_take_pending(const struct keyspace *k, const struct shard *s, const struct cell *c, struct full *f,
-                                  int128 pending)
+/* Turns the durable own entry into the open version. */
+static void entry_apply_pending(const struct shard *s, const struct cell *c, struct entry *own)
 {
-    struct entry *own = &f->shares[f->own].entry;
-    f->durable = *own;
-    f->durable.extras = NULL;
-    enum err err = extras_copy(own->extras, &f->durable.extras);
-    if (err != ERR_OK) return err;
-    f->open = true;
-    own->seq = keyspace_seq_before(k, seq_given(k, own->seq, shard_open_record(s, c->open)));
-    own->seq += (c->kind & CELL_DIRTY) != 0;
-    return entry_add(own, own->seq, pending);
+    const uint64_t given = seq_given(s->keyspace, own->seq, shard_open_record(s, c->open));
+    own->seq = keyspace_seq_before(s->keyspace, given) + ((c->kind & CELL_DIRTY) != 0);
+    const enum err err = entry_add(own, own->seq, cell_pending(s, c));
+    REQUIRE(err == ERR_OK);
 }
 
-enum err cell_unfold(const struct keyspace *k, const struct shard *s, const struct cell *c, struct full **ret_full)
+struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room)
 {
-    struct unpacked all = { .count = 1 };
-    if (cell_is_packed(c))
-        packed_read(cell_packed(c), true, &all);
-    else
-        all.shares[0] = (struct share){ c->replica, cell_durable(s, c, NULL) };
-    struct full *f = full_new(all.count + 1);
-    if (!f) return ERR_NOMEM;
-    f->shown = c->net;
-    f->exists = true;
-    int128 pending = c->net;
-    enum err err = ERR_OK;
-    for (; f->count < all.count && err == ERR_OK; f->count++) {
+    if (cell_is_expanded(c)) return full_view(c->full);
+    const struct counter_view view = cell_decode(s, c, room);
+    if (c->open) entry_apply_pending(s, c, &view_find(view, shard_own(s))->entry);
+    return view;
+}
+
+/* Expanding */
+
+static enum err full_copy_shares(struct full *f, struct counter_view view)
+{
+    for (; f->count < view.count; f->count++) {
         struct share *share = &f->shares[f->count];
-        *share = all.shares[f->count];
-        pending -= entry_sum(&share->entry);
-        f->was_there |= share->entry.seq > 0;
-        if (share->entry.extras) pending -= share->entry.extras->assigned.value;
+        *share = view.shares[f->count];
         f->has_extras |= share->entry.extras != NULL;
-        share->entry.extras = NULL;
-        err = extras_copy(all.shares[f->count].entry.extras, &share->entry.extras);
-        if (share->replica == c->replica) f->own = (uint16_t)f->count;
+        if (extras_copy(share->entry.extras, &share->entry.extras) != ERR_OK) return ERR_NOMEM;
     }
-    if (!c->open) f->own = FULL_OWN_UNKNOWN;
-    if (c->open && err == ERR_OK) err = full_take_pending(k, s, c, f, pending);
-    if (err == ERR_OK)
-        *ret_full = f;
-    else
-        full_free(f);
-    return err;
+    return ERR_OK;
 }
 
 void shard_set_full(struct shard *s, struct cell *c, struct full *f)
 {
-    REQUIRE(!cell_is_full(c));
-    slab_unpack(&s->cells, c);
-    c->heap_place = c->queue_next = 0;
-    c->serialized_len = 0;
-    c->is_queued = false;
+    REQUIRE(!cell_is_expanded(c));
+    if (!cell_is_serialized(c)) c->serialized_len = 0;
     c->full = f;
-    c->kind |= CELL_FULL;
+    c->kind = (uint8_t)((c->kind & ~CELL_SERIALIZED) | CELL_EXPANDED);
     s->heap_bytes += full_bytes(f);
 }
 
-static enum err cell_expand(struct shard *s, struct cell *c)
+enum err shard_spill(struct shard *s, struct cell *c)
 {
-    if (!cell_is_serialized(c)) return ERR_OK;
-    struct full *f;
-    const enum err err = serialized_expand(c->serialized, c->serialized_len, &f);
-    if (err != ERR_OK) return err;
-    s->heap_bytes += full_bytes(f) - allocated_bytes(c->serialized_len);
-    mem_free(c->serialized);
-    c->full = f;
-    c->serialized_len = 0;
+    if (cell_is_expanded(c)) return ERR_OK;
+    struct counter_room room;
+    const struct counter_view view = cell_decode(s, c, &room);
+    struct full *f = full_new(view.count + 1);
+    if (!f || full_copy_shares(f, view) != ERR_OK || (c->open && full_open(&f, shard_own(s), 0) != ERR_OK)) {
+        full_free(f);
+        return ERR_NOMEM;
+    }
+    if (c->open) entry_apply_pending(s, c, &f->shares[f->own].entry);
+    const struct counter_times times = cell_times(s, c);
+    f->since_ms = times.since_ms;
+    f->until_ms = times.until_ms;
+    f->expires_ms = times.expires_ms;
+    f->is_scheduled = times.until_ms < DEADLINE_NEVER;
+    f->shown = c->net;
+    f->exists = cell_exists(c);
+    f->was_there = cell_is_serialized(c) ? c->was_there : c->seq > 0;
+    f->is_steady = cell_is_serialized(c) && c->is_steady;
+    shard_set_full(s, c, f);
     return ERR_OK;
 }
 
 enum err shard_expand(struct shard *s, uint32_t number)
 {
-    return cell_expand(s, shard_cell(s, number));
+    struct cell *c = shard_cell(s, number);
+    return cell_is_serialized(c) && !cell_is_sum(c) ? shard_spill(s, c) : ERR_OK;
 }
 
-enum err shard_spill(const struct keyspace *k, struct shard *s, struct cell *c)
+/* Room in the arena */
+
+void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len)
 {
-    if (cell_is_full(c)) return cell_expand(s, c);
-    struct full *f = NULL;
-    enum err err = cell_unfold(k, s, c, &f);
-    if (err == ERR_OK) shard_set_full(s, c, f);
-    return err;
+    arena_free(&s->arena, number, c->serialized_len - len);
+    s->heap_bytes -= c->serialized_len - len;
+    c->serialized_len = len & SERIALIZED_BYTES_MAX;
 }
 
-/* From a full one */
-
-static enum err cell_serialize(struct shard *s, struct cell *c)
+enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len)
 {
-    struct full *f = c->full;
-    uint16_t len;
-    const enum err err = serialized_new(f, &c->serialized, &len);
-    if (err != ERR_OK) return err;
-    c->serialized_len = len & ((1u << SERIALIZED_LEN_BITS) - 1);
-    s->heap_bytes += allocated_bytes(len) - full_bytes(f);
-    full_free(f);
+    arena_ref ref;
+    if (len > SERIALIZED_BYTES_MAX) return ERR_TOO_LONG;
+    if (arena_alloc(&s->arena, number, len, &ref) != ERR_OK) return ERR_NOMEM;
+    uint8_t *to = arena_at(&s->arena, ref);
+    if (c->serialized_len > 0) memcpy(to, arena_at(&s->arena, c->serialized), c->serialized_len);
+    if (len > c->serialized_len) memset(to + c->serialized_len, 0, len - c->serialized_len);
+    cell_truncate(s, number, c, 0);
+    c->serialized = ref;
+    c->serialized_len = len & SERIALIZED_BYTES_MAX;
+    s->heap_bytes += len;
     return ERR_OK;
 }
 
-static bool cell_may_pack(const struct cell *c)
+static enum err shard_move_strings(void *context, uint32_t cell_first, uint32_t cell_last)
+{
+    struct shard *s = context;
+    for (uint32_t number = cell_first; number <= cell_last && number <= s->cells.used; number++) {
+        struct cell *c = shard_cell(s, number);
+        if (cell_has_long_name(c)) {
+            arena_ref ref;
+            if (arena_alloc(&s->arena, number, c->name_long.len, &ref) != ERR_OK) return ERR_NOMEM;
+            c->name_long.bytes = memcpy(arena_at(&s->arena, ref), c->name_long.bytes, c->name_long.len);
+            arena_free(&s->arena, number, c->name_long.len);
+        }
+        if (cell_serialized_len(c) > 0 && cell_relocate(s, number, c, c->serialized_len) != ERR_OK) return ERR_NOMEM;
+    }
+    return ERR_OK;
+}
+
+void shard_arrange(const struct keyspace *k, struct shard *s)
+{
+    if (s->arena.fragmented == 0) return;
+    if (arena_compact(&s->arena, shard_move_strings, s) != ERR_OK) mem_forgive();
+    held_weigh(k, s);
+}
+
+/* Folding */
+
+static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
 {
     const struct full *f = c->full;
-    return f->exists && f->was_there && !c->is_queued && c->heap_place == 0 && f->until_ms == DEADLINE_NEVER &&
-           net_is_narrow(f->shown);
-}
-
-/* The cell has these shares from now on, and that value. ERR_NOMEM changes nothing. */
-static enum err shard_pack(const struct keyspace *k, struct shard *s, uint32_t number, struct packed_draft *draft,
-                           int64_t value)
-{
-    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    struct cell *c = shard_cell(s, number);
-    struct extras room;
-    struct entry entry;
-    const enum err err = slab_pack(&s->cells, number, packed_of(draft));
+    struct serialized_draft draft;
+    enum err err = serialized_write(f, &draft);
+    if (err == ERR_OK && draft.len > c->serialized_len) err = cell_relocate(s, number, c, draft.len);
     if (err != ERR_OK) return err;
-    c->net = value;
-    c->replica = packed_find(packed_of(draft), own, &room, &entry) ? (uint16_t)own : REPLICA_NONE;
+    if (c->serialized_len > draft.len + PADDING_BYTES_MAX) cell_truncate(s, number, c, draft.len);
+    memset(draft.bytes + draft.len, 0, PADDING_BYTES_MAX);
+    memcpy(arena_at(&s->arena, c->serialized), draft.bytes, c->serialized_len);
+    c->exists = f->exists;
+    c->was_there = f->was_there;
+    c->is_steady = f->is_steady && !draft.has_bases;
+    c->is_timed = draft.is_timed;
+    c->is_sum = draft.is_sum && f->exists && f->was_there;
+    c->net = (int64_t)f->shown;
+    c->kind ^= CELL_EXPANDED | CELL_SERIALIZED;
     return ERR_OK;
 }
 
-static enum err shard_pack_full(const struct keyspace *k, struct shard *s, uint32_t number, const struct full *f)
+/* For a sum that may have a single plain entry. */
+static void cell_try_compact(struct shard *s, uint32_t number, struct cell *c)
 {
-    struct packed_draft draft;
-    const enum err err = packed_make(f->shares, f->count, &draft);
-    return err == ERR_OK ? shard_pack(k, s, number, &draft, (int64_t)f->shown) : err;
-}
-
-/* To a compact or packed cell. ERR_TOO_LONG and ERR_NOMEM change nothing. */
-static enum err shard_demote(const struct keyspace *k, struct shard *s, uint32_t number)
-{
-    struct cell *c = shard_cell(s, number);
-    struct full *f = c->full;
-    const struct share only = f->shares[0];
-    const bool is_compact = f->count == 1 && !only.entry.extras && net_is_narrow(only.entry.net);
-    enum err err = is_compact ? ERR_OK : shard_pack_full(k, s, number, f);
-    if (err != ERR_OK) return err;
-    s->heap_bytes -= full_bytes(f);
-    c->kind &= (uint8_t)~CELL_FULL;
-    if (is_compact) {
-        c->seq = only.entry.seq;
-        c->net = (int64_t)only.entry.net;
-        c->replica = (uint16_t)only.replica;
-    }
-    full_free(f);
-    return ERR_OK;
+    struct counter_room room;
+    const struct counter_view view = cell_decode(s, c, &room);
+    if (view.count != 1 || view.shares[0].entry.extras) return;
+    cell_truncate(s, number, c, 0);
+    c->kind &= (uint8_t)~CELL_SERIALIZED;
+    c->seq = view.shares[0].entry.seq;
+    c->replica = (uint16_t)view.shares[0].replica;
 }
 
 void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
 {
+    (void)k;
     struct cell *c = shard_cell(s, number);
     if (!cell_is_expanded(c) || c->open || FORCE(SPILL)) return;
-    enum err err = cell_may_pack(c) ? shard_demote(k, s, number) : ERR_TOO_LONG;
-    if (err == ERR_TOO_LONG) err = cell_serialize(s, c);
+    struct full *f = c->full;
+    if (f->own != FULL_OWN_UNKNOWN && f->shares[f->own].entry.seq == 0) shard_disown(s, c); /* it was never written */
+    const enum err err = cell_serialize(s, number, c);
     if (err == ERR_NOMEM) mem_forgive();
+    if (err != ERR_OK) return;
+    s->heap_bytes -= full_bytes(f);
+    full_free(f);
+    if (cell_is_sum(c)) cell_try_compact(s, number, c);
 }
 
-/* Between the others */
-
-void shard_arrange(const struct keyspace *k, struct shard *s)
-{
-    /* A transaction may go beyond the limit, but not for this. */
-    const bool may_widen = !keyspace_in_section() && held_has_room(k, slab_widening_bytes(&s->cells));
-    if (slab_arrange(&s->cells, may_widen)) held_weigh(k, s);
-}
-
-/* Puts the entry into the cell, which has that value then. */
-static enum err shard_put(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                          const struct entry *entry, int64_t value)
-{
-    const struct cell *c = shard_cell(s, number);
-    struct packed_draft draft;
-    enum err err = ERR_OK;
-    if (cell_is_packed(c))
-        packed_copy(cell_packed(c), &draft);
-    else
-        err = packed_make(&(struct share){ c->replica, { .seq = c->seq, .net = c->net } }, 1, &draft);
-    if (err == ERR_OK) err = packed_put(&draft, replica, entry);
-    return err == ERR_OK ? shard_pack(k, s, number, &draft, value) : err;
-}
-
-/* What the own share is before its first commit. */
-static struct entry entry_begin(const struct keyspace *k, struct extras *room)
-{
-    *room = (struct extras){ .self_base = { .seq = keyspace_gone(k) } };
-    return (struct entry){ .extras = room->self_base.seq > 0 ? room : NULL };
-}
-
-enum err packed_new_own(const struct keyspace *k, uint32_t own, struct packed **ret_packed)
-{
-    struct extras room;
-    struct packed_draft draft = { .bytes = { 0 } };
-    const struct entry entry = entry_begin(k, &room);
-    const enum err err = packed_put(&draft, own, &entry);
-    return err == ERR_OK ? shares_copy(packed_of(&draft), ret_packed) : err;
-}
-
-enum err shard_begin_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
+void gc_queue_dismiss(const struct keyspace *k, struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    struct extras room;
-    struct entry entry;
-    if (cell_is_packed(c) && packed_find(cell_packed(c), own, &room, &entry)) {
-        c->replica = (uint16_t)own;
-        return ERR_OK;
-    }
-    entry = entry_begin(k, &room);
-    return shard_put(k, s, number, own, &entry, c->net);
+    c->kind &= (uint8_t)~CELL_QUEUED;
+    if (cell_is_sum(c) && !c->open) cell_try_compact(s, number, c);
+    shard_fold(k, s, number);
 }
 
-enum err shard_join_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                          const struct entry *old, const struct entry *entry)
+void shard_disown(struct shard *s, struct cell *c)
 {
-    struct cell *c = shard_cell(s, number);
-    /* Of two assignments the later holds, and without any somebody must have counted, or there is no counter. */
-    const bool was_assigned = old->extras && old->extras->assigned.stamp.time > 0;
-    const bool is_plain =
-        packed_takes(entry) && entry_has_counted(entry) && !(entry->extras && entry->extras->assigned.stamp.time > 0);
-    const int128 value = c->net + entry_sum(entry) - entry_sum(old);
-    if (!is_plain || was_assigned || !net_is_narrow(value) || FORCE(SPILL)) return ERR_TOO_LONG;
-    if (!cell_is_packed(c) && c->replica == replica && !entry->extras) {
-        c->seq = entry->seq;
-        c->net = (int64_t)value;
-        return ERR_OK;
-    }
-    /* A full one keeps in mind that nobody was told of the counter yet; and what is pending in a compact cell has no
-     * place in a packed one. */
-    const bool is_news = c->open && (!cell_is_packed(c) || !packed_is_durable(cell_packed(c)));
-    if (is_news || (!cell_is_packed(c) && c->replica == replica)) return ERR_TOO_LONG;
-    return shard_put(k, s, number, replica, entry, (int64_t)value);
+    if (cell_is_serialized(c)) c->is_steady = false;
+    if (!cell_is_expanded(c)) return;
+    const size_t before = full_bytes(c->full);
+    full_disown(c->full);
+    s->heap_bytes += full_bytes(c->full) - before;
 }
 
 static bool shares_have_local_counts(const struct keyspace *k, const struct share *shares, uint32_t count)
@@ -322,9 +262,7 @@ static bool shares_have_local_counts(const struct keyspace *k, const struct shar
 
 bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c)
 {
-    if (cell_is_expanded(c)) return shares_have_local_counts(k, c->full->shares, c->full->count);
-    if (c->open) return true; /* only increments can be pending in the other encodings */
-    struct unpacked all;
-    cell_read(s, c, &all);
-    return shares_have_local_counts(k, all.shares, all.count);
+    struct counter_room room;
+    const struct counter_view view = cell_view(s, c, &room);
+    return shares_have_local_counts(k, view.shares, view.count);
 }

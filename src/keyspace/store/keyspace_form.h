@@ -11,37 +11,55 @@ static inline struct counter_view full_view(struct full *f)
     return (struct counter_view){ f->shares, f->count };
 }
 
-/* See shard_view. */
-struct counter_view cell_view(const struct cell *c, struct counter_room *room);
-/* All durable entries of a cell that is not expanded. */
-void cell_read(const struct shard *s, const struct cell *c, struct unpacked *ret_unpacked);
-
-/* Whether the cell has a plain entry of the replica that is quickly found. The net of a compact cell is the one with
- * what is pending. */
-static inline bool cell_find_plain(const struct cell *c, uint32_t replica, struct plain_share *ret_share)
+static inline struct serialized cell_serialized(const struct shard *s, const struct cell *c)
 {
-    if (cell_is_packed(c)) return packed_find_plain(cell_packed(c), replica, ret_share);
-    *ret_share = (struct plain_share){ .seq = c->seq, .net = c->net };
-    return cell_is_compact(c) && c->replica == replica;
+    return (struct serialized){ arena_at(&s->arena, c->serialized), c->serialized_len, c->is_timed };
 }
 
-/* A full counter that says what the cell's does, which stays as it is. ERR_NOMEM. */
-MUST_USE enum err cell_unfold(const struct keyspace *k, const struct shard *s, const struct cell *c,
-                              struct full **ret_full);
-/* Makes any cell a full, expanded one. ERR_NOMEM changes nothing. */
-MUST_USE enum err shard_spill(const struct keyspace *k, struct shard *s, struct cell *c);
-/* A cell that was given no entry so far becomes a full one without any. */
+/* As of its last evaluation. */
+static inline struct counter_times cell_times(const struct shard *s, const struct cell *c)
+{
+    if (cell_is_expanded(c)) return (struct counter_times){ c->full->since_ms, c->full->until_ms, c->full->expires_ms };
+    if (cell_is_serialized(c) && c->is_timed) return serialized_times(cell_serialized(s, c));
+    return (struct counter_times){ .until_ms = DEADLINE_NEVER };
+}
+
+static inline bool times_are_fresh(struct counter_times times, struct reader_view by)
+{
+    return view_ms(by) >= times.since_ms && view_ms(by) < times.until_ms;
+}
+
+/* A serialized counter with pending increments is expanded unless its values are this small. That keeps `net_durable`
+ * within 64 bits when a commit is published, which cannot fail. */
+static inline bool value_is_small(int128 value)
+{
+    return value > -(INT64_C(1) << 60) && value < INT64_C(1) << 60;
+}
+
+/* Of a compact or serialized cell with an open record: the sum of the increments that are not durable. */
+static inline int128 cell_pending(const struct shard *s, const struct cell *c)
+{
+    return (int128)c->net - shard_open_record(s, c->open)->net_durable;
+}
+
+static inline uint32_t shard_own(const struct shard *s)
+{
+    return atomic_load_explicit(&s->keyspace->own, memory_order_relaxed);
+}
+
+/* The shares of any counter, including pending changes. */
+struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room);
+/* The durable shares of a cell that is not expanded. */
+struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room);
+
+/* Makes any cell an expanded one. ERR_NOMEM changes nothing. */
+MUST_USE enum err shard_spill(struct shard *s, struct cell *c);
+/* The cell is an expanded one from now on, with this working copy. */
 void shard_set_full(struct shard *s, struct cell *c, struct full *f);
 
-/* For a counter that begins anew with increments of this node, which nothing is durable of; see slab_adopt.
- * ERR_NOMEM. */
-MUST_USE enum err packed_new_own(const struct keyspace *k, uint32_t own, struct packed **ret_packed);
-/* Makes room for increments of this node in a cell that is not full and has only others' so far. ERR_TOO_LONG: it has
- * to be a full one. ERR_NOMEM. Both change nothing. */
-MUST_USE enum err shard_begin_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t own);
-/* Joins an entry that is newer than `old`, which the cell, not a full one, has of the replica; its extras stay the
- * caller's. Errors as above. */
-MUST_USE enum err shard_join_count(const struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
-                                   const struct entry *old, const struct entry *entry);
+/* Moves the serialized bytes to new room that is at least as long, and pads them. ERR_TOO_LONG, ERR_NOMEM. */
+MUST_USE enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
+/* Frees the serialized bytes beyond that length. */
+void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
 
 #endif

@@ -220,7 +220,7 @@ struct entry *full_own(struct full *f)
     const uint16_t last = f->count - 1;
     if (f->own != last) {
         const struct share own = f->shares[f->own];
-        f->shares[f->own] = f->shares[last];
+        memmove(&f->shares[f->own], &f->shares[f->own + 1], (size_t)(last - f->own) * sizeof own);
         f->shares[last] = own;
         f->own = last;
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* full: a counter that one compact cell cannot hold: several replicas' shares, extras, or a net beyond 64 bits.
+/* full: the working copy of a counter, in the structs that the counting rules use. It is serialized again once its
+ * changes are durable, unless it exceeds the limits in serialized.h.
  * Private to the keyspace; always used under the shard's lock.
  *  (1) shares holds each replica once, in any order. All are durable but the own one, whose entry is the open version:
  *      with all that is pending, as this node's readers see it (reset.h). Its seq is the last that a commit gave it, or
@@ -26,10 +27,11 @@ struct full {
     uint16_t count, cap;
     uint16_t own; /* where the own share is; unknown until the first own change */
     bool open, exists;
-    bool was_there;  /* existed by what the feed was told; shard_tell_own */
-    bool has_extras; /* some share has; with none the value is a plain sum */
-    bool is_steady;  /* an own increment adds to the value, and that is all */
-    bool is_quiet;   /* what is pending was written by garbage collection, and is nobody's news */
+    bool was_there;    /* existed by what the feed was told; shard_tell_own */
+    bool has_extras;   /* some share has; with none the value is a plain sum */
+    bool is_steady;    /* an own increment adds to the value, and that is all */
+    bool is_quiet;     /* what is pending was written by garbage collection, and is nobody's news */
+    bool is_scheduled; /* counted in the expiry index */
     struct share shares[];
 };
 

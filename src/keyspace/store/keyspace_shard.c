@@ -53,9 +53,9 @@ static void shard_note(const struct keyspace *k, const struct shard *s, uint32_t
 void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry)
 {
     const struct cell *c = shard_cell(s, number);
-    if (!cell_is_full(c)) {
+    if (!cell_is_expanded(c)) {
         if (!feed_is_on(k->feed)) return;
-        const bool was_there = cell_is_packed(c) ? packed_is_durable(cell_packed(c)) : c->seq > 0;
+        const bool was_there = cell_is_serialized(c) ? c->was_there : c->seq > 0;
         shard_note(k, s, number, was_there ? FEED_INCRBY : FEED_NEW | FEED_INCRBY);
         return;
     }
@@ -69,16 +69,16 @@ void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t nu
     shard_note(k, s, number, events);
 }
 
-static void cell_set_was_there(const struct cell *c, bool was_there)
+static void cell_set_was_there(struct cell *c, bool was_there)
 {
-    if (cell_is_serialized(c)) c->serialized->was_there = was_there;
+    if (cell_is_serialized(c)) c->was_there = was_there;
     if (cell_is_expanded(c)) c->full->was_there = was_there;
 }
 
 void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                        const struct seen *before, uint32_t events)
 {
-    const struct cell *c = shard_cell(s, number);
+    struct cell *c = shard_cell(s, number);
     struct seen after;
     shard_see(k, s, number, by, &after);
     const bool begins = after.exists && !before->exists, ends = before->exists && !after.exists;
@@ -91,7 +91,7 @@ void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t numbe
 
 void shard_tell_nobody(const struct shard *s, uint32_t number)
 {
-    const struct cell *c = shard_cell(s, number);
+    struct cell *c = shard_cell(s, number);
     cell_set_was_there(c, cell_exists(c));
 }
 
@@ -126,7 +126,8 @@ static bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t numbe
 {
     const struct cell *c = shard_cell(s, number);
     const bool was_serialized = cell_is_serialized(c);
-    if ((c->heap_place == 0 && ends_reserve(keyspace_ends(k, s)) != ERR_OK) || shard_expand(s, number) != ERR_OK) {
+    if ((cell_times(s, c).until_ms == DEADLINE_NEVER && ends_reserve(keyspace_ends(k, s)) != ERR_OK) ||
+        shard_expand(s, number) != ERR_OK) {
         mem_forgive();
         return false;
     }
@@ -140,10 +141,10 @@ static bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t numbe
 }
 
 /* Evaluates a copy of a serialized counter, so that it expires on time even without memory. */
-static void cell_see_copy(const struct cell *c, struct reader_view by, struct seen *seen)
+static void cell_see_copy(const struct shard *s, const struct cell *c, struct reader_view by, struct seen *seen)
 {
     struct counter_room room;
-    const struct counter_view view = cell_view(c, &room);
+    const struct counter_view view = cell_view(s, c, &room);
     const struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
     seen->value = value_shown(shares_value(by.replicas, view.shares, view.count));
     seen->exists = shares_exist(by.replicas, view.shares, view.count);
@@ -154,43 +155,63 @@ void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struc
 {
     const struct cell *c = shard_cell(s, number);
     *ret_seen = (struct seen){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
-    if (!cell_is_full(c)) return;
-    struct full room;
-    const struct full *f = cell_head(c, &room);
-    if (!full_is_fresh(f, by)) {
+    if (!cell_is_expanded(c) && !cell_is_serialized(c)) return;
+    struct counter_times times = cell_times(s, c);
+    if (!times_are_fresh(times, by)) {
         if (!shard_pass(k, s, number, by) && cell_is_serialized(c)) {
-            cell_see_copy(c, by, ret_seen);
+            cell_see_copy(s, c, by, ret_seen);
             return;
         }
-        f = cell_head(c, &room); /* still a full one, since it is queued for garbage collection */
+        times = cell_times(s, c);
     }
-    ret_seen->value = value_shown(f->shown);
-    ret_seen->exists = f->exists;
-    ret_seen->expires_ms = f->expires_ms;
+    ret_seen->value = cell_is_expanded(c) ? value_shown(c->full->shown) : c->net;
+    ret_seen->exists = cell_exists(c);
+    ret_seen->expires_ms = times.expires_ms;
+}
+
+/* Scans one bucket of the expiry index. False: it ran out of *budget or of memory. */
+static bool shard_end_bucket(const struct keyspace *k, struct shard *s, uint32_t first, struct reader_view by,
+                             uint32_t *budget)
+{
+    const uint32_t before = *budget;
+    uint64_t earliest_ms = DEADLINE_NEVER;
+    for (uint32_t number = first; number < first + ENDS_BUCKET_CELLS && number <= s->cells.used; number++) {
+        uint64_t until_ms = cell_times(s, shard_cell(s, number)).until_ms;
+        if (until_ms <= view_ms(by)) {
+            if (*budget == 0 || !shard_pass(k, s, number, by)) return false;
+            --*budget;
+            until_ms = cell_times(s, shard_cell(s, number)).until_ms;
+        }
+        if (until_ms < earliest_ms) earliest_ms = until_ms;
+    }
+    if (*budget == before) --*budget; /* a scan takes about as long as an expiry */
+    ends_correct(keyspace_ends(k, s), first, earliest_ms);
+    return true;
 }
 
 uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max)
 {
-    const struct ends *ends = keyspace_ends(k, s);
     const struct reader_view by = keyspace_view(k, s);
-    uint32_t ended = 0;
-    for (uint32_t cell; ended < cells_max && (cell = ends_due(ends, view_ms(by))) > 0; ended++)
-        if (!shard_pass(k, s, cell, by)) break;
-    return ended;
+    uint32_t budget = cells_max;
+    while (budget > 0) {
+        const uint32_t first = ends_due(keyspace_ends(k, s), view_ms(by));
+        if (first == 0 || !shard_end_bucket(k, s, first, by, &budget)) break;
+    }
+    shard_arrange(k, s);
+    return cells_max - budget;
 }
 
-static enum err cell_set_name(struct cell *c, uint64_t hash, struct bytes name)
+static enum err cell_set_name(struct shard *s, struct cell *c, uint64_t hash, struct bytes name)
 {
     if (name.len <= NAME_INLINE_MAX) {
         c->name_len = (uint8_t)name.len;
         (void)short_copy(c->name, name.ptr, name.len);
         return ERR_OK;
     }
-    uint8_t *copy = mem_alloc(name.len);
-    if (!copy) return ERR_NOMEM;
-    memcpy(copy, name.ptr, name.len);
+    arena_ref ref;
+    if (arena_alloc(&s->arena, shard_next_cell(s), name.len, &ref) != ERR_OK) return ERR_NOMEM;
     c->name_len = NAME_IS_LONG;
-    c->name_long.bytes = copy;
+    c->name_long.bytes = memcpy(arena_at(&s->arena, ref), name.ptr, name.len);
     c->name_long.hash = (uint32_t)hash;
     c->name_long.len = (uint16_t)name.len;
     return ERR_OK;
@@ -212,16 +233,17 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
     enum err err = table_reserve(k, s, ret_retired);
     if (err == ERR_OK && s->cells_free == 0) err = slab_reserve(&s->cells);
     struct cell cell = { 0 };
-    if (err == ERR_OK) err = cell_set_name(&cell, hash, name);
+    if (err == ERR_OK) err = cell_set_name(s, &cell, hash, name);
     if (err == ERR_OK && name_is_scoped(name)) {
         if (!atomic_load(&k->has_scoped)) atomic_store((atomic_bool *)&k->has_scoped, true);
         err = index_add_cell(k, s, shard_next_cell(s), name);
-        if (err != ERR_OK && cell_has_long_name(&cell)) mem_free(cell.name_long.bytes);
+        if (err != ERR_OK && cell_has_long_name(&cell)) arena_free(&s->arena, shard_next_cell(s), name.len);
     }
     if (err != ERR_OK) return err;
     if (cell_has_long_name(&cell)) s->heap_bytes += name.len;
     *ret_number = shard_take_cell(k, s);
     *shard_cell(s, *ret_number) = cell;
+    keyspace_ends(k, s)->cells = s->cells.used;
     table_insert(s, hash, *ret_number);
     held_weigh(k, s);
     return ERR_OK;
@@ -238,7 +260,10 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
     struct full *f = shard_cell(s, number)->full;
     full_refresh(f, by);
     shard_resized(s, f, before);
-    ends_update(keyspace_ends(k, s), s, number);
+    const bool is_scheduled = f->until_ms < DEADLINE_NEVER;
+    if (is_scheduled) ends_schedule(keyspace_ends(k, s), number, f->until_ms);
+    if (is_scheduled != f->is_scheduled) keyspace_ends(k, s)->count += (uint32_t)is_scheduled - f->is_scheduled;
+    f->is_scheduled = is_scheduled;
     index_counter_changed(k, s, number,
                           (struct counter_transition){ before.exists, f->exists, before.expires_ms, f->expires_ms });
     shard_list_untidy(k, s, number);
@@ -268,14 +293,14 @@ void shard_open(struct shard *s, uint32_t number, struct cell *c)
 {
     const uint32_t open = pool_take(&s->opens, &s->opens_free);
     struct open_record *record = shard_open_record(s, open);
-    *record = (struct open_record){ .cell = number, .net_durable = cell_is_full(c) ? 0 : c->net };
+    *record = (struct open_record){ .cell = number, .net_durable = cell_is_expanded(c) ? 0 : c->net };
     c->open = open;
 }
 
 enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c, uint32_t own)
 {
     enum err err = c->open ? ERR_OK : shard_open_reserve(s);
-    if (err == ERR_OK && !cell_is_expanded(c)) err = shard_spill(k, s, c);
+    if (err == ERR_OK && !cell_is_expanded(c)) err = shard_spill(s, c);
     if (err != ERR_OK) return err;
     if (!c->full->open) {
         const struct weight before = full_weight(c->full);
@@ -286,21 +311,12 @@ enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t num
     return err;
 }
 
-void shard_disown(struct shard *s, const struct cell *c)
-{
-    if (cell_is_serialized(c)) c->serialized->is_steady = false;
-    if (!cell_is_expanded(c)) return;
-    const struct weight before = full_weight(c->full);
-    full_disown(c->full);
-    shard_resized(s, c->full, before);
-}
-
 void shard_settle(struct shard *s, struct cell *c)
 {
     if (!c->open || c->kind & CELL_LISTED) return;
     struct open_record *record = shard_open_record(s, c->open);
     if (record->in_flight > 0) return;
-    if (cell_is_full(c)) {
+    if (cell_is_expanded(c)) {
         const struct weight before = full_weight(c->full);
         full_close(c->full);
         shard_resized(s, c->full, before);
@@ -365,7 +381,7 @@ void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c)
     s->dirty_count++;
     if (c->kind & listed_bit(s->number)) return;
     c->kind |= listed_bit(s->number);
-    const bool has_extras = cell_is_full(c) && c->full->has_extras;
+    const bool has_extras = cell_is_expanded(c) && c->full->has_extras;
     const struct entry entry = { .extras = has_extras ? c->full->shares[c->full->own].entry.extras : NULL };
     shard_open_record(s, c->open)->next[s->number % 2] = s->dirty;
     s->dirty = c->open;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shard: a part of the keyspace under one lock. Private to the keyspace. What a counter costs, with a 14-byte name:
  *
- *   cell            40    64 once a quarter of the shard's are packed (keyspace_slab.h); free ones are used again
+ *   cell            40    free ones are used again
  *   slot            6.4   4 bytes each, 0.45 to 0.9 full, see keyspace_table.c; shards grow at different times
- *   chunks          0.1   their list, and what aligns them
+ *   chunks          0.1   their list
  *
  * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
- * slot's line and the cell (16 of 40 bytes are the name; half of the narrow ones lie on two lines). The first change
+ * slot's line and the cell (16 of 40 bytes are the name; half of the cells lie on two lines). The first change
  * since a commit touches an open record as well. Both also read the shard's third line. Neither asks for memory once
  * the pool of open records has reached its peak. */
 #ifndef QUIPU_COUNT_KEYSPACE_SHARD_H
@@ -45,7 +45,7 @@ struct shard {
     uint32_t taken;       /* the rest of the list that a commit has taken, until it is encoded */
     struct pool_stock opens_free;
     uint64_t existing;              /* counters that exist */
-    uint64_t heap_bytes;            /* long names and full counters */
+    uint64_t heap_bytes;            /* long names, serialized and expanded counters */
     struct spinlock key_lock;       /* section.h */
     _Atomic(uint64_t) frozen_clock; /* microseconds with CLOCK_FROZEN; 0: the clock runs */
 
@@ -57,6 +57,8 @@ struct shard {
     uint32_t moved;      /* slots of `before` whose homes are no longer there */
     uint32_t zeroed;     /* slots of the table that were given their first zero */
     uint32_t cells_free;
+    struct arena arena;
+    const struct keyspace *keyspace;
 };
 _Static_assert(offsetof(struct shard, heap_bytes) < LINE_BYTES, "what an increment writes is on one line");
 _Static_assert(sizeof(struct shard) == 4 * LINE_BYTES, "two pairs of lines, which it shares with no neighbour");
@@ -173,7 +175,7 @@ void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t numbe
 
 /* After ERR_OK the next shard_open cannot fail. */
 MUST_USE enum err shard_open_reserve(struct shard *s);
-/* Gives a compact cell an open record, before its first pending change. */
+/* Gives a cell an open record, before its first pending change. */
 void shard_open(struct shard *s, uint32_t number, struct cell *c);
 /* Takes the open record back, if there is one and everything of the cell is durable. */
 void shard_settle(struct shard *s, struct cell *c);
@@ -213,7 +215,8 @@ static inline uint64_t shard_seq_open(const struct keyspace *k, const struct cel
     return keyspace_seq_before(k, own->seq) + !(c->kind & CELL_DIRTY);
 }
 
-/* Lets at most cells_max counters end whose time has come, and returns how many did. */
+/* Lets counters end whose time has come. Returns the work done, in counters; below cells_max, none is due. Calls
+ * shard_arrange. */
 uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max);
 
 /* A cell_ref is the shard index and the cell number, 32 bits each. */

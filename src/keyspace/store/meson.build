@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
+  'arena.c',
   'check.c',
   'counter.c',
   'gc_queue.c',
+  'in_place.c',
   'increment.c',
   'keyspace_ends.c',
   'keyspace_form.c',
   'keyspace_full.c',
   'keyspace_held.c',
   'keyspace_older.c',
-  'keyspace_packed.c',
   'keyspace_pool.c',
   'keyspace_shard.c',
   'keyspace_slab.c',

@@ -1,64 +1,75 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* seal: how a pending own entry gets its sequence number and becomes durable, in each encoding. */
 #include "base/alloc.h"
-#include "keyspace/store/keyspace_form.h"
+#include "crdt/reset.h"
+#include "keyspace/store/in_place.h"
 
 size_t cell_sealed_bytes(const struct cell *c)
 {
     static struct extras some;
     struct entry entry = { 0 };
-    if (cell_is_full(c)) entry.extras = c->full->shares[c->full->own].entry.extras;
-    if ((cell_is_packed(c) || (cell_is_full(c) && c->full->has_extras)) && !entry.extras) entry.extras = &some;
+    if (cell_is_expanded(c)) entry.extras = c->full->shares[c->full->own].entry.extras;
+    if ((cell_is_serialized(c) || (cell_is_expanded(c) && c->full->has_extras)) && !entry.extras) entry.extras = &some;
     return block_put_bytes(cell_name(c), &entry);
 }
 
-/* A packed cell's. Room for the numbers is made now, since publishing cannot fail. ERR_TOO_LONG: it has to be a full
- * one.
- */
-static enum err packed_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry,
-                            struct entry **ret_wide)
-{
-    struct cell *c = shard_cell(s, number);
+/* The own share of a serialized counter, as a commit would write it. */
+struct sealed_share {
+    struct share share;
     struct extras extras;
-    struct entry own;
-    (void)packed_find(cell_packed(c), c->replica, &extras, &own);
-    own.net += c->net - packed_value(cell_packed(c));
-    own.seq = seq;
-    if (!net_is_narrow(own.net)) return ERR_TOO_LONG;
-    struct packed_draft draft;
-    packed_copy(cell_packed(c), &draft);
-    enum err err = packed_widen(&draft, c->replica, own.seq, (int64_t)own.net);
-    if (err == ERR_OK) err = slab_pack(&s->cells, number, packed_of(&draft));
+    struct share_place place;
+    uint64_t seq_durable;
+    uint32_t len;
+};
+
+/* False: the numbers need a working copy. */
+static inline bool sealed_share_init(struct sealed_share *sealed, const struct shard *s, const struct cell *c,
+                                     uint64_t seq)
+{
+    uint8_t bytes[SERIALIZED_SHARE_BYTES_MAX];
+    struct entry *entry = &sealed->share.entry;
+    if (!value_is_small(c->net) || !value_is_small(shard_open_record(s, c->open)->net_durable)) return false;
+    sealed->share.replica = shard_own(s);
+    *entry = serialized_find(cell_serialized(s, c), sealed->share.replica, &sealed->extras, &sealed->place);
+    sealed->seq_durable = entry->seq;
+    if (entry_add(entry, seq, cell_pending(s, c)) != ERR_OK || !net_is_narrow(entry->net)) return false;
+    sealed->len = serialized_write_share(&sealed->place, &sealed->share, bytes);
+    return true;
+}
+
+/* Room for the entry is made now, since publishing cannot fail. ERR_TOO_LONG: the counter must be expanded. */
+static enum err serialized_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry,
+                                struct entry **ret_wide)
+{
+    struct sealed_share sealed;
+    if (!sealed_share_init(&sealed, s, shard_cell(s, number), seq)) return ERR_TOO_LONG;
+    const enum err err = shard_reserve_share(s, number, &sealed.place, sealed.len);
     if (err != ERR_OK) return err;
-    *ret_entry = own;
-    ret_entry->extras = NULL;
-    if (!own.extras) return ERR_OK;
-    extras.add_seq = own.seq;
-    extras.after = extras.self_base.seq > 0;
-    struct entry *wide = mem_alloc(sizeof *wide);
-    if (!wide) return ERR_NOMEM;
-    err = extras_copy(&extras, &ret_entry->extras);
-    if (err != ERR_OK) {
-        mem_free(wide);
-        return err;
+    struct entry entry = sealed.share.entry;
+    if (entry.extras) {
+        struct entry *wide = mem_alloc(sizeof *wide);
+        if (!wide || extras_copy(&sealed.extras, &entry.extras) != ERR_OK) {
+            mem_free(wide);
+            return ERR_NOMEM;
+        }
+        *wide = entry;
+        *ret_wide = wide;
     }
-    *wide = *ret_entry;
-    *ret_wide = wide;
+    *ret_entry = entry;
     return ERR_OK;
 }
 
-enum err cell_seal(const struct keyspace *k, struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry,
-                   struct entry **ret_wide)
+enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry, struct entry **ret_wide)
 {
     struct cell *c = shard_cell(s, number);
     if (cell_is_compact(c)) {
         *ret_entry = (struct entry){ .seq = seq, .net = c->net };
         return ERR_OK;
     }
-    if (cell_is_packed(c)) {
-        enum err err = packed_seal(s, number, seq, ret_entry, ret_wide);
-        if (err == ERR_TOO_LONG) err = shard_spill(k, s, c);
-        if (err != ERR_OK || cell_is_packed(c)) return err;
+    if (cell_is_serialized(c)) {
+        enum err err = serialized_seal(s, number, seq, ret_entry, ret_wide);
+        if (err == ERR_TOO_LONG) err = shard_spill(s, c);
+        if (err != ERR_OK || cell_is_serialized(c)) return err;
     }
     const bool is_wide = c->full->has_extras || !net_is_narrow(c->full->shares[c->full->own].entry.net);
     struct entry *wide = is_wide ? mem_alloc(sizeof *wide) : NULL;
@@ -75,46 +86,66 @@ enum err cell_seal(const struct keyspace *k, struct shard *s, uint32_t number, u
     return ERR_OK;
 }
 
-bool cell_seal_plain(const struct cell *c, uint64_t seq, int64_t *ret_net, uint64_t *ret_durable)
+bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, int64_t *ret_net, uint64_t *ret_durable)
 {
-    struct plain_share own;
-    if (!cell_find_plain(c, c->replica, &own)) return false;
-    int64_t net = c->net;
-    if (cell_is_packed(c) && (__builtin_add_overflow(c->net - packed_value(cell_packed(c)), own.net, &net) ||
-                              !packed_plain_fits(&own, seq, net)))
-        return false;
-    *ret_net = net;
-    *ret_durable = own.seq;
+    if (cell_is_compact(c)) {
+        *ret_net = c->net;
+        *ret_durable = c->seq;
+        return true;
+    }
+    struct sealed_share sealed;
+    if (!cell_is_sum(c) || !sealed_share_init(&sealed, s, c, seq)) return false;
+    if (sealed.share.entry.extras || sealed.place.from + sealed.len > sealed.place.to) return false;
+    *ret_net = (int64_t)sealed.share.entry.net;
+    *ret_durable = sealed.seq_durable;
     return true;
+}
+
+/* This and the next return the sequence number of the entry that they replace. */
+static uint64_t serialized_publish(const struct shard *s, struct cell *c, struct open_record *record,
+                                   const struct entry *entry)
+{
+    uint8_t bytes[SERIALIZED_SHARE_BYTES_MAX];
+    struct extras room;
+    struct share_place place;
+    const struct share own = { shard_own(s), *entry };
+    const struct serialized z = cell_serialized(s, c);
+    const struct entry old = serialized_find(z, own.replica, &room, &place);
+    REQUIRE(entry->seq > old.seq);
+    serialized_splice(z, &place, bytes_of(bytes, serialized_write_share(&place, &own, bytes)));
+    record->net_durable = (int64_t)(record->net_durable + entry->net - old.net);
+    c->was_there = true;
+    return old.seq;
+}
+
+static uint64_t compact_publish(struct cell *c, struct open_record *record, uint64_t seq, int64_t net)
+{
+    const uint64_t old_seq = c->seq;
+    REQUIRE(seq > old_seq);
+    c->seq = seq;
+    record->net_durable = net;
+    return old_seq;
 }
 
 void cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry)
 {
-    if (cell_is_full(c)) {
-        const struct weight before = full_weight(c->full);
+    if (cell_is_expanded(c)) {
+        s->heap_bytes += extras_bytes(entry->extras) - extras_bytes(c->full->durable.extras);
         full_publish(c->full, entry);
-        shard_resized(s, c->full, before);
-    } else if (cell_is_packed(c)) {
-        packed_count(cell_packed(c), c->replica, entry->seq, (int64_t)entry->net);
+    } else if (cell_is_serialized(c)) {
+        (void)serialized_publish(s, c, record, entry);
         extras_free(entry->extras);
     } else {
-        REQUIRE(entry->seq > c->seq);
-        c->seq = entry->seq;
-        record->net_durable = (int64_t)entry->net;
+        (void)compact_publish(c, record, entry->seq, (int64_t)entry->net);
     }
 }
 
-bool cell_publish_plain(struct cell *c, struct open_record *record, uint64_t seq, int64_t net, uint64_t *ret_superseded)
+bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
+                        uint64_t *ret_superseded)
 {
-    struct plain_share own;
-    if (!cell_find_plain(c, c->replica, &own)) return false;
-    REQUIRE(seq > own.seq);
-    *ret_superseded = own.seq;
-    if (cell_is_packed(c)) {
-        packed_put_plain(cell_packed(c), &own, seq, net);
-    } else {
-        c->seq = seq;
-        record->net_durable = net;
-    }
+    if (cell_is_expanded(c)) return false;
+    *ret_superseded = cell_is_serialized(c)
+                          ? serialized_publish(s, c, record, &(struct entry){ .seq = seq, .net = net })
+                          : compact_publish(c, record, seq, net);
     return true;
 }

@@ -1,31 +1,74 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* serialized: a general counter (keyspace_full.h) with no pending write, as a byte string. With a TTL and one writer
- * that is about 22 bytes instead of 320. The bytes never leave the process.
+/* serialized: the stored encoding of every counter that does not fit in its cell, as a byte string. One writer with a
+ * TTL takes about 20 bytes, and so do three writers without one. The bytes never leave the process.
  *
- * The conversion is lossless and knows no counting rule. Readers decode onto the stack, which cannot fail. Writers
- * expand the counter (shard_expand), and shard_fold serializes it again once the write is durable. */
+ * The encoding is lossless. Readers decode onto the stack, which cannot fail. */
 #ifndef QUIPU_KEYSPACE_SERIALIZED_H
 #define QUIPU_KEYSPACE_SERIALIZED_H
 
 #include "keyspace/store/keyspace_full.h"
-#include "keyspace/store/keyspace_packed.h"
 
-/* The flags are those of struct full. */
+#define SERIALIZED_LEN_BITS 11
+#define SERIALIZED_BYTES_MAX ((1u << SERIALIZED_LEN_BITS) - 1)
+#define SERIALIZED_SHARES_MAX 32u
+#define SERIALIZED_BASES_MAX 96u
+#define SERIALIZED_SHARE_BYTES_MAX 150u /* without its bases */
+#define SERIALIZED_BASE_BYTES_MAX 50u
+
 struct serialized {
-    bool exists : 1, was_there : 1, has_extras : 1, is_steady : 1;
-    bool expires_apart : 1; /* expires_ms differs from until_ms, and is stored */
-    uint8_t bytes[];
+    uint8_t *bytes;
+    uint32_t len;  /* including any zero bytes of padding at the end */
+    bool is_timed; /* the times are stored; otherwise the clock does not matter */
 };
 
-#define SERIALIZED_LEN_BITS 15
+/* Those of struct full. */
+struct counter_times {
+    uint64_t since_ms, until_ms, expires_ms;
+};
 
-/* Allocates *ret_serialized. ERR_NOMEM, or ERR_TOO_LONG if the counter has no share, an uncommitted one, a number
- * beyond 64 bits, or more than struct unpacked holds. */
-MUST_USE enum err serialized_new(const struct full *f, struct serialized **ret_serialized, uint16_t *ret_len);
-/* Sets only the flags above, the three times and `shown`. */
-void serialized_read_head(const struct serialized *z, struct full *ret_head);
-void serialized_read_shares(const struct serialized *z, size_t len, struct unpacked *ret_unpacked);
-/* The inverse of serialized_new. ERR_NOMEM. */
-MUST_USE enum err serialized_expand(const struct serialized *z, size_t len, struct full **ret_full);
+/* The writer checks the length after each share, so there is room for one more. */
+struct serialized_draft {
+    uint32_t len;
+    bool is_timed;
+    bool has_bases; /* some share has a list of them */
+    bool is_sum;    /* every entry is a summand, and at most one assigns a value */
+    uint8_t bytes[SERIALIZED_BYTES_MAX + SERIALIZED_SHARE_BYTES_MAX + SERIALIZED_BASES_MAX * SERIALIZED_BASE_BYTES_MAX];
+};
+
+struct decoded_shares {
+    struct share shares[SERIALIZED_SHARES_MAX];
+    struct extras extras[SERIALIZED_SHARES_MAX];
+    struct replica_base bases[SERIALIZED_BASES_MAX];
+    uint32_t count;
+};
+
+/* Encodes the times and shares. ERR_TOO_LONG if the counter has no share, an uncommitted one, a number beyond 64 bits,
+ * or exceeds a limit above. */
+MUST_USE enum err serialized_write(const struct full *f, struct serialized_draft *ret_draft);
+struct counter_times serialized_times(struct serialized z);
+void serialized_read(struct serialized z, struct decoded_shares *ret_decoded);
+
+/* --- Single shares, of a counter without lists of bases --- */
+
+/* Where a share is in the bytes. If there is none, `from` and `to` are both the end of the last share. */
+struct share_place {
+    uint32_t from, to;
+    uint32_t index;
+    struct counter_times times;
+};
+
+/* The replica's entry, with its extras in *room; or zeroes. */
+struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct share_place *ret_place);
+/* Encodes a share for that place, and returns the length. */
+uint32_t serialized_write_share(const struct share_place *place, const struct share *share,
+                                uint8_t ret_bytes[SERIALIZED_SHARE_BYTES_MAX]);
+/* The length without padding. */
+uint32_t serialized_used(struct serialized z);
+/* Replaces the share at that place. If the new one is longer, there must be that much padding. */
+void serialized_splice(struct serialized z, const struct share_place *place, struct bytes share);
+
+/* Whether the entry's part of the value depends neither on the clock nor on other entries. Besides its net it may have
+ * a self base and an assigned value. */
+bool entry_is_summand(const struct entry *entry);
 
 #endif

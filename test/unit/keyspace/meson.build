@@ -24,7 +24,6 @@ unit_tests = {
   'keyspace_tidy': { 'link': keyspace, 'threaded': false },
   'keyspace_twins': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'older': { 'link': keyspace, 'threaded': false },
-  'packed': { 'link': keyspace, 'threaded': false },
   'serialized': { 'link': keyspace, 'threaded': false },
-  'slab': { 'link': keyspace, 'threaded': false },
+  'shard': { 'link': keyspace, 'threaded': false },
 }

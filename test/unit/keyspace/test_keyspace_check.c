@@ -43,7 +43,7 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     struct cell *shared = cell_named(&f, "shared"), *pending = cell_named(&f, "pending");
     struct cell *timed = cell_named(&f, "expiring");
     assert_true(cell_is_serialized(timed));
-    EXPECT_CAUGHT(k, timed->serialized->bytes[0], 1, "item of the expiry heap");
+    EXPECT_CAUGHT(k, k->ends->times[0], 1 << 20, "expiry index");
     assert_ok(shard_expand(s, table_find(s, hash_of(&f, name), name)));
     struct full *expiring = timed->full;
     const uint32_t to_same_replica = expiring->shares[0].replica ^ expiring->shares[1].replica;
@@ -58,8 +58,8 @@ static void test_each_kind_of_corruption_is_reported(void **state)
     EXPECT_CAUGHT(k, expiring->shown, 1, "cached value");
     EXPECT_CAUGHT(k, expiring->shares[0].replica, to_same_replica, "two shares");
     EXPECT_CAUGHT(k, expiring->open, true, "pending writes");
-    EXPECT_CAUGHT(k, timed->heap_place, 1, "place in the expiry heap");
-    EXPECT_CAUGHT(k, expiring->until_ms, 1, "item of the expiry heap");
+    EXPECT_CAUGHT(k, k->ends->count, 1, "number of expiring");
+    EXPECT_CAUGHT(k, expiring->until_ms, 8, "expiry index");
     EXPECT_CAUGHT(k, timed->queue_next, 2, "GC queue");
     EXPECT_CAUGHT(k, s->existing, 1, "number of counters");
     EXPECT_CAUGHT(k, s->heap_bytes, 8, "memory accounting");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A counter is compact, packed or full (keyspace_cell.h), which nobody may notice. Two clusters live through the same
+/* A counter is compact, serialized or full (keyspace_cell.h), which nobody may notice. Two clusters live the same
  * history, and in one of them each counter becomes full as soon as it can and stays it: all that they answer, show and
  * publish is alike. Memory runs out, and what a node would show after a restart is looked at as well. */
 #define QUIPU_FORCE
@@ -51,27 +51,26 @@ static void check_sums(const struct keyspace *k)
 {
     const struct shard *s = &k->shards[0];
     uint64_t heap = 0, existing = 0;
-    uint32_t vacant = 0, opens = 0, packed = 0;
+    uint32_t vacant = 0, opens = 0;
     for (uint32_t number = 1; number <= s->cells.used; number++) {
         const struct cell *c = shard_cell(s, number);
         vacant += cell_is_free(c);
         if (cell_is_free(c)) continue;
-        packed += cell_is_packed(c);
         heap += cell_heap_bytes(c);
         existing += cell_exists(c);
         opens += c->open > 0;
         if (cell_is_expanded(c)) check_full(c->full, keyspace_view(k, s));
         if (!cell_is_serialized(c)) continue;
-        struct full *copy;
-        assert_ok(serialized_expand(c->serialized, c->serialized_len, &copy));
-        check_full(copy, keyspace_view(k, s));
-        full_free(copy);
+        struct shard scratch = *s;
+        struct cell copy = *c;
+        assert_ok(shard_spill(&scratch, &copy));
+        check_full(copy.full, keyspace_view(k, s));
+        full_free(copy.full);
     }
     opens += (uint32_t)__builtin_popcountll(s->opens_free.at_hand);
     for (uint32_t chunk = s->opens_free.list; chunk > 0; chunk = s->opens.chunks[chunk - 1]->head.next)
         opens += (uint32_t)__builtin_popcountll(s->opens.chunks[chunk - 1]->head.free);
     assert_int_equal(heap, s->heap_bytes);
-    assert_int_equal(packed, s->cells.list ? s->cells.list->packed : 0);
     assert_int_equal(existing, s->existing);
     assert_int_equal(opens, s->opens.held * (POOL_CHUNK_PLACES - 1));
     assert_int_equal(vacant, k->untidy[0].free_count);

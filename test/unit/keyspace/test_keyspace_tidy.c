@@ -205,7 +205,8 @@ static void test_others_are_found_while_counters_come_and_go(void **state)
         for (uint32_t i = 0; i < MANY; i += 4) assert_int_equal(get(&f, name_of(i, false)).value, i);
         commit_all(&f);
         if (round == 0) full = keyspace_bytes(f.keyspace);
-        assert_int_equal(keyspace_bytes(f.keyspace), full); /* cells are used again */
+        /* Cells are used again. Two sequence numbers per counter may take a byte more. */
+        assert_in_range(keyspace_bytes(f.keyspace), full, full + 2 * MANY);
         if (round == 2) break;
         for (uint32_t i = 0; i < MANY - MANY / 4; i++) remove_counter(&f, name_of(i, true));
         assert_int_equal(tidy_alone(&f), MANY - MANY / 4);

@@ -7,6 +7,8 @@
 #include "keyspace/keyspace_change.h"
 #include "keyspace/store/counter.h"
 
+#include <stdio.h>
+
 static struct random generator;
 
 static bool coin(void)
@@ -46,18 +48,13 @@ static struct extras *random_extras(void)
 static struct full *random_counter(uint32_t count)
 {
     struct full *f = full_new(count);
-    *f = (struct full){ .cap = f->cap,
-                        .shown = (int64_t)number(),
-                        .since_ms = number(),
-                        .until_ms = number(),
-                        .expires_ms = number(),
-                        .exists = coin(),
-                        .was_there = coin(),
-                        .has_extras = coin(),
-                        .is_steady = coin() };
+    *f = (struct full){
+        .cap = f->cap, .shown = (int64_t)number(), .since_ms = number(), .until_ms = number(), .expires_ms = number()
+    };
+    if (coin()) f->until_ms = f->expires_ms = f->since_ms + number() * (coin() ? 1000 : 1);
     while (f->count < count)
-        f->shares[f->count++] =
-            (struct share){ (uint32_t)number(), { number() | 1, coin() ? random_extras() : NULL, (int64_t)number() } };
+        f->shares[f->count++] = (struct share){ (uint32_t)number() | 1,
+                                                { number() | 1, coin() ? random_extras() : NULL, (int64_t)number() } };
     return f;
 }
 
@@ -86,29 +83,29 @@ static void assert_same_extras(const struct extras *a, const struct extras *b)
 /* Frees the counter. */
 static enum err round_trip(struct full *a)
 {
-    struct serialized *z;
-    struct full *b = NULL;
-    uint16_t len;
-    const enum err err = serialized_new(a, &z, &len);
+    struct serialized_draft draft;
+    struct decoded_shares decoded, *b = &decoded;
+    const enum err err = serialized_write(a, &draft);
     if (err == ERR_OK) {
-        assert_ok(serialized_expand(z, len, &b));
-        SAME(shown), SAME(since_ms), SAME(until_ms), SAME(expires_ms), SAME(count);
-        SAME(exists), SAME(was_there), SAME(has_extras), SAME(is_steady);
+        const struct serialized z = { draft.bytes, draft.len, draft.is_timed };
+        const struct counter_times times = serialized_times(z);
+        assert_true(times.since_ms == a->since_ms && times.until_ms == a->until_ms &&
+                    times.expires_ms == a->expires_ms);
+        serialized_read(z, b);
+        SAME(count);
         for (uint32_t i = 0; i < a->count; i++) {
             SAME(shares[i].replica), SAME(shares[i].entry.seq), SAME(shares[i].entry.net);
             assert_same_extras(a->shares[i].entry.extras, b->shares[i].entry.extras);
         }
-        mem_free(z);
     }
     full_free(a);
-    full_free(b);
     return err;
 }
 
 static void test_every_field_survives(void **state)
 {
     (void)state;
-    for (uint32_t run = 0; run < 3000; run++) assert_ok(round_trip(random_counter(1 + run % PACKED_SHARES_MAX)));
+    for (uint32_t run = 0; run < 3000; run++) assert_ok(round_trip(random_counter(1 + run % 8)));
 }
 
 static struct full *counter_with_bases(uint32_t count)
@@ -123,9 +120,9 @@ static struct full *counter_with_bases(uint32_t count)
 static void test_what_does_not_fit_is_refused(void **state)
 {
     (void)state;
-    assert_int_equal(round_trip(random_counter(PACKED_SHARES_MAX + 1)), ERR_TOO_LONG);
-    assert_ok(round_trip(counter_with_bases(UNPACKED_BASES_MAX)));
-    assert_int_equal(round_trip(counter_with_bases(UNPACKED_BASES_MAX + 1)), ERR_TOO_LONG);
+    assert_int_equal(round_trip(random_counter(SERIALIZED_SHARES_MAX + 1)), ERR_TOO_LONG);
+    assert_ok(round_trip(counter_with_bases(SERIALIZED_BASES_MAX)));
+    assert_int_equal(round_trip(counter_with_bases(SERIALIZED_BASES_MAX + 1)), ERR_TOO_LONG);
     for (uint32_t i = 0; i < 5; i++) {
         struct full *f = counter_with_bases(2);
         struct extras *x = f->shares[0].entry.extras;
@@ -152,7 +149,7 @@ static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void *
         commit_all(&f);
         assert_int_equal(get(&f, "hits").value, hits);
         assert_int_equal(get(&f, "hits").expires_ms, now_ms + hour_ms);
-        assert_int_equal(f.keyspace->shards->heap_bytes, 32);
+        assert_in_range(f.keyspace->shards->heap_bytes, 1, 14);
     }
     keyspace_set_clock(f.keyspace, (now_ms + hour_ms) * 1000);
     for (uint64_t nth = 1; nth <= 2; nth++) {
@@ -167,10 +164,40 @@ static void test_a_counter_with_a_ttl_is_small_and_expires_without_memory(void *
     fixture_release(&f);
 }
 
+/* Entries change their length while commits are in flight, for which the padding is reserved. */
+static void test_increments_and_merges_need_no_working_copy(void **state)
+{
+    (void)state;
+    struct fixture f;
+    int64_t own = 0, other = 1;
+    assert_ok(fixture_new(1, &f));
+    for (uint64_t run = 1; run < 2000; run++) {
+        struct commit commits[2];
+        char name[32];
+        assert_true(snprintf(name, sizeof name, "hits %d", (int)(run / 4)) > 0);
+        if (run % 4 == 0) own = 0;
+        join(&f, 2, name, 3 * run, other);
+        for (uint32_t i = 0; i < 2; i++) {
+            const int64_t next = (int64_t)number() / 64;
+            (void)add(&f, name, next - own);
+            own = next;
+            assert_ok(commit_take(&f, &commits[i]));
+            other = (int64_t)number() / 64;
+            join(&f, 2, name, 3 * run + 1 + i, other);
+        }
+        assert_true(cell_is_serialized(shard_cell(f.keyspace->shards, f.keyspace->shards->cells.used)));
+        for (uint32_t i = 0; i < 2; i++) commit_publish(&f, &commits[i]);
+        assert_int_equal(get(&f, name).value, own + other);
+    }
+    assert_null(keyspace_check(f.keyspace));
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_field_survives),
+        cmocka_unit_test(test_increments_and_merges_need_no_working_copy),
         cmocka_unit_test(test_what_does_not_fit_is_refused),
         cmocka_unit_test(test_a_counter_with_a_ttl_is_small_and_expires_without_memory),
     };

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/store/in_place.h"
+
+#include "base/force.h"
+
+enum err shard_reserve_share(struct shard *s, uint32_t number, const struct share_place *place, uint32_t len)
+{
+    struct cell *c = shard_cell(s, number);
+    if (place->from + len <= place->to) return ERR_OK;
+    const uint32_t needed = serialized_used(cell_serialized(s, c)) + place->from + len - place->to;
+    return needed > c->serialized_len ? cell_relocate(s, number, c, needed) : ERR_OK;
+}
+
+static enum err shard_put_share(struct shard *s, uint32_t number, const struct share_place *place,
+                                const struct share *share)
+{
+    const struct cell *c = shard_cell(s, number);
+    uint8_t bytes[SERIALIZED_SHARE_BYTES_MAX];
+    if (place->index == SERIALIZED_SHARES_MAX) return ERR_TOO_LONG;
+    const uint32_t len = serialized_write_share(place, share, bytes);
+    if (place->from + len > place->to) {
+        /* The padding may be reserved for an own entry that is being committed. */
+        uint32_t reserved = c->open ? c->serialized_len - serialized_used(cell_serialized(s, c)) : 0;
+        if (reserved > SERIALIZED_SHARE_BYTES_MAX) reserved = SERIALIZED_SHARE_BYTES_MAX;
+        const enum err err = shard_reserve_share(s, number, place, len + reserved);
+        if (err != ERR_OK) return err;
+    }
+    serialized_splice(cell_serialized(s, c), place, bytes_of(bytes, len));
+    return ERR_OK;
+}
+
+/* Stores one or two shares for that cell, in *ret_sum until cell_adopt_sum. */
+static enum err sum_store(struct shard *s, uint32_t number, struct counter_view view, struct cell *ret_sum)
+{
+    static const struct share_place untimed = { .times.until_ms = DEADLINE_NEVER };
+    uint8_t bytes[2 * SERIALIZED_SHARE_BYTES_MAX];
+    uint32_t len = 0;
+    for (uint32_t i = 0; i < view.count; i++) len += serialized_write_share(&untimed, &view.shares[i], bytes + len);
+    *ret_sum = (struct cell){ 0 };
+    const enum err err = cell_relocate(s, number, ret_sum, len);
+    if (err == ERR_OK) memcpy(arena_at(&s->arena, ret_sum->serialized), bytes, len);
+    return err;
+}
+
+static void cell_adopt_sum(struct cell *c, const struct cell *sum)
+{
+    c->kind |= CELL_SERIALIZED;
+    c->was_there = c->seq > 0;
+    c->exists = c->is_sum = true;
+    c->is_steady = c->is_timed = false;
+    c->serialized = sum->serialized;
+    c->serialized_len = sum->serialized_len;
+}
+
+/* Adds a second share to a compact cell with nothing pending. */
+static enum err compact_add_share(struct shard *s, uint32_t number, const struct share *share)
+{
+    struct cell sum, *c = shard_cell(s, number);
+    struct share shares[] = { { c->replica, { .seq = c->seq, .net = c->net } }, *share };
+    const enum err err = sum_store(s, number, (struct counter_view){ shares, 2 }, &sum);
+    if (err == ERR_OK) cell_adopt_sum(c, &sum);
+    return err;
+}
+
+/* The own share before its first commit. See full_open for the self base. */
+static struct share own_share_new(const struct shard *s, struct extras *room)
+{
+    const uint64_t gone = keyspace_gone(s->keyspace);
+    if (gone > 0) *room = (struct extras){ .self_base.seq = gone };
+    return (struct share){ shard_own(s), { .extras = gone > 0 ? room : NULL } };
+}
+
+enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
+                          uint32_t *ret_number, void **ret_retired)
+{
+    struct extras room;
+    struct share own = own_share_new(s, &room);
+    struct cell sum = { 0 };
+    const uint32_t number = shard_next_cell(s);
+    enum err err = own.entry.extras ? sum_store(s, number, (struct counter_view){ &own, 1 }, &sum) : ERR_OK;
+    if (err == ERR_OK) err = shard_create(k, s, hash, name, ret_number, ret_retired);
+    if (err != ERR_OK) {
+        cell_truncate(s, number, &sum, 0);
+        return err;
+    }
+    struct cell *c = shard_cell(s, number);
+    if (own.entry.extras) {
+        cell_adopt_sum(c, &sum);
+        c->is_steady = true;
+    } else {
+        c->replica = (uint16_t)own.replica;
+    }
+    return ERR_OK;
+}
+
+enum err shard_begin_count(struct shard *s, uint32_t number)
+{
+    struct cell *c = shard_cell(s, number);
+    struct extras room, found;
+    struct share_place place;
+    const struct share own = own_share_new(s, &room);
+    enum err err = ERR_OK;
+    if (cell_is_compact(c))
+        err = compact_add_share(s, number, &own);
+    else if (serialized_find(cell_serialized(s, c), own.replica, &found, &place).seq == 0)
+        err = shard_put_share(s, number, &place, &own);
+    if (err == ERR_OK) c->is_steady = true;
+    return err;
+}
+
+/* Merging */
+
+/* Of a summand: what its increments add to the value. */
+static int128 entry_sum(const struct entry *entry)
+{
+    const struct extras *x = entry->extras;
+    if (!x || x->self_base.seq == 0) return entry->net;
+    return x->self_base.seq > entry->seq ? 0 : entry->net - x->self_base.net;
+}
+
+static bool entry_assigns(const struct entry *entry)
+{
+    return entry->extras && entry->extras->assigned.stamp.time > 0;
+}
+
+static enum err compact_join(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq)
+{
+    struct cell *c = shard_cell(s, number);
+    const struct entry *entry = &share->entry;
+    const bool is_same = c->replica == share->replica;
+    const int128 value = entry_sum(entry) + (is_same ? 0 : c->net);
+    if (c->open || !net_is_narrow(value) || (is_same && (entry->extras || entry->seq <= c->seq))) return ERR_TOO_LONG;
+    const enum err err = is_same ? ERR_OK : compact_add_share(s, number, share);
+    if (err != ERR_OK) return err;
+    *ret_old_seq = is_same ? c->seq : 0;
+    if (is_same) c->seq = entry->seq;
+    c->net = (int64_t)value;
+    return ERR_OK;
+}
+
+static enum err sum_join(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq)
+{
+    struct cell *c = shard_cell(s, number);
+    struct extras room;
+    struct share_place place;
+    const struct entry old = serialized_find(cell_serialized(s, c), share->replica, &room, &place);
+    const int128 added = entry_sum(&share->entry) - entry_sum(&old);
+    struct open_record *record = c->open ? shard_open_record(s, c->open) : NULL;
+    if (share->entry.seq <= old.seq || entry_assigns(&old) || !value_is_small(c->net + added)) return ERR_TOO_LONG;
+    if (old.extras && !share->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
+    if (record && (share->replica == shard_own(s) || !value_is_small(record->net_durable + added))) return ERR_TOO_LONG;
+    const enum err err = shard_put_share(s, number, &place, share);
+    if (err != ERR_OK) return err;
+    c->net = (int64_t)(c->net + added);
+    if (record) record->net_durable = (int64_t)(record->net_durable + added);
+    *ret_old_seq = old.seq;
+    return ERR_OK;
+}
+
+enum err shard_join_count(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq)
+{
+    const struct cell *c = shard_cell(s, number);
+    const struct entry *entry = &share->entry;
+    /* Assignments compete, and without an increment after its self base the entry may end the counter. */
+    if (!entry_is_summand(entry) || entry_assigns(entry) || (entry->extras && !entry->extras->after) || FORCE(SPILL))
+        return ERR_TOO_LONG;
+    if (cell_is_compact(c)) return compact_join(s, number, share, ret_old_seq);
+    return cell_is_sum(c) && c->was_there ? sum_join(s, number, share, ret_old_seq) : ERR_TOO_LONG;
+}
