@@ -1,0 +1,319 @@
+# SPDX-License-Identifier: Apache-2.0
+# Run with: promtool test rules alerts_test.yml
+# In each case, instance "bad" must fire the alert and instance "good" must not. Samples are a minute apart.
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{instance="bad",job="quipu"}', values: '0x60' }
+      - { series: 'up{instance="good",job="quipu"}', values: '1x59 0' }
+    alert_rule_test:
+      - alertname: QuipuDown
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical, job: quipu }
+            exp_annotations:
+              summary: Prometheus cannot scrape the node. Check its process, its log and the scrape credentials.
+  - interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{instance="bad"}', values: '1x40 2x5 3x5 4x7' }
+      - { series: 'quipu_build_info{instance="bad"}', values: '1x60' }
+      - { series: 'process_start_time_seconds{instance="good"}', values: '1x50 2x9' }
+      - { series: 'quipu_build_info{instance="good"}', values: '1x60' }
+    alert_rule_test:
+      - alertname: QuipuRestarting
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: The node keeps restarting. Read the last log line before each start.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_writes_refused{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_writes_refused{instance="good"}', values: '0x59 1' }
+    alert_rule_test:
+      - alertname: QuipuWritesRefused
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: The node refuses writes, usually because its disk is full. The log gives the cause.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_clock_off{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_clock_off{instance="good"}', values: '0x59 1' }
+    alert_rule_test:
+      - alertname: QuipuClockSkewed
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: The node refuses to set TTLs because its clock differs from its peers'. Check NTP.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_request_duration_seconds_bucket{instance="bad",le="0.25"}', values: '0+900x60' }
+      - { series: 'quipu_request_duration_seconds_bucket{instance="bad",le="0.5"}', values: '0+1000x60' }
+      - { series: 'quipu_request_duration_seconds_bucket{instance="bad",le="+Inf"}', values: '0+1000x60' }
+      - { series: 'quipu_request_duration_seconds_bucket{instance="good",le="0.25"}', values: '0+995x60' }
+      - { series: 'quipu_request_duration_seconds_bucket{instance="good",le="0.5"}', values: '0+1000x60' }
+      - { series: 'quipu_request_duration_seconds_bucket{instance="good",le="+Inf"}', values: '0+1000x60' }
+    alert_rule_test:
+      - alertname: QuipuSlowRequests
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Over 1 % of requests take more than 250 ms. Check fsync latency, CPU, SLOWLOG and slow peers.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_certificate_expiry_timestamp_seconds{instance="bad",certificate="ca"}', values: '1728000x60' }
+      - { series: 'quipu_certificate_expiry_timestamp_seconds{instance="good",certificate="ca"}', values: '1900800x60' }
+    alert_rule_test:
+      - alertname: QuipuCertificateExpiresSoon
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning, certificate: ca }
+            exp_annotations:
+              summary: The ca certificate expires within 21 days. Replace it and send SIGHUP.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_certificate_expiry_timestamp_seconds{instance="bad",certificate="node"}', values: '60x60' }
+      - { series: 'quipu_certificate_expiry_timestamp_seconds{instance="good",certificate="node"}', values: '345600x60' }
+    alert_rule_test:
+      - alertname: QuipuCertificateExpiring
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical, certificate: node }
+            exp_annotations:
+              summary: The node certificate has under 3 days left. Replace it and send SIGHUP.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_peer_up{instance="bad",peer="c"}', values: '0x60' }
+      - { series: 'quipu_peer_up{instance="good",peer="c"}', values: '1x59 0' }
+    alert_rule_test:
+      - alertname: QuipuPeerDown
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning, peer: c }
+            exp_annotations:
+              summary: Peer c is unreachable. Restore it, or remove it with quipu forget.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_replication_lag_seconds{instance="bad",peer="c"}', values: '20x60' }
+      - { series: 'quipu_peer_up{instance="bad",peer="c"}', values: '1x60' }
+      - { series: 'quipu_replication_lag_seconds{instance="good",peer="c"}', values: '20x60' }
+      - { series: 'quipu_peer_up{instance="good",peer="c"}', values: '0x60' }
+    alert_rule_test:
+      - alertname: QuipuReplicationLag
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning, peer: c }
+            exp_annotations:
+              summary: Peer c lacks writes from over 10 s ago. Check its disk, CPU and network.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_initial_sync_ratio{instance="bad"}', values: '0.5x60' }
+      - { series: 'quipu_initial_sync_ratio{instance="good"}', values: '0+0.01x60' }
+    alert_rule_test:
+      - alertname: QuipuInitialSyncStalled
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: A new node receives no data and may serve incomplete values. Run quipu status.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_barrier_fallbacks_total{instance="bad"}', values: '0+50x60' }
+      - { series: 'quipu_barrier_waits_total{instance="bad"}', values: '0+1000x60' }
+      - { series: 'quipu_barrier_fallbacks_total{instance="good"}', values: '0+1x60' }
+      - { series: 'quipu_barrier_waits_total{instance="good"}', values: '0+1000x60' }
+    alert_rule_test:
+      - alertname: QuipuBarrierFallbacks
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Fresh reads miss a member. Restore it, or raise --barrier-timeout-ms if it is only slow.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_duplicates_waiting{instance="bad"}', values: '3x60' }
+      - { series: 'quipu_duplicates_waiting{instance="good"}', values: '0x59 3' }
+    alert_rule_test:
+      - alertname: QuipuDuplicatesWaiting
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Retried increments count twice until all members are connected. Restore or forget absent ones.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_ids_abandoned_total{instance="bad"}', values: '0x54 1x5' }
+      - { series: 'quipu_ids_abandoned_total{instance="good"}', values: '0x30 1x29' }
+    alert_rule_test:
+      - alertname: QuipuIdsAbandoned
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: Ids were dropped early, so retries may have counted twice. Check totals and raise --id-memory.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_ids_refused_total{instance="bad"}', values: '0x54 1x5' }
+      - { series: 'quipu_ids_refused_total{instance="good"}', values: '0x30 1x29' }
+    alert_rule_test:
+      - alertname: QuipuIdsRefused
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: Increments with new ids are refused. Raise --id-memory or shorten --id-window-ms.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_ids_memory_bytes{instance="bad"}', values: '95x60' }
+      - { series: 'quipu_ids_memory_limit_bytes{instance="bad"}', values: '100x60' }
+      - { series: 'quipu_ids_memory_bytes{instance="good"}', values: '70x60' }
+      - { series: 'quipu_ids_memory_limit_bytes{instance="good"}', values: '100x60' }
+    alert_rule_test:
+      - alertname: QuipuIdMemoryHigh
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Ids use over 80 % of --id-memory. Restore absent members or raise the limit.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_counters_memory_bytes{instance="bad"}', values: '95x60' }
+      - { series: 'quipu_counters_memory_limit_bytes{instance="bad"}', values: '100x60' }
+      - { series: 'quipu_counters_memory_bytes{instance="good"}', values: '95x60' }
+      - { series: 'quipu_counters_memory_limit_bytes{instance="good"}', values: '0x60' }
+    alert_rule_test:
+      - alertname: QuipuMemoryHigh
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Counters use over 90 % of --max-memory. Raise it or delete counters.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_memory_refusals_total{instance="bad"}', values: '0x54 1x5' }
+      - { series: 'quipu_memory_refusals_total{instance="good"}', values: '0x30 1x29' }
+    alert_rule_test:
+      - alertname: QuipuOutOfMemory
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: New counters are refused for lack of memory. Raise --max-memory or delete counters.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_tombstones_memory_bytes{instance="bad"}', values: '600000000x60' }
+      - { series: 'quipu_counters_memory_bytes{instance="bad"}', values: '900000000x60' }
+      - { series: 'quipu_tombstones{instance="bad"}', values: '6000000x60' }
+      - { series: 'quipu_tombstones_memory_bytes{instance="good"}', values: '600000000x60' }
+      - { series: 'quipu_counters_memory_bytes{instance="good"}', values: '900000000x60' }
+      - { series: 'quipu_tombstones{instance="good"}', values: '6000000-1000x60' }
+    alert_rule_test:
+      - alertname: QuipuTombstonesAccumulating
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Over half of the counters' memory awaits garbage collection. Run quipu status.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_disk_free_bytes{instance="bad"}', values: '2000000000x60' }
+      - { series: 'quipu_snapshot_disk_bytes{instance="bad"}', values: '1000000000x60' }
+      - { series: 'quipu_disk_free_bytes{instance="good"}', values: '2000000000x60' }
+      - { series: 'quipu_snapshot_disk_bytes{instance="good"}', values: '1000x60' }
+    alert_rule_test:
+      - alertname: QuipuDiskSpaceLow
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: The next snapshot may not fit on the disk. Free space before the node refuses writes.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_fsync_duration_seconds_bucket{instance="bad",le="0.1"}', values: '0+900x60' }
+      - { series: 'quipu_fsync_duration_seconds_bucket{instance="bad",le="0.25"}', values: '0+1000x60' }
+      - { series: 'quipu_fsync_duration_seconds_bucket{instance="bad",le="+Inf"}', values: '0+1000x60' }
+      - { series: 'quipu_fsync_duration_seconds_bucket{instance="good",le="0.1"}', values: '0+995x60' }
+      - { series: 'quipu_fsync_duration_seconds_bucket{instance="good",le="0.25"}', values: '0+1000x60' }
+      - { series: 'quipu_fsync_duration_seconds_bucket{instance="good",le="+Inf"}', values: '0+1000x60' }
+    alert_rule_test:
+      - alertname: QuipuSlowDisk
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Over 1 % of journal syncs take more than 100 ms. Check the disk and what else uses it.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_snapshot_failures_total{instance="bad"}', values: '0x54 1x5' }
+      - { series: 'quipu_snapshot_failures_total{instance="good"}', values: '0x30 1x29' }
+    alert_rule_test:
+      - alertname: QuipuSnapshotsFailing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: A snapshot failed, so the journal keeps growing. The log gives the cause.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_journal_holes_total{instance="bad"}', values: '1x60' }
+      - { series: 'quipu_journal_holes_total{instance="good"}', values: '0x60' }
+    alert_rule_test:
+      - alertname: QuipuJournalCorrupt
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: The node found corruption at startup. Run quipu verify and check the disk; see RECOVERY.md.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_connected_clients{instance="bad"}', values: '95x60' }
+      - { series: 'quipu_clients_limit{instance="bad"}', values: '100x60' }
+      - { series: 'quipu_connected_clients{instance="good"}', values: '70x60' }
+      - { series: 'quipu_clients_limit{instance="good"}', values: '100x60' }
+    alert_rule_test:
+      - alertname: QuipuConnectionsHigh
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Over 90 % of client connections are in use. Check pool sizes and the open file limit.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_clients_evicted_total{instance="bad"}', values: '0x54 1x5' }
+      - { series: 'quipu_clients_evicted_total{instance="good"}', values: '0x30 1x29' }
+    alert_rule_test:
+      - alertname: QuipuClientsEvicted
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Clients were disconnected. Shorten their pipelines or raise --max-client-memory.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_unsupported_commands_total{instance="bad"}', values: '0x60' }
+      - { series: 'quipu_non_integer_values_total{instance="bad"}', values: '0+1x60' }
+      - { series: 'quipu_unsupported_commands_total{instance="good"}', values: '0x58 1 1' }
+      - { series: 'quipu_non_integer_values_total{instance="good"}', values: '0x60' }
+    alert_rule_test:
+      - alertname: QuipuUnsupportedUse
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: A client needs more than integer counters and may hide the errors. The log names it.
+  - interval: 1m
+    input_series:
+      - { series: 'quipu_login_failures_total{instance="bad"}', values: '0+5x60' }
+      - { series: 'quipu_login_failures_total{instance="good"}', values: '0x55 2x4' }
+    alert_rule_test:
+      - alertname: QuipuLoginFailures
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Logins keep failing. The log names the users and addresses.

@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The alert rules and the Grafana dashboard in packaging/monitoring, against promtool and a real Prometheus."""
+import json
+import math
+import re
+import signal
+import subprocess
+from urllib.parse import urlencode
+
+import pytest
+import yaml
+
+from certificates import Authority
+from cluster import ROOT, Process, free_port
+from http_client import Http
+from programs import needs
+from raw_resp import Raw
+from waiting import eventually
+
+FOLDER = ROOT / "packaging" / "monitoring"
+RULES = [rule for group in yaml.safe_load((FOLDER / "alerts.yml").read_text())["groups"] for rule in group["rules"]]
+DASHBOARD = json.loads((FOLDER / "grafana-dashboard.json").read_text())
+
+
+def promtool(*words, stdin=None):
+    run = subprocess.run([needs("promtool"), *words], cwd=FOLDER, input=stdin, capture_output=True, timeout=60)
+    assert run.returncode == 0, (run.stdout + run.stderr).decode()
+
+
+def test_every_rule_has_a_passing_test():
+    promtool("test", "rules", "alerts_test.yml")
+    tested = re.findall(r"alertname: (\w+)", (FOLDER / "alerts_test.yml").read_text())
+    assert set(tested) == {rule["alert"] for rule in RULES}
+
+
+@pytest.fixture
+def nodes(cluster, tmp_path):
+    authority = Authority(tmp_path)
+    cert, key = authority.vouch("node", days=5)  # the CA has two days
+    return cluster.start(2, "--tls-cert", cert, "--tls-key", key, "--tls-ca", authority.ca, "--max-memory", "1gb")
+
+
+@pytest.fixture
+def query(nodes, tmp_path):
+    """Evaluates PromQL, with Grafana's variables filled in, in a Prometheus that scrapes the nodes."""
+    targets = [f"127.0.0.1:{node.port}" for node in nodes]
+    (tmp_path / "prometheus.yml").write_text(yaml.safe_dump({
+        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+        "rule_files": [str(FOLDER / "alerts.yml")],
+        "scrape_configs": [{"job_name": "quipu", "static_configs": [{"targets": targets}]}]}))
+    port = free_port()
+    process = Process([needs("prometheus"), "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb",
+                       f"--web.listen-address=127.0.0.1:{port}"], tmp_path / "prometheus.log", {}, tmp_path)
+    http = Http("127.0.0.1", port, contract=None)
+
+    def evaluate(expression):
+        for variable, value in {"$job": "quipu", "$instance": ".*", "$__rate_interval": "1m"}.items():
+            expression = expression.replace(variable, value)
+        answer = http.get("/api/v1/query?" + urlencode({"query": expression}))
+        assert answer.status == 200, (expression, answer)
+        return [row["metric"] for row in answer.json["data"]["result"] if math.isfinite(float(row["value"][1]))]
+    yield evaluate
+    http.close()
+    process.signal(signal.SIGKILL)
+    process.wait(10)
+
+
+def send_requests(node):
+    Raw(node.host, node.port).ask_all([["INCR", "a"], ["INCRBY", "a", "x"]])
+    assert Http(node.host, node.port).get("/missing").status == 404
+
+
+def check_dashboard(query):
+    for panel in DASHBOARD["panels"]:
+        for target in panel.get("targets", []):
+            series = query(target["expr"])
+            assert series, f"{panel['title']}: no data for {target['expr']}"
+            assert set(re.findall(r"{{(\w+)}}", target.get("legendFormat", ""))) <= set(series[0]), panel["title"]
+    for variable in DASHBOARD["templating"]["list"][1:]:
+        selector, label = re.fullmatch(r"label_values\((.+), (\w+)\)", variable["query"]).groups()
+        assert label in query(selector)[0]
+    return True
+
+
+def test_dashboard_and_alerts_work_on_scraped_data(nodes, query):
+    eventually(lambda: len(query("up == 1")) == 2, 40, "Prometheus scrapes both nodes")
+    send_requests(nodes[0])
+    eventually(lambda: query("quipu_commands_total"), 10)
+    send_requests(nodes[0])
+    eventually(lambda: check_dashboard(query), 15)
+    promtool("check", "metrics", stdin=nodes[0].http.get("/metrics").body)
+    for rule in RULES:
+        for name in re.findall(r"\b(?:quipu|process)_\w+", rule["expr"]):
+            assert query(name), f"{rule['alert']} uses {name}, which no node exports"
+
+    def alerts(state):
+        return {series["alertname"] for series in query(f'ALERTS{{alertstate="{state}"}}')}
+    eventually(lambda: alerts("firing") == {"QuipuCertificateExpiresSoon", "QuipuCertificateExpiring"}, 10)
+    nodes[1].kill()
+    eventually(lambda: alerts("pending") >= {"QuipuDown", "QuipuPeerDown"}, 20)
