@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Increments with an id: the RESP and HTTP interfaces, retries on other nodes, and the correction of duplicates."""
+import subprocess
+
 import pytest
 import redis
 
-from cluster import Cluster, Http, wait_counts, wait_mesh
+from cluster import QUIPU, Cluster, Http, wait_counts, wait_mesh
 from waiting import eventually
 
 
@@ -90,6 +92,13 @@ def test_memory_limit_refuses_new_ids_only(cluster):
     assert node.http.post("/v1/counters/n/increment", Idempotency_Key="x").status == 507
     assert node.http.post("/v1/increments", [{"name": "n"}], Idempotency_Key="a").json["results"][0]["replayed"]
     assert r.incr("n") == node.metric("quipu_ids") + 1
+
+
+def test_backup_holds_the_ids(cluster, node):
+    add(node.redis(), "x")
+    restored = cluster.new()
+    subprocess.run([QUIPU, "restore", "-", restored.data], input=node.http.get("/v1/backup").body, check=True)
+    assert add(restored.start().redis(), "x") == [1, 1, 1]
 
 
 def test_ids_expire_after_the_window(cluster):
