@@ -403,11 +403,16 @@ static void mind_stranger(struct connection *c, size_t got)
     connection_close(c);
 }
 
+__attribute__((cold, noinline)) static void time_request(struct connection *c)
+{
+    if (!c->is_held && outbox_is_empty(&c->out)) return; /* incomplete, or without a reply */
+    request_timer_start(&c->timer, c->set->fed_at_us, c->set->options.service.random);
+}
+
 void connection_hear(struct connection *c, struct bytes input, size_t got)
 {
     take_input(c, input);
-    if (request_timer_is_due(&c->timer) && (c->is_held || !outbox_is_empty(&c->out)))
-        request_timer_start(&c->timer, c->set->fed_at_us, c->set->options.service.random);
+    if (request_timer_is_due(&c->timer)) time_request(c);
     if (c->set->options.has_users) mind_stranger(c, got);
 }
 

@@ -136,7 +136,7 @@ static bool wait_for_gate(struct connection *c)
 }
 
 /* A streamed response is timed up to its header. */
-__attribute__((cold)) static void time_reply(struct connection *c)
+__attribute__((cold, noinline)) static void time_reply(struct connection *c)
 {
     if (c->is_held && !c->streams) return;
     if (request_timer_is_released(&c->timer, &c->out, gate_released(c->set->options.gate)))
