@@ -163,6 +163,15 @@ static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, st
     return ERR_OK;
 }
 
+/* What the cells point to. Always inline, like cell_prefetch. */
+__attribute__((always_inline)) static inline void slice_prefetch(const struct shard *s, struct cell *const *cells,
+                                                                 uint32_t count)
+{
+    if (!shard_points_much(s)) return;
+    for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(s, cells[i]);
+    for (uint32_t i = 0; i < count; i++) cell_prefetch_extras(cells[i]);
+}
+
 /* Encodes the head of the taken list, under the lock. */
 static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const struct taking *taking)
 {
@@ -175,8 +184,7 @@ static enum err shard_encode_slice(struct keyspace *k, struct shard *s, const st
         cell_prefetch_to_write(cells[count]);
         open = records[count]->next[taking->commit % 2];
     }
-    if (shard_points_much(s))
-        for (uint32_t i = 0; i < count; i++) cell_prefetch_heap(s, cells[i]);
+    slice_prefetch(s, cells, count);
     for (uint32_t i = 0; i < count; i++) {
         struct cell *c = cells[i];
         enum err err = c->kind & dirty_bit(taking->commit) ? shard_encode_cell(k, s, c, records[i], taking) : ERR_OK;
@@ -330,9 +338,9 @@ static uint32_t shard_publish_slice(const struct keyspace *k, struct batch_item 
         REQUIRE(cells[i]->open);
         records[i] = shard_open_record(s, cells[i]->open);
         __builtin_prefetch(records[i], 1);
-        const struct bytes shares = cell_shares_memory(s, cells[i]);
-        if (shares.len > 0) __builtin_prefetch(shares.ptr, 1);
+        if (items[i].wide && items[i].wide->extras) memory_prefetch(items[i].wide->extras, sizeof(struct extras));
     }
+    slice_prefetch(s, cells, count);
     const bool is_plain = shard_is_plain(k, s);
     for (uint32_t i = 0; i < count; i++) {
         struct cell *c = cells[i];

@@ -192,13 +192,29 @@ static inline struct bytes cell_shares_memory(const struct shard *s, const struc
                                  : (struct bytes){ 0 };
 }
 
-/* The first lines of what the cell points to. Always inline, like cell_prefetch. */
+/* These are always inline, like cell_prefetch. */
+__attribute__((always_inline)) static inline void memory_prefetch(const void *from, size_t bytes)
+{
+    for (size_t at = 0; at < bytes; at += LINE_BYTES) __builtin_prefetch((const uint8_t *)from + at);
+    __builtin_prefetch((const uint8_t *)from + bytes - 1);
+}
+
+/* The first lines of what the cell points to. */
 __attribute__((always_inline)) static inline void cell_prefetch_heap(const struct shard *s, const struct cell *c)
 {
-    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes);
-    if (cell_has_long_name(c)) __builtin_prefetch(c->name_long.bytes + NAME_INLINE_MAX);
-    if (cell_is_serialized(c)) __builtin_prefetch(arena_at(&s->arena, c->serialized));
-    if (cell_is_expanded(c)) __builtin_prefetch(c->full);
+    if (cell_has_long_name(c)) memory_prefetch(c->name_long.bytes, NAME_INLINE_MAX + 1);
+    if (cell_serialized_len(c) > 0) memory_prefetch(arena_at(&s->arena, c->serialized), c->serialized_len);
+    if (cell_is_expanded(c)) memory_prefetch(c->full, sizeof *c->full + sizeof(struct share));
+}
+
+/* The next step: what a working copy points to. */
+__attribute__((always_inline)) static inline void cell_prefetch_extras(const struct cell *c)
+{
+    if (!cell_is_expanded(c)) return;
+    if (c->full->durable.extras) memory_prefetch(c->full->durable.extras, sizeof(struct extras));
+    for (uint32_t i = 0; i < c->full->count; i++) {
+        if (c->full->shares[i].entry.extras) memory_prefetch(c->full->shares[i].entry.extras, sizeof(struct extras));
+    }
 }
 
 #endif

@@ -27,5 +27,9 @@ uint32_t gc_queue_pop(struct shard *s, uint32_t *list)
 {
     const uint32_t number = *list;
     *list = shard_cell(s, number)->queue_next;
+    if (*list == 0) return number;
+    const struct cell *next = shard_cell(s, *list); /* which the previous call prefetched */
+    cell_prefetch_heap(s, next);
+    if (next->queue_next > 0) cell_prefetch_to_write(shard_cell(s, next->queue_next));
     return number;
 }

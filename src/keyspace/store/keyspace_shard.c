@@ -258,10 +258,11 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
                    struct weight before)
 {
     struct full *f = shard_cell(s, number)->full;
+    const uint64_t scheduled_ms = f->until_ms;
     full_refresh(f, by);
     shard_resized(s, f, before);
     const bool is_scheduled = f->until_ms < DEADLINE_NEVER;
-    if (is_scheduled) ends_schedule(keyspace_ends(k, s), number, f->until_ms);
+    if (f->until_ms < scheduled_ms) ends_schedule(keyspace_ends(k, s), number, f->until_ms);
     if (is_scheduled != f->is_scheduled) keyspace_ends(k, s)->count += (uint32_t)is_scheduled - f->is_scheduled;
     f->is_scheduled = is_scheduled;
     index_counter_changed(k, s, number,
@@ -317,9 +318,8 @@ void shard_settle(struct shard *s, struct cell *c)
     struct open_record *record = shard_open_record(s, c->open);
     if (record->in_flight > 0) return;
     if (cell_is_expanded(c)) {
-        const struct weight before = full_weight(c->full);
+        s->heap_bytes -= extras_bytes(c->full->durable.extras);
         full_close(c->full);
-        shard_resized(s, c->full, before);
     }
     pool_give(&s->opens, &s->opens_free, c->open);
     c->open = 0;

@@ -3,7 +3,6 @@
  *
  *   cell            40    free ones are used again
  *   slot            6.4   4 bytes each, 0.45 to 0.9 full, see keyspace_table.c; shards grow at different times
- *   chunks          0.1   their list
  *
  * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
  * slot's line and the cell (16 of 40 bytes are the name; half of the cells lie on two lines). The first change
@@ -215,8 +214,7 @@ static inline uint64_t shard_seq_open(const struct keyspace *k, const struct cel
     return keyspace_seq_before(k, own->seq) + !(c->kind & CELL_DIRTY);
 }
 
-/* Lets counters end whose time has come. Returns the work done, in counters; below cells_max, none is due. Calls
- * shard_arrange. */
+/* Expires counters, and calls shard_arrange. Returns the work done, in counters; below cells_max, none is due. */
 uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max);
 
 /* A cell_ref is the shard index and the cell number, 32 bits each. */

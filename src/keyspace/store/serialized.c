@@ -221,31 +221,29 @@ static const uint8_t *get_list(const uint8_t *at, struct base_list *list, struct
     return at;
 }
 
-static const uint8_t *get_extras(const uint8_t *at, const struct counter_times *t, const struct share *share,
-                                 struct replica_base **room)
+static const uint8_t *get_extras(const uint8_t *at, const struct counter_times *t, uint32_t replica, uint64_t seq,
+                                 int64_t net, struct extras *x, struct replica_base **room)
 {
     static const struct extras none;
-    struct extras *x = share->entry.extras;
-    const uint64_t seq = share->entry.seq, parts = varint_get_trusted(&at);
+    const uint64_t parts = varint_get_trusted(&at);
     *x = none;
     x->after = parts & IS_AFTER;
     x->fresh = parts & IS_FRESH;
     x->is_over = parts & IS_OVER;
     x->assigned.has_value = parts & HAS_VALUE;
-    if (parts & HAS_DUE)
-        x->due = (struct deadline){ { get_near(&at, t->since_ms * 1000), share->replica }, t->until_ms };
+    if (parts & HAS_DUE) x->due = (struct deadline){ { get_near(&at, t->since_ms * 1000), replica }, t->until_ms };
     if (parts & HAS_OTHER_DUE) {
         x->due.set.replica = (uint32_t)varint_get_trusted(&at);
         x->due.at_ms = get_near(&at, times_near_ms(t));
     }
     x->add_seq = parts & HAS_ADD_SEQ ? seq_mirror(varint_get_trusted(&at), seq) : seq;
-    if (parts & IS_CLEARED) x->self_base = (struct base){ seq, share->entry.net };
+    if (parts & IS_CLEARED) x->self_base = (struct base){ seq, net };
     if (parts & HAS_SELF_BASE) {
         x->self_base.seq = varint_get_trusted(&at);
         x->self_base.net = unzigzag(varint_get_trusted(&at));
     }
     if (parts & HAS_ASSIGNED) {
-        x->assigned.stamp = (struct stamp){ get_near(&at, x->due.set.time), share->replica };
+        x->assigned.stamp = (struct stamp){ get_near(&at, x->due.set.time), replica };
         x->assigned.value = unzigzag(varint_get_trusted(&at));
     }
     if (parts & HAS_OTHER_ASSIGNER) x->assigned.stamp.replica = (uint32_t)varint_get_trusted(&at);
@@ -261,7 +259,7 @@ static inline const uint8_t *get_share(const uint8_t *at, const struct counter_t
     share->entry.seq = varint_get_trusted(&at);
     share->entry.net = unzigzag(varint_get_trusted(&at));
     share->entry.extras = tag & 1 ? x : NULL;
-    return tag & 1 ? get_extras(at, t, share, room) : at;
+    return tag & 1 ? get_extras(at, t, share->replica, share->entry.seq, (int64_t)share->entry.net, x, room) : at;
 }
 
 static inline bool is_share_at(struct serialized z, const uint8_t *at)
@@ -288,20 +286,28 @@ void serialized_read(struct serialized z, struct decoded_shares *ret_decoded)
 
 /* Single shares */
 
+static inline const uint8_t *skip_varint(const uint8_t *at)
+{
+    while (*at++ >= 0x80) continue;
+    return at;
+}
+
 struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct share_place *ret_place)
 {
+    struct share share;
     const uint8_t *at = get_times(z, &ret_place->times);
-    for (ret_place->index = 0; is_share_at(z, at); ret_place->index++) {
-        struct share share;
-        const uint8_t *from = at;
-        at = get_share(at, &ret_place->times, &share, room, NULL);
-        if (share.replica != replica) continue;
-        ret_place->from = (uint32_t)(from - z.bytes);
-        ret_place->to = (uint32_t)(at - z.bytes);
-        return share.entry;
+    uint32_t index = 0;
+    for (; is_share_at(z, at); index++) {
+        const uint8_t *seq = at;
+        const uint64_t tag = varint_get_trusted(&seq);
+        if (tag >> 1 == replica) break;
+        at = tag & 1 ? get_share(at, &ret_place->times, &share, room, NULL) : skip_varint(skip_varint(seq));
     }
+    ret_place->index = index;
     ret_place->from = ret_place->to = (uint32_t)(at - z.bytes);
-    return (struct entry){ 0 };
+    if (!is_share_at(z, at)) return (struct entry){ 0 };
+    ret_place->to = (uint32_t)(get_share(at, &ret_place->times, &share, room, NULL) - z.bytes);
+    return share.entry;
 }
 
 uint32_t serialized_write_share(const struct share_place *place, const struct share *share,
