@@ -13,6 +13,8 @@
 
 #include <stdlib.h>
 
+#define FLUSH_UNCOMMITTED_MAX 4096u /* cells: about 3 MB of working copies */
+
 /* Where a deadline still runs with nothing to end, it goes as by a DEL: else the counter would take memory until then.
  * For a cell that was just seen not to exist (shard_see). ERR_NOMEM: nothing has changed. */
 static enum err shard_end_life(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
@@ -35,6 +37,7 @@ static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *f
     if (flush->end > s->cells.used) flush->end = s->cells.used; /* the shard may have been emptied */
     for (; err == ERR_OK && flush->cell < flush->end && cells_max > 0; cells_max--) {
         const uint32_t number = ++flush->cell;
+        flush->uncommitted++;
         if (flush->spared_dbs >> name_decode(cell_name(shard_cell(s, number))).db & 1) continue;
         if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
         struct seen seen;
@@ -78,10 +81,16 @@ static enum err flush_on(struct keyspace *k, struct flush *flush, uint32_t cells
     return ERR_OK;
 }
 
+static bool flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush)
+{
+    if (flush->commit < atomic_load(&k->next)) flush->uncommitted = 0;
+    return flush->uncommitted >= FLUSH_UNCOMMITTED_MAX && keyspace_bytes_limit(k) > 0 && !keyspace_in_section();
+}
+
 enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max)
 {
     enum err err = flush->is_under_way ? ERR_OK : flush_begin(k, flush);
-    if (err == ERR_OK) err = flush_on(k, flush, cells_max);
+    if (err == ERR_OK && !flush_is_ahead_of_disk(k, flush)) err = flush_on(k, flush, cells_max);
     if (err != ERR_OK || flush->has_ended) keyspace_flush_end(k, flush);
     return err;
 }

@@ -79,10 +79,11 @@ MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount
 
 /* FLUSHALL: deletes each counter that exists, in slices, while others are served. A counter that is made meanwhile may
  * stay. Zero-initialised is the beginning; call it until it has ended. What is refused is refused by the first call,
- * and that may be one for no cells. */
+ * and that may be one for no cells. Under a memory limit it pauses for commits, except in a section. */
 struct flush {
     uint32_t spared_dbs; /* one bit for each database that is to stay */
     uint32_t shard, cell, end;
+    uint32_t uncommitted; /* cells visited since a commit last took the deletions */
     bool is_under_way, has_ended;
     uint64_t commit; /* what the reply waits for */
 };

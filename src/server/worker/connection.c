@@ -226,6 +226,13 @@ static size_t unread_bytes_max(const struct connection *c)
     return c->set->options.traffic->memory.bytes_max / PIPELINE_MEMORY_DIVISOR;
 }
 
+/* An uncommitted write can take twenty times the memory of its request. Pausing here cannot deadlock, since the commit
+ * does not depend on the client. */
+static bool is_ahead_of_disk(const struct connection *c)
+{
+    return c->uncommitted_bytes > UNCOMMITTED_BYTES_MAX && keyspace_bytes_limit(c->set->options.service.keyspace) > 0;
+}
+
 /* Since when a part of a request has been coming. */
 static void note_since(const struct connection *c, bool is_so, bool is_another, uint64_t *since_ms)
 {
@@ -297,7 +304,8 @@ static size_t feed(struct connection *c, struct bytes input)
         c->listens = result.listens;
         c->streams = result.streams;
         c->session_bytes = result.held_bytes;
-        c->is_paused = connection_unread_bytes(c) > unread_bytes_max(c);
+        if (outbox_waits_for(&c->out) > 0) c->uncommitted_bytes += result.consumed;
+        c->is_paused = connection_unread_bytes(c) > unread_bytes_max(c) || is_ahead_of_disk(c);
         if (result.close) connection_end_session(c);
         const bool waits = result.wait || result.streams || c->is_paused;
         if (result.consumed == 0 || at == input.len || result.close || waits || !charge_memory(c)) return at;
@@ -470,7 +478,7 @@ static void set_reading(struct connection *c)
 static bool resumes(const struct connection *c)
 {
     const size_t unread = connection_unread_bytes(c);
-    if (c->phase != PHASE_OPEN) return false;
+    if (c->phase != PHASE_OPEN || is_ahead_of_disk(c)) return false;
     return c->streams ? !c->is_held && unread == 0 : c->is_paused && unread < unread_bytes_max(c) / 2;
 }
 

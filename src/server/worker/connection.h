@@ -29,10 +29,11 @@
 #define CONNECTIONS_LATE 512  /* past that: for each that comes one goes that has not said which protocol */
 #define CONNECTIONS_MIN 8     /* of all kinds: without them a node is of no use */
 #define READ_BYTES (64u << 10)
-#define INPUT_BYTES_MAX (136u << 20) /* above the parser's COMMAND_BYTES_MAX */
-#define UNREAD_BYTES_MAX (8u << 20)  /* of replies to an HTTP client, a subscriber or a monitor */
-#define PIPELINE_MEMORY_DIVISOR 8u   /* other Redis clients may leave this fraction of --max-client-memory unread */
-#define PATIENCE_MS 10000            /* for the first bytes, a request head, a client that reads nothing */
+#define INPUT_BYTES_MAX (136u << 20)      /* above the parser's COMMAND_BYTES_MAX */
+#define UNCOMMITTED_BYTES_MAX (32u << 10) /* under --max-memory: of requests whose replies wait for the disk */
+#define UNREAD_BYTES_MAX (8u << 20)       /* of replies to an HTTP client, a subscriber or a monitor */
+#define PIPELINE_MEMORY_DIVISOR 8u /* other Redis clients may leave this fraction of --max-client-memory unread */
+#define PATIENCE_MS 10000          /* for the first bytes, a request head, a client that reads nothing */
 #define LINGER_MS 2000
 #define FED_BYTES_MUCH (32u << 10) /* a thousand commands, whose counters fit into the cache of a core */
 

@@ -126,6 +126,7 @@ static bool wait_for_gate(struct connection *c)
 {
     uint64_t commit = outbox_waits_for(&c->out);
     if (commit == 0) {
+        c->uncommitted_bytes = 0;
         connections_unwait(c);
         return true;
     }

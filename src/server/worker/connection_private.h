@@ -35,13 +35,14 @@ struct connection {
     bool listens;    /* ... or may be woken at any time, to tell its client something */
     bool is_working; /* what it waits for is work of its own */
     bool streams;    /* an answer comes in parts: the session is fed whenever all has left */
-    bool is_paused;  /* too many unread replies */
+    bool is_paused;  /* too many unread replies, or uncommitted requests */
     bool is_reading, is_writing;
     bool has_ended;    /* no more input will come */
     bool is_dismissed; /* no more input is taken: the node stops */
     bool is_shut;      /* its handle is closed */
     struct buffer in;  /* what the session left, from in_at on */
     size_t in_at;
+    size_t uncommitted_bytes;            /* of requests, since no reply last waited for a commit */
     size_t session_bytes, charged_bytes; /* held by the session; and with the buffers, as last counted */
     struct outbox out;
     struct request_timer timer;
