@@ -153,8 +153,6 @@ static inline enum err shard_encode_cell(struct keyspace *k, struct shard *s, st
     enum err err = cell_encode_plain(k, s, c, item, taking) ? ERR_OK : cell_encode(k, s, record->cell, item, taking);
     if (err != ERR_OK) return err;
     batch->count++;
-    if (keyspace_has_pending_receipts(k))
-        counter_seal_receipts(k, cell_name(c), item->wide ? item->wide : &(struct entry){ .seq = item->seq });
     record->commit = (uint32_t)taking->commit;
     record->seq = (uint32_t)item->seq;
     record->in_flight++;
@@ -251,7 +249,9 @@ static enum err shard_take(struct keyspace *k, uint32_t shard, const struct taki
     enum err err = batch_cut_block(taking->batch, taking->block);
     while (err == ERR_OK && s->taken > 0) { /* which nobody else changes now */
         spinlock_take(&s->lock);
+        const uint32_t first = taking->batch->count;
         err = shard_encode_slice(k, s, taking);
+        if (keyspace_has_pending_receipts(k)) shard_seal_receipts(k, s, taking->batch, first);
         spinlock_give(&s->lock);
     }
     return err;

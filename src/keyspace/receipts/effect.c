@@ -72,7 +72,7 @@ void receipt_conclude(const struct keyspace *k, const struct shard *s, struct co
     spinlock_give(&r->lock);
 }
 
-void counter_seal_receipts(const struct keyspace *k, struct bytes name, const struct entry *entry)
+static void counter_seal_receipts(const struct keyspace *k, struct bytes name, const struct entry *entry)
 {
     struct receipts *r = k->receipts;
     const struct counter_name key = { keyspace_hash(k, name), name };
@@ -92,4 +92,13 @@ void counter_seal_receipts(const struct keyspace *k, struct bytes name, const st
     }
     r->seal_failed |= err != ERR_OK;
     spinlock_give(&r->lock);
+}
+
+void shard_seal_receipts(const struct keyspace *k, const struct shard *s, const struct batch *batch, uint32_t first)
+{
+    for (uint32_t i = first; i < batch->count; i++) {
+        const struct batch_item *item = &batch->items[i];
+        const struct entry plain = { .seq = item->seq, .net = item->net };
+        counter_seal_receipts(k, cell_name(cell_ref_cell(s, item->cell)), item->wide ? item->wide : &plain);
+    }
 }

@@ -3,6 +3,7 @@
 #ifndef QUIPU_RECEIPTS_EFFECT_H
 #define QUIPU_RECEIPTS_EFFECT_H
 
+#include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/store/counter.h"
 
@@ -25,7 +26,7 @@ static inline bool keyspace_has_pending_receipts(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->receipts->pending, memory_order_relaxed) > 0;
 }
-/* A commit has sealed the counter's own entry. Its net matters only if it has extras. May set seal_failed. */
-void counter_seal_receipts(const struct keyspace *k, struct bytes name, const struct entry *entry);
+/* A commit has sealed the batch's entries from `first` on, without unlocking the shard since. May set seal_failed. */
+void shard_seal_receipts(const struct keyspace *k, const struct shard *s, const struct batch *batch, uint32_t first);
 
 #endif
