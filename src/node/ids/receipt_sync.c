@@ -7,12 +7,6 @@
 
 #define UNJOURNALED_MAX 8192u /* fewer receipts of a peer wait for the append of their entries */
 
-void receipt_link_release(struct receipt_link *link)
-{
-    mem_free(link->cursors);
-    buffer_release(&link->linked);
-}
-
 const char *receipt_sync_corrector(const struct node *n)
 {
     const char *lowest = n->name;

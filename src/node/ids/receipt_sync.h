@@ -8,6 +8,7 @@
 #ifndef QUIPU_NODE_RECEIPT_SYNC_H
 #define QUIPU_NODE_RECEIPT_SYNC_H
 
+#include "base/alloc.h"
 #include "base/bytes.h"
 
 enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT };
@@ -25,7 +26,12 @@ struct receipt_link {
 struct node;
 struct peer_link;
 
-void receipt_link_release(struct receipt_link *link);
+static inline void receipt_link_release(struct receipt_link *link)
+{
+    mem_free(link->cursors);
+    buffer_release(&link->linked);
+}
+
 /* The name of the member that corrects duplicates: the lowest, which may be n->name itself. */
 const char *receipt_sync_corrector(const struct node *n);
 
