@@ -417,7 +417,7 @@ __attribute__((cold, noinline)) static void time_request(struct connection *c)
     request_timer_start(&c->timer, c->set->fed_at_us, c->set->options.service.random);
 }
 
-void connection_hear(struct connection *c, struct bytes input, size_t got)
+inline void connection_hear(struct connection *c, struct bytes input, size_t got)
 {
     take_input(c, input);
     if (request_timer_is_due(&c->timer)) time_request(c);
