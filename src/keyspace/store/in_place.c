@@ -32,10 +32,10 @@ static enum err shard_put_share(struct shard *s, uint32_t number, const struct s
 /* Stores one or two shares for that cell, in *ret_sum until cell_adopt_sum. */
 static enum err sum_store(struct shard *s, uint32_t number, struct counter_view view, struct cell *ret_sum)
 {
-    static const struct share_place untimed = { .times.until_ms = DEADLINE_NEVER };
     uint8_t bytes[2 * SERIALIZED_SHARE_BYTES_MAX];
     uint32_t len = 0;
-    for (uint32_t i = 0; i < view.count; i++) len += serialized_write_share(&untimed, &view.shares[i], bytes + len);
+    for (uint32_t i = 0; i < view.count; i++)
+        len += serialized_write_share(&SHARE_PLACE_UNTIMED, &view.shares[i], bytes + len);
     *ret_sum = (struct cell){ 0 };
     const enum err err = cell_relocate(s, number, ret_sum, len);
     if (err == ERR_OK) memcpy(arena_at(&s->arena, ret_sum->serialized), bytes, len);

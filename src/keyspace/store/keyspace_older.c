@@ -2,9 +2,14 @@
 #include "keyspace/store/keyspace_older.h"
 
 #include "base/alloc.h"
+#include "keyspace/store/serialized.h"
 
 #define PART_CELLS 64u
 #define SLICE_PARTS 16u /* pruned under one taking of the lock */
+
+struct older_room {
+    struct extras found[BLOCK_OLDER_MAX], version;
+};
 
 /* What a wide one adds to a block, beyond a compact one. */
 static size_t wide_block_bytes(const struct entry *wide)
@@ -17,11 +22,47 @@ static size_t wide_bytes(const struct entry *wide)
     return sizeof *wide + extras_bytes(wide->extras);
 }
 
+static struct entry row_entry(const struct older_row *row, struct extras *room)
+{
+    struct share_place place;
+    if (row->kind == OLDER_SERIALIZED)
+        return serialized_find((struct serialized){ row->serialized, row->serialized_len, false }, row->replica, room,
+                               &place);
+    return row->kind == OLDER_WIDE ? *row->wide : (struct entry){ .seq = row->seq, .net = row->net };
+}
+
+/* Of a row that is not compact. */
+static size_t row_heap_bytes(const struct older_row *row)
+{
+    return row->kind == OLDER_WIDE ? wide_bytes(row->wide) : row->serialized_len;
+}
+
+/* Without memory the row stays wide. */
+static void row_serialize(struct older *o, struct older_row *row)
+{
+    uint8_t bytes[SERIALIZED_SHARE_BYTES_MAX];
+    if (!entry_fits_share(row->wide)) return;
+    const uint32_t len =
+        serialized_write_share(&SHARE_PLACE_UNTIMED, &(struct share){ row->replica, *row->wide }, bytes);
+    if (!o->room) o->room = mem_alloc(sizeof *o->room);
+    uint8_t *copy = o->room ? mem_alloc(len) : NULL;
+    if (!copy) {
+        mem_forgive();
+        return;
+    }
+    older_unmake(row);
+    row->kind = OLDER_SERIALIZED;
+    row->serialized = memcpy(copy, bytes, len);
+    row->serialized_len = (uint8_t)len;
+}
+
 static void row_release(struct older *o, struct older_row *row)
 {
-    if (row->kind == OLDER_WIDE) {
-        o->wide_block_bytes -= wide_block_bytes(row->wide);
-        o->wide_bytes -= wide_bytes(row->wide);
+    if (row->kind != OLDER_COMPACT) {
+        struct extras room;
+        const struct entry entry = row_entry(row, &room);
+        o->wide_block_bytes -= wide_block_bytes(&entry);
+        o->wide_bytes -= row_heap_bytes(row);
         older_unmake(row);
     }
     row->kind = OLDER_GONE;
@@ -46,6 +87,7 @@ void older_release(struct older *o)
         mem_free(p->rows);
     }
     mem_free(o->parts);
+    mem_free(o->room);
     *o = (struct older){ 0 };
 }
 
@@ -123,16 +165,18 @@ uint32_t older_find(const struct older *o, uint32_t cell, uint32_t replica, uint
         const struct older_row *row = &p->rows[at];
         if (!row_is_of(row, cell, replica)) break;
         REQUIRE(count < BLOCK_OLDER_MAX);
-        ret_older[count++] = row->kind == OLDER_WIDE ? *row->wide : (struct entry){ .seq = row->seq, .net = row->net };
+        ret_older[count] = row_entry(row, o->room ? &o->room->found[count] : NULL);
+        count++;
     }
     return count;
 }
 
 struct entry older_version(const struct older *o, uint32_t cell, uint32_t replica, uint64_t seq)
 {
-    struct entry older[BLOCK_OLDER_MAX];
-    const bool is_kept = older_find(o, cell, replica, seq + 1, older) > 0 && older[0].seq == seq;
-    return is_kept ? older[0] : (struct entry){ .seq = 0 };
+    const struct older_part *p = older_part(o, cell);
+    const uint32_t at = p ? part_place(p, cell, replica, seq + 1) : 0;
+    const bool is_kept = p && at < p->count && row_is_of(&p->rows[at], cell, replica) && p->rows[at].seq == seq;
+    return is_kept ? row_entry(&p->rows[at], o->room ? &o->room->version : NULL) : (struct entry){ .seq = 0 };
 }
 
 enum err older_make(uint32_t cell, uint32_t replica, const struct entry *version, struct older_row *ret_row)
@@ -153,6 +197,7 @@ enum err older_make(uint32_t cell, uint32_t replica, const struct entry *version
 
 void older_unmake(struct older_row *row)
 {
+    if (row->kind == OLDER_SERIALIZED) mem_free(row->serialized);
     if (row->kind != OLDER_WIDE) return;
     extras_free(row->wide->extras);
     mem_free(row->wide);
@@ -162,15 +207,15 @@ void older_add(struct older *o, const struct older_row *row)
 {
     struct older_part *p = older_part(o, row->cell);
     REQUIRE(p && p->count < p->cap);
-    if (row->kind == OLDER_WIDE) {
-        o->wide_block_bytes += wide_block_bytes(row->wide);
-        o->wide_bytes += wide_bytes(row->wide);
-    }
     const uint32_t at = part_place(p, row->cell, row->replica, row->seq);
     memmove(&p->rows[at + 1], &p->rows[at], (p->count - at) * sizeof *row);
     p->rows[at] = *row;
     p->count++;
     o->live++;
+    if (row->kind != OLDER_WIDE) return;
+    o->wide_block_bytes += wide_block_bytes(row->wide);
+    row_serialize(o, &p->rows[at]);
+    o->wide_bytes += row_heap_bytes(&p->rows[at]);
 }
 
 static bool is_among(const struct entry *versions, uint32_t count, uint64_t seq)

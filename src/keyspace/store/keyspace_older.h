@@ -12,16 +12,18 @@
 #include "crdt/block.h"
 #include "crdt/trail.h"
 
-enum older_kind { OLDER_GONE, OLDER_COMPACT, OLDER_WIDE };
+enum older_kind { OLDER_GONE, OLDER_COMPACT, OLDER_WIDE, OLDER_SERIALIZED };
 
 struct older_row {
     uint32_t cell;
     uint16_t replica;
-    uint16_t kind;
+    uint8_t kind;
+    uint8_t serialized_len;
     uint64_t seq;
     union {
-        int64_t net;        /* COMPACT */
-        struct entry *wide; /* with extras, or a net beyond 64 bits */
+        int64_t net;         /* COMPACT */
+        struct entry *wide;  /* with extras, or a net beyond 64 bits */
+        uint8_t *serialized; /* what older_add makes of a wide one without lists of bases */
     };
 };
 _Static_assert(sizeof(struct older_row) == 24, "there may be one for each counter");
@@ -38,17 +40,18 @@ struct older {
     uint32_t live, cap;       /* rows of all parts */
     size_t wide_block_bytes;  /* what the wide ones may add to a block, beyond compact ones */
     size_t wide_bytes;        /* in memory, beside their rows */
+    struct older_room *room;  /* where serialized rows are decoded */
 };
 
 void older_release(struct older *o);
 size_t older_bytes(const struct older *o); /* in memory */
 /* At most so many bytes do all kept versions add to a block. */
 size_t older_block_bytes(const struct older *o);
-/* The kept versions of the cell's entry below a seq, falling. Their extras stay the table's. Returns how many. (While a
- * commit is on its way the durable entry's own seq is among them.) */
+/* The kept versions of the cell's entry below a seq, falling. Their extras stay the table's, and are valid until
+ * the next call. Returns how many. (While a commit is on its way the durable entry's own seq is among them.) */
 uint32_t older_find(const struct older *o, uint32_t cell, uint32_t replica, uint64_t below,
                     struct entry ret_older[BLOCK_OLDER_MAX]);
-/* The kept version of just that seq; one with seq 0 if there is none. */
+/* The kept version of just that seq; one with seq 0 if there is none. Its extras survive an older_find. */
 struct entry older_version(const struct older *o, uint32_t cell, uint32_t replica, uint64_t seq);
 /* Making a row is apart from adding it, so that whatever can fail comes before the first change. Takes over the
  * version's extras; ERR_NOMEM leaves them the caller's. */

@@ -149,12 +149,17 @@ static bool extras_have_bases(const struct extras *x)
     return x && (list_head(&x->bases) || list_head(&x->later));
 }
 
+bool entry_fits_share(const struct entry *entry)
+{
+    const struct extras *x = entry->extras;
+    return net_is_narrow(entry->net) && (!x || (!extras_have_bases(x) && net_is_narrow(x->self_base.net)));
+}
+
 bool entry_is_summand(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    if (!net_is_narrow(entry->net)) return false;
+    if (!entry_fits_share(entry) || (x && (x->due.set.time > 0 || x->is_over))) return false;
     if (!x) return true;
-    if (x->due.set.time > 0 || x->is_over || extras_have_bases(x) || !net_is_narrow(x->self_base.net)) return false;
     return x->assigned.stamp.time > 0 ? x->assigned.has_value : x->self_base.seq > 0;
 }
 

@@ -57,6 +57,10 @@ struct share_place {
     struct counter_times times;
 };
 
+#define SHARE_PLACE_UNTIMED ((const struct share_place){ .times.until_ms = DEADLINE_NEVER })
+
+/* Whether serialized_write_share takes it. */
+bool entry_fits_share(const struct entry *entry);
 /* The replica's entry, with its extras in *room; or zeroes. */
 struct entry serialized_find(struct serialized z, uint32_t replica, struct extras *room, struct share_place *ret_place);
 /* Encodes a share for that place, and returns the length. */
