@@ -316,6 +316,7 @@ void tidy_step(struct node *n)
     cut_begin(n);
     if (n->now_ms < t->at_ms || !keyspace_is_untidy(n->keyspace) || n->splits_due || n->failed) return;
     if (keyspace_writes_refused(n->keyspace) != ERR_OK) return;
+    if (n->commits.synced < t->awaited_append) return; /* each rewritten entry holds a working copy until then */
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / CLAIMS_PER_MS;
     t->at_ms = n->now_ms + TIDY_MS + pause_ms;
     struct tidying work = { .cells_max = TIDY_CELLS };
@@ -331,6 +332,7 @@ void tidy_step(struct node *n)
     if (n->failed) return;
     node_fail(n, keyspace_tidy(n->keyspace, &work));
     if (work.until_ms > t->until_ms) t->until_ms = work.until_ms;
+    if (work.written >= TIDY_CELLS / 16) t->awaited_append = n->commits.appended + 1;
     t->more = work.more;
     t->hurries = work.more && work.dropped + work.written >= TIDY_CELLS / 16; /* the others may wait for good */
     if (t->more) t->at_ms = n->now_ms + pause_ms;

@@ -54,8 +54,9 @@ struct tidy {
     uint64_t mended_append; /* a block that may hold old entries is joined with that append */
     uint64_t unheard_ms;    /* when there last was a member that neither this node nor any other heard */
     bool more;
-    bool hurries;    /* ... and it is worth it */
-    bool floors_due; /* some were heard of, and are to be in the journal before what rests on them */
+    bool hurries;            /* ... and it is worth it */
+    uint64_t awaited_append; /* takes the many entries that the last step rewrote */
+    bool floors_due;         /* some were heard of, and are to be in the journal before what rests on them */
 };
 
 struct node;
