@@ -267,6 +267,11 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_STATUS:
         forge_status(r, out);
         break;
+    case FRAME_OVERDUE:
+        buffer_string(out, bytes_of_text("good:1"));
+        buffer_u64(out, random_u64(r));
+        buffer_u8(out, (uint8_t)random_below(r, 5));
+        break;
     case FRAME_SCRIPTS:
         buffer_u8(out, (uint8_t)random_below(r, 5));
         for (int words = one_in(r, 2) ? 1 : 6; words > 0; words--) buffer_u64(out, random_below(r, 3));

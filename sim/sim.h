@@ -36,6 +36,7 @@ struct sim_options {
     uint64_t snapshot_bytes;                 /* [the node's default] */
     uint32_t backoff_ms_max;                 /* [SIM_BACKOFF_MS_MAX] */
     uint32_t heartbeat_ms;                   /* a peer is thought dead after six [SIM_HEARTBEAT_MS] */
+    uint32_t grace_ms;                       /* until an absent member is excused [never] */
     uint32_t segment_bytes;                  /* of the journal [64 Ki] */
     bool grow_only;   /* increments are positive, so what a node has shown must not become less, but for power cuts */
     bool no_seeds;    /* nodes know nobody; else each knows the first ones */

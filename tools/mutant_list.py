@@ -657,7 +657,7 @@ MUTANTS = (
         "firm_at_once",
         "a boot is firm after every member has compared notes and pledged",
         "src/node/replication/finalize.c",
-        "    else if (pledged || n->unpledged_to <= n->boot_start)\n",
+        "    else if (have_all_voted || (is_running && n->unpledged_to <= n->boot_start))\n",
         "    else\n"),
     Mutant(
         "verified_by_some",

@@ -214,6 +214,7 @@ void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct sh
     case FRAME_BARRIER:
     case FRAME_RECEIPTS:
     case FRAME_STATUS:
+    case FRAME_OVERDUE:
     case FRAME_SCRIPTS:
     case FRAME_LZ4: /* it does not say that it takes them */
     case FRAME_REFUSE:

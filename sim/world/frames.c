@@ -61,6 +61,7 @@ static bool may_be_touched(const struct frame *frame)
     case FRAME_BARRIER:
     case FRAME_RECEIPTS:
     case FRAME_STATUS:
+    case FRAME_OVERDUE:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:
     case FRAME_REFUSE:

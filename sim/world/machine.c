@@ -43,6 +43,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .backoff_ms_min = SIM_BACKOFF_MS_MIN,
                                     .backoff_ms_max = s->options.backoff_ms_max,
                                     .durability_sync = !s->options.async,
+                                    .grace_ms = s->options.grace_ms,
                                     .is_diskless = m->is_diskless,
                                     .tidies = s->options.tidies,
                                     .shards = SIM_SHARDS,

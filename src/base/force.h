@@ -27,7 +27,7 @@
     X(LINK_CLOSES, "this side closes a link")                                                                          \
     X(HANDSHAKE_REFUSED, "an incoming connection is closed")                                                           \
     X(JUDGE_EARLY, "a member is probed early")                                                                         \
-    X(NEW_REPLICA_ID, "a node takes a new replica id at startup")
+    X(NEW_REPLICA_ID, "a node takes a new replica id")
 
 #define X(name, text) FORCE_##name,
 enum force { FORCE_LIST(X) FORCE_COUNT };

@@ -40,7 +40,8 @@
     X(SCRIPTS, 18)  /* script cache exchange; to peers with OPTION_SCRIPTS */                                          \
     X(BARRIER, 19)  /* read barrier request or reply; to peers that read format 3 */                                   \
     X(STATUS, 20)   /* readiness and resource usage; format version 3 */                                               \
-    X(RECEIPTS, 21) /* receipts of increments with an id; format version 3 */
+    X(RECEIPTS, 21) /* receipts of increments with an id; format version 3 */                                          \
+    X(OVERDUE, 22)  /* members absent for the grace period; to peers that read format 3 */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/random.h"
+#include "cluster/absence.h"
 #include "cluster/contact.h"
 #include "cluster/link.h"
 #include "cluster/member_state.h"
@@ -56,8 +57,9 @@ struct member {
     bool ever_heard;                 /* as `met`, but kept when it leaves */
     bool checked;                    /* what it has of this node's replica was compared with what is here */
     uint64_t pledged;                /* of this node's replica, as it says */
-    struct member_status status;     /* its last report; read it with readiness_of */
-    link_id status_link;             /* that carried the report; 0: it is void */
+    struct absence absence;
+    struct member_status status; /* its last report; read it with readiness_of */
+    link_id status_link;         /* that carried the report; 0: it is void */
 };
 
 struct membership {

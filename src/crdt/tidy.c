@@ -45,6 +45,16 @@ static bool is_mortal(const struct extras *x)
     return x && !is_free(x) && x->due.at_ms < DEADLINE_NEVER;
 }
 
+static bool predates_outage(struct stamp stamp, const struct spread *spread)
+{
+    return stamp.time / 1000 < spread->contact_ms;
+}
+
+bool tidy_expiry_is_protected(const struct extras *x, const struct spread *spread)
+{
+    return is_mortal(x) && predates_outage(x->due.set, spread);
+}
+
 /* Of the assignment or of the deadline, whichever is later. */
 static struct stamp last_stamp(const struct extras *x)
 {
@@ -96,7 +106,10 @@ static bool is_spare_end(const struct replicas *replicas, const struct share *sh
         if (!is_needed && has_spread && x && stamp_is_later(replicas, x->assigned.stamp, last_stamp(own))) return true;
         is_last &= has_spread && is_harmless(x, last_stamp(own));
     }
-    return is_last;
+    /* An excused member may yet bring a value or a TTL that this has to beat. Keeping it for live counters and for
+     * those from before the outage takes bounded memory. */
+    if (spread->contact_ms > 0 && shares_exist(replicas, shares, count)) return false;
+    return is_last && !predates_outage(last_stamp(own), spread);
 }
 
 /* What another's deadline has cleared is not gone for good before that one's owner says so, who may yet hear that the
@@ -158,6 +171,7 @@ static struct untidy judge_end(const struct replicas *replicas, const struct sha
     bool have_all = true;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = shares[i].entry.extras;
+        if (tidy_expiry_is_protected(x, spread)) return (struct untidy){ .waits = true };
         have_all &= is_everywhere(&shares[i], spread);
         holds &= !window_is_meant(x) || !stamp_is_later(replicas, x->due.set, own->due.set);
         if (x && x->is_over && x->due.at_ms > spread->past_ms && x->due.at_ms > u.until_ms) u.until_ms = x->due.at_ms;

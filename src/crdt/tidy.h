@@ -16,8 +16,12 @@ struct spread {
     uint64_t settled;       /* all members knew the own entries up to there before they wrote what is not known here */
     const uint64_t *floors; /* by replica: some entries up to there have gone; NULL: none has */
     uint64_t past_ms;       /* what each member did before its clock showed that is known here */
+    uint64_t contact_ms;    /* the above leaves out members, which saw no timestamp after this; 0: it leaves out none */
     bool is_nobody_else;    /* this node has never met anybody, and copies of its disk are all that can know it */
 };
+
+/* An excused member may have seen the entry's TTL and extended it, so the expiry must not be made permanent. */
+bool tidy_expiry_is_protected(const struct extras *x, const struct spread *spread);
 
 /* What the owner of shares[which] can do about its entry. */
 struct untidy {

@@ -51,6 +51,7 @@ static enum err recover_members(struct node *n, struct bytes record)
     struct member_item item;
     enum err err;
     reader_init(&items, record);
+    outage_discard(n);
     while ((err = member_next(&items, &item)) == ERR_OK) {
         uint32_t member;
         enum news news;
@@ -63,6 +64,7 @@ static enum err recover_members(struct node *n, struct bytes record)
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         struct member *m = &n->members.members[member];
         m->reads_format = id128_equal(&m->replica, &format_3_marker) ? FORMAT_3 : FORMAT_1;
+        outage_recover(m, &item.replica);
         m->replica = item.replica;
     }
     return err == ERR_STALE ? ERR_OK : err;
@@ -288,11 +290,19 @@ void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq
     n->restored_to = seq;
 }
 
+void node_was_copied(struct node *n)
+{
+    n->is_copy = true;
+}
+
 enum err identity_finish_recovery(struct node *n)
 {
+    const bool may_be_outdated = n->is_copy || n->restored == n->own || n->salvage.is_damaged;
+    if (may_be_outdated || n->outage.grace_ms == 0) outage_discard(n);
     enum err err = salvage_finish(n);
     if (err == ERR_OK) err = take_identity(n);
     if (err == ERR_OK) err = check_own(n);
+    n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->replica_offered);
     if (err == ERR_OK) err = rotation_start(n);
     if (err == ERR_OK) err = settle_recovered(n);
     return err;

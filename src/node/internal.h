@@ -81,6 +81,8 @@ struct node {
     uint64_t fence_ms;                      /* until then clients are put off, or not (fork.c, fence) */
     uint32_t restored;                      /* the replica that a backup was of, while it is the own one, */
     uint64_t restored_to;                   /* ... and up to where: see node_was_restored */
+    bool is_copy;                           /* see node_was_copied */
+    bool has_new_id;                        /* this process chose the replica id */
     bool pledges_due;                       /* some are to be written */
     bool splits_due, commits_held;          /* no commit may begin */
     bool trails_changed;                    /* a boot began or is firm: what resets saw may read otherwise, */
@@ -92,6 +94,7 @@ struct node {
     struct acks acks;
     struct barrier barrier;
     struct script_sharing scripts;
+    struct outage outage;
     struct skew skew;
     struct initial_sync initial_sync;
     struct readiness readiness;

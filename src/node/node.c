@@ -7,6 +7,7 @@
 #include "base/invariant.h"
 #include "node/internal.h"
 #include "node/replication/apply.h"
+#include "node/replication/finalize.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
 
@@ -35,6 +36,7 @@ static void take_options(struct node *n, const struct node_options *o)
     n->durability_sync = o->durability_sync;
     n->is_diskless = o->is_diskless;
     n->tidies = o->tidies;
+    n->outage.grace_ms = o->grace_ms;
     n->initial_sync.serves_partial = o->serves_partial;
     n->keeps_id = o->keeps_id;
     n->snapshot_bytes = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
@@ -314,6 +316,8 @@ static void judge_stop(struct node *n)
 
 static void pump_link(struct node *n, struct peer_link *l)
 {
+    outage_send(n, l);
+    if (outage_holds_link(n, l)) return;
     sharing_send(n, l);
     if (receipt_sync_send(n, l)) lanes_pump(n, l);
     uint64_t at_ms = lanes_wake_at_ms(n, l);
@@ -363,6 +367,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) roster_tick(n);
     if (timed || !n->ready) skew_judge(n);
     if (timed) commit_tick(n);
+    if (timed) outage_step(n);
     if (timed) tidy_step(n);
     if (n->now_ms >= n->gossip_at_ms) {
         n->gossip_at_ms = n->now_ms + random_jitter(&n->random, GOSSIP_MS, GOSSIP_JITTER_PERCENT);
@@ -373,6 +378,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
         for (uint32_t i = 0; i < n->links_count; i++) roster_tell_changes(n, n->links[i]);
         n->tick_at_ms = next_tick_ms(n);
     }
+    finalize_step(n);
     fork_step(n);
     initial_sync_step(n, timed);
     corrector_step(n);

@@ -31,6 +31,7 @@ struct node_options {
     const char *const *seeds;   /* addresses to contact until they answer */
     uint32_t seeds_count;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
+    uint32_t grace_ms;           /* until an absent member is excused (peers/outage.h); 0: never */
     uint32_t barrier_timeout_ms; /* 0: the default */
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */
@@ -58,6 +59,8 @@ MUST_USE enum err node_recover(void *node, uint8_t kind, struct bytes record);
 /* After recovery, of a backup that had the entries of `replica` up to `seq`. Others may have written on from there, so
  * what this node has written since becomes another replica, as soon as there is a member. */
 void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq);
+/* After recovery, of a data directory that is known to be a copy: the original may have written more. */
+void node_was_copied(struct node *n);
 /* Before node_start. Without this call the node exchanges no scripts with its peers. */
 void node_share_scripts(struct node *n, struct script_cache *cache);
 /* After recovery: makes identity and boot durable (append 1) and begins to look for peers. */

@@ -33,6 +33,9 @@
     X(DAMAGED, ERROR)     /* the journal had holes; number: how many; detail: the first, and what the replica is */    \
     X(GUESSED, ERROR)     /* ... and of so many replicas nothing says any more which boots wrote what is kept */       \
     X(HELD_BACK, WARN)    /* a replica is not taken in while a member is away (behind.c); detail: its id */            \
+    X(EXCUSED, WARN)      /* garbage collection continues without this member */                                       \
+    X(AWAITED, INFO)      /* ... and includes it again */                                                              \
+    X(ROTATED, INFO)      /* a running node takes a new replica id; detail: which */                                   \
     X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
     X(CLOCK_OFF, ERROR)     /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */   \

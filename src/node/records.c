@@ -56,7 +56,9 @@ static void write_members(const struct node *n, struct buffer *out)
 {
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
-        struct member_item item = { bytes_of_text(m->name), format_3_marker, m->epoch, !member_counts(m) };
+        struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_counts(m) };
+        if (m->absence.is_absent) member_put(out, &item);
+        item.replica = format_3_marker;
         if (m->reads_format >= FORMAT_3) member_put(out, &item);
         item.replica = m->replica;
         member_put(out, &item);

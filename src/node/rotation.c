@@ -2,6 +2,7 @@
 #include "node/rotation.h"
 
 #include "base/force.h"
+#include "base/little_endian.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
 
@@ -47,6 +48,14 @@ static bool is_due(const struct node *n)
            (boots > 0 && FORCE(NEW_REPLICA_ID));
 }
 
+/* A node without members finalizes by itself, so it must not write under an id that the original may still use. A
+ * backup with configured peers is reassigned when it meets one (fork_restored). */
+static bool is_lone_copy(const struct node *n)
+{
+    if (n->outage.grace_ms == 0 || n->has_new_id || membership_has_members(&n->members)) return false;
+    return n->restored == n->own ? membership_is_alone(&n->members) : n->is_copy;
+}
+
 static enum err rotate(struct node *n)
 {
     const uint32_t former = n->own;
@@ -57,13 +66,27 @@ static enum err rotate(struct node *n)
     const enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err;
     trail_cut(replicas_trail(n->replicas, former), last_seq(n, former));
-    keyspace_set_own(n->keyspace, n->own);
+    n->has_new_id = true;
     return ERR_OK;
 }
 
 enum err rotation_start(struct node *n)
 {
-    const enum err err = !n->keeps_id && is_due(n) ? rotate(n) : ERR_OK;
+    const enum err err = !n->keeps_id && (is_due(n) || is_lone_copy(n)) ? rotate(n) : ERR_OK;
+    keyspace_set_own(n->keyspace, n->own);
     for (uint32_t replica = n->own; replica != REPLICA_NONE;) replica = mark_predecessor(n, replica);
     return err;
+}
+
+enum err rotation_switch(struct node *n)
+{
+    const uint32_t former = n->own;
+    little_endian_store(n->replica_offered.bytes, random_u64(&n->random), sizeof(uint64_t));
+    enum err err = rotate(n);
+    /* No entry lies above that sequence number, so this only makes the keyspace treat them as another replica's. */
+    if (err == ERR_OK) err = keyspace_split(n->keyspace, former, n->own_seq, n->own);
+    if (err != ERR_OK) return err;
+    keyspace_set_own(n->keyspace, n->own);
+    mark_predecessor(n, n->own);
+    return ERR_OK;
 }

@@ -24,5 +24,7 @@ struct node;
 /* Call after recovery, before the new incarnation begins. Changes n->own if a limit is reached, and marks the former
  * ids (replicas_former_to). Fails as replicas_intern does. */
 MUST_USE enum err rotation_start(struct node *n);
+/* Changes n->own of a running node that has no pending writes; fork_rotate arranges that. */
+MUST_USE enum err rotation_switch(struct node *n);
 
 #endif

@@ -18,6 +18,7 @@ struct view_member {
     enum member_state state;
     bool is_self;
     bool is_candidate;      /* clients are routed to it: see node/routing.h */
+    bool is_excused;        /* garbage collection does not wait for it */
     bool heard;             /* on the peer list: heard directly, its state is alive */
     bool ever_heard;        /* by this process; if not, last_heard_ms counts from when the member became known */
     struct id128 replica;   /* zero while unknown */

@@ -39,6 +39,9 @@ static const char *const templates[NOTICE_COUNT] = {
          "peer can tell which of them were deleted"),
     [NOTICE_FORMAT_UPGRADED] =
         "moved to format version %u: 0.2.0 and older can no longer read this data or join this cluster",
+    [NOTICE_EXCUSED] = "member %n is excused: expired and deleted counters are freed without it until it returns",
+    [NOTICE_AWAITED] = "member %n is no longer excused",
+    [NOTICE_ROTATED] = "continuing under the new replica ID %d",
     [NOTICE_SNAPSHOT_FAILED] = "snapshot failed: %d",
     [NOTICE_CLOCK_OFF] = "this node's clock is %u s %d its peers: TTLs cannot be set until it is corrected; check NTP",
     [NOTICE_CLOCK_RIGHT] = "this node's clock agrees with its peers again",

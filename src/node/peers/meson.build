@@ -5,6 +5,7 @@ node_sources += files(
   'initial_sync.c',
   'merge_guard.c',
   'orders.c',
+  'outage.c',
   'peer_link.c',
   'peering.c',
   'readiness.c',

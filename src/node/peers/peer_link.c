@@ -77,6 +77,7 @@ void link_free(struct peer_link *l)
     digest_release(&l->digest);
     receipt_link_release(&l->receipts);
     buffer_release(&l->input);
+    mem_free(l->outage.overdue);
     mem_free(l);
 }
 

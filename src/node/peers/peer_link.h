@@ -7,6 +7,7 @@
 #include "cluster/link.h"
 #include "cluster/sweep.h"
 #include "node/ids/receipt_sync.h"
+#include "node/peers/outage.h"
 #include "node/replication/barrier.h"
 #include "node/replication/tidy.h"
 #include "node/scripts/sharing.h"
@@ -41,6 +42,7 @@ struct peer_link {
     struct script_link scripts;
     struct receipt_link receipts;
     struct barrier_link barrier;
+    struct outage_link outage;
     struct heard_cuts cuts;
     struct spreading spreading;
     uint64_t answered_us; /* when the heartbeat was sent that it answered last */

@@ -154,6 +154,7 @@ static void begin_to_talk(struct node *n, struct peer_link *l)
     struct member *member = &n->members.members[l->member];
     member->checked = false;
     member->pledged = 0;
+    outage_link_up(n, l);
     if (membership_linked(&n->members, l->member, l->id, n->now_ms))
         node_notice(n, NOTICE_PEER_UP, member->name, 0, "");
     heartbeat_send(n, l);      /* before the digest: who is ready knows whether its clock is right */
@@ -270,6 +271,9 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
         return;
     case FRAME_RECEIPTS:
         receipt_sync_receive(n, l, frame->body);
+        return;
+    case FRAME_OVERDUE:
+        outage_receive(n, l, frame->body);
         return;
     case FRAME_SCRIPTS:
         sharing_receive(n, l, frame->body);

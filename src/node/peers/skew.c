@@ -16,7 +16,6 @@
 
 #include <stdlib.h>
 
-#define SKEW_MS_MAX 60000
 #define SKEW_HEARTBEATS 3u
 #define SKEW_BIT_TOP 52 /* of the milliseconds looked through; more than a clock can be off */
 #define NOBODY_KNOWS_MS (1ull << SKEW_BIT_TOP)

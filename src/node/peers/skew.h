@@ -7,6 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define SKEW_MS_MAX 60000
+
 struct node;
 struct peer_link;
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/finalize.h"
 
+#include "base/force.h"
+#include "keyspace/merge/keyspace_tidy.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
 
@@ -10,27 +12,80 @@ static uint64_t meeting_ms(const struct node *n)
     return n->members.backoff_ms_max + n->members.backoff_ms_max / 4 + n->members.peer_timeout_ms;
 }
 
-/* First every member has shown what it has of this node, and it fits: then this node pledges, and whoever hears of
- * it. Who may hold entries from before that must say so; then the boot is firm. A node that never had a member has
- * nobody to vouch for its disk. */
-static void finalize_own(struct node *n)
+/* The vote that covers the incarnations which wrote up to `end`: just above the start of the last one. */
+static uint64_t vote_through(const struct trail *trail, uint64_t end)
 {
-    const struct trail *trail = replicas_trail(n->replicas, n->own);
-    uint32_t checked = 0;
-    bool pledged = true;
-    if (trail->firm > n->boot_start) return;
+    uint64_t vote = 0;
+    for (uint32_t i = 0; i < trail->count && trail->boots[i].start < end; i++) vote = trail->boots[i].start + 1;
+    return vote;
+}
+
+static bool is_busy(const struct node *n)
+{
+    return n->outage.grace_ms > 0 && n->own_seq - n->boot_start >= FINALIZE_BUSY_ENTRIES;
+}
+
+/* Whether the running incarnation has given unknown members time to connect. */
+static bool has_listened(const struct node *n)
+{
+    const uint64_t uptime_ms = n->now_ms - n->started_ms;
+    if (!is_busy(n)) return uptime_ms >= meeting_ms(n);
+    return n->ready && (uptime_ms >= n->members.peer_timeout_ms || membership_is_alone(&n->members));
+}
+
+/* First every member has shown what it has of this node, and it fits. Then this node votes, and so does each member
+ * that hears of it. Their votes are needed if they may hold entries from before this node's. */
+static void finalize_own(struct node *n, uint64_t vote)
+{
+    const bool is_running = vote > n->boot_start;
+    bool have_all_voted = true;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
-        if (!member_counts(m)) continue;
+        const bool is_skipped = m->absence.is_verified && (m->absence.is_excused || !is_running);
+        if (!member_counts(m) || is_skipped) continue;
         if (!m->checked) return;
-        pledged = pledged && m->pledged > n->boot_start;
-        checked++;
+        have_all_voted &= m->pledged >= vote;
     }
-    if (checked == 0 || n->now_ms - n->started_ms < meeting_ms(n)) return;
-    if (trail->pledged <= n->boot_start)
-        fork_pledge(n, n->own, n->boot_start + 1, 0);
-    else if (pledged || n->unpledged_to <= n->boot_start)
-        fork_pledge(n, n->own, n->boot_start + 1, n->boot_start + 1);
+    if (replicas_trail(n->replicas, n->own)->pledged < vote)
+        fork_pledge(n, n->own, vote, 0);
+    else if (have_all_voted || (is_running && n->unpledged_to <= n->boot_start))
+        fork_pledge(n, n->own, vote, vote);
+}
+
+/* What a restored backup wrote under its old id has to be reassigned when a member appears (fork_restored). */
+static bool may_vote_alone(const struct node *n, uint32_t replica)
+{
+    if (n->outage.grace_ms == 0) return false;
+    if (replica != n->restored) return true;
+    return replica != n->own && replicas_known(n->replicas, replica)->known == n->restored_to;
+}
+
+static bool is_vote_open(const struct node *n)
+{
+    return replicas_trail(n->replicas, n->own)->firm <= n->boot_start &&
+           (membership_has_members(&n->members) || may_vote_alone(n, n->own));
+}
+
+/* Earlier incarnations wait neither for unknown members nor for the grace period, or quick restarts would pile up. */
+void finalize_step(struct node *n)
+{
+    if (n->outage.grace_ms == 0 || !is_vote_open(n)) return;
+    const struct trail *trail = replicas_trail(n->replicas, n->own);
+    if (trail_is_loose(trail, 0, n->boot_start))
+        finalize_own(n, vote_through(trail, n->boot_start));
+    else if (is_busy(n) && has_listened(n))
+        finalize_own(n, n->boot_start + 1);
+}
+
+/* An excused member that is not verified blocks the vote, and with it garbage collection. A new id needs no check. */
+static bool needs_new_id(const struct node *n)
+{
+    if (!n->tidies || n->stopping || n->journal_full || !keyspace_is_untidy(n->keyspace)) return false;
+    for (uint32_t i = 0; i < n->members.members_count && !n->has_new_id; i++) {
+        const struct absence *a = &n->members.members[i].absence;
+        if (a->is_excused && !a->is_verified) return is_busy(n) || FORCE(NEW_REPLICA_ID);
+    }
+    return false;
 }
 
 /* Every member is connected, and has been for long enough to have introduced the nodes that it knows. */
@@ -54,8 +109,7 @@ static void finalize_ownerless(struct node *n, uint32_t replica)
     const struct trail *trail = replicas_trail(n->replicas, replica);
     const uint64_t end = known->known;
     if (!trail_is_loose(trail, 0, end) || known->durable < known_reach(known) || link_of_owner(n, replica)) return;
-    uint64_t vote = 0; /* just above the start of the last incarnation, as an owner's */
-    for (uint32_t i = 0; i < trail->count && trail->boots[i].start < end; i++) vote = trail->boots[i].start + 1;
+    const uint64_t vote = vote_through(trail, end);
     bool have_all_voted = trail->pledged_kept >= vote;
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage != LINK_TALKING) continue;
@@ -68,9 +122,11 @@ static void finalize_ownerless(struct node *n, uint32_t replica)
 
 void finalize_round(struct node *n)
 {
-    finalize_own(n);
-    if (!is_membership_stable(n)) return;
+    if (is_vote_open(n) && has_listened(n)) finalize_own(n, n->boot_start + 1);
+    if (is_vote_open(n) && needs_new_id(n)) fork_rotate(n);
+    const bool is_alone = !membership_has_members(&n->members) && has_listened(n);
+    if (!is_alone && !is_membership_stable(n)) return;
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        if (i != n->own) finalize_ownerless(n, i);
+        if (i != n->own && (!is_alone || may_vote_alone(n, i))) finalize_ownerless(n, i);
     }
 }

@@ -23,9 +23,11 @@
 #include "base/alloc.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
+#include "node/rotation.h"
 
 #define FENCE_MS 100u /* for work that has begun */
 #define FENCE_AGAIN_MS 2000u
+#define FORK_ROTATION UINT64_MAX /* in place of a fork point, so that a real fork takes precedence */
 
 #define TRAIL_AGAIN_MS 1000u
 #define STEPS_AGAIN_MS 1000u /* that looks at all counters, and who joins hears of many boots */
@@ -72,6 +74,11 @@ static void give_way(struct node *n, uint32_t replica, uint64_t fork)
     if (!sync || (sync->split_due && sync->fork <= fork)) return;
     sync->split_due = n->splits_due = true;
     sync->fork = fork;
+}
+
+void fork_rotate(struct node *n)
+{
+    give_way(n, n->own, FORK_ROTATION);
 }
 
 static void alarm(struct node *n, struct peer_link *l, uint32_t replica)
@@ -459,6 +466,23 @@ static enum err begin_anew(struct node *n)
     return trail_extend(replicas_trail(n->replicas, n->own), n->own_seq, n->nonce);
 }
 
+static void carry_out_rotation(struct node *n)
+{
+    const uint32_t former = n->own;
+    if (begin_anew(n) != ERR_OK || rotation_switch(n) != ERR_OK) {
+        n->failed = true;
+        return;
+    }
+    sync_reset(n, former);
+    sync_reset(n, n->own);
+    acks_moved(n, former, n->own_seq);
+    own_moved(n);
+    char id[33];
+    id128_hex(replicas_id(n->replicas, n->own), id);
+    node_notice(n, NOTICE_ROTATED, n->name, 0, id);
+    n->view_version++;
+}
+
 static void carry_out(struct node *n, uint32_t replica)
 {
     uint64_t fork = n->syncs[replica].fork;
@@ -548,6 +572,7 @@ void fork_step(struct node *n)
     if (n->fenced && c->drain == 0) c->drain = c->appended + 1; /* after this one nothing of a client's is pending */
     n->commits_held = c->appended >= c->drain;
     if (!n->commits_held || c->count > 0) return;
+    if (n->syncs[n->own].split_due && n->syncs[n->own].fork == FORK_ROTATION) carry_out_rotation(n);
     for (uint32_t i = 1; i < n->syncs_count && !n->failed; i++) {
         if (n->syncs[i].split_due) carry_out(n, i);
     }

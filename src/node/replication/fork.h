@@ -18,6 +18,8 @@ void fork_trail(struct node *n, struct peer_link *l, struct bytes body);
 /* The peer is to show its trail of the replica. */
 void fork_ask(struct node *n, struct peer_link *l, uint32_t replica);
 void fork_copy_met(struct node *n, struct peer_link *l); /* another process runs under the own replica's id */
+/* Continues under a new replica id (node/rotation.h). Writes are refused for a moment, and all links restart. */
+void fork_rotate(struct node *n);
 void fork_own_trail(struct node *n);
 void fork_restored(struct node *n); /* see node_was_restored */
 void fork_pledge(struct node *n, uint32_t replica, uint64_t pledged, uint64_t firm);

@@ -19,11 +19,14 @@ void tidy_release(struct tidy *t)
 
 /* --- Spreading --- */
 
-/* All members that count are there, and know what this is about. */
+/* All members that count and are not excused are there, and know what this is about. */
 static bool all_are_here(const struct node *n)
 {
     uint32_t members = 0, here = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) members += member_counts(&n->members.members[i]);
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        members += member_counts(m) && !m->absence.is_excused;
+    }
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING) continue;
@@ -284,7 +287,7 @@ static bool spread_find(struct node *n, struct spread *spread)
         t->stable_cap = count;
     }
     uint64_t *floors = t->stable + t->stable_cap;
-    *spread = (struct spread){ .stable = t->stable, .floors = floors };
+    *spread = (struct spread){ .stable = t->stable, .floors = floors, .contact_ms = outage_contact_ms(n) };
     if (!all_are_here(n)) return false;
     bool is_alike = true;
     t->stable[REPLICA_NONE] = 0;
@@ -325,7 +328,7 @@ void tidy_step(struct node *n)
      * segment: what is in the journal before that must still be in the keyspace. */
     if (n->commits.snapshot != SNAPSHOT_NONE || n->commits.snapshot_segment != 0) work.may_drop = false;
     /* Whatever may let more go; also that what resets saw was read again (fork.c). */
-    work.round = 31 * (2 * work.spread.settled + work.may_drop + 1) + n->steps_at_ms;
+    work.round = 31 * (2 * work.spread.settled + work.may_drop + 1) + n->steps_at_ms + work.spread.contact_ms;
     work.round = 31 * work.round + (work.spread.past_ms < t->until_ms ? work.spread.past_ms : t->until_ms);
     for (uint32_t i = 1; i < work.spread.count; i++)
         work.round = 31 * (31 * work.round + work.spread.stable[i]) + work.spread.floors[i];

@@ -2,8 +2,8 @@
 /* tidy: when entries may go that say nothing any more (crdt/tidy.h): once all members have them, and this node knows
  * what those wrote before. Private to src/node.
  *
- * Peers that know of this say so by an OPTION; while a member is there that does not, or is away, no counter goes.
- * They tell each other three things more:
+ * Peers that know of this say so by an OPTION; while a member is there that does not, or is away and not excused
+ * (peers/outage.h), no counter goes. They tell each other three things more:
  *   CUT     up to `seen` I had your entries before I wrote anything above `to` of mine, and my clock showed `at_ms`
  *   SPREAD  all members have my entries up to `seen`, of those that I had not written anew up to `to`
  *   FLOORS  of these replicas I have dropped entries, or never had them, up to here: see behind.c; once more with 0: I

@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/outage.h"
+
+#include "base/alloc.h"
+#include "base/little_endian.h"
+#include "node/internal.h"
+
+/* Covers the error in what heartbeats tell of the peers' clocks. */
+#define CONTACT_MARGIN_MS 2000u
+#define MARKER_TAG "absence"
+#define MARKER_TAG_BYTES (sizeof MARKER_TAG - 1)
+
+/* --- The members record --- */
+
+struct id128 outage_marker(const struct member *m)
+{
+    struct id128 id = { MARKER_TAG };
+    id.bytes[MARKER_TAG_BYTES] = m->absence.is_verified;
+    little_endian_store(id.bytes + MARKER_TAG_BYTES + 1, m->absence.contact_ms, sizeof(uint64_t));
+    return id;
+}
+
+void outage_recover(struct member *m, const struct id128 *id)
+{
+    if (memcmp(id->bytes, MARKER_TAG, MARKER_TAG_BYTES) != 0) return;
+    m->absence =
+        (struct absence){ .is_absent = true,
+                          .is_verified = id->bytes[MARKER_TAG_BYTES] == 1,
+                          .contact_ms = little_endian_load(id->bytes + MARKER_TAG_BYTES + 1, sizeof(uint64_t)) };
+}
+
+void outage_discard(struct node *n)
+{
+    for (uint32_t i = 0; i < n->members.members_count; i++) n->members.members[i].absence = (struct absence){ 0 };
+}
+
+/* --- Tracking absences --- */
+
+/* An upper bound for the timestamps of the TTLs set so far. A node beyond SKEW_MS_MAX sets none. */
+static uint64_t latest_clock_ms(const struct node *n)
+{
+    int64_t lead_ms = 0;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct peer_link *l = n->links[i];
+        if (!l->tells_wall) continue;
+        const int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->skew.judged_ms;
+        if (ahead_ms > lead_ms && ahead_ms <= SKEW_MS_MAX) lead_ms = ahead_ms;
+    }
+    return n->skew.judged_ms + (uint64_t)lead_ms + CONTACT_MARGIN_MS;
+}
+
+/* The limit undoes the effect of a clock that was far ahead. */
+static void note_contact(struct absence *a, uint64_t clock_ms)
+{
+    if (a->contact_ms < clock_ms) a->contact_ms = clock_ms;
+    if (a->contact_ms > clock_ms + SKEW_MS_MAX) a->contact_ms = clock_ms + SKEW_MS_MAX;
+}
+
+static void end_absence(struct node *n, struct absence *a)
+{
+    if (a->is_absent) {
+        n->members_changed = true;
+        a->ended_append = n->commits.appended + 1;
+    }
+    n->outage.version += a->is_overdue;
+    a->is_absent = a->is_overdue = a->is_excused = a->is_verified = false;
+}
+
+void outage_link_up(struct node *n, const struct peer_link *l)
+{
+    end_absence(n, &n->members.members[l->member].absence);
+}
+
+bool outage_holds_link(const struct node *n, const struct peer_link *l)
+{
+    return l->stage == LINK_TALKING && n->commits.synced < n->members.members[l->member].absence.ended_append;
+}
+
+/* What is left of the grace period of an absence that began before this process. */
+static uint64_t remaining_grace_ms(const struct node *n, const struct absence *a, uint64_t clock_ms)
+{
+    const uint64_t elapsed_ms = clock_ms > a->contact_ms ? clock_ms - a->contact_ms : 0;
+    return elapsed_ms < n->outage.grace_ms ? n->outage.grace_ms - elapsed_ms : 0;
+}
+
+static void track(struct node *n, struct member *m, uint64_t clock_ms)
+{
+    struct absence *a = &m->absence;
+    if (!a->is_absent) note_contact(a, clock_ms);
+    if (m->link != 0) return;
+    if (!a->is_absent) {
+        a->is_absent = n->members_changed = true;
+        a->overdue_at_ms = n->now_ms + n->outage.grace_ms;
+    }
+    if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + remaining_grace_ms(n, a, clock_ms);
+    const bool is_finalized = replicas_trail(n->replicas, n->own)->firm > n->boot_start;
+    if (!a->is_verified && (m->checked || is_finalized || n->has_new_id)) a->is_verified = n->members_changed = true;
+    if (a->is_overdue || n->now_ms < a->overdue_at_ms || !n->ready) return;
+    a->is_overdue = true;
+    n->outage.version++;
+}
+
+static void show(struct node *n, struct member *m)
+{
+    if (m->absence.is_shown == m->absence.is_excused) return;
+    m->absence.is_shown = m->absence.is_excused;
+    n->view_version++;
+    if (member_counts(m)) node_notice(n, m->absence.is_shown ? NOTICE_EXCUSED : NOTICE_AWAITED, m->name, 0, "");
+}
+
+static void excuse_overdue(struct node *n)
+{
+    uint32_t peers = 0;
+    bool has_new_peer = false;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct peer_link *l = n->links[i];
+        if (l->stage != LINK_TALKING) continue;
+        peers++;
+        has_new_peer |= n->now_ms - l->talking_ms < n->members.peer_timeout_ms;
+        for (uint32_t k = 0; k < l->outage.overdue_count; k++)
+            n->members.members[l->outage.overdue[k]].absence.reports++;
+    }
+    const bool can_reconcile = format_available(n, FORMAT_3);
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        struct member *m = &n->members.members[i];
+        struct absence *a = &m->absence;
+        a->is_excused = can_reconcile && a->is_overdue && a->reports >= peers;
+        a->reports = 0;
+        if (a->is_excused || !a->is_overdue || !has_new_peer) show(n, m);
+    }
+}
+
+void outage_step(struct node *n)
+{
+    if (n->outage.grace_ms == 0) return;
+    const uint64_t clock_ms = latest_clock_ms(n);
+    for (uint32_t i = 0; i < n->members.members_count && !n->stopping; i++) {
+        struct member *m = &n->members.members[i];
+        if (member_counts(m))
+            track(n, m, clock_ms);
+        else
+            end_absence(n, &m->absence);
+    }
+    excuse_overdue(n);
+}
+
+uint64_t outage_contact_ms(const struct node *n)
+{
+    uint64_t latest_ms = 0;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct absence *a = &n->members.members[i].absence;
+        if (a->is_excused && a->contact_ms > latest_ms) latest_ms = a->contact_ms;
+    }
+    return latest_ms;
+}
+
+/* --- Reports --- */
+
+void outage_send(struct node *n, struct peer_link *l)
+{
+    if (l->outage.version_sent == n->outage.version || l->stage != LINK_TALKING) return;
+    if (!format_link_reads(l, FORMAT_3) || !node_may_answer(l)) return;
+    struct buffer body = { 0 };
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        if (!m->absence.is_overdue) continue;
+        buffer_string(&body, bytes_of_text(m->name));
+        buffer_u64(&body, m->absence.contact_ms);
+        buffer_u8(&body, (uint8_t)m->reads_format);
+    }
+    node_send_body(n, l, FRAME_OVERDUE, &body);
+    l->outage.version_sent = n->outage.version;
+}
+
+static void merge_report(struct node *n, struct member *m, uint64_t contact_ms, uint8_t format)
+{
+    struct absence *a = &m->absence;
+    /* A node that joins during an outage cannot ask the member itself. */
+    if (!m->ever_heard && m->reads_format < FORMAT_3 && format >= FORMAT_3) {
+        m->reads_format = FORMAT_3;
+        n->members_changed = true;
+    }
+    if (contact_ms <= a->contact_ms) return;
+    a->contact_ms = contact_ms;
+    n->members_changed |= a->is_absent;
+    n->outage.version += a->is_overdue;
+}
+
+void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct outage_link *report = &l->outage;
+    uint32_t *overdue = mem_resize(report->overdue, n->members.members_count * sizeof *overdue);
+    if (!overdue) {
+        n->failed = true;
+        return;
+    }
+    report->overdue = overdue;
+    report->overdue_count = 0;
+    struct reader r;
+    reader_init(&r, body);
+    for (uint32_t items = 1; reader_left(&r) > 0; items++) {
+        const uint32_t member = membership_find(&n->members, reader_string(&r, ADDRESS_BYTES_MAX));
+        const uint64_t contact_ms = reader_u64(&r);
+        const uint8_t format = reader_u8(&r);
+        if (r.failed || items > MEMBERS_MAX || report->overdue_count == n->members.members_count) {
+            link_broken(n, l, "malformed list of overdue members");
+            return;
+        }
+        if (member == MEMBER_NOBODY) continue;
+        overdue[report->overdue_count++] = member;
+        merge_report(n, &n->members.members[member], contact_ms, format);
+    }
+}

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* outage: which absent members garbage collection and finalization no longer wait for (docs/design/OUTAGES.md).
+ *
+ *  (1) A node reports a member as overdue once it has had no link to it for the grace period. The member is excused
+ *      while this node and all its connected peers report it. It remains a member and is still dialled.
+ *  (2) A member has seen no TTL whose timestamp is later than its contact time. Reports carry that time, and nodes
+ *      keep the maximum.
+ *  (3) The members record holds the absences. After a start, a member without one counts as just contacted. So a
+ *      returning member gets no entries until a record without its absence is on disk.
+ *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
+ *      verified member may be skipped (finalize.h). */
+#ifndef QUIPU_NODE_OUTAGE_H
+#define QUIPU_NODE_OUTAGE_H
+
+#include "base/bytes.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct outage {
+    uint32_t grace_ms; /* 0: every member is waited for */
+    uint64_t version;  /* of this node's report */
+};
+
+struct outage_link {
+    uint32_t *overdue; /* the peer's report, as member indexes */
+    uint32_t overdue_count;
+    uint64_t version_sent;
+};
+
+struct member;
+struct node;
+struct peer_link;
+
+/* Call on every tick, before anything that reads `absence.is_excused` of a member. */
+void outage_step(struct node *n);
+/* The latest contact time of an excused member; 0 if none is excused. */
+uint64_t outage_contact_ms(const struct node *n);
+
+void outage_link_up(struct node *n, const struct peer_link *l);
+/* Rule (3): nothing but control frames may be sent on the link yet. */
+bool outage_holds_link(const struct node *n, const struct peer_link *l);
+/* Sends the report if it has changed. Call before stability watermarks are sent, which are judged by it. */
+void outage_send(struct node *n, struct peer_link *l);
+void outage_receive(struct node *n, struct peer_link *l, struct bytes body);
+
+/* In a members record, an absence is an extra item with a marker in place of the replica id. Older releases overwrite
+ * it with the member's next item. */
+struct id128 outage_marker(const struct member *m);
+/* Does nothing if the id is not a marker. */
+void outage_recover(struct member *m, const struct id128 *id);
+/* During recovery: the absences read so far are superseded, or may be outdated. */
+void outage_discard(struct node *n);
+
+#endif
