@@ -29,6 +29,11 @@ hiredis = dependency('hiredis', include_type: 'system')
 libcsv = meson.get_compiler('c').find_library('csv', has_headers: 'csv.h') # it has no pkg-config file
 lua = [dependency('lua5.1', include_type: 'system'), dependency('lua5.1-cjson'), dependency('lua5.1-bitop')]
 
+# Workers allocate what the committing thread frees, which glibc's malloc handles slowly. Sanitizers bring their own.
+uses_jemalloc = get_option('b_sanitize') == 'none'
+allocator = uses_jemalloc ? [dependency('jemalloc')] : []
+allocator_args = ['-DQUIPU_ALLOCATOR="@0@"'.format(uses_jemalloc ? 'jemalloc' : 'libc')]
+
 # Without a system llhttp (Debian 12), compile the sources of node-llhttp, unpacked by ./dev setup or installed.
 llhttp = dependency('libllhttp', required: false)
 if not llhttp.found()
@@ -77,7 +82,8 @@ dashboard = custom_target('dashboard', input: ['../tools/embed_page.py', 'http/r
     '@OUTPUT@'], depend_files: '../tools/embed.py')
 http = static_library('http', http_sources, openapi, dashboard, include_directories: root,
   dependencies: [jansson, llhttp], link_with: command)
-resp = static_library('resp', resp_sources, include_directories: root, dependencies: [lua, gnutls], link_with: command)
+resp = static_library('resp', resp_sources, include_directories: root, c_args: allocator_args,
+  dependencies: [lua, gnutls], link_with: command)
 shell_args = ['-D_GNU_SOURCE', '-DQUIPU_VERSION="@0@"'.format(meson.project_version())]
 os = static_library('os', os_sources, include_directories: root, c_args: shell_args, dependencies: libuv,
   link_with: node)
@@ -92,4 +98,5 @@ cli = static_library('cli', cli_sources, include_directories: root, c_args: shel
 
 # Symbols are bound at the start: to bind one later puts registers on the stack, perhaps with a part of a password.
 quipu = executable('quipu', main_source, include_directories: root, c_args: '-D_GNU_SOURCE', link_with: cli,
+  dependencies: allocator, override_options: ['b_asneeded=false'], # with LTO, the linker sees no call to malloc
   link_args: ['-Wl,-z,relro,-z,now'], pie: get_option('hardening'), install: true)

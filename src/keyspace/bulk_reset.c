@@ -13,7 +13,7 @@
 
 #include <stdlib.h>
 
-#define FLUSH_UNCOMMITTED_MAX 4096u /* cells: about 3 MB of working copies */
+#define FLUSH_UNCOMMITTED_MAX 2048u /* cells: about 2 MB of working copies */
 
 /* Where a deadline still runs with nothing to end, it goes as by a DEL: else the counter would take memory until then.
  * For a cell that was just seen not to exist (shard_see). ERR_NOMEM: nothing has changed. */

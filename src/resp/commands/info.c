@@ -89,7 +89,7 @@ static void put_memory(struct buffer *out, const struct sources *from)
     put_human(out, "maxmemory_human", from->info.max_memory);
     put_text(out, "maxmemory_policy", "noeviction");
     put_number(out, "mem_clients_normal", from->info.client_bytes);
-    put_text(out, "mem_allocator", "libc");
+    put_text(out, "mem_allocator", QUIPU_ALLOCATOR);
 }
 
 static void put_persistence(struct buffer *out, const struct sources *from)
