@@ -21,6 +21,7 @@ struct sim *ids_begin(struct sim_options options, struct tally *tally)
 {
     options.commands = options.tidies = options.unchecked = true;
     options.skew_ms = 500;
+    options.grace_ms = 10000;
     options.backoff_ms_max = 1000;
     options.snapshot_bytes = 8192;
     struct sim *s = story_begin(&options, tally);
