@@ -31,7 +31,8 @@ lua = [dependency('lua5.1', include_type: 'system'), dependency('lua5.1-cjson'),
 
 # Workers allocate what the committing thread frees, which glibc's malloc handles slowly. Sanitizers bring their own.
 uses_jemalloc = get_option('b_sanitize') == 'none'
-allocator = uses_jemalloc ? [dependency('jemalloc')] : []
+# With LTO the linker sees no call to malloc, and would drop the library as unused.
+allocator = uses_jemalloc ? [declare_dependency(link_args: '-Wl,--no-as-needed'), dependency('jemalloc')] : []
 allocator_args = ['-DQUIPU_ALLOCATOR="@0@"'.format(uses_jemalloc ? 'jemalloc' : 'libc')]
 
 # Without a system llhttp (Debian 12), compile the sources of node-llhttp, unpacked by ./dev setup or installed.
@@ -98,5 +99,5 @@ cli = static_library('cli', cli_sources, include_directories: root, c_args: shel
 
 # Symbols are bound at the start: to bind one later puts registers on the stack, perhaps with a part of a password.
 quipu = executable('quipu', main_source, include_directories: root, c_args: '-D_GNU_SOURCE', link_with: cli,
-  dependencies: allocator, override_options: ['b_asneeded=false'], # with LTO, the linker sees no call to malloc
+  dependencies: allocator,
   link_args: ['-Wl,-z,relro,-z,now'], pie: get_option('hardening'), install: true)
