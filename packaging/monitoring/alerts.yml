@@ -50,6 +50,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Peer {{ $labels.peer }} is unreachable. Restore it, or remove it with quipu forget.
+      - alert: QuipuPeerExcused
+        expr: quipu_peer_excused == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Garbage collection runs without {{ $labels.peer }}. If it will not return, run quipu forget.
       - alert: QuipuReplicationLag
         expr: quipu_replication_lag_seconds > 10 and quipu_peer_up == 1
         for: 5m

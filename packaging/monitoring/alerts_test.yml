@@ -99,6 +99,17 @@ tests:
               summary: Peer c is unreachable. Restore it, or remove it with quipu forget.
   - interval: 1m
     input_series:
+      - { series: 'quipu_peer_excused{instance="bad",peer="c"}', values: '1x60' }
+      - { series: 'quipu_peer_excused{instance="good",peer="c"}', values: '0x59 1' }
+    alert_rule_test:
+      - alertname: QuipuPeerExcused
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning, peer: c }
+            exp_annotations:
+              summary: Garbage collection runs without c. If it will not return, run quipu forget.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_replication_lag_seconds{instance="bad",peer="c"}', values: '20x60' }
       - { series: 'quipu_peer_up{instance="bad",peer="c"}', values: '1x60' }
       - { series: 'quipu_replication_lag_seconds{instance="good",peer="c"}', values: '20x60' }

@@ -485,6 +485,7 @@ static void test_metrics_follow_the_exposition_format(void **state)
     world_init(&w);
     static const char odd_name[] = "a\"b\\c\nd:1";
     memcpy(w.members[1].node, odd_name, sizeof odd_name);
+    w.members[2].is_excused = true;
     ask(&w, "POST /increment", "{}", "200 {\"success\":true,\"count\":1}\n");
     buffer_clear(&w.out);
     world_send_text(&w, "GET /metrics HTTP/1.1\r\n" HOST "\r\n");
@@ -497,6 +498,7 @@ static void test_metrics_follow_the_exposition_format(void **state)
         "\nquipu_journal_sync_p99_seconds 0.001250\n",
         "\nprocess_cpu_seconds_total 1.500020\n",
         "\nquipu_peers_up 2\n",
+        "\nquipu_peer_excused{peer=\"localhost:8002\"} 1\nquipu_peer_excused{peer=\"localhost:8003\"} 0\n",
         "# TYPE quipu_peer_up gauge\nquipu_peer_up{peer=\"a\\\"b\\\\c\\nd:1\"} 1\n"
         "quipu_peer_up{peer=\"localhost:8002\"} 0\nquipu_peer_up{peer=\"localhost:8003\"} 1\n",
         "\nquipu_replication_lag_seconds{peer=\"a\\\"b\\\\c\\nd:1\"} 0.040\n",
