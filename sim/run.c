@@ -71,6 +71,7 @@ static void draw_world(struct run *r)
                                    .snapshot_bytes = 5000u << run_draw(r, 6),
                                    .backoff_ms_max = SIM_BACKOFF_MS_MAX >> run_draw(r, 6),
                                    .seeds = 1 + run_draw(r, 3) };
+    if (options.seed % 3 == 2) options.grace_ms = 500u << options.seed % 5;
     if (options.seeds > options.nodes) options.seeds = options.nodes;
     r->nodes_max = options.nodes + 1 + run_draw(r, 3);
     r->disks_lost_max = 1 + run_draw(r, 3);

@@ -197,8 +197,22 @@ static void check_return(struct sim *s, uint32_t node, uint32_t peer)
         oracle_fail(s, node, "RETURN_BY_CONTACT", "%s is a member again, and was down all the time", m->name);
 }
 
+/* The concessions of docs/design/OUTAGES.md: stale reads until the member has caught up, and a SET of its own that wins
+ * over a collected DEL or expiry. */
+static void note_excused(struct sim *s, uint32_t node, uint32_t peer)
+{
+    s->options.catches_up |= s->options.tidies;
+    if (s->options.unchecked || peer == UINT32_MAX) return;
+    pledges_excused(s, node, peer);
+    for (uint32_t i = 1; i < s->registry.lines_count; i++)
+        s->registry.lines[i].is_unheard |= s->registry.lines[i].owner == peer;
+}
+
 void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
 {
+    if (notice->kind == NOTICE_EXCUSED) note_excused(s, node, node_by_name(s, notice->node));
+    /* As after a split, the ledger cannot follow a running node to another id; deeds.h does. */
+    if (notice->kind == NOTICE_ROTATED) oracle_forked(s, node);
     if (s->options.unchecked) return;
     uint32_t peer = node_by_name(s, notice->node);
     if (peer == UINT32_MAX) return;

@@ -58,6 +58,11 @@ void pledges_left(struct sim *s, uint32_t node, uint32_t other)
     relation_of(&sim_machine(s, node)->pledges, other)->was_member = false;
 }
 
+void pledges_excused(struct sim *s, uint32_t node, uint32_t other)
+{
+    relation_of(&sim_machine(s, node)->pledges, other)->was_excused = true;
+}
+
 /* --- the journal --- */
 
 static void note_due(struct pledges *p, uint64_t append, uint32_t line, uint64_t below)
@@ -76,7 +81,7 @@ static void judge_own(struct sim *s, uint32_t node, uint64_t start, uint64_t ple
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const struct relation *other = relation_of(&m->pledges, i);
         const struct pledges *its = &sim_machine(s, i)->pledges;
-        if (!other->was_member || !is_member(s, view, i)) continue;
+        if (!other->was_member || other->was_excused || !is_member(s, view, i)) continue;
         if (!other->has_shown)
             oracle_fail(s, node, "SETTLED", "it pledges its boot, and n%u has not shown what it has of it", i);
         const uint64_t told = m->ledger.own < its->told_cap ? its->told[m->ledger.own] : 0;

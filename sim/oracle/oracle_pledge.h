@@ -22,8 +22,9 @@ struct pledge {
 
 /* What a node has to do with another one since its start. */
 struct relation {
-    bool was_member; /* at the start, and ever since */
-    bool has_shown;  /* it sent a whole digest here */
+    bool was_member;  /* at the start, and ever since */
+    bool was_excused; /* so the node's own incarnation needs no vote of it */
+    bool has_shown;   /* it sent a whole digest here */
 };
 
 struct pledges {
@@ -40,6 +41,7 @@ void pledges_release(struct pledges *p);
 void pledges_started(struct sim *s, uint32_t node);
 /* The node waits no more for `other`, which may return. */
 void pledges_left(struct sim *s, uint32_t node, uint32_t other);
+void pledges_excused(struct sim *s, uint32_t node, uint32_t other);
 void pledges_record(struct sim *s, uint32_t node, uint64_t append, uint8_t kind, struct bytes record);
 void pledges_on_disk(struct sim *s, uint32_t node, uint64_t append);
 /* A digest, for that node. */

@@ -9,6 +9,7 @@ sim_sources += files(
   'stories_ids_random.c',
   'stories_late.c',
   'stories_lone.c',
+  'stories_outage.c',
   'stories_reset.c',
   'stories_store.c',
 )

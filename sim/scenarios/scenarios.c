@@ -89,6 +89,13 @@ static const struct scenario scenarios[] = {
     { "SIM-35", "a counter and a hash expire although a writer learns of their TTL too late", story_late_expiry },
     { "SIM-40", "read barriers make sequential commands exact, and skip a stalled or dead peer", story_read_barrier },
     { "SIM-40b", "a poll waits for every member, and for uncommitted writes", story_poll },
+    { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
+      story_collection_in_a_partition },
+    { "SIM-50b", "a TTL that the excused member extended is not collected", story_extension_by_an_excused_member },
+    { "SIM-50c", "a PERSIST outlasts the outage", story_persist_during_an_outage },
+    { "SIM-50d", "fifty restarts, alone or with a member down, keep the replica id", story_restarts_during_an_outage },
+    { "SIM-50e", "a node starts into an outage, perhaps from an old disk", story_start_into_an_outage },
+    { "SIM-50f", "a random run with every command and a short grace period", story_random_outages },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

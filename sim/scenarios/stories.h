@@ -59,6 +59,14 @@ void story_name_used_again(uint64_t seed, struct tally *tally);
 void story_name_used_after_it_was_dropped(uint64_t seed, struct tally *tally);
 void story_resets_beside_the_struck_off(uint64_t seed, struct tally *tally);
 
+/* stories_outage.c */
+void story_collection_in_a_partition(uint64_t seed, struct tally *tally);
+void story_extension_by_an_excused_member(uint64_t seed, struct tally *tally);
+void story_persist_during_an_outage(uint64_t seed, struct tally *tally);
+void story_restarts_during_an_outage(uint64_t seed, struct tally *tally);
+void story_start_into_an_outage(uint64_t seed, struct tally *tally);
+void story_random_outages(uint64_t seed, struct tally *tally);
+
 /* stories_hash.c */
 void story_scoped_names(uint64_t seed, struct tally *tally);
 void story_hash_with_sliding_ttl(uint64_t seed, struct tally *tally);

@@ -119,6 +119,7 @@ static struct stage begin(uint64_t seed, struct tally *tally)
                                          .seed = seed,
                                          .commands = true,
                                          .tidies = true,
+                                         .grace_ms = seed % 2 ? 2000 : 0,
                                          .unchecked = true,
                                          .skew_ms = SKEW_MS,
                                          .latency_ms_max = 40,

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Garbage collection and restarts while a member is absent (docs/design/OUTAGES.md). */
+#include "sim/scenarios/stories.h"
+
+#include "crdt/replicas.h"
+#include "node/counters.h"
+#include "node/replication/finalize.h"
+#include "sim/cell.h"
+#include "sim/run.h"
+#include "sim/world/lives.h"
+#include "sim/world/world.h"
+
+#define GRACE_MS 10000u
+#define PHASE_MS 30000u /* enough to excuse a member, to finalize and to collect */
+#define SETTLE_MS 120000u
+#define HOUR_MS 3600000u
+
+static struct sim *begin(uint32_t nodes, uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = nodes,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .tidies = true,
+                                         .skew_ms = 30000,
+                                         .backoff_ms_max = 1000,
+                                         .snapshot_bytes = 20000,
+                                         .grace_ms = GRACE_MS };
+    struct sim *s = story_begin(&options, tally);
+    sim_run_ms(s, PHASE_MS);
+    return s;
+}
+
+static void apply(struct sim *s, uint32_t node, const char *name, struct change change)
+{
+    story_expect(s, sim_change(s, node, name, &change) == ERR_OK, "the command is accepted");
+}
+
+static void expire(struct sim *s, uint32_t node, const char *name, uint64_t ttl_ms)
+{
+    apply(s, node, name,
+          (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = sim_judged_ms(s, node) + ttl_ms });
+}
+
+static void persist(struct sim *s, uint32_t node, const char *name)
+{
+    apply(s, node, name, (struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER });
+}
+
+static void restart(struct sim *s, uint32_t node)
+{
+    sim_kill(s, node);
+    sim_start(s, node);
+}
+
+static bool is_stored(struct sim *s, uint32_t node, const char *name)
+{
+    return cell_of(node_keyspace(sim_node(s, node)), bytes_of_text(name)) != 0;
+}
+
+static void expect_collection(struct sim *s, uint32_t node, const char *name)
+{
+    story_add(s, node, name, 1);
+    expire(s, node, name, 2000);
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, !is_stored(s, node, name), "an expired counter is freed during the outage");
+}
+
+/* Ends the outage and the scenario. */
+static void expect_after_healing(struct sim *s, int64_t value, const char *what)
+{
+    sim_mend_all(s);
+    sim_start_all(s);
+    sim_run_ms(s, PHASE_MS);
+    story_settle(s, SETTLE_MS);
+    story_expect(s, !s->histories, "the histories merge");
+    for (uint32_t i = 0; i < s->options.nodes; i++) story_expect(s, sim_value(s, i, "k") == value, what);
+    story_end(s);
+}
+
+void story_collection_in_a_partition(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    story_add(s, 0, "k", 100);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    sim_run_ms(s, GRACE_MS);
+    story_expect(s, sim_notices(s, 0, NOTICE_EXCUSED) == 0, "no member is excused within the grace period");
+    sim_run_ms(s, PHASE_MS);
+    story_delete(s, 1, "k");
+    story_add(s, 2, "k", 7);
+    expect_collection(s, 0, "majority");
+    expect_collection(s, 2, "minority");
+    story_expect(s, !is_stored(s, 0, "k"), "a deleted counter is freed during the outage");
+    restart(s, 0);
+    sim_start(s, sim_add_node(s));
+    sim_isolate(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    expect_collection(s, 3, "newcomer");
+    expect_after_healing(s, 7, "deleted increments stay deleted, and the others count");
+}
+
+enum ttl_path { PATH_DIRECT, PATH_FAST_CLOCK, PATH_RELAYED, PATH_BRIEF_RETURN, PATH_COUNT };
+
+/* Node 2 learns of a TTL, is partitioned, and extends or removes the TTL in time. */
+static void extend_unheard(uint64_t seed, enum ttl_path path, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    if (path == PATH_FAST_CLOCK) sim_wall_offset(s, 0, 20000);
+    if (path == PATH_RELAYED) sim_cut_both(s, 0, 2);
+    if (path == PATH_BRIEF_RETURN) sim_isolate(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, path != PATH_RELAYED || sim_notices(s, 0, NOTICE_EXCUSED) == 0,
+                 "a member that a peer reaches is not excused");
+    story_add(s, 0, "k", 5);
+    expire(s, 0, "k", PHASE_MS);
+    if (path == PATH_BRIEF_RETURN) sim_mend_all(s);
+    while (sim_look(s, 2, "k").expires_ms == 0) sim_run_ms(s, 1);
+    sim_isolate(s, 2);
+    if (seed % 2)
+        persist(s, 2, "k");
+    else
+        expire(s, 2, "k", HOUR_MS);
+    if (path == PATH_FAST_CLOCK) sim_wall_offset(s, 0, 0);
+    for (uint32_t i = 0; i < 2 && path == PATH_BRIEF_RETURN; i++) restart(s, i);
+    sim_run_ms(s, 2 * PHASE_MS);
+    if (path != PATH_BRIEF_RETURN) expect_collection(s, 0, "other"); /* the restart leaves node 2 unverified */
+    expect_after_healing(s, 5, "an extension by the excused member holds");
+}
+
+void story_extension_by_an_excused_member(uint64_t seed, struct tally *tally)
+{
+    for (enum ttl_path path = PATH_DIRECT; path < PATH_COUNT; path++) extend_unheard(seed, path, tally);
+}
+
+void story_persist_during_an_outage(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    story_add(s, 0, "k", 5);
+    expire(s, 0, "k", 4 * PHASE_MS);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    story_add(s, 2, "k", 2);
+    sim_run_ms(s, PHASE_MS);
+    persist(s, seed % 2, "k");
+    sim_run_ms(s, PHASE_MS);
+    sim_mend_all(s);
+    sim_run_ms(s, 3 * PHASE_MS);
+    expect_after_healing(s, 7, "PERSIST beats the older TTL that the excused member brings back");
+}
+
+/* Alone, or with the last node down. */
+static void restart_often(uint32_t nodes, uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(nodes, seed, tally);
+    if (nodes > 1) sim_kill(s, nodes - 1);
+    for (uint32_t i = 0; i < 50; i++) {
+        story_add(s, 0, "k", 1);
+        sim_run_ms(s, 500);
+        restart(s, 0);
+    }
+    story_expect(s, story_writers(s, 0) == 1, "restarts do not change the replica id");
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "spanning", 1);
+    expire(s, 0, "spanning", 5000);
+    sim_run_ms(s, 1000);
+    restart(s, 0);
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, !is_stored(s, 0, "spanning"), "a counter from before the restart is freed");
+    expect_after_healing(s, 50, "every increment counts");
+}
+
+void story_restarts_during_an_outage(uint64_t seed, struct tally *tally)
+{
+    for (uint32_t nodes = 1; nodes <= 3; nodes++) restart_often(nodes, seed, tally);
+}
+
+/* Node 0 starts into an outage of which its disk knows nothing, so it cannot tell whether it was rolled back. */
+static void start_unverified(bool is_rolled_back, uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(2, seed, tally);
+    story_add(s, 0, "k", 1);
+    sim_run_ms(s, 1000);
+    sim_keep_image(s, 0);
+    story_add(s, 0, "k", 10);
+    sim_run_ms(s, 1000);
+    sim_kill(s, 0);
+    sim_kill(s, 1);
+    if (is_rolled_back) sim_restore_image(s, 0);
+    sim_start(s, 0);
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "garbage", 1);
+    story_delete(s, 0, "garbage");
+    story_add(s, 0, "k", 100);
+    story_add_many(s, 0, "load", FINALIZE_BUSY_ENTRIES);
+    s->ids_forced++;
+    sim_run_ms(s, PHASE_MS);
+    expect_collection(s, 0, "other");
+    if (seed % 2) restart(s, 0);
+    if (!is_rolled_back) apply(s, 0, "k", (struct change){ .kind = CHANGE_DRAIN });
+    story_add(s, 0, "k", 1000);
+    expect_after_healing(s, is_rolled_back ? 1111 : 1000, "both histories count, and a drain covers the former id");
+}
+
+void story_start_into_an_outage(uint64_t seed, struct tally *tally)
+{
+    start_unverified(false, seed, tally);
+    start_unverified(true, seed, tally);
+}
+
+static void shape_outages(struct run *r)
+{
+    r->counters = 20;
+    for (uint32_t i = 0; i < COMMAND_COUNT; i++) r->command_every[i] = i == COMMAND_FLUSHALL ? 0 : 8u << run_draw(r, 3);
+    commands_allow(r, 1 + run_draw(r, 1000));
+    commands_tidy(r);
+    r->sim->options.grace_ms = 1 + run_draw(r, 2000);
+}
+
+void story_random_outages(uint64_t seed, struct tally *tally)
+{
+    run_seed(&(struct run_options){ .seed = seed, .nodes = 3, .tally = tally, .shape = shape_outages });
+}
