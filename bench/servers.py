@@ -39,6 +39,7 @@ class Config:
     sync: bool = False  # fsync before every reply
     aof: bool = True  # Redis only
     fresh: bool = False  # Quipu only
+    max_memory: int = 0  # Quipu only
 
 
 class Server:
@@ -50,6 +51,7 @@ class Server:
                        "--discover", "off", "--workers", str(config.workers),
                        "--durability", "sync" if config.sync else "async",
                        *(["--consistency", "fresh"] if config.fresh else []),
+                       *(["--max-memory", str(config.max_memory)] if config.max_memory else []),
                        "--peers", f"{HOST}:{primary.port}" if primary else ""]
         else:
             options = ["--bind", HOST, "--port", str(self.port), "--dir", str(folder), "--save", "",
