@@ -234,6 +234,13 @@ static void forge_compressed(struct random *r, struct buffer *out)
     buffer_release(&block);
 }
 
+static void forge_overdue(struct random *r, struct buffer *out)
+{
+    buffer_string(out, bytes_of_text("good:1"));
+    buffer_u64(out, random_u64(r));
+    buffer_u8(out, (uint8_t)random_below(r, 5));
+}
+
 static void forge_barrier(struct random *r, struct buffer *out)
 {
     const uint8_t message = (uint8_t)random_below(r, 3);
@@ -268,9 +275,7 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_status(r, out);
         break;
     case FRAME_OVERDUE:
-        buffer_string(out, bytes_of_text("good:1"));
-        buffer_u64(out, random_u64(r));
-        buffer_u8(out, (uint8_t)random_below(r, 5));
+        forge_overdue(r, out);
         break;
     case FRAME_SCRIPTS:
         buffer_u8(out, (uint8_t)random_below(r, 5));

@@ -29,7 +29,7 @@
     X(IDS_FULL, "no room for more ids")                                                                                \
     X(IDS_UNSUPPORTED, "a member does not support ids")                                                                \
     X(CLOSED, "closed")                                                                                                \
-    X(FENCED, "writes are refused: this node's data directory was rolled back or cloned; use another node")            \
+    X(FENCED, "writes are refused: this node is changing its replica ID; retry, or use another node")                  \
     X(SKEWED, "cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers")
 
 #define X(name, text) ERR_##name,

@@ -43,6 +43,7 @@ struct settings {
     uint64_t id_memory;
     uint64_t max_client_memory;      /* for the buffers of all clients together */
     bool reclaims;                   /* what deleted counters leave behind goes */
+    uint32_t outage_grace_ms;        /* 0: absent members are always waited for */
     bool serves_partial;             /* clients do not wait for the initial sync */
     char cluster[CLUSTER_BYTES_MAX]; /* UTF-8 */
     enum discover discover;

@@ -317,6 +317,7 @@ NUMBER_PARSER(script_timeout_ms, uint32_t)
 NUMBER_PARSER(barrier_timeout_ms, uint32_t)
 NUMBER_PARSER(heartbeat_ms, uint32_t)
 NUMBER_PARSER(peer_timeout_ms, uint32_t)
+NUMBER_PARSER(outage_grace_ms, uint32_t)
 NUMBER_PARSER(backoff_ms_min, uint32_t)
 NUMBER_PARSER(backoff_ms_max, uint32_t)
 
@@ -374,6 +375,9 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
                       parse_reclaim, 0, 0 },
+    [ROW_OUTAGE_GRACE] = { "--outage-grace-ms", "QUIPU_OUTAGE_GRACE_MS", "MS", "0", "0 to 604800000",
+                           "time until garbage collection continues without an unreachable member; 0 always waits",
+                           parse_outage_grace_ms, 0, 604800000 },
     [ROW_INITIAL_SYNC] = { "--initial-sync", "QUIPU_INITIAL_SYNC", "HOW", "wait", "wait, serve",
                            "whether a new node waits for the cluster's data or serves incomplete values meanwhile",
                            parse_initial_sync, 0, 0 },

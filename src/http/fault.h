@@ -34,7 +34,7 @@
     X(CLOSING, 503, "shutting-down", "The node is shutting down")                                                      \
     X(LOADING, 503, "loading", "The node is loading its data")                                                         \
     X(BACKUP, 503, "no-backup-now", "Backup is temporarily unavailable")                                               \
-    X(FENCED, 503, "fenced", "The node's data directory was rolled back or cloned; use another node")                  \
+    X(FENCED, 503, "fenced", "The node is changing its replica ID; retry, or use another node")                        \
     X(OLD_MEMBER, 503, "old-member", "Hashes and databases above 0 cannot be used yet")                                \
     X(SKEWED, 503, "clock-skewed",                                                                                     \
       "Cannot set a TTL: the node's clock is skewed or has not yet been checked against its peers")                    \

@@ -5,6 +5,7 @@
 #include "os/log.h"
 #include "os/loop.h"
 #include "server/disk/inspect.h"
+#include "server/disk/origin.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -80,6 +81,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .durability_sync = s->durability_sync,
         .is_diskless = s->data_dir_none,
         .tidies = s->reclaims,
+        .grace_ms = s->outage_grace_ms,
         .serves_partial = s->serves_partial,
         .shards = shards_for(s->workers),
         .hash_seed = entropy_u64(),
@@ -152,6 +154,31 @@ static enum err judge_restored(const struct boot *b)
     return b->storage.ops->list(b->storage.disk, look_for_restored, b->node);
 }
 
+static enum err detect_copy(const struct settings *s, const struct boot *b, char ret_error[BOOT_ERROR_BYTES])
+{
+    const struct view *view;
+    const enum err err = node_view(b->node, 0, &view);
+    if (err != ERR_OK) {
+        (void)snprintf(ret_error, BOOT_ERROR_BYTES, "cannot start: %s", err_text(err));
+        return err;
+    }
+    struct origin_position position = { .replica = view->replica };
+    for (uint32_t i = 0; i < view->replicas_count; i++) {
+        if (id128_equal(&view->replicas[i].id, &view->replica)) position.seq = view->replicas[i].known;
+    }
+    view_drop(view);
+    const bool is_copy = origin_is_copy(files_directory(b->files), &position);
+    if (is_copy) {
+        node_was_copied(b->node);
+        log_line(LOG_INFO, "%s: this data directory is a copy; the node may take a new replica ID", s->data_dir);
+    }
+    const int error = origin_record(files_directory(b->files), is_copy ? &position : NULL);
+    if (error != 0)
+        log_line(LOG_WARN, "%s: cannot write the file `origin`: %s; a copy of this directory may go undetected",
+                 s->data_dir, loop_strerror(-error));
+    return ERR_OK;
+}
+
 enum err boot_open(const struct settings *settings, struct stats *stats, struct boot *ret_boot,
                    char ret_error[BOOT_ERROR_BYTES])
 {
@@ -169,6 +196,7 @@ enum err boot_open(const struct settings *settings, struct stats *stats, struct 
     } else {
         err = recover(settings, &b, ret_error);
         if (err == ERR_OK && b.files) err = judge_restored(&b);
+        if (err == ERR_OK && b.files) err = detect_copy(settings, &b, ret_error);
     }
     if (err != ERR_OK) {
         boot_release(&b);

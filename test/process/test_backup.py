@@ -61,7 +61,7 @@ def archive(cluster):
 
 @pytest.mark.parametrize("restarts", [0, 7])  # after 7, the next start is due for a new replica id anyway
 def test_a_restored_node_logs_no_error_and_leaves_the_original_its_counts(cluster, archive, restarts):
-    original, peer = cluster.start(2, *Cluster.QUICK)
+    original, peer = cluster.start(2, *Cluster.QUICK, "--outage-grace-ms", 0)
     original.increment(1)
     peer.kill()
     for _ in range(restarts):

@@ -114,6 +114,13 @@ bool status_warn(const struct output *out, const json_t *cluster)
         output_complain(out, "configured peer %s has not been reached: %s", address, error[0] ? error : "connecting");
         warned = true;
     }
+    const json_t *members = json_object_get(cluster, "members");
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        const char *node = ask_text(member, "node");
+        if (node && json_is_true(json_object_get(member, "excused")))
+            output_complain(out, "member %s is excused: memory is freed without it until it returns", node);
+    }
     return warned;
 }
 

@@ -36,6 +36,7 @@ static void write_member(struct buffer *out, const struct view *view, const stru
     buffer_printf(out, ",\"rtt_ms\":%" PRIu64 ".%03" PRIu64, member->rtt_us / 1000, member->rtt_us % 1000);
     buffer_printf(out, ",\"last_heard_ms\":%" PRIu64, member->last_heard_ms);
     buffer_printf(out, ",\"ever_heard\":%s", member->ever_heard ? "true" : "false");
+    if (member->is_excused) buffer_text(out, ",\"excused\":true");
     write_status(out, &member->status, member == view->primary);
     buffer_printf(out, ",\"lag_entries\":%" PRIu64 ",\"lag_ms\":%" PRIu64 "}", member->lag_entries, member->lag_ms);
 }

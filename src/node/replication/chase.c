@@ -152,8 +152,8 @@ void gossip_round(struct node *n)
 {
     uint32_t talking = 0, chosen = 0;
     for (uint32_t i = 0; i < n->links_count; i++) talking += n->links[i]->stage == LINK_TALKING;
-    if (talking == 0) return;
     finalize_round(n);
+    if (talking == 0) return;
     chosen = n->gossip_turn++ % talking; /* by chance some would hear nothing for a minute */
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage != LINK_TALKING || chosen-- != 0) continue;

@@ -3,6 +3,7 @@ server_sources += files(
   'archive.c',
   'files.c',
   'inspect.c',
+  'origin.c',
   'pace.c',
   'remains.c',
   'snapshotter.c',

@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Memory is freed while a member is down, restarts do not multiply it, and copied directories still merge."""
+import shutil
+import subprocess
+
+from cluster import QUIPU, Cluster, wait_counts, wait_digests
+from waiting import eventually
+
+FLAGS = (*Cluster.QUICK, "--outage-grace-ms", 2500)
+MEMORY = "quipu_counters_memory_bytes"
+
+
+def increment_many(node, prefix, ttl_ms=None):
+    pipe = node.redis().pipeline(transaction=False)
+    for number in range(5000):
+        pipe.incr(f"{prefix}:{number}")
+        if ttl_ms:
+            pipe.pexpire(f"{prefix}:{number}", ttl_ms)
+    pipe.execute()
+
+
+def replica_id(node):
+    return node.http("GET", "/v1/cluster").json["replica"]
+
+
+def test_expired_counters_are_freed_while_a_member_is_down(cluster):
+    nodes = first, second, absent = cluster.start(3, *FLAGS)
+    absent.increment()
+    wait_counts(nodes, 1)
+    limit = first.metric(MEMORY) + 100_000
+    absent.kill()
+    eventually(lambda: first.members()[absent.id].get("excused"), 15, "the member is excused")
+    status = subprocess.run([QUIPU, "status", "--node", first.id], capture_output=True, text=True, timeout=30)
+    assert f"member {absent.id} is excused" in status.stderr
+    eventually(lambda: first.log_lines(f"member {absent.id} is excused"), 5, "the log reports it")
+    for prefix in "before", "after":
+        increment_many(first, prefix, ttl_ms=500)
+        first.increment()
+        eventually(lambda: max(first.metric(MEMORY), second.metric(MEMORY)) < limit, 30, "the memory is freed")
+        first.kill()
+        first.start().wait_ready()
+    absent.start()
+    wait_counts(nodes, 3, within=20)
+    wait_digests(nodes, within=20)
+    eventually(lambda: "excused" not in first.members()[absent.id], 5, "the member is awaited again")
+
+
+def test_restarts_of_a_lone_node_do_not_multiply_memory(cluster):
+    node = cluster.new(*FLAGS).start()
+    increment_many(node, "user")
+    replica, memory = replica_id(node), node.metric(MEMORY)
+    for _ in range(10):
+        node.kill()
+        increment_many(node.start(), "user")
+    assert replica_id(node) == replica and int(node.redis().get("user:7")) == 11
+    eventually(lambda: node.metric(MEMORY) < 1.2 * memory, 10, "the before-images are freed")
+
+
+def test_copies_of_a_lone_directory_merge_after_restarts(cluster):
+    original, copy = cluster.new(*FLAGS).start(), cluster.new(*FLAGS)
+    original.increment(5)
+    original.stop()
+    shutil.copytree(original.data, copy.data, dirs_exist_ok=True)
+    for _ in range(3):
+        for node in original, copy:
+            node.start().increment()
+            node.kill()
+    original.start()
+    copy.start()
+    assert len(copy.log_lines("this data directory is a copy")) == 1
+    assert copy.redis().execute_command("QUIPU.DRAIN", "default")[3] == 8
+    subprocess.run([QUIPU, "join", original.id, "--node", copy.id], check=True, timeout=30)
+    wait_counts([original, copy], 3, within=20)
