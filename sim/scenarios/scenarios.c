@@ -92,10 +92,12 @@ static const struct scenario scenarios[] = {
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       story_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", story_extension_by_an_excused_member },
-    { "SIM-50c", "a PERSIST outlasts the outage", story_persist_during_an_outage },
+    { "SIM-50c", "a PERSIST or DEL of an older TTL outlasts the outage", story_persist_during_an_outage },
     { "SIM-50d", "fifty restarts, alone or with a member down, keep the replica id", story_restarts_during_an_outage },
     { "SIM-50e", "a node starts into an outage, perhaps from an old disk", story_start_into_an_outage },
     { "SIM-50f", "a random run with every command and a short grace period", story_random_outages },
+    { "SIM-50g", "a hash whose TTL the excused member extended keeps its fields",
+      story_hash_extended_by_an_excused_member },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

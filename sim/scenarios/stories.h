@@ -68,6 +68,7 @@ void story_start_into_an_outage(uint64_t seed, struct tally *tally);
 void story_random_outages(uint64_t seed, struct tally *tally);
 
 /* stories_hash.c */
+void story_hash_extended_by_an_excused_member(uint64_t seed, struct tally *tally);
 void story_scoped_names(uint64_t seed, struct tally *tally);
 void story_hash_with_sliding_ttl(uint64_t seed, struct tally *tally);
 void story_field_created_during_expire(uint64_t seed, struct tally *tally);

@@ -251,6 +251,25 @@ void story_late_expiry(uint64_t seed, struct tally *tally)
         end(&t);
 }
 
+void story_hash_extended_by_an_excused_member(uint64_t seed, struct tally *tally)
+{
+    struct stage t = begin(seed | 1, tally); /* with a grace period */
+    struct sim *s = t.sim;
+    increment(&t, 0, 0);
+    expire(s, 0, 5 * TTL_MS);
+    expire(s, 0, 10 * TTL_MS);
+    sim_run_ms(s, 1000);
+    isolate(s, 2);
+    expire(s, 2, 2 * SETTLE_MS);
+    sim_run_ms(s, 4 * TTL_MS);
+    increment(&t, 1, 1);
+    sim_run_ms(s, 20 * TTL_MS);
+    sim_mend_all(s);
+    sim_run_ms(s, 5 * TTL_MS);
+    expect_totals(&t, "the extension also holds for fields that were created or renewed during the outage");
+    end(&t);
+}
+
 static void any_command(struct stage *t, uint32_t node)
 {
     static const enum change_kind kinds[] = { CHANGE_ADD, CHANGE_ADD, CHANGE_SET, CHANGE_DELETE };

@@ -141,11 +141,13 @@ void story_persist_during_an_outage(uint64_t seed, struct tally *tally)
     sim_isolate(s, 2);
     story_add(s, 2, "k", 2);
     sim_run_ms(s, PHASE_MS);
-    persist(s, seed % 2, "k");
+    const bool deletes = seed % 4 >= 2;
+    (deletes ? story_delete : persist)(s, seed % 2, "k");
     sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "k", 100);
     sim_mend_all(s);
     sim_run_ms(s, 3 * PHASE_MS);
-    expect_after_healing(s, 7, "PERSIST beats the older TTL that the excused member brings back");
+    expect_after_healing(s, deletes ? 100 : 107, "the excused member does not bring the removed TTL back");
 }
 
 /* Alone, or with the last node down. */

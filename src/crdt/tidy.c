@@ -109,6 +109,8 @@ static bool is_spare_end(const struct replicas *replicas, const struct share *sh
     /* An excused member may yet bring a value or a TTL that this has to beat. Keeping it for live counters and for
      * those from before the outage takes bounded memory. */
     if (spread->contact_ms > 0 && shares_exist(replicas, shares, count)) return false;
+    const bool cancels_ttl = own->due.set.time > 0 && !window_is_dependent(own);
+    if (cancels_ttl && predates_outage(own->due.set, spread)) return false;
     return is_last && !predates_outage(last_stamp(own), spread);
 }
 

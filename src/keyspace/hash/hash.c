@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "crdt/fallback.h"
 #include "crdt/reset.h"
+#include "crdt/tidy.h"
 #include "crdt/window.h"
 #include "keyspace/keyspace_reset.h"
 #include "keyspace/store/keyspace_table.h"
@@ -167,6 +168,29 @@ static void refresh(struct open_hash *o)
 bool hash_is_deferred(const struct keyspace *k, const struct shard *s, uint32_t number)
 {
     return atomic_load(&k->defers_renewals) && name_decode(cell_name(shard_cell(s, number))).kind != NAME_COUNTER;
+}
+
+bool hash_ttl_is_protected(const struct keyspace *k, const struct shard *s, uint32_t number,
+                           const struct spread *spread)
+{
+    const struct bytes name = cell_name(shard_cell(s, number));
+    if (spread->contact_ms == 0 || name_decode(name).kind != NAME_FIELD) return false;
+    const struct key_ref key = key_of_name(k, name);
+    const uint32_t ttl_cell = index_find(k, s, &key)->ttl_cell;
+    if (ttl_cell == 0) return false;
+    struct counter_room room;
+    uint64_t end_ms = 0;
+    const struct counter_view ttl = shard_view(s, ttl_cell, &room);
+    for (uint32_t i = 0; i < ttl.count; i++) {
+        const struct extras *x = ttl.shares[i].entry.extras;
+        if (tidy_expiry_is_protected(x, spread) && x->due.at_ms > end_ms) end_ms = x->due.at_ms;
+    }
+    const struct counter_view field = shard_view(s, number, &room);
+    for (uint32_t i = 0; i < field.count; i++) {
+        const struct extras *x = field.shares[i].entry.extras;
+        if (x && !x->fresh && x->due.set.time > 0 && x->due.at_ms <= end_ms) return true;
+    }
+    return false;
 }
 
 enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)

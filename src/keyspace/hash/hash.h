@@ -52,6 +52,10 @@ MUST_USE enum err hash_set_ttl(struct open_hash *o, uint64_t at_ms);
 
 /* Whether background work must leave this cell alone for now (keyspace_defer_renewals). */
 bool hash_is_deferred(const struct keyspace *k, const struct shard *s, uint32_t number);
+/* Whether this is a field that expires under a TTL of its hash which an excused member may have extended. */
+struct spread;
+bool hash_ttl_is_protected(const struct keyspace *k, const struct shard *s, uint32_t number,
+                           const struct spread *spread);
 /* Restores rules (1) and (2) for a cell of any kind: after a merge, and before its expiry is made permanent. ERR_NOMEM,
  * or the reason why writes are refused. */
 MUST_USE enum err hash_maintain(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by);

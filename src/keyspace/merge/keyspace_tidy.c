@@ -139,7 +139,7 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     const struct reader_view by = keyspace_view(k, s);
     struct seen seen;
     *ret_outcome = OUTCOME_WAITS;
-    if (hash_is_deferred(k, s, number)) return ERR_OK;
+    if (hash_is_deferred(k, s, number) || hash_ttl_is_protected(k, s, number, &t->spread)) return ERR_OK;
     const enum err unrenewed = hash_maintain(k, s, number, by);
     if (unrenewed != ERR_OK || c->open) return unrenewed == ERR_NOMEM ? ERR_NOMEM : ERR_OK;
     shard_see(k, s, number, by, &seen); /* as it is now, should a deadline have passed */
