@@ -61,7 +61,7 @@ def test_full_disk_refuses_writes_and_nothing_else(cluster, small_disk):
     large.start()
     wait_mesh([small, large])
     small.increment(3)
-    with open(small_disk / "stranger", "wb") as stranger:
+    with open(small_disk / "stranger", "wb", buffering=0) as stranger:
         try:
             while stranger.write(b"\0" * 65536):
                 stranger.flush()
@@ -187,7 +187,7 @@ class SmallDisk:
         self.folder, self.environment = folder, {}
 
     def fill(self) -> None:
-        with open(self.folder / "stranger", "wb") as stranger, contextlib.suppress(OSError):
+        with open(self.folder / "stranger", "wb", buffering=0) as stranger, contextlib.suppress(OSError):
             while stranger.write(b"\0" * 65536):
                 stranger.flush()
 
