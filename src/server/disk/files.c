@@ -84,7 +84,7 @@ static int open_directory(const char *path)
 
 /* What root makes in the directory of a service (a restore, a start by hand) is to be of use to that service, too. Who
  * may not give files away does not; and one with another name is somebody else's. */
-static void give_to_owner(int directory, int fd)
+void files_give_to_owner(int directory, int fd)
 {
     struct stat folder, file;
     if (geteuid() != 0 || fstat(directory, &folder) != 0 || fstat(fd, &file) != 0) return;
@@ -98,7 +98,7 @@ static int take_lock(int directory, int flags, int how)
 {
     int lock = openat(directory, LOCK_NAME, flags | O_CLOEXEC | O_NOFOLLOW, FILE_MODE);
     if (lock < 0) return -1;
-    if (how == LOCK_EX) give_to_owner(directory, lock);
+    if (how == LOCK_EX) files_give_to_owner(directory, lock);
     int result;
     do result = flock(lock, how | LOCK_NB);
     while (result < 0 && errno == EINTR);
@@ -281,7 +281,7 @@ static enum err files_create(void *disk, const char *name, uint64_t reserve, str
     struct files *f = disk;
     int fd = openat(f->directory, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, FILE_MODE);
     if (fd < 0) return create_fail(f, errno);
-    give_to_owner(f->directory, fd);
+    files_give_to_owner(f->directory, fd);
     int error = reserve_room(fd, reserve);
     enum err err = error != 0 ? files_fail(f, error) : sync_directory(f);
     if (err == ERR_OK) err = file_new(f, fd, reserve, ret_file);

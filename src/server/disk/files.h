@@ -36,6 +36,8 @@ bool files_are_copy_on_write(const struct files *f);
 bool files_space_is_low(void *disk);
 /* The descriptor of the directory, which stays its own. */
 int files_directory(const struct files *f);
+/* If root created the file, passes it to the owner of the directory. */
+void files_give_to_owner(int directory, int fd);
 /* errno of the operation that failed last, on any thread; 0 if none did. */
 int files_last_error(const struct files *f);
 

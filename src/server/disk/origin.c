@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/disk/origin.h"
 
+#include "server/disk/files.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -31,7 +33,7 @@ static void position_line(const struct origin_position *position, char ret_text[
 bool origin_is_copy(int directory, const struct origin_position *now)
 {
     char found[2 * TEXT_BYTES] = "", identity[TEXT_BYTES], position[TEXT_BYTES];
-    const int file = openat(directory, ORIGIN_NAME, O_RDONLY | O_CLOEXEC);
+    const int file = openat(directory, ORIGIN_NAME, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (file < 0) return errno != ENOENT;
     const int len = read(file, found, sizeof found - 1) > 0 ? identity_line(file, identity) : -1;
     (void)close(file);
@@ -43,8 +45,10 @@ int origin_record(int directory, const struct origin_position *copied_at)
 {
     char identity[TEXT_BYTES], position[TEXT_BYTES] = "";
     if (copied_at) position_line(copied_at, position);
-    const int file = openat(directory, ORIGIN_NEW_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (unlinkat(directory, ORIGIN_NEW_NAME, 0) != 0 && errno != ENOENT) return errno;
+    const int file = openat(directory, ORIGIN_NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (file < 0) return errno;
+    files_give_to_owner(directory, file);
     /* The directory needs no sync: the previous file gives the same verdict. */
     const bool is_done = identity_line(file, identity) > 0 && dprintf(file, "%s%s", identity, position) > 0 &&
                          fsync(file) == 0 && renameat(directory, ORIGIN_NEW_NAME, directory, ORIGIN_NAME) == 0;
