@@ -8,6 +8,7 @@ from browser import Browser
 from cluster import ROOT, Cluster, clean_environment, wait_counts
 from npm_clients import MODULES, NODE_JS
 from power import PoweredNode
+from test_tokens import quipu
 from test_users import hash_of
 
 MAX = 2 ** 63 - 1
@@ -28,8 +29,23 @@ def browser(chromium):
     chromium.has_no_complaint()
 
 
-def row(name: str) -> str:
-    return f"#list tbody tr:has(bdi:text-is('{name}'))"
+def row(name: str, cell: str = "value") -> str:
+    return f"#list tbody tr:has(bdi:text-is('{name}')) .{cell}"
+
+
+def add_one(browser: Browser, name: str) -> None:
+    browser.press(name)
+    browser.fill("Amount", "1", "tr.detail")
+    browser.press("Add")
+    browser.press(name)
+
+
+def choose(browser: Browser, menu: str, option: str) -> None:
+    browser("page.locator(%).selectOption({ label: % })", menu, option)
+
+
+def listed(browser: Browser) -> list[str]:
+    return browser("page.locator('#list tbody th').allInnerTexts()")
 
 
 def test_page_is_what_its_source_gives(tmp_path):
@@ -42,7 +58,9 @@ def test_page_is_what_its_source_gives(tmp_path):
                    env=clean_environment({"NODE_PATH": str(modules)}))
     served = (ROOT / "src" / "http" / "routes" / "dashboard.html").read_bytes()
     assert made.read_bytes() == served, "run ./dev web, and commit src/http/routes/dashboard.html with its source"
-    assert len(served) < 60_000
+    assert len(served) < 120_000
+    assert (modules / "uplot" / "LICENSE").read_text().strip() in served.decode()
+    assert "://" not in (ROOT / "web" / "package-lock.json").read_text()
 
 
 def test_page_follows_what_others_count(cluster, browser):
@@ -58,7 +76,7 @@ def test_page_follows_what_others_count(cluster, browser):
     browser.sees("7", row("page:home"))
     third.increment(1, "page:new")
     browser.sees("1", row("page:new"))
-    browser.press("Add 1 to page:home")
+    add_one(browser, "page:home")
     browser.sees("8", row("page:home"))
     wait_counts([first, second, third], 8, counter="page:home")
     browser.press("page:home")
@@ -106,10 +124,10 @@ def test_names_of_strangers_stay_text(cluster, browser):
     browser.open(node)
     for name, shown in names.items():
         browser.sees(f"{shown}9,223,372,036,854,775,806", "#list tbody tr")
-        browser.press(f"Add 1 to {shown}")
+        add_one(browser, shown)
         browser.sees(f"{shown}9,223,372,036,854,775,807", "#list tbody tr")
         assert client.get(name) == str(MAX).encode()
-    browser.press(f"Add 1 to {HOSTILE}")
+    add_one(browser, HOSTILE)
     browser.sees("Nothing was changed", "#notice")
     browser.press(HOSTILE)
     browser.press("Delete …", "tr.detail")
@@ -150,15 +168,16 @@ def test_ten_thousand_counters_are_paged_and_searched(cluster, browser):
             pipe.incrby(f"user:{number}", number)
         pipe.execute()
     browser.open(node)
-    browser.sees("1 to 50 of the first 1,000", "#range")
+    browser.sees("1 to 50 of 10,000", "#range")
     assert browser("page.locator('#list tbody tr').count()") == 50
     browser.press("Next")
     browser.sees("51 to 100", "#range")
     browser.press("Back")
+    assert listed(browser)[:2] == ["user:9999", "user:9998"]
+    choose(browser, "#order", "Name")
     browser.fill("Filter by prefix", "user:777")
     browser.sees("7,779", row("user:7779"))
-    found = browser("page.locator('#list tbody th').allInnerTexts()")
-    assert found == ["user:777", *(f"user:777{digit}" for digit in range(10))]
+    assert listed(browser) == ["user:777", *(f"user:777{digit}" for digit in range(10))]
     node.increment(1, "user:7779")
     browser.sees("7,780", row("user:7779"))
     browser.fill("Filter by prefix", "nobody")
@@ -172,13 +191,13 @@ def test_full_disk_is_said(cluster, browser):
     browser.open(node)
     browser.sees("1", row("hits"))
     powered.fail_nth("ENOSPC+", "write", 1)
-    browser.press("Add 1 to hits")
+    add_one(browser, "hits")
     browser.sees("is refusing writes: its disk is full", "#trouble")
-    browser.press("Add 1 to hits")
+    add_one(browser, "hits")
     browser.sees("Nothing was changed: the disk of this node is full", "#notice")
     powered.mend()
     browser.misses("is refusing writes", "#trouble")
-    browser.press("Add 1 to hits")
+    add_one(browser, "hits")
     browser.sees("3", row("hits"))
 
 
@@ -198,12 +217,104 @@ def test_users_log_in_on_the_page(cluster, browser):
     browser.sees("Wrong user name or password")
     log_in(browser, "rob", "rob-reads")
     browser.sees("5", row("user:1"))
-    browser.press("Add 1 to user:1")
+    add_one(browser, "user:1")
     browser.sees("Nothing was changed: permission denied", "#notice")
     browser.press("Log out rob")
     log_in(browser, "ann", "änn writes")
     browser.sees("5", row("user:1"))
-    browser.press("Add 1 to user:1")
+    add_one(browser, "user:1")
     browser.sees("6", row("user:1"))
     browser.press("Compute digest")
     browser.sees("requires read access to all counters", "#digest")
+
+
+def test_token_logs_in(cluster, browser):
+    users = cluster.folder / "users"
+    token = quipu("create-token", users, "web.eu", "reader").stdout.strip()
+    browser.open(cluster.new("--users-file", users).start())
+    for text, result in (("", "Enter a name"), ("“web.x”", "token is wrong"), (f" Bearer {token} ", "Log out web.eu")):
+        browser.fill("Or a token", text)
+        browser.press("Log in")
+        browser.sees(result)
+    browser.sees("No counters yet")
+
+
+def test_busiest_come_first_even_beyond_the_listing(cluster, browser):
+    node = cluster.new("--durability", "async").start()
+    client = node.redis()
+    for start in range(0, 15_000, 500):
+        client.mset({f"k:{number}": 1 for number in range(start, start + 500)})
+    *_, second, first = (name.decode() for name in client.scan_iter(count=1000))
+    browser.open(node)
+    browser.sees("some idle ones", "#more")
+    client.mset({first: 10, second: 9000})
+    browser.sees("9,000", row(second))
+    client.incrby(second, 50)
+    client.incrby(first, 500)
+    browser.sees("510", row(first))
+    assert listed(browser)[:2] == [first, second]
+    browser.press(first)
+    client.incrby(second, 10_000)
+    browser.sees("19,050", row(second))
+    assert listed(browser)[:2] == [first, second], "rows stay in place while one is open"
+
+
+def test_hashes_ttls_and_writes_use_the_selected_database(cluster, browser):
+    node = cluster.new().start()
+    default, other = node.redis(), node.redis(db=3)
+    default.set("a:limit", 100)
+    other.set("a:limit", 5, ex=7200)
+    other.hincrby("a:hash", HOSTILE, 41)
+    other.set("b", 1)
+    browser.open(node)
+    browser("page.clock.setSystemTime(1e12)")  # TTLs follow the node's clock
+    choose(browser, "#database", "3")
+    browser.press("a: (2)")
+    browser.sees("2 h", row("a:limit", "ttl"))
+    browser.sees("1 field", row("a:hash"))
+    assert listed(browser) == ["a:limit", "a:hash"]
+    browser.press("a:hash")
+    browser.sees(f"{HOSTILE}41", ".parts div")
+    other.hincrby("a:hash", HOSTILE, 1)
+    browser.sees(f"{HOSTILE}42", ".parts div")
+    browser.press("Delete …")
+    browser.press("Delete hash")
+    browser.misses("a:hash", "#list tr")
+    browser.press("a:limit")
+    browser.press("Add")  # a stray click
+    browser.fill("Amount", "2")
+    browser("page.getByRole('button', { name: 'Add' }).dblclick()")
+    browser.sees("value 7", ".detail .legend")
+    assert (default.get("a:limit"), other.get("a:limit"), other.exists("a:hash")) == (b"100", b"7", 0)
+
+
+def test_charts_and_members_show_figures_at_every_width(cluster, browser):
+    node, peer = cluster.start(2, *Cluster.QUICK)
+    name = "long:" * 40
+    node.increment(MAX, name)
+    browser.open(node)
+    browser.sees("MiB", "#members .alive [data-label=memory]")
+    browser.sees("B", "#members .alive [data-label=disk]")
+    browser.sees(".", "#members .alive [data-label=version]")
+    peer.kill()
+    node.increment(1, "hits")
+    for legend in ("requests [0-9]", "fsync [0-9.]+ .?s", "process [0-9.]+ MiB", "slowest peer [1-9]"):
+        browser("page.locator('#charts li').filter({ hasText: new RegExp(%) }).waitFor()", legend)
+    browser.press(name)
+    browser.sees("807", ".parts")
+    for width in (1280, 980, 700, 390, 320):
+        browser("page.setViewportSize({ width: %, height: 800 })", width)
+        assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
+
+
+def test_latency_is_the_99th_percentile_of_new_observations(cluster, browser):
+    """Each poll adds 98 requests under 1 ms and 2 between 1 and 5 ms. The slow ones are older than the page."""
+    buckets = [(f'quipu_request_duration_seconds_bucket{{protocol="{protocol}",le="{bound}"}}', old, new)
+               for protocol, counts in (("resp", (98, 98, 98)), ("http", (0, 2, 2)))
+               for bound, old, new in zip(("0.001", "0.005", "+Inf"), (0, 0, 500), counts)]
+    browser.open(cluster.new().start())
+    browser("((polls) => page.route('**/metrics', (route) => (polls++, route.fulfill({ body: %.map("
+            "([series, old, added]) => `${series} ${old + added * polls}`).join('\\n') }))))(0).then(() => null)",
+            buckets)
+    browser("page.reload().then(() => null)")
+    browser.sees("request 3 ms", "#charts li")

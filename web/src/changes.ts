@@ -2,10 +2,11 @@
 /* changes: what a person does to a counter. Each says how it ended, and returns the counter as the node then showed it,
  * or nothing when it was not done. */
 import { isSure, notice } from './dialogs';
+import type { Key } from './key';
 import { escaped, fitsInPath, inJson, shown, type Named } from './names';
-import { grouped } from './numbers';
+import { counted, grouped } from './numbers';
 import type { Value } from './stream';
-import { Failure, ask, refusal, send } from './wire';
+import { Failure, ask, inDatabase, refusal, send } from './wire';
 
 type Result = Value & { error?: string };
 
@@ -25,7 +26,7 @@ async function attempt<T>(change: () => Promise<T>): Promise<T | undefined> {
 /** delta in digits. By the route for many: there the name is in the body, where every name fits. Throws a Failure. */
 export async function increment(counter: Named, delta: string): Promise<Value> {
   const json = `[{${inJson(counter)},"delta":${delta}}]`;
-  const answer = await ask<{ results: Result[] }>('v1/increments', { method: 'POST', json });
+  const answer = await ask<{ results: Result[] }>(inDatabase('v1/increments'), { method: 'POST', json });
   const [result] = answer.results;
   if (!result || result.error !== undefined) throw new Failure(409, '', result?.error ?? 'no result', false);
   return result;
@@ -46,15 +47,20 @@ export async function set(counter: Named, from: string, to: string): Promise<Val
   const title = `Set ${shown(counter)} to ${grouped(to)}?`;
   const text = `The current value is ${grouped(from)}. This replaces it on all nodes and cannot be undone. ${OTHERS}`;
   if (!(await isSure(title, text, 'Set value'))) return undefined;
-  const path = `v1/counters/${escaped(counter)}`;
+  const path = inDatabase(`v1/counters/${escaped(counter)}`);
   return attempt(() => ask<Value>(path, { method: 'PUT', json: `{"value":${to}}` }));
 }
 
 /** True when it is gone. */
-export async function remove(counter: Named, value: string): Promise<boolean> {
-  if (!hasAddress(counter)) return false;
-  const text = `The current value is ${grouped(value)}. This deletes it on all nodes and cannot be undone. ${OTHERS}`;
-  if (!(await isSure(`Delete ${shown(counter)}?`, text, 'Delete counter'))) return false;
-  const path = `v1/counters/${escaped(counter)}`;
-  return (await attempt(async () => (await send(path, { method: 'DELETE' })).ok)) ?? false;
+export async function remove(key: Key): Promise<boolean> {
+  if (!hasAddress(key.entry)) return false;
+  const [noun, route, state] = key.isHash
+    ? ['hash', 'hashes', `It has ${counted(Number(key.digits), 'field')}`]
+    : ['counter', 'counters', `The current value is ${grouped(key.digits)}`];
+  const text = `${state}. This deletes it on all nodes and cannot be undone. ${OTHERS}`;
+  if (!(await isSure(`Delete ${key.label}?`, text, `Delete ${noun}`))) return false;
+  const { entry } = key;
+  if (!(await attempt(() => send(inDatabase(`v1/${route}/${key.id}`), { method: 'DELETE' })))) return false;
+  if (key.entry === entry) key.replace({ ...entry, exists: false }); // the watch has not reported it yet
+  return true;
 }

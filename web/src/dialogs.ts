@@ -35,10 +35,13 @@ export function fillIn(id: string, attempt: (entries: FormData) => Promise<strin
   const form = dialog.querySelector('form') as HTMLFormElement;
   const wrong = dialog.querySelector('.wrong') as HTMLElement;
   const stop = new AbortController();
+  let isPending = false; // a double click must not write twice
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
+    if (isPending) return;
+    isPending = true;
     tell(wrong, '');
-    tell(wrong, await attempt(new FormData(form)));
+    tell(wrong, await attempt(new FormData(form)).finally(() => (isPending = false)));
     if (wrong.hidden) dialog.close();
   };
   form.reset();

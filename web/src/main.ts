@@ -1,25 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The dashboard of one node: once a second it asks who is there and how much is counted, and says in a sentence what is
+/* The dashboard of one node: once a second it asks who is there and how much is and says in a sentence what is
  * wrong, until it is not. While nobody looks it asks nothing: a browser has six connections for all of its tabs. */
+import { showActivity } from './activity';
 import { increment } from './changes';
 import { fillIn, notice } from './dialogs';
 import { at, setText, tell } from './dom';
-import { noteTotal, reload, stopWatching } from './list';
+import { refreshList, stopWatching } from './list';
+import { askForLogin } from './login';
 import { showMembers, verdictOn } from './members';
+import { parseMetrics, type Metrics } from './metrics';
 import { shown } from './names';
 import { duration, grouped, typedInteger } from './numbers';
-import { readMetrics, showRate, type Metrics } from './rate';
-import { Failure, ask, askText, logIn, logOut, refusal, type Cluster } from './wire';
+import { Failure, ask, askText, refusal, type Cluster } from './wire';
 
 const PERIOD_MS = 1000;
 
 let node = location.host; // until it has said its name
-let isFresh = false; // what is shown is of now
-let shownAt = ''; // when it was last
+let shownAt = ''; // time of the last successful poll
 
 /** What a node that answers has to complain of. */
 function complaint(cluster: Cluster, metrics: Metrics): string {
-  if (metrics.writesRefused) {
+  if (metrics.get('quipu_writes_refused') === 1) {
     return `${node} is refusing writes: its disk is full or it is shutting down. Send writes to another node.`;
   }
   if (cluster.clock === 'off') {
@@ -33,20 +34,19 @@ function complaint(cluster: Cluster, metrics: Metrics): string {
 function show(cluster: Cluster, metrics: Metrics): void {
   node = cluster.node;
   document.body.classList.remove('stale');
-  for (const id of ['members', 'counters', 'same']) at(id).hidden = false;
+  for (const id of ['members', 'activity', 'counters', 'same']) at(id).hidden = false;
   setText(at('node'), node);
-  setText(at('cluster'), cluster.cluster === 'quipu' ? '' : `cluster ${cluster.cluster}`);
+  const total = grouped(metrics.get('quipu_counters') ?? 0);
+  setText(at('cluster'), `cluster ${cluster.cluster} · counters and hash fields: ${total}`);
   const { mood, text } = verdictOn(cluster);
   at('verdict').className = mood;
   setText(at('verdict'), text);
   document.title = `${mood === 'bad' ? '(!) ' : ''}${node} · Quipu`;
   tell(at('trouble'), complaint(cluster, metrics));
   showMembers(cluster);
-  showRate(metrics);
-  if (!isFresh) void reload();
-  isFresh = true;
+  showActivity(cluster, metrics);
+  refreshList();
   shownAt = new Date().toLocaleTimeString('en-GB');
-  noteTotal(metrics.counters);
 }
 
 function showFailure(failure: Failure): void {
@@ -55,36 +55,15 @@ function showFailure(failure: Failure): void {
   tell(at('trouble'), `${node} ${reason}. Retrying${since}.`);
   document.title = `(!) ${node} · Quipu`;
   document.body.classList.toggle('stale', since !== '');
-  if (isFresh) stopWatching();
-  isFresh = false;
-}
-
-async function askForLogin(): Promise<void> {
-  stopWatching();
-  isFresh = false;
-  await fillIn('login', async (entries) => {
-    const user = String(entries.get('user'));
-    logIn(user, String(entries.get('password')));
-    try {
-      await ask<Cluster>('v1/cluster');
-    } catch (failure) {
-      logOut();
-      if (!(failure instanceof Failure)) throw failure;
-      if (failure.status === 401) return 'Wrong user name or password.';
-      return failure.status === 0 ? 'The node is not responding. Try again.' : `${failure.message}. Try again.`;
-    }
-    setText(at('leave'), `Log out ${user}`);
-    at('leave').hidden = false;
-    return '';
-  });
 }
 
 async function look(): Promise<void> {
   try {
     const [cluster, metrics] = await Promise.all([ask<Cluster>('v1/cluster'), askText('metrics')]);
-    show(cluster, readMetrics(metrics));
+    show(cluster, parseMetrics(metrics));
   } catch (failure) {
     if (!(failure instanceof Failure)) throw failure;
+    stopWatching();
     if (failure.status === 401) await askForLogin();
     else showFailure(failure);
   }
@@ -93,7 +72,6 @@ async function look(): Promise<void> {
 function visible(): Promise<void> {
   if (!document.hidden) return Promise.resolve();
   stopWatching();
-  isFresh = false;
   return new Promise((resolve) => {
     document.addEventListener('visibilitychange', () => resolve(), { once: true });
   });
@@ -107,11 +85,6 @@ async function run(): Promise<never> {
   }
 }
 
-at('leave').addEventListener('click', () => {
-  logOut();
-  location.reload(); // nothing of what he saw stays
-});
-
 at('new').addEventListener('click', () => {
   void fillIn('create', async (entries) => {
     const delta = typedInteger(String(entries.get('delta')));
@@ -122,7 +95,6 @@ at('new').addEventListener('click', () => {
     } catch (failure) {
       return refusal(failure);
     }
-    await reload();
     return '';
   });
 });

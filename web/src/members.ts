@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* members: who is there as this node sees it, and the one sentence that says whether somebody has to get up. */
 import { arrange, at, make, setText } from './dom';
-import { counted, duration } from './numbers';
+import { bytes, counted, duration } from './numbers';
 import type { Cluster, Member } from './wire';
 
 const HEARD_NOW_MS = 2000;
@@ -26,7 +26,7 @@ function linkTo(node: string): Node {
 function newRow(node: string, isSelf: boolean): HTMLTableRowElement {
   const row = make('tr', { role: 'row' }, make('th', { role: 'rowheader', scope: 'row' }));
   row.cells[0]?.append(isSelf ? node : linkTo(node));
-  for (const label of ['', 'round trip', 'seen', 'lag']) {
+  for (const label of ['', 'version', 'memory', 'disk', 'free', 'round trip', 'seen', 'lag']) {
     row.append(make('td', { role: 'cell', 'data-label': label, ...(label ? { class: 'number' } : {}) }));
   }
   return row;
@@ -36,13 +36,20 @@ function roundTrip(ms: number): string {
   return ms === 0 ? '' : `${ms < 10 ? ms.toFixed(1) : ms.toFixed(0)} ms`;
 }
 
-/** What stands in the four cells behind the name. */
+function resourcesOf(member: Member): string[] {
+  const hasDisk = Boolean(member.disk_bytes || member.disk_free_bytes);
+  const disk = [member.disk_bytes, member.disk_free_bytes].map((size) => (hasDisk ? bytes(size ?? 0) : '–'));
+  return [member.version ?? '–', member.memory_bytes ? bytes(member.memory_bytes) : '–', ...disk];
+}
+
+/** The cells after the name. */
 function cellsOf(member: Member, isSelf: boolean): string[] {
-  if (isSelf) return ['this node', '', '', ''];
+  if (isSelf) return ['this node', ...resourcesOf(member), '', '', ''];
   const heard = member.last_heard_ms < HEARD_NOW_MS ? 'now' : `${duration(member.last_heard_ms)} ago`;
   const lag = member.lag_entries === 0 ? 'none' : `${counted(member.lag_entries, 'change')}`;
   const hasLeft = member.state === 'left';
-  return [STATES[member.state], member.state === 'alive' ? roundTrip(member.rtt_ms) : '', heard, hasLeft ? '' : lag];
+  const rtt = member.state === 'alive' ? roundTrip(member.rtt_ms) : '';
+  return [STATES[member.state], ...resourcesOf(member), rtt, heard, hasLeft ? '' : lag];
 }
 
 export function showMembers(cluster: Cluster): void {

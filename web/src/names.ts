@@ -41,3 +41,6 @@ export function shown(named: Named): string {
     return code < 128 ? `\\x${hex(code)}` : `\\u{${hex(code)}}`;
   });
 }
+
+/** Sorts user:2 before user:10. */
+export const byName = new Intl.Collator('en', { numeric: true }).compare;

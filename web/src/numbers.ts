@@ -27,3 +27,23 @@ export function duration(ms: number): string {
 export function counted(count: number, noun: string): string {
   return `${grouped(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
+
+/** One decimal place below 10, none above. */
+export function decimal(value: number): string {
+  return value.toLocaleString('en', { maximumFractionDigits: Math.abs(value) < 10 ? 1 : 0 });
+}
+
+/** "1.25K", "3M" */
+export function compact(value: number): string {
+  return value.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 });
+}
+
+export function bytes(count: number): string {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, count)) / 10));
+  return `${decimal(count / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+}
+
+export function latency(seconds: number): string {
+  if (seconds >= 1) return `${decimal(seconds)} s`;
+  return seconds > 0 && seconds < 0.001 ? `${decimal(seconds * 1e6)} µs` : `${decimal(seconds * 1000)} ms`;
+}

@@ -3,7 +3,7 @@
 import { make } from './dom';
 import { escaped, fitsInPath, type Named } from './names';
 import { counted, grouped } from './numbers';
-import { ask, refusal } from './wire';
+import { ask, inDatabase } from './wire';
 
 interface Part {
   replica: string;
@@ -33,26 +33,23 @@ function linesOf(explanation: Explanation): Line[] {
 }
 
 /** Bars are as long as a part is beside the largest one. */
-function draw(lines: Line[]): HTMLElement {
+export function drawBars(lines: Line[]): HTMLElement {
   const largest = lines.reduce((most, line) => (size(line.counts) > most ? size(line.counts) : most), 1n);
   const list = make('dl', { class: 'parts' });
   for (const { label, counts } of lines) {
     const bar = make('i', { class: counts < 0n ? 'share below' : 'share', 'aria-hidden': 'true' });
     bar.style.width = `${Number((size(counts) * 1000n) / largest) / 10}%`;
-    list.append(make('div', {}, make('dt', {}, label), make('dd', {}, make('span', {}, bar), grouped(counts))));
+    const value = make('span', {}, grouped(counts));
+    list.append(make('div', {}, make('dt', {}, label), make('dd', {}, make('span', {}, bar), value)));
   }
   return list;
 }
 
-/** What is to be shown of this counter, also when it cannot be found out. */
+/** Throws a Failure. */
 export async function partsOf(counter: Named): Promise<HTMLElement> {
   if (!fitsInPath(counter)) return make('p', { class: 'hint' }, 'Use QUIPU.EXPLAIN: this name is not URL-safe.');
-  try {
-    const explanation = await ask<Explanation>(`v1/counters/${escaped(counter)}/explain`);
-    const lines = linesOf(explanation);
-    const zero = `${counted(explanation.parts.length, 'node')} wrote to this counter; every contribution is now 0.`;
-    return lines.length > 0 ? draw(lines) : make('p', { class: 'hint' }, zero);
-  } catch (failure) {
-    return make('p', { class: 'hint' }, refusal(failure));
-  }
+  const explanation = await ask<Explanation>(inDatabase(`v1/counters/${escaped(counter)}/explain`));
+  const lines = linesOf(explanation);
+  const zero = `${counted(explanation.parts.length, 'node')} wrote to this counter; every contribution is now 0.`;
+  return lines.length > 0 ? drawBars(lines) : make('p', { class: 'hint' }, zero);
 }

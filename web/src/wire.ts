@@ -25,6 +25,10 @@ export interface Member {
   last_heard_ms: number;
   lag_entries: number;
   lag_ms: number;
+  version?: string; // this and the sizes are absent until the member reports them
+  memory_bytes?: number;
+  disk_bytes?: number;
+  disk_free_bytes?: number;
 }
 
 export interface Cluster {
@@ -35,11 +39,34 @@ export interface Cluster {
   members: Member[];
 }
 
+const SKEW_MS_MIN = 3000; // the Date header is too coarse to measure less
+
 let authorization = '';
+let database = '0';
+let skewMs = 0;
+
+export function selectDatabase(index: string): void {
+  database = index;
+}
+
+/** Adds the selected database to a counter, hash or watch route. */
+export function inDatabase(path: string): string {
+  return `${path}${path.includes('?') ? '&' : '?'}db=${database}`;
+}
+
+/** The node's clock, so that TTLs are right even if the browser's clock is not. */
+export function nodeTime(): number {
+  return Date.now() + (Math.abs(skewMs) > SKEW_MS_MIN ? skewMs : 0);
+}
+
+const utf8 = (text: string): string => String.fromCharCode(...new TextEncoder().encode(text));
 
 export function logIn(user: string, password: string): void {
-  const bytes = new TextEncoder().encode(`${user}:${password}`);
-  authorization = `Basic ${btoa(String.fromCharCode(...bytes))}`;
+  authorization = `Basic ${btoa(utf8(`${user}:${password}`))}`;
+}
+
+export function logInWithToken(token: string): void {
+  authorization = `Bearer ${utf8(token)}`;
 }
 
 export function logOut(): void {
@@ -90,6 +117,8 @@ export async function send(path: string, request: Request = {}): Promise<Respons
   }).catch(() => {
     throw noAnswer();
   });
+  const date = answer.headers.get('Date');
+  if (date) skewMs = Date.parse(date) - Date.now();
   if (!answer.ok) throw await failureOf(answer);
   return answer;
 }
