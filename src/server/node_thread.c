@@ -442,6 +442,7 @@ enum err node_thread_new(const struct node_thread_options *options, struct node_
     memset(nt, 0, sizeof *nt);
     nt->options = *options;
     nt->node = options->node;
+    atomic_init(&nt->is_lock_wanted, true); /* the writer may report before node_thread_start, and must not step */
     nt->inbox.last = &nt->inbox.first;
     nt->posts_last = &nt->posts;
     if (parts_init(nt) != ERR_OK) {
@@ -459,6 +460,7 @@ enum err node_thread_start(struct node_thread *nt, struct writer *writer)
     enum err err = node_start(nt->node, clock_ms(), clock_wall_us() / 1000, &nt->actions);
     if (err != ERR_OK) return err;
     node_lock(nt);
+    step_news(nt);
     node_unlock(nt);
     if (uv_thread_create(&nt->thread, run, nt) != 0) return ERR_NOMEM;
     nt->is_started = true;

@@ -486,9 +486,9 @@ static enum err make_threads(struct serve *s)
 static enum err start_threads(struct serve *s)
 {
     struct server *server = &s->server;
-    /* The node first: on a copy-on-write disk the writer has a task at once, and steps the node with its result. */
-    enum err err = node_thread_start(server->node_thread, server->writer);
-    if (err == ERR_OK) err = writer_start(server->writer);
+    writer_try_flush(server->writer, FLUSH_WRITER); /* checks for a full disk before any client can write */
+    enum err err = writer_start(server->writer);
+    if (err == ERR_OK) err = node_thread_start(server->node_thread, server->writer);
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
     return err;
 }
