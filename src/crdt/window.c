@@ -233,8 +233,11 @@ enum err window_mark_dependent(struct share *shares, uint32_t count, uint64_t se
 {
     struct share *own = &shares[count - 1];
     if (window_is_dependent(own->entry.extras)) return ERR_OK;
-    /* With the owner's id in the stamp, subscribers would be told of an EXPIRE. */
-    const struct deadline mark = { { DEPENDENT_TIME, shares[0].replica }, DEPENDENT_TIME };
+    /* Names the lowest other replica. With the owner's id in the stamp, subscribers would be told of an EXPIRE. */
+    struct deadline mark = { { DEPENDENT_TIME, shares[0].replica }, DEPENDENT_TIME };
+    for (uint32_t i = 1; i + 1 < count; i++) {
+        if (shares[i].replica < mark.set.replica) mark.set.replica = shares[i].replica;
+    }
     const enum err err = entry_set_due(&own->entry, seq_open, &mark, NULL);
     if (err != ERR_OK) return err;
     own->entry.extras->fresh = true;

@@ -203,7 +203,8 @@ static struct extras *random_extras(struct model *m, const struct model_counter 
         extras->after = random_below(random, 2);
     }
     if (random_below(random, 3) == 0) {
-        extras->assigned = (struct assignment){ .stamp = { 1 + random_below(random, 9), replica } };
+        /* Odd, as of SET and DEL: this model has no expiry. */
+        extras->assigned = (struct assignment){ .stamp = { 1 + 2 * random_below(random, 9), replica } };
         extras->assigned.has_value = random_below(random, 2);
         if (extras->assigned.has_value) extras->assigned.value = random_delta(random) / 1000;
     }
