@@ -282,6 +282,19 @@ EXPORT int openat64(int directory, const char *path, int flags, ...)
     OPEN_BODY(directory);
 }
 
+/* With _FORTIFY_SOURCE, a call without a mode whose flags are not constant comes here. */
+EXPORT int openat_fortified(int directory, const char *path, int flags) __asm__("__openat64_2");
+int openat_fortified(int directory, const char *path, int flags)
+{
+    return open_noted(directory, path, flags, 0);
+}
+
+EXPORT int open_fortified(const char *path, int flags) __asm__("__open64_2");
+int open_fortified(const char *path, int flags)
+{
+    return open_noted(AT_FDCWD, path, flags, 0);
+}
+
 EXPORT int close(int fd)
 {
     ready();

@@ -5,39 +5,45 @@ A `pycon` block is a doctest, and a `console` block has `$ command` lines, each 
 page order and share their variables. In expected output, `...` matches any text.
 """
 import doctest
+import os
 import re
 import shutil
 import subprocess
 
 import pytest
 
-from cluster import ROOT, clean_environment, wait_counts
+from cluster import QUIPU, ROOT, clean_environment, wait_counts
 
 GUIDES = sorted((ROOT / "docs" / "guides").glob("*.md"))
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
-def shell(command):
+def shell(command, node):
+    variables = {"no_proxy": "*", "NODE_ID": node.id, "PATH": f"{QUIPU.parent}:{os.environ['PATH']}"}
     print(subprocess.run(["bash", "-ec", command], check=True, stdout=subprocess.PIPE, text=True, timeout=60,
-                         env=clean_environment({"no_proxy": "*"})).stdout.rstrip("\n"))
+                         env=clean_environment(variables), cwd=node.cluster.folder).stdout.rstrip("\n"))
 
 
 def as_doctest(block):
     """Replaces the fences with empty lines, so that failures have the page's line numbers."""
     language, body = block.groups()
-    assert language in ("pycon", "console"), f"cannot run a '{language}' block; use pycon or console"
+    assert language in ("pycon", "console", "sh"), f"cannot run a '{language}' block; use pycon, console or sh"
     if language == "console":
         body = re.sub(r"^\$ (.*)", lambda line: f">>> shell({line[1]!r})", body, flags=re.MULTILINE)
+    if language == "sh":  # shows no output, so the commands only have to succeed
+        body = re.sub(r".+", lambda line: f">>> shell({'exec >&2; ' + line[0]!r})\n<BLANKLINE>", body)
     return f"\n{body}"
 
 
 @pytest.mark.parametrize("guide", GUIDES, ids=lambda path: path.stem)
-def test_examples_print_what_the_guide_shows(cluster, guide):
+def test_examples_print_what_the_guide_shows(cluster, redis_port, guide):
     nodes = cluster.start(3)
     for node in nodes:
         node.wait_ready()
     text = re.sub(r"\b800([012])\b", lambda port: str(nodes[int(port[1])].port), guide.read_text())
-    examples = doctest.DocTestParser().get_doctest(BLOCK.sub(as_doctest, text), {"shell": shell}, guide.stem,
+    text = text.replace("localhost:6379", f"localhost:{redis_port}")
+    names = {"shell": lambda command: shell(command, nodes[0])}
+    examples = doctest.DocTestParser().get_doctest(BLOCK.sub(as_doctest, text), names, guide.stem,
                                                    str(guide), 0)
     report = []
     result = doctest.DocTestRunner(verbose=False, optionflags=doctest.ELLIPSIS).run(examples, out=report.append)
