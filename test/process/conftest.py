@@ -15,6 +15,20 @@ from waiting import eventually
 signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
+# Left out of the quick suite: exhaustive fault injection, long timeouts, and tests that build other programs.
+SLOW_FILES = {f"test_{name}" for name in """
+    backup chaos disk failing_calls formats hostile instructions libraries members model pitfalls power_loss prometheus
+    random_sessions recipes released_names routing simulator tls versions web""".split()}
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "slow: runs under ./dev test --slow and --all")
+
+
+def pytest_itemcollected(item):
+    if item.path.stem in SLOW_FILES or "earlier" in item.fixturenames:
+        item.add_marker("slow")
+
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
