@@ -28,7 +28,7 @@ void arena_release(struct arena *a)
 
 static uint32_t group_index(uint32_t cell)
 {
-    return (cell - 1) / ARENA_GROUP_CELLS;
+    return cell / ARENA_GROUP_CELLS;
 }
 
 static enum err groups_grow(struct arena *a, uint32_t cap)
@@ -111,7 +111,7 @@ enum err arena_compact(struct arena *a, arena_mover *move, void *context)
     struct arena_group *g = &a->groups[index];
     const uint32_t old_pages = g->pages;
     g->room = 0;
-    const enum err err = move(context, index * ARENA_GROUP_CELLS + 1, (index + 1) * ARENA_GROUP_CELLS);
+    const enum err err = move(context, index > 0 ? index * ARENA_GROUP_CELLS : 1, (index + 1) * ARENA_GROUP_CELLS - 1);
     a->fragmented = g->next_fragmented;
     g->is_fragmented = false;
     if (err != ERR_OK) return err; /* the next arena_free lists the group again */

@@ -201,7 +201,7 @@ void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t numb
     struct cell *c = shard_cell(s, number);
     REQUIRE(!c->open && !cell_exists(c) && cell_times(s, c).until_ms == DEADLINE_NEVER);
     index_remove_cell(k, s, number);
-    arena_free(&s->arena, number, cell_serialized_len(c) + (cell_has_long_name(c) ? c->name_long.len : 0u));
+    arena_free(&s->arena, number, cell_arena_len(c) + (cell_has_long_name(c) ? c->name_long.len : 0u));
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };
     s->cells_free = number;
@@ -228,7 +228,8 @@ void shard_release_empty(const struct keyspace *k, struct shard *s)
 
 size_t shard_counter_bytes(const struct shard *s, uint32_t number)
 {
-    return sizeof(struct cell) + sizeof(uint32_t) + cell_heap_bytes(shard_cell(s, number));
+    const size_t tail = slab_is_wide(&s->cells, number) ? CELL_TAIL_BYTES : 0;
+    return sizeof(struct cell) + tail + sizeof(uint32_t) + cell_heap_bytes(shard_cell(s, number));
 }
 
 size_t assigned_counter_bytes(size_t name_len)

@@ -173,7 +173,7 @@ void shard_release(const struct keyspace *k, struct shard *s);
 void shard_release_empty(const struct keyspace *k, struct shard *s);
 /* Moves the counter to the smallest encoding that holds it. Not during a change or an edit. */
 void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number);
-/* Does one step of compacting the shard's memory. Invalidates what cell_name returned. */
+/* Does one step of compacting the shard's memory. Invalidates pointers to cells and names. */
 void shard_arrange(const struct keyspace *k, struct shard *s);
 size_t shard_counter_bytes(const struct shard *s, uint32_t number);
 /* A lower bound for a counter that SET creates. */
@@ -188,7 +188,7 @@ static inline bool shard_points_much(const struct shard *s)
 /* What to prefetch of the shares, beyond the cell; may be empty. */
 static inline struct bytes cell_shares_memory(const struct shard *s, const struct cell *c)
 {
-    return cell_is_serialized(c) ? bytes_of(arena_at(&s->arena, c->serialized), c->serialized_len)
+    return cell_arena_len(c) > 0 ? bytes_of(arena_at(&s->arena, c->serialized), c->serialized_len)
                                  : (struct bytes){ 0 };
 }
 
@@ -203,7 +203,7 @@ __attribute__((always_inline)) static inline void memory_prefetch(const void *fr
 __attribute__((always_inline)) static inline void cell_prefetch_heap(const struct shard *s, const struct cell *c)
 {
     if (cell_has_long_name(c)) memory_prefetch(c->name_long.bytes, NAME_INLINE_MAX + 1);
-    if (cell_serialized_len(c) > 0) memory_prefetch(arena_at(&s->arena, c->serialized), c->serialized_len);
+    if (cell_arena_len(c) > 0) memory_prefetch(arena_at(&s->arena, c->serialized), c->serialized_len);
     if (cell_is_expanded(c)) memory_prefetch(c->full, sizeof *c->full + sizeof(struct share));
 }
 

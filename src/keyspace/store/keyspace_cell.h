@@ -73,8 +73,8 @@ struct cell {
     union {
         uint64_t seq; /* of a compact one, durable; 0: nothing is */
         struct {
-            arena_ref serialized;
-            uint32_t queue_next; /* the next cell in its list of the GC queue */
+            arena_ref serialized; /* 0: in the cell's tail (keyspace_slab.h) */
+            uint32_t queue_next;  /* the next cell in its list of the GC queue */
         };
     };
 };
@@ -150,11 +150,17 @@ static inline uint32_t cell_serialized_len(const struct cell *c)
     return c->kind & (CELL_EXPANDED | CELL_SERIALIZED) ? c->serialized_len : 0u;
 }
 
+/* The serialized bytes that are in the arena. */
+static inline uint32_t cell_arena_len(const struct cell *c)
+{
+    return c->serialized > 0 ? cell_serialized_len(c) : 0;
+}
+
 /* The cell's part of its shard's heap_bytes. */
 static inline size_t cell_heap_bytes(const struct cell *c)
 {
     const size_t name = cell_has_long_name(c) ? c->name_long.len : 0u;
-    return name + cell_serialized_len(c) + (cell_is_expanded(c) ? full_bytes(c->full) : 0);
+    return name + cell_arena_len(c) + (cell_is_expanded(c) ? full_bytes(c->full) : 0);
 }
 
 #endif

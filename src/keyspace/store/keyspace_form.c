@@ -6,7 +6,7 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/placement.h"
 
 #define PADDING_BYTES_MAX 2u /* lengths vary by this much from one write to the next */
 
@@ -137,53 +137,6 @@ enum err shard_expand(struct shard *s, uint32_t number)
     return cell_is_serialized(c) && !cell_is_sum(c) ? shard_spill(s, c) : ERR_OK;
 }
 
-/* Room in the arena */
-
-void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len)
-{
-    arena_free(&s->arena, number, c->serialized_len - len);
-    s->heap_bytes -= c->serialized_len - len;
-    c->serialized_len = len & SERIALIZED_BYTES_MAX;
-}
-
-enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len)
-{
-    arena_ref ref;
-    if (len > SERIALIZED_BYTES_MAX) return ERR_TOO_LONG;
-    if (arena_alloc(&s->arena, number, len, &ref) != ERR_OK) return ERR_NOMEM;
-    uint8_t *to = arena_at(&s->arena, ref);
-    if (c->serialized_len > 0) memcpy(to, arena_at(&s->arena, c->serialized), c->serialized_len);
-    if (len > c->serialized_len) memset(to + c->serialized_len, 0, len - c->serialized_len);
-    cell_truncate(s, number, c, 0);
-    c->serialized = ref;
-    c->serialized_len = len & SERIALIZED_BYTES_MAX;
-    s->heap_bytes += len;
-    return ERR_OK;
-}
-
-static enum err shard_move_strings(void *context, uint32_t cell_first, uint32_t cell_last)
-{
-    struct shard *s = context;
-    for (uint32_t number = cell_first; number <= cell_last && number <= s->cells.used; number++) {
-        struct cell *c = shard_cell(s, number);
-        if (cell_has_long_name(c)) {
-            arena_ref ref;
-            if (arena_alloc(&s->arena, number, c->name_long.len, &ref) != ERR_OK) return ERR_NOMEM;
-            c->name_long.bytes = memcpy(arena_at(&s->arena, ref), c->name_long.bytes, c->name_long.len);
-            arena_free(&s->arena, number, c->name_long.len);
-        }
-        if (cell_serialized_len(c) > 0 && cell_relocate(s, number, c, c->serialized_len) != ERR_OK) return ERR_NOMEM;
-    }
-    return ERR_OK;
-}
-
-void shard_arrange(const struct keyspace *k, struct shard *s)
-{
-    if (s->arena.fragmented == 0) return;
-    if (arena_compact(&s->arena, shard_move_strings, s) != ERR_OK) mem_forgive();
-    held_weigh(k, s);
-}
-
 /* Folding */
 
 static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
@@ -195,7 +148,7 @@ static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
     if (err != ERR_OK) return err;
     if (c->serialized_len > draft.len + PADDING_BYTES_MAX) cell_truncate(s, number, c, draft.len);
     memset(draft.bytes + draft.len, 0, PADDING_BYTES_MAX);
-    memcpy(arena_at(&s->arena, c->serialized), draft.bytes, c->serialized_len);
+    memcpy(cell_serialized(s, c).bytes, draft.bytes, c->serialized_len);
     c->exists = f->exists;
     c->was_there = f->was_there;
     c->is_steady = f->is_steady && !draft.has_bases;

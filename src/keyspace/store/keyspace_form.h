@@ -13,7 +13,8 @@ static inline struct counter_view full_view(struct full *f)
 
 static inline struct serialized cell_serialized(const struct shard *s, const struct cell *c)
 {
-    return (struct serialized){ arena_at(&s->arena, c->serialized), c->serialized_len, c->is_timed };
+    uint8_t *bytes = c->serialized > 0 ? arena_at(&s->arena, c->serialized) : (uint8_t *)((uintptr_t)c + sizeof *c);
+    return (struct serialized){ bytes, c->serialized_len, c->is_timed };
 }
 
 /* As of its last evaluation. */
@@ -56,10 +57,5 @@ struct counter_view cell_view_durable(const struct shard *s, const struct cell *
 MUST_USE enum err shard_spill(struct shard *s, struct cell *c);
 /* The cell is an expanded one from now on, with this working copy. */
 void shard_set_full(struct shard *s, struct cell *c, struct full *f);
-
-/* Moves the serialized bytes to new room that is at least as long, and pads them. ERR_TOO_LONG, ERR_NOMEM. */
-MUST_USE enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
-/* Frees the serialized bytes beyond that length. */
-void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
 
 #endif

@@ -15,6 +15,7 @@ keyspace_sources += files(
   'keyspace_shard.c',
   'keyspace_slab.c',
   'keyspace_table.c',
+  'placement.c',
   'seal.c',
   'serialized.c',
 )

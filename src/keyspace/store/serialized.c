@@ -279,6 +279,11 @@ struct counter_times serialized_times(struct serialized z)
     return times;
 }
 
+bool serialized_starts_plain(struct serialized z)
+{
+    return !z.is_timed && !(z.bytes[0] & 1);
+}
+
 void serialized_read(struct serialized z, struct decoded_shares *ret_decoded)
 {
     struct counter_times times;

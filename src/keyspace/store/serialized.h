@@ -46,6 +46,8 @@ struct decoded_shares {
  * or exceeds a limit above. */
 MUST_USE enum err serialized_write(const struct full *f, struct serialized_draft *ret_draft);
 struct counter_times serialized_times(struct serialized z);
+/* Whether there are no times, and the first entry has no extras. */
+bool serialized_starts_plain(struct serialized z);
 void serialized_read(struct serialized z, struct decoded_shares *ret_decoded);
 
 /* --- Single shares, of a counter without lists of bases --- */

@@ -48,6 +48,14 @@ static void test_compaction_keeps_pending_increments_and_survives_failed_allocat
         assert_null(keyspace_check(f.keyspace));
     }
     const struct shard *s = f.keyspace->shards;
+    assert_int_equal(s->cells.wide, 3);
+    for (uint32_t round = 0; round < 4; round++) { /* the entries outgrow the tails, but for a few */
+        for (uint32_t i = 0; i < CELLS; i++) {
+            if (i % 10) join(&f, 3, name_of(i), round * CELLS + i + 1, INT64_C(1) << 7 * (5 + round));
+        }
+    }
+    assert_int_equal(s->cells.wide, 0);
+    assert_null(keyspace_check(f.keyspace));
     assert_in_range(arena_pages(&s->arena) * ARENA_PAGE_BYTES, s->heap_bytes, s->heap_bytes * 13 / 10);
     fixture_release(&f);
 }

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* placement: keeps a cell's serialized bytes in the arena or in its tail. Private to the store; under the shard's lock.
+ */
+#ifndef QUIPU_KEYSPACE_PLACEMENT_H
+#define QUIPU_KEYSPACE_PLACEMENT_H
+
+#include "keyspace/store/keyspace_form.h"
+
+/* Moves the bytes to room that is at least as long, and pads them. *c may be a stand-in for the cell with that number.
+ * ERR_TOO_LONG, ERR_NOMEM. */
+MUST_USE enum err cell_relocate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
+/* Frees the bytes beyond that length. */
+void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len);
+
+#endif
