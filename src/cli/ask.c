@@ -33,6 +33,10 @@ static json_t *take_answer(const struct output *out, const struct question *q, c
         *ret_missing = true;
         return NULL;
     }
+    if (q->refused && (answer->status == 400 || answer->status == 409)) {
+        *q->refused = true;
+        return NULL;
+    }
     if (answer->status != 200) {
         complain_status(out, q, answer);
         return NULL;

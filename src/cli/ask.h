@@ -16,6 +16,7 @@ struct question {
     uint32_t timeout_ms;     /* 0: CLIENT_TIMEOUT_MS */
     const char *unsure_text; /* for a request that may have been carried out although no answer came; NULL: none */
     bool may_be_missing;     /* 404 is not worth a message */
+    bool *refused;           /* if not NULL, ask sets it on a 400 or 409 instead of printing a message */
     client_waiting *waiting; /* as in struct call */
     void *context;
     client_part *part; /* as in struct call */

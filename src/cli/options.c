@@ -48,6 +48,7 @@ enum {
     VALUE_TLS_KEY,
     VALUE_DB,
     VALUE_HASH,
+    VALUE_ID,
     VALUES_COUNT
 };
 static const struct {
@@ -62,6 +63,7 @@ static const struct {
     [VALUE_TLS_KEY] = { "--tls-key", "QUIPU_TLS_KEY", "a path" },
     [VALUE_DB] = { "--db", NULL, "0 to 15" },
     [VALUE_HASH] = { "--hash", NULL, "a name of 1 to 1024 bytes" },
+    [VALUE_ID] = { "--id", NULL, "1 to 255 bytes" },
 };
 
 /* "--node x" and "--node=x". ERR_NOT_FOUND: argv[*at] is no such option. */
@@ -245,6 +247,7 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     if (needs_node && resolve_user(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
     if (needs_node && resolve_tls(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
     if (needs_node && resolve_keys(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
+    o.id = values[VALUE_ID];
     *ret_options = o;
     return ERR_OK;
 }

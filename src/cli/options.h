@@ -26,6 +26,7 @@ struct options {
     uint32_t db;                      /* --db */
     bool has_db;                      /* whether --db was given */
     const char *hash;                 /* --hash: names are fields of this hash; or NULL */
+    const char *id;                   /* --id: the idempotency key of incr; or NULL */
     int words_count;                  /* what follows the verb: of serve all words, else those that are no options */
     int literal_count;                /* how many of the words follow "--" */
     char **words;                     /* words[words_count] is NULL */

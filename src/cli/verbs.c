@@ -89,6 +89,7 @@ static const char *misplaced_option(const struct verb *verb, const struct option
 {
     char word[32];
     snprintf(word, sizeof word, " %s ", verb->name);
+    if (o->id && verb->run != verb_incr) return "--id";
     if (strstr(" get incr set del list ", word)) return NULL;
     if (o->hash) return "--hash";
     return o->db > 0 && !strstr(" drain hashes del-hash watch top import export ", word) ? "--db" : NULL;
@@ -144,6 +145,9 @@ static void help_one(struct output *out, const struct verb *verb)
         settings_help(&out->text);
     } else {
         buffer_text(&out->text, "\noptions:\n");
+        if (verb->run == verb_incr)
+            buffer_text(&out->text,
+                        "  --id ID           count once if repeated with this id; on failure, try the other nodes\n");
         if (verb->run == verb_bench) buffer_text(&out->text, BENCH_OPTIONS);
         if (verb->run == verb_import) buffer_text(&out->text, IMPORT_OPTIONS);
         if (verb->run == verb_export) buffer_text(&out->text, EXPORT_OPTIONS);

@@ -81,6 +81,22 @@ def test_http_batch(node):
     assert node.count("n") == 3
 
 
+def incr(nodes, *words):
+    run = subprocess.run([QUIPU, "incr", "--node", ",".join(n.id for n in nodes), "n", *words],
+                         capture_output=True, text=True)
+    return run.returncode, run.stdout, run.stderr
+
+
+def test_cli(node):
+    assert incr([node], "2", "--id", "x") == incr([node], "2", "--id=x", "--db=1") == (0, "2\n", "")
+    for words, expected, message in ((("2", "--id=x"), (0, "2\n"), "already counted"),
+                                     (("3", "--id=x"), (1, ""), "another amount"), (("--id=",), (1, ""), "255"),
+                                     (("--id=y", "--hash=h"), (2, ""), "cannot be combined")):
+        status, output, error = incr([node], *words)
+        assert (status, output) == expected and message in error
+    assert add(node.redis(), "x", amount=2) == [2, 2, 1]
+
+
 def test_memory_limit_refuses_new_ids_only(cluster):
     node = cluster.new("--id-memory", 1 << 20).start()
     unchecked = Http(node.host, node.port, contract=None)  # validating such long replies takes seconds

@@ -2,7 +2,9 @@
 /* The verbs about single counters and fields: get, incr, set, del, del-hash, drain. */
 #include "node/counters.h"
 #include "cli/ask.h"
+#include "cli/nodes.h"
 #include "cli/verbs.h"
+#include "os/entropy.h"
 #include "os/text.h"
 
 #include <inttypes.h>
@@ -157,11 +159,24 @@ static int change_one(const struct options *o, struct output *out, const struct 
     return status;
 }
 
-int verb_incr(const struct options *o, struct output *out)
+static int show_batch_result(const struct options *o, struct output *out, const struct endpoint *node, json_t *result)
 {
-    int64_t delta = 1;
-    if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
-    if (o->words_count > 1 && !read_number(out, "N", o->words[1], &delta)) return EXIT_USAGE;
+    int64_t value;
+    if (ask_text(result, "error")) {
+        output_complain(out, "%s", ask_text(result, "error"));
+        return EXIT_FAILED;
+    }
+    if (!ask_integer(result, "value", &value)) return ask_misfit(out, node);
+    if (json_is_true(json_object_get(result, "replayed"))) output_complain(out, "already counted");
+    if (o->json)
+        output_json(out, result);
+    else
+        show_value(out, NULL, o->words[0], value);
+    return EXIT_OK;
+}
+
+static int incr_without_id(const struct options *o, struct output *out, int64_t delta)
+{
     json_t *body = json_pack("{s:I}", "delta", (json_int_t)delta);
     const struct question q = { .method = "POST",
                                 .body = body,
@@ -169,6 +184,58 @@ int verb_incr(const struct options *o, struct output *out)
     const int status = change_one(o, out, &q, "/increment", "value");
     json_decref(body);
     return status;
+}
+
+/* Sends a batch of one: 0.2.0 refuses its "id", but would ignore an Idempotency-Key header and count each retry.
+ * A generated id is dropped only if the first attempt is refused, since nothing can have been applied then. */
+static int incr_with_id(const struct options *o, struct output *out, int64_t delta, const char *id)
+{
+    json_error_t error;
+    json_t *body =
+        json_pack_ex(&error, 0, "[{s:s,s:I,s:s}]", "name", o->words[0], "delta", (json_int_t)delta, "id", id);
+    if (!body && !o->id) return incr_without_id(o, out, delta);
+    if (!body) {
+        output_complain(out, "--id: cannot encode the name and the id: %s", error.text);
+        return EXIT_FAILED;
+    }
+    bool missing = false, refused = false;
+    struct endpoint node = o->node;
+    struct question q = { .node = &node,
+                          .caller = &o->caller,
+                          .method = "POST",
+                          .path = "/v1/increments",
+                          .body = body,
+                          .db = o->db,
+                          .refused = o->id ? NULL : &refused,
+                          .unsure_text = "the increment may or may not have been applied" };
+    json_t *response = ask(out, &q, &missing);
+    q.refused = NULL;
+    for (uint32_t i = 0; !response && !refused && i < o->nodes_count; i++) {
+        node = nodes_at(o, i);
+        if (strcmp(node.text, o->node.text) != 0) response = ask(out, &q, &missing);
+    }
+    json_decref(body);
+    if (!response) return refused ? incr_without_id(o, out, delta) : EXIT_FAILED;
+    const int status = show_batch_result(o, out, &node, json_array_get(json_object_get(response, "results"), 0));
+    json_decref(response);
+    return status;
+}
+
+int verb_incr(const struct options *o, struct output *out)
+{
+    int64_t delta = 1;
+    if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
+    if (o->words_count > 1 && !read_number(out, "N", o->words[1], &delta)) return EXIT_USAGE;
+    if (o->id && o->hash) {
+        output_complain(out, "--id cannot be combined with --hash");
+        return EXIT_USAGE;
+    }
+    if (o->id) return incr_with_id(o, out, delta, o->id);
+    /* The first id rules out a downgrade, so none is generated unless there is another node to try. */
+    if (o->nodes_count == 1 || o->hash) return incr_without_id(o, out, delta);
+    char id[33];
+    snprintf(id, sizeof id, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
+    return incr_with_id(o, out, delta, id);
 }
 
 int verb_set(const struct options *o, struct output *out)
