@@ -8,9 +8,11 @@ package quipu
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -75,4 +77,33 @@ func ConnectAs(user, password string, nodes ...string) *redis.Client {
 		},
 		MaxRetries: -1, // no retries: an unacknowledged increment may have been applied
 	})
+}
+
+const retryFor = time.Minute // must stay below --id-window-ms
+
+var unsupported = regexp.MustCompile("syntax error|unknown command|does not support ids")
+var errorReply = regexp.MustCompile("^[A-Z]+ ")
+
+// Increment retries with one id until a node acknowledges the increment, and returns the value.
+func Increment(ctx context.Context, client *redis.Client, name string, amount int64) (int64, error) {
+	id := make([]byte, 16)
+	if _, err := rand.Read(id); err != nil {
+		return 0, err
+	}
+	deadline := time.Now().Add(retryFor)
+	for isFirst := true; ; isFirst = false {
+		reply, err := client.Do(ctx, "INCREX", name, "BYINT", amount, "ID", id).Result()
+		if err == nil {
+			return reply.([]interface{})[0].(int64), nil
+		}
+		// An older cluster gets one plain increment, unless an earlier attempt may have been applied.
+		if isFirst && unsupported.MatchString(err.Error()) {
+			return client.IncrBy(ctx, name, amount).Result()
+		}
+		isFinal := errorReply.MatchString(err.Error()) && !strings.HasPrefix(err.Error(), "LOADING")
+		if isFinal || ctx.Err() != nil || time.Now().After(deadline) {
+			return 0, err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }

@@ -2,10 +2,17 @@
 """redis-py: a client that fails over to the next node.
 
     client = connect([("10.0.0.1", 8000), ("10.0.0.2", 8000), ("10.0.0.3", 8000)])
+    increment(client, "hits", 5)
 """
+import time
+import uuid
+
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
+
+RETRY_S = 60  # must stay below --id-window-ms
+UNSUPPORTED = ("syntax error", "unknown command", "does not support ids")
 
 
 class AnyNode(redis.Connection):
@@ -40,3 +47,21 @@ def connect(nodes, **options):
     once = {"retry": Retry(NoBackoff(), 0), "retry_on_timeout": False}
     once |= {"socket_connect_timeout": 2, "socket_timeout": 10}
     return redis.Redis(connection_pool=redis.ConnectionPool(AnyNode, nodes=nodes, **{**once, **options}))
+
+
+def increment(client: redis.Redis, name: str, amount: int = 1) -> int:
+    """Retries with one id until a node acknowledges the increment, and returns the value."""
+    request_id, deadline, is_first = uuid.uuid4().hex, time.monotonic() + RETRY_S, True
+    while True:
+        try:
+            return client.execute_command("INCREX", name, "BYINT", amount, "ID", request_id)[0]
+        except redis.ResponseError as error:
+            # An older cluster gets one plain increment, unless an earlier attempt may have been applied.
+            if is_first and any(text in str(error) for text in UNSUPPORTED):
+                return client.incrby(name, amount)
+            raise
+        except (redis.ConnectionError, redis.TimeoutError) as error:
+            if isinstance(error, redis.AuthenticationError) or time.monotonic() > deadline:
+                raise
+        is_first = False
+        time.sleep(0.1)

@@ -10,7 +10,10 @@ const counted = { answered: 0, unanswered: 0 };
 let goesOn = true;
 process.stdin.resume().on('end', () => { goesOn = false; });
 
+const send = async (words) => (library === 'ioredis' ? made.call(...words) : (await made()).sendCommand(words));
+
 async function increment() {
+  if (process.env.RECIPE_IDS) return require('../../docs/clients/increment.js').increment(send, 'recipe');
   const client = await clientNow();
   if (username) await client.get('recipe'); // a node in initial sync accepts increments but no reads
   return client.incr('recipe');

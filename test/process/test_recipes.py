@@ -15,9 +15,11 @@ import redis
 from cluster import ROOT, wait_counts, wait_mesh
 from npm_clients import start_node_js
 from programs import compile_go_redis, compile_hiredis, needs
+from test_ids import incr
 from test_joining import half_filled, valve  # noqa: F401 (a fixture)
 from test_startup import recovering
 from test_users import hash_of
+from test_versions import build, commit_of, listed_versions
 from waiting import eventually
 
 ROW = 10
@@ -42,11 +44,15 @@ def in_the_middle(nodes) -> None:
     wait_mesh(nodes)
 
 
-def connect_redis_py(addresses, **options):
+def redis_py():
     spec = importlib.util.spec_from_file_location("redis_py", ROOT / "docs" / "clients" / "redis_py.py")
     recipe = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(recipe)
-    return recipe.connect(addresses, **options)
+    return recipe
+
+
+def connect_redis_py(addresses, **options):
+    return redis_py().connect(addresses, **options)
 
 
 def test_redis_py(cluster):
@@ -98,6 +104,67 @@ def test_programs(cluster, client):
         process.wait()
     counted = json.loads(said)
     check(nodes, counted["answered"], counted["unanswered"])
+
+
+@pytest.fixture
+def mixed(cluster):
+    """A 0.2.0 node and a current one, which refuse ids with different errors."""
+    old = cluster.new()
+    old.program = build(commit_of(dict(listed_versions())["0.2.0"]))
+    nodes = [old.start(), cluster.new(peers=[old]).start()]
+    wait_mesh(nodes)
+    nodes[1].wait_ready()
+    return nodes
+
+
+def count_with_ids(cluster, client, nodes, meanwhile):
+    process = start_counting(cluster, client, [f"127.0.0.1:{node.port}" for node in nodes])
+    try:
+        assert process.stdout.readline() == "ready\n"
+        meanwhile()
+        counted = json.loads(process.communicate(timeout=20)[0])
+    finally:
+        process.kill()
+        process.wait()
+    assert counted["unanswered"] == 0
+    return counted["answered"]
+
+
+@pytest.mark.parametrize("client", ["ioredis", "node_redis", "go_redis"])
+def test_ids_in_programs(cluster, mixed, client, monkeypatch):
+    monkeypatch.setenv("RECIPE_IDS", "1")
+    wait_counts(mixed, sum(count_with_ids(cluster, client, [node], lambda: None) for node in mixed), counter="recipe")
+    nodes = cluster.start(2)
+    for node in nodes:
+        node.wait_ready()
+    wait_counts(nodes, count_with_ids(cluster, client, nodes, lambda: in_the_middle(nodes)), 20, "recipe")
+
+
+def test_ids_in_redis_py(cluster, mixed):
+    for node in mixed:
+        redis_py().increment(node.redis(), "recipe", 2)
+    wait_counts(mixed, 4, counter="recipe")
+    nodes = cluster.start(2)
+    for node in nodes:
+        node.wait_ready()
+    client = connect_redis_py([(node.host, node.port) for node in nodes], socket_timeout=0.5)
+    redis_py().increment(client, "recipe")
+    nodes[0].freeze()
+    redis_py().increment(client, "recipe", 10)
+    nodes[0].thaw()
+    wait_counts(nodes, 11, 20, "recipe")
+
+
+def test_ids_in_the_cli(cluster, mixed):
+    for nodes in (mixed, mixed[::-1]):
+        assert incr(nodes, "--id", "x")[0] == 1
+        assert incr(nodes)[::2] == (0, "")
+    wait_counts(mixed, 2, counter="n")
+    node = cluster.new().start()
+    node.wait_ready()
+    assert incr([node]) == (0, "1\n", "") and node.metric("quipu_ids") == 0
+    assert incr([node, mixed[0]]) == (0, "2\n", "") and node.metric("quipu_ids") == 1
+    assert incr([mixed[0], node], "--id", "x")[:2] == (0, "3\n")
 
 
 @pytest.fixture

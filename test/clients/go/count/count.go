@@ -24,7 +24,14 @@ func main() {
 	for atomic.LoadInt32(&isOver) == 0 {
 		results := make(chan error, 10)
 		for i := 0; i < cap(results); i++ {
-			go func() { results <- client.Incr(context.Background(), "recipe").Err() }()
+			go func() {
+				if os.Getenv("RECIPE_IDS") == "" {
+					results <- client.Incr(context.Background(), "recipe").Err()
+					return
+				}
+				_, err := quipu.Increment(context.Background(), client, "recipe", 1)
+				results <- err
+			}()
 		}
 		for i := 0; i < cap(results); i++ {
 			if <-results != nil {

@@ -27,4 +27,14 @@ func NewClient(options *Options) *Client {
 	return &Client{older.NewClient(&older.Options{Addr: options.Addr, Dialer: dial})}
 }
 
+func (c *Client) Do(_ context.Context, words ...interface{}) *older.Cmd {
+	command := older.NewCmd(words...)
+	_ = c.older.Process(command) // the command holds the error
+	return command
+}
+
+func (c *Client) IncrBy(_ context.Context, key string, amount int64) *older.IntCmd {
+	return c.older.IncrBy(key, amount)
+}
+
 func (c *Client) Incr(_ context.Context, key string) *older.IntCmd { return c.older.Incr(key) }
