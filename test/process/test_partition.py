@@ -24,7 +24,7 @@ HELPER = r"""
 import http.client, json, sys
 for line in sys.stdin:
     method, path, body = json.loads(line)
-    connection = http.client.HTTPConnection(sys.argv[1], int(sys.argv[2]), timeout=5)
+    connection = http.client.HTTPConnection(sys.argv[1], int(sys.argv[2]), timeout=float(sys.argv[3]))
     try:
         connection.request(method, path, body)
         response = connection.getresponse()
@@ -45,10 +45,10 @@ def ip(*words: str) -> None:
 class Inside:
     """Takes the place of a node's Http: the same calls, made from within its namespace."""
 
-    def __init__(self, namespace: str, host: str, port: int):
+    def __init__(self, namespace: str, host: str, port: int, timeout: float = 5):
         self.popen = subprocess.Popen(
-            ["ip", "netns", "exec", namespace, sys.executable, "-c", HELPER, host, str(port)], stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE, text=True, env=clean_environment())
+            ["ip", "netns", "exec", namespace, sys.executable, "-c", HELPER, host, str(port), str(timeout)],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=clean_environment())
 
     def __call__(self, method, path, body=None):
         self.popen.stdin.write(json.dumps([method, path, json.dumps(body) if body is not None else None]) + "\n")
