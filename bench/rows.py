@@ -3,7 +3,7 @@
 
 Defaults: one node, one worker, async durability, 50 connections, pipelines of 64, and --counters keys of 14 bytes."""
 from servers import Config
-from workloads import Hits, Http, InitialSync, Memory, Restart, Throughput, Visibility, Workload
+from workloads import Hits, Http, Ids, InitialSync, Memory, Restart, Throughput, Visibility, Workload
 
 SYNC, CLUSTER = Config(sync=True), Config(nodes=3)
 WITH_TTL = "INCR k:{n}; EXPIRE k:{n} 3600"
@@ -48,6 +48,8 @@ ROWS: list[Workload] = [
     Throughput("local-sync", "INCR, 1,000 keys, no pipeline, sync, 3 nodes", SYNC_CLUSTER, keys=1000, pipeline=1),
     Throughput("fresh-sync", "`local-sync` with --consistency fresh", Config(nodes=3, sync=True, fresh=True),
                keys=1000, pipeline=1),
+    Ids("ids", "INCREX with an id (Redis: script), sync", SYNC),
+    Ids("ids-steady", "a steady stream of ids that expire after 1 s", Config(id_window_s=1)),
     Http("http", "HTTP increment, one key"),
     Visibility("visibility", "replication delay, 3 idle nodes", CLUSTER),
     Memory("memory", "counters without a TTL"),

@@ -40,6 +40,7 @@ class Config:
     aof: bool = True  # Redis only
     fresh: bool = False  # Quipu only
     max_memory: int = 0  # Quipu only
+    id_window_s: int = 0  # 0: the default
 
 
 class Server:
@@ -52,6 +53,7 @@ class Server:
                        "--durability", "sync" if config.sync else "async",
                        *(["--consistency", "fresh"] if config.fresh else []),
                        *(["--max-memory", str(config.max_memory)] if config.max_memory else []),
+                       *(["--id-window-ms", str(config.id_window_s * 1000)] if config.id_window_s else []),
                        "--peers", f"{HOST}:{primary.port}" if primary else ""]
         else:
             options = ["--bind", HOST, "--port", str(self.port), "--dir", str(folder), "--save", "",

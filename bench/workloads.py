@@ -163,3 +163,35 @@ class Visibility(Workload):
             delays = [delay_ms() for _ in range(max(2, round(100 * size.seconds)))]
             percentiles = statistics.quantiles(delays, n=100, method="inclusive")
             yield {"p50 ms": percentiles[49], P99: percentiles[98]}
+
+
+class Ids(Workload):
+    """Increments of one key, each with a new 36-byte id. Each run adds 20 % of --counters ids. With a short id window,
+    a run instead lasts for --seconds at a limited rate, and reports the resident set."""
+    SCRIPT = """if redis.call('SET', KEYS[2], 1, 'NX', 'EX', ARGV[2]) then
+return redis.call('INCRBY', KEYS[1], ARGV[1]) end
+return redis.call('GET', KEYS[1])"""
+    ID = "00000000-0000-4000-8000-{n}"
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        server, = servers
+        window_s, sent = self.config.id_window_s, 0
+        command = f"INCREX k BYINT 1 ID {self.ID}"
+        if not server.product.is_quipu:
+            command = with_script(servers, f"EVALSHA {{sha}} 2 k {self.ID} 1 {window_s or 600}", self.SCRIPT)
+
+        def send(count: int) -> None:
+            nonlocal sent
+            spread(servers, command, range(sent, sent + count), 64, 24)
+            sent += count
+
+        while window_s:
+            for _ in range(max(1, round(10 * size.seconds))):
+                send(max(1, size.counters // 200))
+                server.run_for(0.1)
+            yield {"resident MiB": server.resident_bytes() / 2 ** 20}
+        count, cpu, empty = max(1, size.counters // 5), server.cpu_seconds(), server.resident_bytes()
+        while True:
+            send(count)
+            before, cpu = cpu, server.cpu_seconds()
+            yield {CPU: (cpu - before) * 1e6 / count, "bytes/id": (server.resident_bytes() - empty) / sent}
