@@ -45,7 +45,7 @@ def test_problems(node):
     http = node.http
     assert_problem(http.get("/v1/counters/nothing"), 404)
     assert_problem(http.get("/v1/nothing"), 404)
-    for body in ('{"delta":1.5}', '{"delta":"1"}', '{"delta":1,"delta":2}', '{"detla":1}', '[]', '{"delta":1}x',
+    for body in ('{"delta":1.5}', '{"delta":"x"}', '{"delta":1,"delta":2}', '{"detla":1}', '[]', '{"delta":1}x',
                  '{"delta":9223372036854775808}'):
         assert_problem(http.post("/v1/counters/a/increment", body), 400)
     assert_problem(http.post("/v1/counters/" + "n" * 1025 + "/increment", {}), 400)
@@ -202,7 +202,7 @@ def test_bad_input_changes_nothing_and_says_what_is_allowed(node):
     for path, method, allowed in (("/v1/counters/a", "PUT", "value, ttl_ms"), ("/v1/counters/a/drain", "POST", "none"),
                                   ("/v1/counters/a/increment", "POST", "delta, lower, upper")):
         for body in ('{"value":1,"value":1}', "{} x", "{}//", '{"value":1,}', "[]", deep, '{"value":1e999}',
-                     '{"value":9223372036854775808}', '{"value":1.5}', '{"value":"1"}', '{"value":null}',
+                     '{"value":9223372036854775808}', '{"value":1.5}', '{"value":"x"}', '{"value":null}',
                      '{"a": true, "b": [ null,9999999999999999999999999999999999999999999999912345678901234567]}'):
             assert_problem(http(method, path, body), 400)
         answer = http(method, path, '{"detla":1}')
@@ -416,3 +416,12 @@ def test_late_node_sees_everything(cluster):
     eventually(lambda: late.redis().dbsize() == 50000, 20)
     wait_digests([*nodes, late])
     assert late.count("bulk-49999") == 49999
+
+
+def test_integers_may_be_quoted(cluster):
+    node, large = cluster.new().start(), 2**53 + 1
+    assert node.http.post("/v1/counters/a/increment", {"delta": str(large), "ttl_ms": "900000"}).json["value"] == large
+    node.http.post("/v1/increments", [{"name": "7", "delta": "-1"}])
+    for text in ("", "1.5", "1 ", str(2**63)):
+        assert_problem(node.http.post("/v1/counters/7/increment", {"delta": text}), 400)
+    assert node.count("7") == -1 and node.redis().ttl("a") > 800

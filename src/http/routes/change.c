@@ -100,6 +100,11 @@ static bool read_field(struct wish *w, const struct json_field *field, uint32_t 
            !(allowed & members[at].member && bytes_equal(field->key, bytes_of_text(members[at].name))))
         at++;
     if (at == MEMBERS_COUNT) return fail_unknown(w, field->key, allowed);
+    /* JavaScript clients can send an integer above 2^53 only as a string. */
+    struct json_field quoted = { .kind = JSON_KIND_INTEGER };
+    if (field->kind == JSON_KIND_TEXT && members[at].kind == JSON_KIND_INTEGER &&
+        bytes_to_int64(field->text, &quoted.integer) == ERR_OK)
+        field = &quoted;
     if (field->kind != members[at].kind) return fail(w, "%s must be %s", members[at].name, wanted[members[at].kind]);
     if (!set_member(w, members[at].member, field)) return false;
     w->given |= members[at].member;

@@ -107,7 +107,7 @@ static void test_bad_wishes_are_told_what_is_allowed(void **state)
         const char *line, *body, *expected;
     } cases[] = {
         { "PUT /v1/counters/a", "{}", INVALID("value is missing") },
-        { "PUT /v1/counters/a", "{\"value\":\"5\"}", INVALID("value must be an integer") },
+        { "PUT /v1/counters/a", "{\"value\":\"x\"}", INVALID("value must be an integer") },
         { "PUT /v1/counters/a", "{\"value\":1,\"delta\":5}",
           INVALID("unknown field \\\"delta\\\"; allowed: value, ttl_ms") },
         { "PUT /v1/counters/a", "{\"value\":1,\"ttl_ms\":0}", ttl },

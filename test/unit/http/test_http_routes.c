@@ -210,7 +210,7 @@ static void test_bad_bodies_are_problems(void **state)
 {
     (void)state;
     expect_post("/v1/counters/a/increment", "{\"delta\":1.5}", INVALID("delta must be an integer"));
-    expect_post("/v1/counters/a/increment", "{\"delta\":\"1\"}", INVALID("delta must be an integer"));
+    expect_post("/v1/counters/a/increment", "{\"delta\":\"x\"}", INVALID("delta must be an integer"));
     expect_post("/v1/counters/a/increment", "{\"name\":\"a\"}",
                 INVALID("unknown field \\\"name\\\"; allowed: delta, lower, upper, saturate, ttl_ms, only_new"));
     expect_post("/v1/counters/a/increment", "{\"delta\":1,\"delta\":1}", INVALID("duplicate field in the body"));
