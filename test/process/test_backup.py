@@ -475,7 +475,10 @@ HOSTILE = {
     "a name twice": (packed((SEGMENT, b"x"), (SEGMENT, b"y")), "duplicate file"),
     "no end": (packed((SEGMENT, b"x" * 512), end=False), "truncated"),
     "no journal": (packed((SEGMENT, b"")), "no journal"),
-    "compressed": (gzip.compress(packed((SEGMENT, os.urandom(2048)))), "compressed"),
+    "compressed": (gzip.compress(packed((SEGMENT, os.urandom(2048)))), "gunzip -c"),
+    "compressed to less than a header": (gzip.compress(packed((SEGMENT, b"x"))), "gunzip -c"),
+    "a Redis dump": (b"REDIS0010\xfa", "quipu import redis://"),
+    "an export": (b'{"name":"a","value":1,"db":0}\n', "quipu import"),
     "larger than any disk": (huge(), "no space left"),
 }
 

@@ -4,6 +4,8 @@ import contextlib
 import csv
 import http.server
 import json
+import select
+import socket
 import subprocess
 import threading
 
@@ -109,6 +111,37 @@ def test_options(node, load):
     assert node.redis().mget("a", "é") == [b"1", b"4"] and 800 < node.redis().ttl("é") <= 900
     assert "unknown option" in fails(2, "import", "--sett", node=node)
     assert "No such file" in fails(1, "import", "--", "--set", node=node)
+
+
+def test_other_sources_get_advice(node, load, tmp_path):
+    with redis_server(tmp_path) as (source, url):
+        source.save()
+        assert "write redis://" in fails(1, "import", url.removeprefix("redis://"), node=node)
+    assert "a Redis dump" in fails(1, "import", tmp_path / "dump.rdb", node=node)
+    assert b"quipu restore" in load(quipu("backup", node=node).stdout).stderr
+    assert load(b"REDIS0010\t1\n").returncode == 0
+
+
+def test_broken_connection_names_the_rows_in_doubt_and_resends_nothing(node, load):
+    def relay(listener):
+        """Breaks in the second batch, which is known to have started."""
+        replies = b""
+        with listener.accept()[0] as client, node.connect() as server:
+            while b":15000\r\n" not in replies:
+                source = select.select([server, client], [], [], 30)[0][0]
+                data = source.recv(4096)
+                assert data
+                (server if source is client else client).sendall(data)
+                replies += data if source is server else b""
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=relay, args=[listener], daemon=True).start()
+        run = load(b"a\t1\n" * 30000, f"--node=127.0.0.1:{listener.getsockname()[1]}")
+        assert not select.select([listener], [], [], 0)[0], "the import reconnected"
+    assert run.returncode == 1 and run.stdout == b""
+    for text in (b"lines 10001 to 20000", b"added twice", b"lines 1 to 10000 were added", b"--skip 10000"):
+        assert text in run.stderr
+    assert 15000 <= node.count("a") <= 20000
 
 
 def test_refused_row_leaves_the_key_alone(node, load):

@@ -59,7 +59,9 @@ static bool take_row(void *context, const struct row *parsed)
 
 static bool fail_io(const struct import *m)
 {
-    output_complain(m->out, "%s: %s", m->name, strerror(errno));
+    const bool may_be_address = errno == ENOENT && strchr(m->name, ':');
+    output_complain(m->out, "%s: %s%s", m->name, strerror(errno),
+                    may_be_address ? "; to copy from Redis, write redis://HOST:PORT" : "");
     return false;
 }
 

@@ -63,6 +63,19 @@ static bool fail_disk(const struct restoring *r, enum err err)
 
 /* Reading */
 
+/* Only the start of the archive identifies a file of another kind. It can be shorter than a tar header. */
+static bool fail_archive(const struct restoring *r, size_t len, const char *otherwise)
+{
+    if (restored_count(r) > 0 || len < 5) return fail(r, otherwise);
+    if (memcmp(r->part, "\x1f\x8b", 2) == 0)
+        return fail(r, "the file is compressed; run gunzip -c FILE | quipu restore - DIR");
+    if (memcmp(r->part, "REDIS", 5) == 0)
+        return fail(r, "not a backup but a Redis dump; load it into Redis and run quipu import redis://HOST:PORT");
+    if (memcmp(r->part, "{\"", 2) == 0 || memcmp(r->part, "name", 4) == 0)
+        return fail(r, "not a backup; load an export into a running node with quipu import");
+    return fail(r, otherwise);
+}
+
 static bool read_exactly(struct restoring *r, size_t len)
 {
     for (size_t done = 0; done < len;) {
@@ -70,7 +83,7 @@ static bool read_exactly(struct restoring *r, size_t len)
         ssize_t got = read(r->fd, r->part + done, len - done);
         if (got < 0 && errno == EINTR) continue;
         if (got < 0) return fail(r, strerror(errno));
-        if (got == 0) return fail(r, "the backup is truncated");
+        if (got == 0) return fail_archive(r, done, "the backup is truncated");
         done += (size_t)got;
     }
     progress_add(&r->progress, len);
@@ -125,7 +138,9 @@ static bool restore_files(struct restoring *r)
         if (!read_exactly(r, TAR_BLOCK_BYTES)) return false;
         enum err err = tar_get_head(r->part, &file);
         if (err == ERR_STALE) break;
-        if (err == ERR_CORRUPT) return fail(r, "not a backup, or corrupt; if it is compressed, decompress it first");
+        if (err == ERR_CORRUPT)
+            return fail_archive(r, TAR_BLOCK_BYTES,
+                                "not a backup, or corrupt; if it is compressed, decompress it first");
         if (err == ERR_INVALID) return fail(r, "not a backup: the archive contains an unexpected file");
         if (!restore_file(r, &file)) return false;
     }

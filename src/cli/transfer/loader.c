@@ -131,7 +131,9 @@ static bool read_results(struct loader *l)
     if (!l->node.failed) return true;
     const uint64_t first = l->sent.rows[0].line, last = l->sent.rows[l->sent.count - 1].line;
     output_complain(l->out, "%s", l->node.failure.text);
-    if (last > 0) output_complain(l->out, UNSURE ": lines %" PRIu64 " to %" PRIu64, first, last);
+    if (last > 0)
+        output_complain(l->out, UNSURE ": lines %" PRIu64 " to %" PRIu64 "%s", first, last,
+                        l->sets ? "" : "; check their counters before you resume, or some may be added twice");
     return false;
 }
 

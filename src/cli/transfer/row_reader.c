@@ -8,6 +8,9 @@
 
 #define LINE_BYTES_MAX (1u << 20)
 #define SIGNATURE_BYTES 4
+#define RDB_HEADER_BYTES 9
+#define RDB_METADATA 0xfa
+#define TAR_MAGIC_OFFSET 257
 #define UTF8_BOM "\xef\xbb\xbf"
 
 /* For an error in a line that has not been counted yet. */
@@ -63,9 +66,22 @@ static bool convert(struct row_reader *r)
     return cause != EILSEQ;
 }
 
+/* Advice for a binary file of counters, or NULL. Text may begin with the same letters. */
+static const char *detect_dump(struct bytes line)
+{
+    if ((cell_starts_with(line, "REDIS0") || cell_starts_with(line, "VALKEY")) && line.len > RDB_HEADER_BYTES &&
+        line.ptr[RDB_HEADER_BYTES] == RDB_METADATA)
+        return "the file is a Redis dump; load it into Redis and import from redis://HOST:PORT";
+    if (line.len > TAR_MAGIC_OFFSET + 5 && memcmp(line.ptr + TAR_MAGIC_OFFSET - 1, "\0ustar", 6) == 0)
+        return "the file is a tar archive; for a backup, use quipu restore";
+    return NULL;
+}
+
 static bool read_line(struct row_reader *r, struct bytes line)
 {
     struct input *in = next_line(r);
+    const char *advice = in->line == 1 ? detect_dump(line) : NULL;
+    if (advice) return input_fail(in, "%s", advice);
     if (line.len > LINE_BYTES_MAX) return input_fail(in, "the line is longer than 1 MiB; write one row per line");
     /* Concatenated files have byte order marks on later lines too. */
     if (cell_starts_with(line, UTF8_BOM)) line = bytes_of(line.ptr + 3, line.len - 3);
