@@ -20,6 +20,8 @@ HTTP with JSON, on one port.
 """
 TAIL = """.SH EXIT STATUS
 0 on success, 1 on failure, 2 on a usage error.
+.SH FILES
+The Debian package's service reads /etc/quipu/quipu.conf and keeps its data in /var/lib/quipu.
 .SH SEE ALSO
 .BR redis\\-cli (1),
 .BR curl (1)
@@ -53,11 +55,15 @@ def entries(lines: list[str]) -> Iterator[str]:
 
 
 def page(program: str) -> str:
-    everything, serve, bench = said(program, "help"), said(program, "help", "serve"), said(program, "help", "bench")
+    everything, serve = said(program, "help"), said(program, "help", "serve")
     shared = set(part(everything, "options"))
-    own = [line for line in part(bench, "options") if line not in shared]
-    sections = [("SUBCOMMANDS", part(everything, "verbs")), ("OPTIONS", part(everything, "options")),
-                ("BENCH OPTIONS", own), ("SERVE SETTINGS", part(serve, "settings"))]
+    verbs = part(everything, "verbs")
+    sections = [("SUBCOMMANDS", verbs), ("OPTIONS", part(everything, "options"))]
+    for verb in (line.split()[0] for line in verbs):
+        options = [] if verb == "serve" else part(said(program, "help", verb), "options")
+        if own := [line for line in options if line not in shared]:
+            sections.append((f"{verb.upper()} OPTIONS", own))
+    sections.append(("SERVE SETTINGS", part(serve, "settings")))
     body = "".join(f".SH {title}\n" + "\n".join(entries(lines)) + "\n" for title, lines in sections)
     return HEAD.format(version=said(program, "--version").strip()) + body + TAIL
 

@@ -504,7 +504,8 @@ def test_hostile_server(kind):
 
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
 COMPLETES = [("quipu lea", "leave"), ("quipu --json wat", "watch"), ("quipu help ba", "backup"),
-             ("quipu serve --listen", "--listen"), ("quipu list --js", "--json"), ("quipu bench --pipe", "--pipeline")]
+             ("quipu serve --listen", "--listen"), ("quipu list --js", "--json"), ("quipu bench --pipe", "--pipeline"),
+             ("quipu cre", "create-token"), ("quipu import --dry", "--dry-run"), ("quipu export --fo", "--format")]
 
 
 @pytest.fixture(name="with_quipu")
@@ -556,6 +557,6 @@ def test_man_page_names_every_verb_and_setting(with_quipu, tmp_path):
                            check=True, env={**with_quipu, "MANWIDTH": "120", "LC_ALL": "C.UTF-8"})
     assert shown.stderr == ""
     verbs = re.findall(r"^  ([a-z-]+) ", out("help").split("verbs:")[1].split("options:")[0], re.MULTILINE)
-    settings = re.findall(r"^  (--[a-z-]+)", out("help", "serve"), re.MULTILINE)
+    settings = re.findall(r"^  (--[a-z-]+)", "".join(out("help", verb) for verb in verbs), re.MULTILINE)
     assert len(verbs) > 20 and len(settings) > 20
     assert [word for word in verbs + settings if word not in shown.stdout.split()] == []
