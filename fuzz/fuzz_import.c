@@ -19,9 +19,16 @@ static bool record(void *context, const struct row *row)
     return true;
 }
 
+static void check_warning(void *context, uint64_t line, const char *message)
+{
+    (void)context;
+    REQUIRE(line > 0 && message[0] != '\0');
+    for (const char *at = message; *at; at++) REQUIRE((uint8_t)*at >= ' ');
+}
+
 static bool parse(struct bytes text, size_t step, row_consumer *consume, struct buffer *rows)
 {
-    struct input in = { .consume = consume, .context = rows };
+    struct input in = { .consume = consume, .warn = check_warning, .context = rows };
     struct row_reader reader;
     bool ok = true;
     row_reader_init(&reader, &in, NULL);
