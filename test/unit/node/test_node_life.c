@@ -384,7 +384,7 @@ static void test_a_picture_is_whole_or_not_there(void **state)
 {
     (void)state;
     struct stage *s = stage_new();
-    assert_int_equal(each_allocation_fails(take_picture, s), 3);
+    assert_int_equal(each_allocation_fails(take_picture, s), 4);
     stage_free(s);
 }
 
