@@ -247,6 +247,7 @@ def test_busiest_come_first_even_beyond_the_listing(cluster, browser):
     *_, second, first = (name.decode() for name in client.scan_iter(count=1000))
     browser.open(node)
     browser.sees("some idle ones", "#more")
+    browser.sees("+)", "#prefixes")
     client.mset({first: 10, second: 9000})
     browser.sees("9,000", row(second))
     client.incrby(second, 50)

@@ -71,13 +71,14 @@ function render(holdsOrder = isInUse()): void {
   first = Math.max(0, Math.min(first, Math.floor((keys.length - 1) / PAGE) * PAGE));
   const held = holdsOrder ? catalog.visible.filter((key) => catalog.keys.get(key.id) === key) : [];
   showRows([...new Set([...held, ...keys.slice(first, first + PAGE)])].slice(0, PAGE));
-  showPrefixes(catalog.prefix, keys, (prefix) => {
+  const isPartial = catalog.isPartial || catalog.hasMissedChanges;
+  showPrefixes(catalog.prefix, keys, isPartial, (prefix) => {
     filter.value = prefix;
     search();
   });
   at('list').hidden = rows.size === 0;
   setText(at('held'), held.length > 1 ? '(order paused)' : '');
-  setText(at('total'), `${grouped(keys.length)}${catalog.isPartial || catalog.hasMissedChanges ? '+' : ''}`);
+  setText(at('total'), `${grouped(keys.length)}${isPartial ? '+' : ''}`);
   tell(at('empty'), emptyText());
   tell(at('more'), coverageText());
   at('pages').hidden = keys.length <= PAGE;

@@ -19,9 +19,9 @@ function groupsUnder(prefix: string, keys: Key[]): [string, number][] {
   return [...counts].filter(([, count]) => count > 1).sort((a, b) => b[1] - a[1]).slice(0, GROUPS_MAX).sort();
 }
 
-export function showPrefixes(prefix: string, keys: Key[], choose: (prefix: string) => void): void {
+export function showPrefixes(prefix: string, keys: Key[], isPartial: boolean, choose: (prefix: string) => void): void {
   const labels = groupsUnder(prefix, keys)
-    .map(([name, count]): [string, string] => [name, `${shown({ name })} (${grouped(count)})`]);
+    .map(([name, count]): [string, string] => [name, `${shown({ name })} (${grouped(count)}${isPartial ? '+' : ''})`]);
   if (prefix) labels.unshift([prefix.slice(0, prefix.slice(0, -1).lastIndexOf(':') + 1), '↑ Up']);
   buttons = new Map(labels.map(([target, label]) => {
     const button = buttons.get(target) ?? make('button', { type: 'button', click: () => choose(target) });
