@@ -51,7 +51,8 @@ def entries(lines: list[str]) -> Iterator[str]:
             yield f".br\n{roff(line.strip())}"
             continue
         term, _, text = line.strip().partition("  ")
-        yield f".TP\n.B {roff(term)}\n{roff(text.strip())}"
+        is_note = not text and not term.startswith("-")
+        yield f".PP\n{roff(term)}" if is_note else f".TP\n.B {roff(term)}\n{roff(text.strip())}"
 
 
 def page(program: str) -> str:

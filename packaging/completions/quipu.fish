@@ -2,7 +2,8 @@
 # Completion for fish. What there is comes from `quipu help`, so it is right for the version that is installed.
 
 function __quipu_verbs
-    quipu help 2>/dev/null | awk '/^verbs:/ { on = 1; next } !NF { on = 0 } on { print $1 "\t" substr($0, 24) }'
+    quipu help 2>/dev/null | awk '/^verbs:/ { on = 1; next } !NF { on = 0 }
+        on { text = $0; sub(/.*  /, "", text); print $1 "\t" text }'
 end
 
 function __quipu_verb

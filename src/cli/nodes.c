@@ -10,7 +10,7 @@ struct endpoint nodes_at(const struct options *o, uint32_t index)
     struct bytes list = bytes_of_text(o->nodes);
     struct typed_address address;
     for (index %= o->nodes_count; index > 0; index--) spelling_next_item(&list);
-    REQUIRE(spelling_address(spelling_next_item(&list), PORT_DEFAULT, &address) == ERR_OK);
+    REQUIRE(spelling_address(spelling_next_item(&list), o->port, &address) == ERR_OK);
     return address.endpoint;
 }
 

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define NODE_DEFAULT "localhost:8000"
+#define NODE_DEFAULT "localhost"
 #define VALUE_SHOWN_BYTES 72
 
 /* Always ERR_INVALID. */
@@ -40,6 +40,7 @@ bool options_is_option(const struct options *o, int at)
 /* Options with a value, and the variables that stand in for some of them. */
 enum {
     VALUE_NODE,
+    VALUE_PORT,
     VALUE_USER,
     VALUE_PASSWORD_FILE,
     VALUE_TOKEN_FILE,
@@ -55,6 +56,7 @@ static const struct {
     const char *name, *variable, *allowed;
 } valued[VALUES_COUNT] = {
     [VALUE_NODE] = { "--node", NULL, ENDPOINT_ALLOWED }, /* see resolve_node */
+    [VALUE_PORT] = { "--port", NULL, "1 to 65535" },
     [VALUE_USER] = { "--user", "QUIPU_USER", "a user name" },
     [VALUE_PASSWORD_FILE] = { "--password-file", "QUIPU_PASSWORD_FILE", "a path" },
     [VALUE_TOKEN_FILE] = { "--token-file", "QUIPU_TOKEN_FILE", "a path" },
@@ -103,10 +105,24 @@ static enum err fail_unknown(const char *word, char ret_error[OPTIONS_ERROR_BYTE
                 nearest ? nearest : "quipu --help");
 }
 
-static enum err resolve_node(struct options *o, const char *given, char ret_error[OPTIONS_ERROR_BYTES])
+static enum err resolve_port(struct options *o, const char *given, char ret_error[OPTIONS_ERROR_BYTES])
+{
+    int64_t port = PORT_DEFAULT;
+    if (given && (bytes_to_int64(bytes_of_text(given), &port) != ERR_OK || port < 1 || port > UINT16_MAX)) {
+        char shown[VALUE_SHOWN_BYTES];
+        text_show(bytes_of_text(given), shown, sizeof shown);
+        return fail(ret_error, "--port: \"%s\" is invalid; allowed: %s", shown, valued[VALUE_PORT].allowed);
+    }
+    o->port = (uint16_t)port;
+    return ERR_OK;
+}
+
+static enum err resolve_node(struct options *o, const char *given, const char *port,
+                             char ret_error[OPTIONS_ERROR_BYTES])
 {
     char shown[VALUE_SHOWN_BYTES];
     const char *name = "--node", *value = given;
+    if (resolve_port(o, port, ret_error) != ERR_OK) return ERR_INVALID;
     if (!value) {
         name = "NODE_ID";
         value = getenv(name);
@@ -117,8 +133,10 @@ static enum err resolve_node(struct options *o, const char *given, char ret_erro
     o->nodes = value;
     for (struct bytes list = bytes_of_text(value); list.len > 0 || o->nodes_count == 0; o->nodes_count++) {
         struct typed_address address;
-        if (spelling_address(spelling_next_item(&list), PORT_DEFAULT, &address) != ERR_OK)
+        if (spelling_address(spelling_next_item(&list), o->port, &address) != ERR_OK)
             return fail(ret_error, "%s: \"%s\" is invalid; allowed: " ENDPOINT_ALLOWED, name, shown);
+        if (port && address.endpoint.port != o->port)
+            return fail(ret_error, "--port: %s \"%s\" has another port; use --node HOST:PORT alone", name, shown);
         if (o->nodes_count > 0 && address.db != o->db)
             return fail(ret_error, "%s: the URLs name different databases", name);
         if (o->nodes_count == 0) o->node = address.endpoint;
@@ -243,7 +261,7 @@ enum err options_parse(int argc, char **argv, struct options *ret_options, char 
     for (; at < argc; at++) argv[o.words_count++] = argv[at];
     if (argc > 0) argv[o.words_count] = NULL;
     bool needs_node = o.verb && !verb_parses_itself(&o) && !o.help && !o.version;
-    if (needs_node && resolve_node(&o, values[VALUE_NODE], ret_error) != ERR_OK) return ERR_INVALID;
+    if (needs_node && resolve_node(&o, values[VALUE_NODE], values[VALUE_PORT], ret_error) != ERR_OK) return ERR_INVALID;
     if (needs_node && resolve_user(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
     if (needs_node && resolve_tls(&o, values, ret_error) != ERR_OK) return ERR_INVALID;
     if (needs_node && resolve_keys(&o, values, ret_error) != ERR_OK) return ERR_INVALID;

@@ -18,6 +18,7 @@ struct options {
     struct endpoint node; /* only with a verb other than serve, and without help and version */
     const char *nodes;    /* the list that `node` is chosen from: see nodes.h */
     uint32_t nodes_count;
+    uint16_t port;                    /* for hosts in the list that have none */
     const char *token_file;           /* or NULL */
     const char *user, *password_file; /* the same; NULL: nobody logs in */
     bool tls;                         /* the same: whether the node is to be asked over TLS */

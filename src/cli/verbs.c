@@ -102,6 +102,7 @@ static void help_options(struct output *out)
     buffer_text(&out->text,
                 "  --node HOST:PORT  node to connect to, as an address or URL; of a list, the first ready one "
                 "(default: NODE_ID, or localhost:8000)\n"
+                "  --port PORT       port for a host that is given without one (default: 8000)\n"
                 "  --user NAME       user to log in as; prompts without --password-file (QUIPU_USER)\n"
                 "  --password-file FILE  read the password from this file (QUIPU_PASSWORD_FILE)\n"
                 "  --token-file FILE  log in with the token in this file (QUIPU_TOKEN_FILE)\n"
@@ -127,7 +128,7 @@ static void help_all(struct output *out)
     for (size_t i = 0; i < VERBS_COUNT; i++) {
         char usage[64];
         snprintf(usage, sizeof usage, "%s %s", verbs[i].name, verbs[i].arguments);
-        buffer_printf(&out->text, "  %-20s %s\n", usage, verbs[i].help);
+        buffer_printf(&out->text, "  %-19s  %s\n", usage, verbs[i].help);
     }
     buffer_text(&out->text, "\noptions:\n");
     help_options(out);

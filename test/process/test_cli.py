@@ -524,6 +524,7 @@ def test_bash_and_fish_complete(with_quipu, line, word):
     fish = subprocess.run([needs("fish"), "--no-config", "-c", script], env=with_quipu, capture_output=True, text=True,
                           check=True)
     assert fish.stdout.split()[0] == word and len(fish.stdout.splitlines()) == 1, fish
+    assert word != "create-token" or "\tadd a user" in fish.stdout
 
 
 def test_zsh_completes(with_quipu):
@@ -560,3 +561,11 @@ def test_man_page_names_every_verb_and_setting(with_quipu, tmp_path):
     settings = re.findall(r"^  (--[a-z-]+)", "".join(out("help", verb) for verb in verbs), re.MULTILINE)
     assert len(verbs) > 20 and len(settings) > 20
     assert [word for word in verbs + settings if word not in shown.stdout.split()] == []
+
+
+def test_port_option(cluster):
+    node = cluster.new().start()
+    assert out("incr", "a", "--port", node.port) == "1\n"
+    assert out("incr", "a", "--node", "127.0.0.1,localhost", f"--port={node.port}") == "2\n"
+    assert "has another port" in fails(2, "incr", "a", "--port", cluster.new().port, node=node)
+    assert "1 to 65535" in fails(2, "get", "a", "--port", 65536, node=node)
