@@ -3,7 +3,9 @@
 // and at the end how many increments were answered, and how many not.
 const [library, ...nodes] = process.argv.slice(2);
 const { RECIPE_USER: username, RECIPE_PASSWORD: password } = process.env;
-const made = require(`../../docs/clients/${library}.js`).connect(nodes, { username, password });
+const timeout = process.env.RECIPE_TIMEOUT_MS && { socketTimeout: Number(process.env.RECIPE_TIMEOUT_MS) };
+const options = { username, password, ...(library === 'ioredis' ? timeout : { socket: timeout }) };
+const made = require(`../../docs/clients/${library}.js`).connect(nodes, options);
 const clientNow = typeof made === 'function' ? made : async () => made;
 
 const counted = { answered: 0, unanswered: 0 };

@@ -3,7 +3,6 @@
 import os
 import random
 import threading
-import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
@@ -18,7 +17,7 @@ SEEDS = os.environ.get("RETRY_SEEDS", "1").split(",")
 LOST_REPLIES = 0.3
 
 
-def run_client(nodes, seed, stop):
+def run_client(nodes, seed, stop, acknowledged):
     """Returns the number of distinct requests per counter, all acknowledged."""
     rng, totals = random.Random(seed), Counter()
     connections = [Inside(node.namespace, node.host, node.port, timeout=0.3 * SLOW) for node in nodes]
@@ -35,22 +34,27 @@ def run_client(nodes, seed, stop):
             item = {"name": f"n{rng.randrange(4)}", "id": f"{seed}:{sum(totals.values())}"}
             eventually(lambda: is_acknowledged(item), 60, f"{item} is acknowledged")
             totals[item["name"]] += 1
+            acknowledged.append(item)
     finally:
         for connection in connections:
             connection.end()
     return totals
 
 
-def inject_faults(nodes, cable, rng):
+def inject_faults(nodes, cable, rng, acknowledged):
     """Kills and freezes, during a partition and without one."""
+    def await_requests(count):
+        target = len(acknowledged) + count
+        eventually(lambda: len(acknowledged) >= target, 60, "the clients make progress")
+
     rounds = [(fault, state) for fault in ("kill", "freeze") for state in ("down", "up")]
     for fault, state in rng.sample(rounds, len(rounds)):
         isolated, victim = rng.choice(nodes), rng.choice(nodes)
         begin, end = (victim.kill, victim.start) if fault == "kill" else (victim.freeze, victim.thaw)
         cable(isolated.number, state)
-        time.sleep(rng.uniform(0.5, 1.5))
+        await_requests(rng.randint(40, 120))
         begin()
-        time.sleep(rng.uniform(0.3, 1.2))
+        await_requests(rng.randint(10, 25))
         end()
         cable(isolated.number, "up")
 
@@ -63,11 +67,11 @@ def test_totals_equal_the_distinct_requests(cluster, network, request, seed):  #
         request.addfinalizer(nodes[-1].http.end)
         nodes[-1].start()
     wait_lists(nodes, nodes, 10)
-    stop = threading.Event()
+    stop, acknowledged = threading.Event(), []
     with ThreadPoolExecutor(3) as pool:
-        clients = [pool.submit(run_client, nodes, f"{seed}:{i}", stop) for i in range(3)]
+        clients = [pool.submit(run_client, nodes, f"{seed}:{i}", stop, acknowledged) for i in range(3)]
         try:
-            inject_faults(nodes, network.cable, random.Random(seed))
+            inject_faults(nodes, network.cable, random.Random(seed), acknowledged)
         finally:
             stop.set()
     totals = sum((client.result() for client in clients), Counter())

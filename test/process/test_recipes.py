@@ -140,6 +140,22 @@ def test_ids_in_programs(cluster, mixed, client, monkeypatch):
     wait_counts(nodes, count_with_ids(cluster, client, nodes, lambda: in_the_middle(nodes)), 20, "recipe")
 
 
+@pytest.mark.parametrize("client", ["ioredis", "node_redis"])
+def test_ids_in_node_js_with_a_frozen_node(cluster, client, monkeypatch):
+    monkeypatch.setenv("RECIPE_IDS", "1")
+    monkeypatch.setenv("RECIPE_TIMEOUT_MS", "700")
+    nodes = cluster.start(2)
+    for node in nodes:
+        node.wait_ready()
+
+    def freeze():
+        nodes[0].freeze()
+        before = nodes[1].metric("quipu_resp_commands_total")
+        eventually(lambda: nodes[1].metric("quipu_resp_commands_total") > before + 50, 20, "the client fails over")
+        nodes[0].thaw()
+    wait_counts(nodes, count_with_ids(cluster, client, nodes, freeze), 20, "recipe")
+
+
 def test_ids_in_redis_py(cluster, mixed):
     for node in mixed:
         redis_py().increment(node.redis(), "recipe", 2)
