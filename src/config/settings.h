@@ -51,7 +51,7 @@ struct settings {
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
     uint32_t script_timeout_ms;
     bool runs_scripts;
-    bool is_cluster_mode;
+    bool is_cluster_mode, has_slot_map;
     char sentinel[CLUSTER_BYTES_MAX]; /* the master name; empty: off */
     bool insecure;
     char users_file[DATA_DIR_BYTES_MAX];                                 /* empty: there are no users */

@@ -227,6 +227,14 @@ static enum err parse_cluster_mode(const struct row *row, struct bytes value, st
     return err;
 }
 
+static enum err parse_slot_map(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    enum err err = choice(row, value, &index);
+    s->has_slot_map = index == 1;
+    return err;
+}
+
 /* Clients split the +switch-master message at spaces. */
 static enum err parse_sentinel(const struct row *row, struct bytes value, struct settings *s)
 {
@@ -390,9 +398,14 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_CLUSTER_MODE] = { "--cluster-mode", "QUIPU_CLUSTER_MODE", NULL, "0", "0, 1",
                            "redirect each key to its preferred node; all Redis clients must then be cluster clients",
                            parse_cluster_mode, 0, 0 },
+    [ROW_SLOT_MAP] = { "--slot-map", "QUIPU_SLOT_MAP", NULL, "0", "0, 1",
+                       "tell Redis Cluster clients each key's preferred node, without redirecting any client",
+                       parse_slot_map, 0, 0 },
     [ROW_SENTINEL] = { "--sentinel", "QUIPU_SENTINEL", "NAME", NULL,
                        "a name such as mymaster: up to 255 ASCII characters without spaces",
-                       "answer Redis Sentinel clients under this master name", parse_sentinel, 0, 0 },
+                       "master name for Sentinel clients; also enables SENTINEL MASTERS, and makes a former primary "
+                       "disconnect its clients",
+                       parse_sentinel, 0, 0 },
     [ROW_DISCOVER] = { "--discover", "QUIPU_DISCOVER", "HOW", NULL, "off, loopback, lan",
                        "automatic peer discovery: on this machine (loopback) or by multicast (lan) (default: loopback "
                        "if the bind address is loopback, otherwise off)",

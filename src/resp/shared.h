@@ -22,7 +22,7 @@ struct resp_shared {
     struct latency latency;
     struct monitors monitors;
     struct failover failover;
-    bool is_cluster_mode; /* constant while there are sessions */
+    bool is_cluster_mode, has_slot_map; /* constant while there are sessions */
     struct tallies tallies;
     atomic_uint_fast64_t stats_since[STAT_COUNT], expired_since; /* at the last CONFIG RESETSTAT */
 };

@@ -461,6 +461,7 @@ static enum err make_threads(struct serve *s)
     if (err == ERR_OK) {
         server->resp->access = access;
         server->resp->is_cluster_mode = server->settings->is_cluster_mode;
+        server->resp->has_slot_map = server->settings->has_slot_map;
         server->resp->failover.name = server->settings->sentinel[0] ? server->settings->sentinel : NULL;
         server->resp->scripting.is_disabled = !server->settings->runs_scripts;
         server->resp->scripting.timeout_ms = server->settings->script_timeout_ms;

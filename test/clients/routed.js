@@ -5,14 +5,14 @@ const fs = require('fs');
 const readline = require('readline');
 const Redis = require('ioredis');
 
-const { sentinel, nodes, password, ca } = JSON.parse(process.argv[2]);
+const { sentinel, nodes, password, ca, ...options } = JSON.parse(process.argv[2]);
 const tls = ca ? { ca: fs.readFileSync(ca), servername: 'localhost' } : undefined;
 const client = sentinel
   ? new Redis({
     name: sentinel, sentinels: nodes, password, sentinelPassword: password,
-    tls, sentinelTLS: tls, enableTLSForSentinelMode: Boolean(tls),
+    tls, sentinelTLS: tls, enableTLSForSentinelMode: Boolean(tls), ...options,
   })
-  : new Redis.Cluster(nodes, { redisOptions: { password, tls } });
+  : new Redis.Cluster(nodes, { redisOptions: { password, tls }, ...options });
 
 function report(error) {
   console.error(error.message);

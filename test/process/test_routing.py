@@ -259,6 +259,40 @@ def test_sentinel_clients_and_haproxy_over_tls(cluster, stack):
     at_once(Limit.reconnect, limits)  # a minority keeps counting
 
 
+def test_routed_and_plain_clients_share_nodes(cluster, stack):
+    nodes = start_group(cluster, 3, "--slot-map")
+    primary = agreed_primary(nodes)
+    by_slot = [ioredis(stack, nodes, slotsRefreshInterval=200)]
+    by_sentinel = [ioredis(stack, [node], sentinel="mymaster", failoverDetector=True) for node in nodes[:2]]
+    key = key_served_by(primary, by_slot[0])
+    limits = [Limit(key, *by_slot), Limit("sentinel", *by_sentinel, used=0)]
+    for limit in limits:
+        limit.assert_exact(nodes)
+    assert all(node.redis().incr(key) for node in nodes), "no node redirects"
+    primary.kill()
+    survivors = [node for node in nodes if node.alive]
+    agreed_primary(survivors)
+    for limit in limits:
+        limit.assert_exact(survivors)
+    primary.start()
+    eventually(lambda: by_slot[0](key, 1) and primary.metric("quipu_increments_total"), 15, "the client returns")
+
+
+def test_default_settings_do_not_affect_plain_clients(cluster):
+    nodes = cluster.start(3)
+    old = agreed_primary(nodes)
+    other = next(node for node in nodes if node is not old)
+    plain, sentinel = Raw(other.host, other.port), Raw(other.host, other.port)
+    for probe in "CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER INFO", "SENTINEL MASTERS":
+        assert plain.ask(*probe.split()).startswith(b"-ERR")
+    assert b"%d" % old.port in sentinel.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+    plain.ask("PSUBSCRIBE", "*")
+    sentinel.ask("SUBSCRIBE", "+switch-master")
+    old.kill()
+    assert b"mymaster localhost %d " % old.port in sentinel.read()
+    assert b"pong" in plain.ask("PING")
+
+
 def test_twemproxy_over_two_groups(cluster, stack):
     nodes, [other] = start_group(cluster, 3), start_group(cluster, 1, "--cluster", "second")
     proxies = [Haproxy(stack, cluster.folder, group) for group in (nodes, [other])]

@@ -36,7 +36,7 @@ struct ear_set {
 
 struct ears {
     struct listener listener;
-    struct failover_watch *failover; /* NULL without --sentinel */
+    struct failover_watch *failover; /* may be NULL */
     struct ear_set sets[2];          /* enum audience_kind */
     uint32_t all_count;              /* that hear all */
     size_t patterns_bytes, channels_bytes;
@@ -186,16 +186,20 @@ static enum err ears_open(struct resp_session *s)
 {
     if (!s->ears) s->ears = mem_alloc_zero(1, sizeof *s->ears);
     if (!s->ears) return ERR_NOMEM;
-    if (s->service->resp->failover.name && !s->ears->failover) {
-        const enum err err = failover_watch_new(s->service, on_failover, s, &s->ears->failover);
-        if (err != ERR_OK) return err;
-    }
     struct listener *l = &s->ears->listener;
     if (listener_is_on(l)) return ERR_OK;
     l->tell = on_told;
     l->wake = on_wake;
     l->context = s;
     return herald_listen(s->service->events, l, status_last_change(s->service));
+}
+
+/* Without --sentinel, a subscriber to "*" expects only keyspace notifications. */
+static enum err watch_failover(struct resp_session *s, struct bytes name)
+{
+    const bool is_wanted = s->service->resp->failover.name || bytes_equal(name, bytes_of_text(FAILOVER_CHANNEL));
+    if (!is_wanted || s->ears->failover) return ERR_OK;
+    return failover_watch_new(s->service, on_failover, s, &s->ears->failover);
 }
 
 /* Whether the channel is of this kind. If so, sets the database and the name that follows it. */
@@ -289,7 +293,8 @@ static void listen(struct resp_session *s, const struct request *q, enum audienc
     enum err err = ears_open(s);
     for (uint32_t i = 1; i < q->argc && err == ERR_OK; i++) {
         const struct bytes name = request_arg(q, i);
-        err = ear_add(s, kind, name);
+        err = watch_failover(s, name);
+        if (err == ERR_OK) err = ear_add(s, kind, name);
         if (err == ERR_OK) put_count(s, what, &name);
     }
     if (err == ERR_TOO_LONG && kind == AUDIENCE_PATTERN)

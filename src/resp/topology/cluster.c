@@ -127,7 +127,7 @@ static void put_info(struct reply *r, const struct slot_map *map)
 
 static void reply_with_map(struct resp_session *s, void (*put)(struct reply *r, const struct slot_map *map))
 {
-    if (!s->service->resp->is_cluster_mode) {
+    if (!s->service->resp->is_cluster_mode && !s->service->resp->has_slot_map) {
         reply_error(&s->reply, "ERR This instance has cluster support disabled"); /* clients compare this text */
         return;
     }

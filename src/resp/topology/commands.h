@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* commands: the handlers of CLUSTER, SENTINEL and ROLE, which present node/routing.h to Redis clients.
  *
- * CLUSTER and SENTINEL are off by default. Some libraries probe with them, and would bypass their load balancer if the
- * probe succeeded. */
+ * The subcommands with which standalone clients detect the server type are off by default: CLUSTER SLOTS and SHARDS
+ * (rueidis), CLUSTER INFO (RedisInsight), CLUSTER NODES and SENTINEL MASTERS (StackExchange.Redis). After a successful
+ * probe, such a client would bypass its load balancer. */
 #ifndef QUIPU_RESP_TOPOLOGY_COMMANDS_H
 #define QUIPU_RESP_TOPOLOGY_COMMANDS_H
 

@@ -16,7 +16,7 @@ struct failover_watch {
 
 void failover_observe(struct failover *f, const struct view *view)
 {
-    if (!f->name || !view->primary) return;
+    if (!view->primary) return;
     spinlock_take(&f->lock);
     if (strcmp(f->primary, view->primary->node) != 0) {
         if (strcmp(f->primary, view->node) == 0) atomic_fetch_add(&f->demotions, 1);
@@ -38,7 +38,7 @@ static void on_switch(void *context)
     if (strcmp(before, w->primary) == 0) return;
     const struct redis_address to = redis_address_of(w->primary), from = before[0] ? redis_address_of(before) : to;
     struct buffer message = { 0 };
-    buffer_printf(&message, "%s %s %u %s %u", f->name, from.host, from.port, to.host, to.port);
+    buffer_printf(&message, "%s %s %u %s %u", failover_name(f), from.host, from.port, to.host, to.port);
     w->notify(w->context, &message);
     buffer_release(&message);
 }

@@ -12,12 +12,17 @@
 struct failover_watch;
 
 struct failover {
-    const char *name;      /* --sentinel; NULL: off. Constant while there are sessions */
+    const char *name;      /* --sentinel; NULL: not given. Constant while there are sessions */
     atomic_uint demotions; /* how often another member has replaced this node as the primary */
     struct spinlock lock;  /* for the rest */
     char primary[ADDRESS_BYTES_MAX];
     struct failover_watch *watches;
 };
+
+static inline const char *failover_name(const struct failover *f)
+{
+    return f->name ? f->name : "mymaster";
+}
 
 void failover_observe(struct failover *f, const struct view *view);
 

@@ -31,7 +31,7 @@ static void put_master(struct resp_session *s)
 {
     struct reply *r = &s->reply;
     const struct view *view = s->service->ops->view(s->service->server);
-    put_instance(r, view->primary ? view->primary : view->self, s->service->resp->failover.name,
+    put_instance(r, view->primary ? view->primary : view->self, failover_name(&s->service->resp->failover),
                  view->primary ? "master" : "s_down,o_down,master", 4);
     put_field(r, "role-reported", "master");
     put_field(r, "num-slaves", "0");
@@ -41,27 +41,23 @@ static void put_master(struct resp_session *s)
     view_drop(view);
 }
 
-/* These two return false after an error reply. */
-static bool check_enabled(struct resp_session *s)
-{
-    if (s->service->resp->failover.name) return true;
-    reply_error(&s->reply, "ERR unknown command 'SENTINEL': to enable it, start every node with --sentinel NAME");
-    return false;
-}
-
+/* Returns false after an error reply. */
 static bool check_name(struct resp_session *s, const struct request *q)
 {
-    const char *name = s->service->resp->failover.name;
-    if (!check_enabled(s)) return false;
+    const char *name = failover_name(&s->service->resp->failover);
     if (bytes_equal(request_arg(q, 2), bytes_of_text(name))) return true;
-    reply_errorf(&s->reply, "ERR No such master with that name; this node has --sentinel %s", name);
+    reply_errorf(&s->reply, "ERR No such master with that name; use %s, or set the name with --sentinel", name);
     return false;
 }
 
 void sentinel_masters(struct resp_session *s, const struct request *q)
 {
     (void)q;
-    if (!check_enabled(s)) return;
+    if (!s->service->resp->failover.name) {
+        reply_error(&s->reply,
+                    "ERR unknown command 'SENTINEL': to enable MASTERS, start every node with --sentinel NAME");
+        return;
+    }
     reply_array(&s->reply, 1);
     put_master(s);
 }
@@ -92,9 +88,8 @@ void sentinel_sentinels(struct resp_session *s, const struct request *q)
 /* After a null reply, clients ask the next sentinel. */
 void sentinel_address(struct resp_session *s, const struct request *q)
 {
-    if (!check_enabled(s)) return;
     const struct view *view = s->service->ops->view(s->service->server);
-    if (view->primary && bytes_equal(request_arg(q, 2), bytes_of_text(s->service->resp->failover.name))) {
+    if (view->primary && bytes_equal(request_arg(q, 2), bytes_of_text(failover_name(&s->service->resp->failover)))) {
         const struct redis_address address = redis_address_of(view->primary->node);
         reply_array(&s->reply, 2);
         reply_bulk_text(&s->reply, address.host);
