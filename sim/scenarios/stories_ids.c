@@ -209,7 +209,6 @@ void story_ids_with_resets(uint64_t seed, struct tally *tally)
     for (uint32_t node = 1; node < 3; node++) (void)apply(s, node, expire(1000), 0);
     sim_run_ms(s, 2000);
     (void)apply(s, 1, add_one, 4);
-    (void)apply(s, 1, expire(86400000), 0);
     heal_to(s, 1, "an expired duplicate is not subtracted from the next window");
     story_expect(s, stats_at(s, 0).corrected == 1, "not even until GC has cleared it");
 

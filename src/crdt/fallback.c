@@ -24,7 +24,9 @@ bool late_expiry_find(const struct replicas *replicas, const struct share *arriv
 {
     const struct extras *x = arriving->entry.extras;
     const struct deadline *due = window_due(x);
-    struct late_expiry found = { x, arriving->replica, latest_stamp(replicas, x), now_ms + UNKNOWN_TTL_MS, false };
+    struct late_expiry found = {
+        x, arriving->replica, latest_stamp(replicas, x), now_ms + UNKNOWN_TTL_MS, false, false
+    };
     const bool has_passed = due && due->at_ms <= now_ms && !has_stamp(previous, due->set);
     if (has_passed && deadline_is_fallback(due)) {
         found.stamp = due->set;
@@ -46,8 +48,11 @@ static bool is_covered(const struct share *shares, uint32_t count, uint32_t whic
     const struct share *share = &shares[which];
     const struct base_list *seen = expiry->is_concluded ? &expiry->extras->bases : &expiry->extras->later;
     bool is_foreign;
-    return share->replica == expiry->sender || base_list_seen(seen, share->replica, share->entry.seq).seq >
-                                                   shares_base(shares, count, which, &is_foreign).seq;
+    const struct base cleared = shares_base(shares, count, which, &is_foreign);
+    const struct base observed = base_list_seen(seen, share->replica, share->entry.seq);
+    if (share->replica == expiry->sender || observed.seq > cleared.seq) return true;
+    /* The first increment of a window has the seq of the baseline that cleared the previous window. */
+    return observed.seq > 0 && observed.seq == cleared.seq && observed.net != cleared.net;
 }
 
 /* Whether some of the share, which exists, would still count at the fallback deadline. */
@@ -59,12 +64,20 @@ static bool outlives(const struct share *share, const struct late_expiry *expiry
            (expiry->is_concluded || !share_is_observed(share, &expiry->extras->later));
 }
 
+/* Whether this node has already seen the key expire, possibly by another node's fallback for this same expiry. */
+static bool has_seen_end(const struct window *w, const struct late_expiry *expiry)
+{
+    if (window_has_expired(w) || expiry->predates_hash) return true;
+    return !w->has_value && w->assigned.time + 1 == expiry->stamp.time && w->assigned.replica != expiry->stamp.replica;
+}
+
 struct fallback_plan fallback_decide(const struct window *w, const struct share *shares, uint32_t count, uint32_t own,
                                      const struct late_expiry *expiry)
 {
     const struct extras *mine = NULL; /* its mark also stands for the shares of former ids */
     struct stamp known = { 0 };
     bool covers = false, has_survivor = false, is_anchored = w->has_value;
+    bool is_observed = false, has_ttl = false; /* of the survivors */
     uint32_t existing = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = shares[i].entry.extras;
@@ -73,8 +86,13 @@ struct fallback_plan fallback_decide(const struct window *w, const struct share 
         if (!share_exists(shares, count, i)) continue;
         existing++;
         const bool is_local = shares[i].replica == own || share_is_former(w->replicas, &shares[i]);
-        has_survivor |= is_local && outlives(&shares[i], expiry);
-        if (is_covered(shares, count, i, expiry))
+        const bool covers_share = is_covered(shares, count, i, expiry);
+        if (is_local && outlives(&shares[i], expiry)) {
+            has_survivor = true;
+            has_ttl |= window_due(x) != NULL;
+            is_observed |= covers_share && !window_due(x);
+        }
+        if (covers_share)
             covers = true;
         else if (!is_local)
             is_anchored |= window_is_anchor(w, shares, count, i);
@@ -88,9 +106,13 @@ struct fallback_plan fallback_decide(const struct window *w, const struct share 
     const bool is_of_fallback = w->assigned.time == expiry->stamp.time + 1;
     if (!has_survivor || (expiry->is_concluded && !is_original && !is_of_fallback)) return plan;
     const bool is_deleted = is_overridden && !stamp_is_of_deadline(w->assigned);
-    const bool loses_support = covers && !is_anchored && !is_deleted && !window_governs_all(w);
-    plan.sets_deadline = (plan.ends_counter && is_new) || (loses_support && window_is_dependent(mine));
-    plan.sets_dependent = !plan.sets_deadline && is_new && existing > 1 && window_may_depend(w, mine);
+    const bool is_restarted = has_seen_end(w, expiry) && !is_observed && !has_ttl; /* (4) */
+    const bool may_be_on_top = window_is_dependent(mine) || (is_new && !is_restarted);
+    const bool loses_support = (is_observed && is_original) || (covers && !is_anchored && may_be_on_top);
+    const bool is_orphaned = loses_support && !is_deleted && !window_governs_all(w);
+    plan.ends_counter &= is_orphaned || !is_restarted;
+    plan.sets_deadline = (plan.ends_counter && is_new) || is_orphaned;
+    plan.sets_dependent = !plan.sets_deadline && !is_restarted && is_new && existing > 1 && window_may_depend(w, mine);
     return plan;
 }
 

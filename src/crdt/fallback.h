@@ -5,7 +5,9 @@
  *      expired value look the same as a persistent counter that was started later.
  *  (2) A fallback deadline has the odd stamp just before the expiry's. Readers therefore treat it as replaced: it
  *      revives nothing, governs only the entries that carry it, and yields to any later EXPIRE or PERSIST.
- *  (3) Its owner removes it on learning of a later SET or DEL (window.c). */
+ *  (3) Its owner removes it on learning of a later SET or DEL (window.c).
+ *  (4) Once a node knows of an expiry, it marks each share that it adds to an existing value as dependent. An unmarked
+ *      share has therefore restarted the counter, and gets no fallback unless the late expiry's setter observed it. */
 #ifndef QUIPU_CRDT_FALLBACK_H
 #define QUIPU_CRDT_FALLBACK_H
 
@@ -18,6 +20,7 @@ struct late_expiry {
     struct stamp stamp;
     uint64_t fallback_ms; /* one TTL from now */
     bool is_concluded;    /* only its "none" is left */
+    bool predates_hash;   /* of a field: this node created its hash after the TTL was set */
 };
 
 /* False unless `arriving` may report an expiry that `previous`, the version it replaces or NULL, did not. */

@@ -253,12 +253,6 @@ static bool keeps_fallback(const struct window *w, const struct share *share)
     return !is_held(w, share) || deadline_equal(&x->due, &w->last);
 }
 
-/* The latest reset of the counter was an expiry. */
-static bool has_expired(const struct window *w)
-{
-    return !w->has_value && w->assigned.time > 0 && stamp_is_of_deadline(w->assigned);
-}
-
 /* --- The owner --- */
 
 /* The last deadline holds for the share, which says otherwise. Where the counter does not end with that, a share that
@@ -381,7 +375,7 @@ enum err window_join(const struct window *w, struct share *shares, uint32_t coun
         err = adopt_deadline(own, seq_open, ends);
     } else if (!is_new && keeps_fallback(w, own)) {
         return ERR_OK;
-    } else if (is_new && exists && window_may_depend(w, x) && has_expired(w)) {
+    } else if (is_new && exists && window_may_depend(w, x) && window_has_expired(w)) {
         return window_mark_dependent(shares, count, seq_open, ret_changed);
     } else if (w->known.set.time > 0 && w->known.at_ms < DEADLINE_NEVER) {
         if (x && x->fresh && deadline_equal(&x->due, &w->known)) return ERR_OK;

@@ -56,6 +56,12 @@ static inline bool window_governs_all(const struct window *w)
     return w->runs && !w->is_replaced;
 }
 
+/* The latest reset of the counter was an expiry. */
+static inline bool window_has_expired(const struct window *w)
+{
+    return !w->has_value && w->assigned.time > 0 && stamp_is_of_deadline(w->assigned);
+}
+
 /* The deadline that the entry is under, or NULL. */
 const struct deadline *window_due(const struct extras *x);
 /* Whether the list covers all increments of the share. */

@@ -5,7 +5,7 @@ Run: core.py library [histories] [skew] [first seed]"""
 import ctypes
 import sys
 
-from expiry import NEVER, Replica, Turns, Windows, World
+from expiry import NEVER, Replica, Restarts, Turns, Windows, World
 
 EPOCH = 10**9  # in ms: the model's clocks start at 0, and may be behind
 NOTHING, ADD, SET, DELETE, DRAIN, LIFE = range(6)
@@ -112,7 +112,7 @@ def main():
     count, skew, first = (int(sys.argv[i]) if len(sys.argv) > i else default for i, default in defaults)
     wrong = [(seed, bad) for seed in range(first, first + count)
              if (bad := WorldOfBoth(seed, skew, Beside).run() or Turns(seed, Beside, WorldOfBoth).run()
-                 or Windows(seed, Beside, WorldOfBoth).run())]
+                 or Windows(seed, Beside, WorldOfBoth).run() or Restarts(seed, Beside, WorldOfBoth).run())]
     print(f"{count} histories, {len(wrong)} wrong" + (f", first: {wrong[0][0]}: {wrong[0][1][0]}" if wrong else ""))
     sys.exit(bool(wrong))
 

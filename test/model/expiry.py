@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Deadlines of one counter: the rule (View, Replica) and three oracles (World, Turns, Windows).
+"""Deadlines of one counter: the rule (View, Replica) and four oracles (World, Turns, Windows, Restarts).
 
 A world has 2 to 4 replicas with skewed clocks; increments, EXPIRE, PERSIST, DEL, SET with and without a time to live or
 KEEPTTL, drains, commits, deliveries of old and new entries in any order, replicas that stop for good. An increment is a
@@ -131,6 +131,10 @@ class View:
         """It is a fallback, and a SET or DEL followed its expiry."""
         return is_fallback(due) and bool(self.given) and self.given[0] % 2 == 1 and self.given[0] > due[0][0]
 
+    def has_expired(self):
+        """The latest reset was an expiry."""
+        return self.assigned is None and bool(self.given) and self.given[0] % 2 == 0
+
     def is_anchored(self, ignored=()):
         """Some part of the counter is persistent in its own right."""
         return self.assigned is not None or any(
@@ -215,7 +219,7 @@ class Replica:
         elif not is_new and is_fallback(own["due"]) and (is_dependent(own) or not own["fresh"]) and (
                 not v.held(own) or v.last == own["due"]):
             pass
-        elif is_new and v.exists and v.given and v.given[0] % 2 == 0 and self.may_depend(): self.depend()
+        elif is_new and v.exists and v.has_expired() and self.may_depend(): self.depend()
         elif v.known and v.known[1] < NEVER:
             if not (own["fresh"] and own["due"] == v.known): self.change(self_base=base, due=v.known, fresh=True)
         elif v.due(own) and own["due"][1] < NEVER: self.change(self_base=base, fresh=True)
@@ -252,18 +256,23 @@ class Replica:
         after = View({**v.entries, e["owner"]: e}, self.clock)
         if not after.shares[self.index]: return
         live = {o for o, share in v.shares.items() if share}
-        covered = {o for o in live if o == e["owner"] or seen.get(o, NOTHING)[0] > v.base(o)[0]}
+        covered = {o for o in live if o == e["owner"] or seen.get(o, NOTHING) > v.base(o)}
         is_latest = all(known < stamp for f in v.entries.values() for known in stamps(f))
-        if is_latest and stamp[0] % 2 == 0: is_due = covered or v.assigned is not None
+        saw_fallback = v.assigned is None and v.given and v.given[0] + 1 == stamp[0] and v.given[1] != stamp[1]
+        is_restarted = (v.has_expired() or saw_fallback) and self.index not in covered and not v.due(own)
+        if is_latest and stamp[0] % 2 == 0 and not is_restarted: is_due = covered or v.assigned is not None
         else:
             is_deleted = v.given and v.given > stamp and v.given[0] % 2
-            is_due = covered and is_dependent(own) and not (is_deleted or v.held(own) or v.is_anchored(covered))
+            is_observed = self.index in covered and stamp[0] % 2 == 0 and not v.due(own)
+            may_be_on_top = is_dependent(own) or is_latest and not is_restarted
+            loses_support = covered and may_be_on_top and not v.is_anchored(covered | {self.index})
+            is_due = (is_observed or loses_support) and not (is_deleted or v.held(own))
         if is_due and (v.due(own) or (NOTHING, NEVER))[1] > self.clock + ttl:
             time = stamp[0] - 1 | 1
             if own["assigned"] and own["assigned"][0] == (time, self.index): time -= 2
             self.change(due=((time, self.index), self.clock + ttl), fresh=False)
             self.world.fell_back(self, stamp)
-        elif is_latest and len(live) > 1 and self.may_depend(): self.depend()
+        elif is_latest and not is_restarted and len(live) > 1 and self.may_depend(): self.depend()
 
     def may_defer(self):
         """The last deadline only extends the own one, which is far off, and its setter saw this version."""
@@ -580,6 +589,13 @@ class Windows:
             r.hear(self.rnd.choice([versions[0], (fallbacks or versions[-1:])[0]]))
             r.commit()
 
+    def heal(self):
+        w = self.world
+        while late := [(a, b) for a in w.replicas for b in w.replicas
+                       if a is not b and b.known.get(a.index, {"seq": 0})["seq"] < a.mine["seq"]]:
+            self.deliver(*self.rnd.choice(late))
+        w.now += UNKNOWN_TTL
+
     def hit(self, r):
         w, creates = self.world, not r.view.exists
         has_ended = bool(r.view.given)
@@ -590,7 +606,15 @@ class Windows:
         if creates and self.is_reused and has_ended:
             self.kept.add(len(w.born) - 1)
             self.has_third |= len(w.replicas) > 2 and min(w.deadlines)[0][1] != r.index
-        elif creates: r.deadline(w.now + 20)
+        elif creates: self.expire(r)
+        r.commit()
+
+    def expire(self, creator):
+        """Behind a load balancer, EXPIRE may reach another node, which takes the read barrier. With three nodes, that
+        also runs into the first limitation."""
+        r = creator if self.is_reused or len(self.world.replicas) > 2 else self.rnd.choice(self.world.replicas)
+        while r is not creator and r.known.get(creator.index) != creator.mine: self.deliver(creator, r)
+        r.deadline(self.world.now + 20)
         r.commit()
 
     def run(self):
@@ -600,10 +624,7 @@ class Windows:
             r = rnd.choice(w.replicas)
             if rnd.random() < 0.4: self.hit(r)
             else: self.deliver(rnd.choice(w.replicas), r)
-        while late := [(a, b) for a in w.replicas for b in w.replicas
-                       if a is not b and b.known.get(a.index, {"seq": 0})["seq"] < a.mine["seq"]]:
-            self.deliver(*rnd.choice(late))
-        w.now += UNKNOWN_TTL
+        self.heal()
         for v in (r.view for r in w.replicas):
             left = {i for o in v.entries for i in v.visible(o)}
             if self.kept - left: return [f"{self.kept - left} began a persistent counter, and expired"]
@@ -611,11 +632,38 @@ class Windows:
         return w.bad
 
 
+class Restarts(Windows):
+    """One node runs windows while its links stall. Another sees its own window end and starts a persistent counter,
+    to which a third may add. No late expiry may end those increments."""
+
+    def run(self):
+        w, rnd, self.is_reused = self.world, self.rnd, False
+        stalled, *others = w.replicas
+        for r in rnd.sample([stalled, others[0]], 2):
+            w.now += 1
+            self.hit(r)
+        for _ in range(rnd.randint(0, 3)):
+            w.now += rnd.choice([1, 25])
+            self.hit(stalled)
+        w.now += 25
+        first = len(w.born)
+        for r in others:
+            for _ in range(others[0].mine["seq"]): self.deliver(others[0], r)
+            r.increment()
+            r.commit()
+        self.heal()
+        want = sum(8 ** i for i in range(first, len(w.born)))
+        return w.bad + [f"{r.view.value:o} is left, not {want:o}" for r in w.replicas if r.view.value != want]
+
+    def expire(self, creator): creator.deadline(self.world.now + 20)
+
+
 def main(kind=Replica):
     count, skew, first = map(int, sys.argv[1:] + ["20000", "4", "0"][len(sys.argv) - 1:])
     seeds = range(first, first + count)
     wrong = [(seed, bad) for seed in seeds
-             if (bad := World(seed, skew, kind).run() or Turns(seed, kind).run() or Windows(seed, kind).run())]
+             if (bad := World(seed, skew, kind).run() or Turns(seed, kind).run() or Windows(seed, kind).run()
+                 or Restarts(seed, kind).run())]
     print(f"{count} histories, {len(wrong)} wrong" + (f", first: {wrong[0]}" if wrong else ""))
     sys.exit(bool(wrong))
 

@@ -63,6 +63,11 @@ def test_oracle_notices_a_broken_fallback(monkeypatch, broken):
     assert any(expiry.Windows(seed).run() for seed in range(2000))
 
 
+@pytest.mark.parametrize("seed", [9975, 10867, 11348])
+def test_fallback_arrives_before_its_expiry(seed):
+    assert expiry.Windows(seed).run() == []
+
+
 @pytest.fixture(name="world")
 def three_replicas():
     """At time 100; the last one's clock is 4 behind."""

@@ -236,6 +236,14 @@ static enum err field_fall_back(struct open_hash *o, uint32_t number, const stru
     return err;
 }
 
+bool hash_is_newer(struct keyspace *k, struct shard *s, uint32_t number, struct stamp stamp)
+{
+    const struct bytes name = cell_name(shard_cell(s, number));
+    if (name_decode(name).kind != NAME_FIELD) return false;
+    const struct key_ref key = key_of_name(k, name);
+    return index_find(k, s, &key)->created_us > stamp.time;
+}
+
 enum err hash_fall_back(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                         const struct late_expiry *expiry)
 {
@@ -244,7 +252,7 @@ enum err hash_fall_back(struct keyspace *k, struct shard *s, uint32_t number, st
     struct open_hash o = { .k = k, .s = s, .by = by, .key = key_of_name(k, name) };
     o.hash = index_find(k, s, &o.key);
     see(&o, o.hash->ttl_cell, &o.ttl);
-    if (o.hash->has_fallen_back || o.hash->created_us > expiry->stamp.time || o.ttl.expires_ms > 0) return ERR_OK;
+    if (o.hash->has_fallen_back || expiry->predates_hash || o.ttl.expires_ms > 0) return ERR_OK;
     for (uint32_t other = 0; (other = cell_set_next(&o.hash->fields, other)) > 0;) {
         struct seen field;
         see(&o, other, &field);

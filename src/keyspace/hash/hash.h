@@ -68,5 +68,7 @@ uint32_t hash_maintain_due(struct keyspace *k, struct shard *s, uint32_t cells_m
 struct late_expiry;
 MUST_USE enum err hash_fall_back(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                                  const struct late_expiry *expiry);
+/* Whether the cell, which exists, is a field of a hash that a local write created after the stamp. */
+bool hash_is_newer(struct keyspace *k, struct shard *s, uint32_t number, struct stamp stamp);
 
 #endif

@@ -83,6 +83,7 @@ static enum err fall_back(struct keyspace *k, struct shard *s, uint32_t number, 
     struct seen seen;
     shard_see(k, s, number, p->by, &seen);
     if (!seen.exists) return ERR_OK;
+    p->expiry.predates_hash = hash_is_newer(k, s, number, p->expiry.stamp);
     enum err err = cell_read_current(k, s, shard_cell(s, number), plan_fallback, p);
     if (err == ERR_OK && p->plan.ends_counter) err = hash_fall_back(k, s, number, p->by, &p->expiry);
     if (err != ERR_OK || (!p->plan.sets_deadline && !p->plan.sets_dependent)) return err;

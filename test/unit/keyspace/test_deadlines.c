@@ -580,6 +580,54 @@ static void test_a_fallback_ends_what_others_added_on_top(void **state)
     assert_shown(s, 2000, 0, 0);
 }
 
+static void test_a_restarted_counter_outlives_a_concurrent_window(void **state)
+{
+    struct scene *s = *state;
+    does(s, B, ADD(1));
+    does(s, B, EXPIRE(1000));
+    s->cluster.now_us += 2000000;
+    assert_int_equal(does(s, B, ADD(10)).after.value, 10);
+    tell(s, B, A);
+    does(s, A, ADD(100));
+    does(s, C, ADD(1000));
+    tell(s, C, A);
+    tell(s, C, B);
+    does(s, C, EXPIRE(1000));
+    s->cluster.now_us += 2000000;
+    hear(s, C);
+    assert_shown(s, 5000, 110, 0);
+}
+
+static void test_a_late_expiry_ends_the_second_window_too(void **state)
+{
+    struct scene *s = *state;
+    for (uint32_t window = 0; window < 2; window++) {
+        does(s, A, ADD(1));
+        hear(s, C);
+        does(s, B, EXPIRE(2000));
+        does(s, A, ADD(10));
+        s->cluster.now_us += 2500000;
+        hear(s, C);
+        assert_shown(s, 0, 10, 2000);
+        assert_shown(s, 2000, 0, 0);
+    }
+}
+
+static void test_a_late_expiry_may_arrive_from_a_follower_first(void **state)
+{
+    struct scene *s = *state;
+    does(s, A, ADD(1));
+    hear(s, C);
+    does(s, B, EXPIRE(2000));
+    tell(s, B, C);
+    does(s, C, ADD(100));
+    does(s, A, ADD(10));
+    s->cluster.now_us += 2500000;
+    tell(s, C, A);
+    hear(s, C);
+    assert_shown(s, 2000, 0, 0);
+}
+
 static void test_a_later_set_cancels_a_fallback(void **state)
 {
     struct scene *s = *state;
@@ -669,6 +717,9 @@ int main(void)
         TEST(test_a_late_expiry_ends_increments_one_ttl_later),
         TEST(test_a_fallback_spares_a_counter_started_after_the_expiry),
         TEST(test_a_fallback_ends_what_others_added_on_top),
+        TEST(test_a_restarted_counter_outlives_a_concurrent_window),
+        TEST(test_a_late_expiry_ends_the_second_window_too),
+        TEST(test_a_late_expiry_may_arrive_from_a_follower_first),
         TEST(test_a_later_set_cancels_a_fallback),
         TEST(test_a_persist_that_arrives_after_its_expiry_loses_nothing),
         TEST(test_an_extension_rewrites_only_the_entry_of_its_node),
