@@ -253,6 +253,18 @@ static bool keeps_fallback(const struct window *w, const struct share *share)
     return !is_held(w, share) || deadline_equal(&x->due, &w->last);
 }
 
+/* The latest reset was a fallback. A DEL's stamp is odd too, but only its own entry carries it. */
+static bool has_fallen_back(const struct window *w, const struct share *shares, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && w->assigned.time > DEPENDENT_TIME; i++) {
+        const struct extras *x = shares[i].entry.extras;
+        const struct deadline *due = window_due(x);
+        if (due && stamp_equal(due->set, w->assigned)) return true;
+        if (shares[i].replica != w->assigned.replica && has_passed(x, w->assigned)) return true;
+    }
+    return false;
+}
+
 /* --- The owner --- */
 
 /* The last deadline holds for the share, which says otherwise. Where the counter does not end with that, a share that
@@ -375,7 +387,8 @@ enum err window_join(const struct window *w, struct share *shares, uint32_t coun
         err = adopt_deadline(own, seq_open, ends);
     } else if (!is_new && keeps_fallback(w, own)) {
         return ERR_OK;
-    } else if (is_new && exists && window_may_depend(w, x) && window_has_expired(w)) {
+    } else if (is_new && exists && window_may_depend(w, x) &&
+               (window_has_expired(w) || has_fallen_back(w, shares, count))) {
         return window_mark_dependent(shares, count, seq_open, ret_changed);
     } else if (w->known.set.time > 0 && w->known.at_ms < DEADLINE_NEVER) {
         if (x && x->fresh && deadline_equal(&x->due, &w->known)) return ERR_OK;

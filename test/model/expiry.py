@@ -135,6 +135,11 @@ class View:
         """The latest reset was an expiry."""
         return self.assigned is None and bool(self.given) and self.given[0] % 2 == 0
 
+    def has_fallen_back(self):
+        """The latest reset was a fallback. A DEL's stamp is odd too, but only its own entry carries it."""
+        return any(self.given in stamps(e) and (o != self.given[1] or self.due(e) and e["due"][0] == self.given)
+                   for o, e in self.entries.items()) and self.given[0] != LONG_AGO
+
     def is_anchored(self, ignored=()):
         """Some part of the counter is persistent in its own right."""
         return self.assigned is not None or any(
@@ -219,7 +224,7 @@ class Replica:
         elif not is_new and is_fallback(own["due"]) and (is_dependent(own) or not own["fresh"]) and (
                 not v.held(own) or v.last == own["due"]):
             pass
-        elif is_new and v.exists and v.has_expired() and self.may_depend(): self.depend()
+        elif is_new and v.exists and (v.has_expired() or v.has_fallen_back()) and self.may_depend(): self.depend()
         elif v.known and v.known[1] < NEVER:
             if not (own["fresh"] and own["due"] == v.known): self.change(self_base=base, due=v.known, fresh=True)
         elif v.due(own) and own["due"][1] < NEVER: self.change(self_base=base, fresh=True)

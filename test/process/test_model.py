@@ -63,7 +63,7 @@ def test_oracle_notices_a_broken_fallback(monkeypatch, broken):
     assert any(expiry.Windows(seed).run() for seed in range(2000))
 
 
-@pytest.mark.parametrize("seed", [9975, 10867, 11348])
+@pytest.mark.parametrize("seed", [2428, 3047, 9975, 10867, 11348, 15650])
 def test_fallback_arrives_before_its_expiry(seed):
     assert expiry.Windows(seed).run() == []
 
