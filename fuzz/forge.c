@@ -255,6 +255,33 @@ static void forge_status(struct random *r, struct buffer *out)
                         &(struct member_status){ one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });
 }
 
+static void forge_checkpoint(struct random *r, struct buffer *out)
+{
+    const struct id128 id = forge_id(r);
+    const uint64_t known = forge_seq(r);
+    buffer_id(out, &id);
+    buffer_u64(out, known);
+    buffer_u64(out, forge_nonce(r));
+    buffer_u64(out, random_below(r, 2));
+    buffer_u64(out, one_in(r, 4) ? forge_seq(r) : known);
+    buffer_u64(out, forge_seq(r));
+}
+
+static void forge_resync(struct random *r, struct buffer *out)
+{
+    char name[16];
+    const uint8_t count = (uint8_t)random_below(r, 4);
+    buffer_u8(out, (uint8_t)random_below(r, 4));
+    buffer_string(out, forge_name(r, name));
+    buffer_u8(out, count);
+    for (uint8_t i = 0; i < count; i++) {
+        const struct id128 id = forge_id(r);
+        buffer_id(out, &id);
+        buffer_varint(out, forge_seq(r));
+        buffer_u64(out, forge_nonce(r));
+    }
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -273,6 +300,12 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_RECEIPTS: /* malformed; fuzz_receipts.c has valid ones */
     case FRAME_STATUS:
         forge_status(r, out);
+        break;
+    case FRAME_CHECKPOINT:
+        forge_checkpoint(r, out);
+        break;
+    case FRAME_RESYNC:
+        forge_resync(r, out);
         break;
     case FRAME_OVERDUE:
         forge_overdue(r, out);

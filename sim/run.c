@@ -15,7 +15,7 @@
 #define LINK_BYTES_PER_MS_MIN 6u
 #define APART_MS_MAX 60000u
 #define STOPPED_AFTER_MS 2000u
-#define AWAITED_MS 40000u /* who may have what damage took from all here: once by chase.c, once by behind.c */
+#define AWAITED_MS 40000u /* who may have what damage took from all here (chase.c) */
 #define HOT_COUNTERS 3u
 #define SMALL_COUNTERS_MAX 20u
 #define BUSY_MS_MAX 8000u

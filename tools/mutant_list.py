@@ -323,13 +323,6 @@ MUTANTS = (
         "(x->fresh || is_never || none.time == 0);\n"),
 
     Mutant(
-        "old_disk_brings_them_back",
-        "who has an older state than what others dropped since takes nothing in before it has found out what went",
-        "src/node/replication/behind.c",
-        "            if (item.floor > sync->behind) sync->behind = item.floor;\n",
-        "            continue;\n",
-        always=FORKS),
-    Mutant(
         "begins_without_a_word",
         "an entry that may have been dropped says that it begins anew, so that older resets take nothing off it",
         "src/keyspace/merge/keyspace_tidy.c",
@@ -430,11 +423,11 @@ MUTANTS = (
         "full_disk_drops_and_claims",
         "what a full disk makes a node drop counts as never come",
         "src/node/replication/gossip.c",
-        "    if (!block_is_taken(n, l, &item, sync->accepted)) return;\n    item.bytes",
+        "    if (!block_is_taken(n, l, &item, sync->accepted)) return;\n",
         "    uint64_t before = sync->accepted;\n"
         "    if (item.replica != n->own && item.head.from <= before && item.head.to > before) "
         "sync->accepted = item.head.to;\n"
-        "    if (!block_is_taken(n, l, &item, before)) return;\n    item.bytes"),
+        "    if (!block_is_taken(n, l, &item, before)) return;\n"),
     Mutant(
         "dead_owner_is_not_asked_for",
         "a dead node's entries reach everybody by those who have them",
@@ -599,7 +592,7 @@ MUTANTS = (
         "what stands behind a hole is claimed in the end, or nobody can ask for it",
         "src/node/replication/chase.c",
         "spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);\n",
-        "spent_rounds == STALLED_ROUNDS) behind_lacks(n, replica);\n",
+        "spent_rounds == STALLED_ROUNDS) replicas_reset_complete(n->replicas, replica);\n",
         always=DAMAGE),
     Mutant(
         "snapshot_forgets_the_unclaimed",

@@ -5,6 +5,7 @@
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "node/resync/discards.h"
 #include "node/rotation.h"
 #include "sim/cell.h"
 
@@ -101,7 +102,7 @@ void oracle_entry_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t 
     const struct line_entry *truth = line_entry_at(l, seq);
     s->tally->checks[CHECK_SENT_DURABLE]++;
     s->tally->checks[CHECK_SAME_BYTES]++;
-    if (s->options.tidies && entry->is_bare && line_bare_from(l, entry->counter, seq) >= seq) return; /* behind.c */
+    if (s->options.tidies && entry->is_bare && line_bare_from(l, entry->counter, seq) >= seq) return; /* discards.c */
     if (!truth || seq > l->synced)
         oracle_fail(s, node, "SENT_DURABLE", "line %u seq %llu is not durable at its owner (%llu is)", line,
                     (unsigned long long)seq, (unsigned long long)l->synced);
@@ -195,9 +196,27 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
     while (oracle_block_next(s, node, &reader, &seq, &entry)) {
         oracle_entry_is_true(s, node, line, seq, &entry);
         const uint64_t bare = entry.is_bare ? line_bare_from(&s->registry.lines[line], entry.counter, seq) : seq;
-        /* Else it was put in the place of one that others had dropped: node/replication/behind.c. */
+        /* Else it was put in the place of one that others had dropped: node/resync/discards.c. */
         fact_add(&sim_machine(s, node)->ledger, a,
                  &(struct fact){ line, entry.counter, bare == seq ? seq : 0, bare == seq ? 0 : bare });
+    }
+}
+
+/* Only a version that its owner has replaced with a tombstone may be removed. */
+static void append_discards(struct sim *s, uint32_t node, struct bytes list, struct append_facts *a)
+{
+    struct reader r;
+    struct counter_versions removed;
+    reader_init(&r, list);
+    while (discards_next(sim_node(s, node), &r, &removed)) {
+        const uint32_t counter = registry_counter(&s->registry, removed.name);
+        for (uint32_t i = 0; i < removed.count; i++) {
+            const uint32_t line = oracle_line_of(s, node, removed.versions[i].replica);
+            const uint64_t bare = line_bare_from(&s->registry.lines[line], counter, removed.versions[i].seq);
+            if (bare == 0)
+                oracle_fail(s, node, "SEQ_RISES", "a live entry of %s is removed", s->registry.fates[counter].name);
+            fact_add(&sim_machine(s, node)->ledger, a, &(struct fact){ line, counter, 0, bare });
+        }
     }
 }
 
@@ -234,6 +253,7 @@ void oracle_append(struct sim *s, uint32_t node, const struct action *action)
         if (r->kind == RECORD_BOOT) append_boot(s, node, bytes, a->number);
         if (r->kind == RECORD_OWN) append_own(s, node, bytes, a);
         if (r->kind == RECORD_PEER) append_peer(s, node, bytes, a);
+        if (r->kind == RECORD_DISCARDS) append_discards(s, node, bytes, a);
         pledges_record(s, node, a->number, r->kind, bytes);
     }
     s->tally->checks[CHECK_COMMIT_WHOLE]++;
@@ -294,7 +314,10 @@ void oracle_claim(struct sim *s, uint32_t node, uint32_t line)
         const uint64_t held = version->seq;
         const uint64_t bare = held < seq && floor > 0 ? line_bare_from(truth, counter, seq) : 0;
         if (bare > 0 && bare <= floor && bare <= known) {
-            if (bare > version->gone) version->gone = bare;
+            /* An entry that missed its tombstone stays until the node has reconciled. */
+            const bool is_stale = held > version->gone && !line_entry_at(truth, held)->is_bare;
+            if (bare > version->missed) version->missed = bare;
+            if (bare > version->gone && !is_stale) version->gone = bare;
         } else if (held < seq && !is_superseded(truth, counter, known))
             oracle_fail(s, node, "CLAIM_HELD",
                         "line %u is known up to %llu, but %s of seq %llu is held at %llu; bare at %llu, floor %llu",
@@ -315,6 +338,7 @@ static void facts_hold(struct sim *s, uint32_t node, const struct append_facts *
         struct version *held = ledger_held(l, f->line, f->counter);
         if (f->gone > held->gone) held->gone = f->gone;
         if (f->seq > held->seq) held->seq = f->seq;
+        if (f->gone > held->seq && held->missed > held->gone) held->gone = held->missed;
     }
 }
 

@@ -51,8 +51,9 @@ enum end { END_NONE, END_KILL, END_POWER, END_LOST, END_OLD, END_COPIED };
 
 /* What a node knows of one replica's share of a counter. */
 struct version {
-    uint64_t seq;  /* the newest entry that was in its journal's file, also if it was dropped since */
-    uint64_t gone; /* seq of a bare one that it never got, since others had dropped it */
+    uint64_t seq;    /* the newest entry that was in its journal's file, also if it was dropped since */
+    uint64_t gone;   /* seq of a bare one that it never got, since others had dropped it */
+    uint64_t missed; /* the same, but it may still hold the entry that this one replaced */
 };
 
 struct ledger {

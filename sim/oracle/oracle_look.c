@@ -70,22 +70,6 @@ uint32_t oracle_line_of(struct sim *s, uint32_t node, uint32_t replica)
 
 /* --- one counter --- */
 
-/* The counter was counted anew since it had gone, and that is still to come here. Who looks his disk through keeps what
- * he has of it until then (node/replication/behind.c). */
-static bool is_to_come(struct sim *s, uint32_t node, uint32_t counter, const struct share *share)
-{
-    const struct ledger *l = &sim_machine(s, node)->ledger;
-    const uint32_t line = oracle_line_of(s, node, share->replica);
-    const struct version known = ledger_version(l, line, counter);
-    const struct line *truth = &s->registry.lines[line];
-    if (known.gone <= known.seq || share->entry.seq != known.seq) return false;
-    for (uint64_t seq = l->claimed[line] + 1; seq <= truth->count; seq++) {
-        const struct line_entry *entry = line_entry_at(truth, seq);
-        if (entry->counter == counter && !entry->is_bare) return true;
-    }
-    return false;
-}
-
 /* What the node knows of the share, if it still has to hold that; else NULL. */
 static const struct line_entry *entry_to_hold(const struct sim *s, const struct ledger *l, uint32_t line,
                                               uint32_t counter)
@@ -133,7 +117,7 @@ static void look_at_share(struct sim *s, uint32_t node, uint32_t counter, const 
     const struct version known = ledger_version(l, line, counter);
     const uint64_t held = known.seq;
     s->tally->checks[CHECK_SEQ_RISES]++;
-    /* node/replication/behind.c: what others have dropped is bare here too, or was before. */
+    /* node/resync/discards.c: what others have dropped is bare here too, or was before. */
     if (known.gone > held && share->entry.seq <= held + 1 && entry_is_bare(&share->entry)) return;
     if (known.gone > held)
         oracle_fail(s, node, "SEQ_RISES", "%s of line %u has seq %llu, and was bare at %llu", name_of(s, counter), line,
@@ -152,9 +136,6 @@ static void look_at(struct sim *s, uint32_t node, uint32_t counter, const struct
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
     uint32_t expected, count = 0;
-    for (uint32_t i = 0; s->options.tidies && i < visit->count; i++) {
-        if (is_to_come(s, node, counter, &visit->shares[i])) return;
-    }
     int64_t value = value_of(s, l, counter, &expected);
     for (uint32_t i = 0; i < visit->count; i++) {
         look_at_share(s, node, counter, &visit->shares[i]);
@@ -210,6 +191,19 @@ static void check_ids(struct sim *s, uint32_t node)
         oracle_fail(s, node, "IDS_BOUNDED", "%u replica ids, at most %u", ids, oracle_ids_max(s));
 }
 
+/* Up to `complete` the node holds every entry or a later version, unless a tombstone has followed. */
+static void check_complete(struct sim *s, uint32_t node, uint32_t line, uint64_t complete)
+{
+    const struct line *truth = &s->registry.lines[line];
+    for (uint64_t seq = 1; seq <= complete; seq++) {
+        const uint32_t counter = line_entry_at(truth, seq)->counter;
+        const struct version held = ledger_version(&sim_machine(s, node)->ledger, line, counter);
+        if (held.seq < seq && held.gone < seq && line_bare_from(truth, counter, seq) == 0)
+            oracle_fail(s, node, "CLAIM_HELD", "line %u is complete up to %llu, but lacks %s of seq %llu", line,
+                        (unsigned long long)complete, name_of(s, counter), (unsigned long long)seq);
+    }
+}
+
 void oracle_audit(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
@@ -232,6 +226,7 @@ void oracle_audit(struct sim *s, uint32_t node)
         uint32_t line = oracle_line_of(s, node, i);
         uint64_t known = replicas_known(node_replicas(m->node), i)->known;
         ledger_fit_line(&m->ledger, line);
+        if (s->options.tidies) check_complete(s, node, line, replicas_known(node_replicas(m->node), i)->complete);
         if (known != m->ledger.claimed[line])
             oracle_fail(s, node, "CLAIM_HELD", "line %u is known up to %llu, expected %llu", line,
                         (unsigned long long)known, (unsigned long long)m->ledger.claimed[line]);
@@ -259,7 +254,7 @@ static void visit_recovered(void *context, const struct visit *visit)
             entry_is_bare(entry) && (is_ahead || line_bare_from(truth, counter, entry->seq) != entry->seq);
         struct version *held = ledger_held(l, line, counter);
         held->seq = entry->seq - is_put;
-        if (is_put) held->gone = line_bare_from(truth, counter, entry->seq); /* node/replication/behind.c */
+        if (is_put) held->gone = line_bare_from(truth, counter, entry->seq); /* node/resync/discards.c */
         if (line == l->own) l->total[counter] = entry->net;
     }
 }

@@ -11,5 +11,6 @@ sim_sources += files(
   'stories_lone.c',
   'stories_outage.c',
   'stories_reset.c',
+  'stories_resync.c',
   'stories_store.c',
 )

@@ -98,6 +98,12 @@ static const struct scenario scenarios[] = {
     { "SIM-50f", "a random run with every command and a short grace period", story_random_outages },
     { "SIM-50g", "a hash whose TTL the excused member extended keeps its fields",
       story_hash_extended_by_an_excused_member },
+    { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
+      story_corruption_destroys_a_delete },
+    { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", story_last_copy_returns },
+    { "SIM-60c", "a node reconciles with a restarted peer that never saw the tombstone", story_resync_with_a_newcomer },
+    { "SIM-60d", "nodes keep a tombstone whose absence they could not vouch for",
+      story_incomplete_nodes_keep_tombstones },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

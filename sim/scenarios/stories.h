@@ -83,6 +83,12 @@ void story_leaves_beside_a_diskless_one(uint64_t seed, struct tally *tally);
 void story_owner_away(uint64_t seed, struct tally *tally);
 void story_two_return(uint64_t seed, struct tally *tally);
 
+/* stories_resync.c */
+void story_corruption_destroys_a_delete(uint64_t seed, struct tally *tally);
+void story_last_copy_returns(uint64_t seed, struct tally *tally);
+void story_incomplete_nodes_keep_tombstones(uint64_t seed, struct tally *tally);
+void story_resync_with_a_newcomer(uint64_t seed, struct tally *tally);
+
 /* stories_cluster.c: members, links, time */
 void story_idle_constant(uint64_t seed, struct tally *tally);
 void story_forgotten_stays(uint64_t seed, struct tally *tally);

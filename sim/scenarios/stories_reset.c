@@ -4,6 +4,7 @@
 
 #include "crdt/replicas.h"
 #include "keyspace/keyspace_change.h"
+#include "node/internal.h"
 #include "node/rotation.h"
 #include "sim/cell.h"
 #include "sim/run.h"
@@ -376,7 +377,11 @@ static const struct known *known_of_first(struct sim *s, uint32_t node)
 
 static bool has_heard_of_floors(struct sim *s)
 {
-    return known_of_first(s, 3)->floor > 0;
+    const struct node *n = sim_node(s, 3);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->digest.heard_whole) return true;
+    }
+    return false;
 }
 
 static bool has_old_entries(struct sim *s)

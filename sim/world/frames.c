@@ -62,6 +62,8 @@ static bool may_be_touched(const struct frame *frame)
     case FRAME_RECEIPTS:
     case FRAME_STATUS:
     case FRAME_OVERDUE:
+    case FRAME_CHECKPOINT:
+    case FRAME_RESYNC:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:
     case FRAME_REFUSE:

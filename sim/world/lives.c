@@ -2,6 +2,7 @@
 /* How a process and a machine begin, stand still, end and come back, and what is cut between them. */
 #include "sim/world/lives.h"
 
+#include "node/internal.h"
 #include "sim/world/world.h"
 
 #include <stdlib.h>
@@ -20,6 +21,8 @@ static enum err start(struct sim *s, uint32_t node)
         oracle_ended(s, node, dark ? END_POWER : END_KILL);
         return err;
     }
+    /* The format version decides how a resync journals its removals. */
+    if (s->options.tidies && s->options.seed / 2 % 2) m->node->format = FORMAT_3;
     REQUIRE(node_start(m->node, sim_node_ms(s, node), sim_wall_ms(s, node), &s->actions) == ERR_OK);
     oracle_started(s, node);
     oracle_members_begin(s, node);

@@ -41,7 +41,9 @@
     X(BARRIER, 19)  /* read barrier request or reply; to peers that read format 3 */                                   \
     X(STATUS, 20)   /* readiness and resource usage; format version 3 */                                               \
     X(RECEIPTS, 21) /* receipts of increments with an id; format version 3 */                                          \
-    X(OVERDUE, 22)  /* members absent for the grace period; to peers that read format 3 */
+    X(OVERDUE, 22)  /* members absent for the grace period; to peers that read format 3 */                             \
+    X(CHECKPOINT, 23) /* fingerprints that end a transfer; to peers that read format 3 */                              \
+    X(RESYNC, 24)     /* which of these entries were collected? To peers that read format 3 */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

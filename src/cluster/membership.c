@@ -134,15 +134,6 @@ bool membership_is_somebody_away(const struct membership *m)
     return false;
 }
 
-const struct member *membership_unheard(const struct membership *m)
-{
-    for (uint32_t i = 0; i < m->members_count; i++) {
-        const struct member *who = &m->members[i];
-        if (member_counts(who) && who->link == 0 && who->state != MEMBER_INDIRECT) return who;
-    }
-    return NULL;
-}
-
 bool membership_has_members(const struct membership *m)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {

@@ -87,9 +87,8 @@ static inline struct standing member_standing(const struct member *who)
 {
     return (struct standing){ who->epoch, !member_counts(who) };
 }
-bool membership_has_members(const struct membership *m);             /* others, that did not leave */
-bool membership_is_somebody_away(const struct membership *m);        /* one of those, without a link */
-const struct member *membership_unheard(const struct membership *m); /* ... and not `indirect`; or NULL */
+bool membership_has_members(const struct membership *m);      /* others, that did not leave */
+bool membership_is_somebody_away(const struct membership *m); /* one of those, without a link */
 /* A configured peer that has not answered since the start, and is not the name of a present or former member. */
 bool membership_is_unreached(const struct membership *m, const struct contact *c);
 /* True if there is nobody to dial or to wait for. */

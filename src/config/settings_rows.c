@@ -383,7 +383,7 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
                       parse_reclaim, 0, 0 },
-    [ROW_OUTAGE_GRACE] = { "--outage-grace-ms", "QUIPU_OUTAGE_GRACE_MS", "MS", "0", "0 to 604800000",
+    [ROW_OUTAGE_GRACE] = { "--outage-grace-ms", "QUIPU_OUTAGE_GRACE_MS", "MS", "10000", "0 to 604800000",
                            "time until garbage collection continues without an unreachable member; 0 always waits",
                            parse_outage_grace_ms, 0, 604800000 },
     [ROW_INITIAL_SYNC] = { "--initial-sync", "QUIPU_INITIAL_SYNC", "HOW", "wait", "wait, serve",

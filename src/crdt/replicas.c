@@ -200,9 +200,21 @@ void replicas_set_unclaimed(struct replicas *r, uint32_t index, uint64_t seq)
     known_of(r, index)->unclaimed = seq;
 }
 
-void replicas_note_part(struct replicas *r, uint32_t index, bool is_part)
+void replicas_raise_complete(struct replicas *r, uint32_t index, uint64_t seq)
 {
-    known_of(r, index)->is_part = is_part;
+    struct known *known = known_of(r, index);
+    if (seq > known->complete && seq <= known->known) known->complete = seq;
+}
+
+void replicas_reset_complete(struct replicas *r, uint32_t index)
+{
+    known_of(r, index)->complete = 0;
+    known_of(r, index)->is_tracked = true;
+}
+
+void replicas_set_tracked(struct replicas *r, uint32_t index, bool is_tracked)
+{
+    known_of(r, index)->is_tracked = is_tracked;
 }
 
 struct trail *replicas_trail(const struct replicas *r, uint32_t index)
@@ -252,7 +264,9 @@ enum err replicas_split_last(struct replicas *r, uint32_t index, uint32_t to)
     if (from->floor > start) from->floor = start;
     if (from->unclaimed > start && from->unclaimed > rest->unclaimed) rest->unclaimed = from->unclaimed;
     if (from->unclaimed > start) from->unclaimed = start;
-    rest->is_part |= from->is_part;
+    if (from->complete > start && from->complete > rest->complete) rest->complete = from->complete;
+    if (from->complete > start) from->complete = start;
+    rest->is_tracked |= from->is_tracked;
     rest->nonce = trail_nonce_at(rest_trail, rest->known);
     if (from->known > start) from->known = start;
     if (from->durable > start) from->durable = start;

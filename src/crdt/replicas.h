@@ -28,10 +28,10 @@
 
 struct known {
     uint64_t known, durable, nonce, print, unclaimed;
-    uint64_t bare;  /* as print, of bare entries (tidy.h). These are not in print, since they go sooner or later */
-    uint64_t floor; /* some of those up to here have gone, or were never heard of: see node/replication/behind.c */
-    bool is_part;   /* all there was of it was sent anew, and the end has not come: what is written all the time may be
-                     * missing, whatever `known` says */
+    uint64_t bare;     /* as print, of bare entries (tidy.h). These are not in print, since they go sooner or later */
+    uint64_t floor;    /* the GC horizon: entries up to here may have been collected (node/resync/horizon.h) */
+    uint64_t complete; /* up to here, an absent entry is a collected one (node/resync/checkpoint.h) */
+    bool is_tracked;   /* false while all entries stem from releases without `complete` (node/resync/legacy.h) */
     uint32_t filling;  /* blocks of entries below `known` that are held, and not on disk yet */
     uint64_t fork_end; /* one past what replicas_note_fork was told; 0: nothing */
 };
@@ -40,6 +40,18 @@ struct known {
 static inline uint64_t known_reach(const struct known *known)
 {
     return known->unclaimed > known->known ? known->unclaimed : known->known;
+}
+
+/* Up to here, the node refuses entries that it lacks, and tells peers to remove them. */
+static inline uint64_t known_collected(const struct known *known)
+{
+    return known->floor < known->complete ? known->floor : known->complete;
+}
+
+/* The node may hold entries that were collected, and may lack live ones below the GC horizon. */
+static inline bool known_is_partial(const struct known *known)
+{
+    return known->complete < known->floor;
 }
 
 struct replicas;
@@ -71,7 +83,10 @@ uint64_t replicas_print_of(uint64_t seq); /* the fingerprint of one entry; of se
 /* There is a bare entry of that seq, or none any more. */
 void replicas_note_bare(struct replicas *r, uint32_t index, uint64_t seq);
 void replicas_raise_floor(struct replicas *r, uint32_t index, uint64_t seq);
-void replicas_note_part(struct replicas *r, uint32_t index, bool is_part);
+/* Ignores a seq above `known`. */
+void replicas_raise_complete(struct replicas *r, uint32_t index, uint64_t seq);
+void replicas_reset_complete(struct replicas *r, uint32_t index);
+void replicas_set_tracked(struct replicas *r, uint32_t index, bool is_tracked);
 
 /* Which boots wrote what is known, and what was accepted beyond it. Good until ids are added. */
 struct trail *replicas_trail(const struct replicas *r, uint32_t index);

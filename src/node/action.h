@@ -23,6 +23,7 @@ enum record_kind {
     RECORD_TRAILS = 8,    /* which boots wrote what is known */
     RECORD_SPLIT = 9,     /* a replica was split at a fork */
     RECORD_PLEDGES = 10,  /* boots that are not to be split off */
+    RECORD_DISCARDS = 11, /* entries that were removed without a tombstone */
     RECORD_RECEIPTS = 12, /* a batch of receipts */
 };
 enum action_kind {

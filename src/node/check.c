@@ -5,7 +5,7 @@
 
 static const char *check_incoming(const struct node *n, const struct incoming_list *list)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = list->discards.len;
     for (uint32_t i = 0; i < list->count; i++) {
         const struct incoming *item = &list->items[i];
         if (item->replica == n->own) return "peer blocks never hold this node's entries";

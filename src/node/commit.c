@@ -48,6 +48,7 @@ void incoming_release(struct incoming_list *list)
 {
     for (uint32_t i = 0; i < list->count; i++) shared_drop(list->items[i].bytes);
     mem_free(list->items);
+    buffer_release(&list->discards);
     *list = (struct incoming_list){ 0 };
 }
 
@@ -183,7 +184,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
 {
     uint32_t held = n->commits.held_count;
     uint32_t others = held + receipts_count + c->blocks_count + c->incoming.count;
-    struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 3 + others) * sizeof *records);
+    struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 4 + others) * sizeof *records);
     struct action *a = records ? node_act(n, ACTION_APPEND) : NULL;
     if (!a) {
         mem_free(records);
@@ -206,6 +207,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
     trail_record(n, c, has_identity, records, &count);
     for (uint32_t i = 0; i < c->incoming.count; i++)
         records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
+    if (c->incoming.discards.len > 0) records[count++] = records_discards(n, buffer_view(&c->incoming.discards));
     /* Behind the entries that they are about: a boot that begins is loose (trail_extend). */
     if (n->pledges_due) records[count++] = records_pledges(n, c->number);
     a->as.append.number = c->number;
@@ -253,7 +255,7 @@ struct commit *commit_prepare(struct node *n)
     if (n->failed || !append_may_begin(n)) return NULL;
     bool is_due = c->appended == 0 || c->appended < c->drain || c->held_count > 0 || n->identity_changed;
     bool has_more = n->members_changed || n->pledges_due || n->tidy.floors_due || n->incoming.count > 0 ||
-                    keyspace_is_dirty(n->keyspace) || receipt_sync_needs_append(n);
+                    n->incoming.discards.len > 0 || keyspace_is_dirty(n->keyspace) || receipt_sync_needs_append(n);
     if (n->commits_held || (!is_due && !has_more)) return NULL;
     if (c->count == c->cap && commits_grow(c) != ERR_OK) {
         n->failed = true;
@@ -316,6 +318,7 @@ static void commit_publish(struct node *n, struct commit *c)
     note_places(n, c);
     if (c->batch.count > 0) {
         replicas_raise_known(n->replicas, n->own, c->seq_to, n->nonce);
+        replicas_raise_complete(n->replicas, n->own, c->seq_to);
         replicas_raise_durable(n->replicas, n->own, c->seq_to);
         commit_offer(n, c);
         for (uint32_t i = 0; i < n->members.members_count; i++) {

@@ -22,6 +22,7 @@ struct incoming_list {
     struct incoming *items;
     uint32_t count, cap;
     uint64_t bytes;
+    struct buffer discards; /* removed after the blocks are merged (resync/discards.h) */
 };
 
 /* An append under way. */

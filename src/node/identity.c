@@ -8,6 +8,7 @@
 #include "node/records.h"
 #include "node/replication/apply.h"
 #include "node/replication/fork.h"
+#include "node/resync/discards.h"
 #include "node/rotation.h"
 
 static enum err recover_identity(struct node *n, struct bytes record)
@@ -82,10 +83,10 @@ static enum err recover_vector(struct node *n, struct bytes record)
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         /* In a snapshot of 0.1.0 that was a fingerprint. */
         if (item.known == 0 || item.print <= item.known) replicas_raise_floor(n->replicas, replica, item.print);
-        if (item.known == 0) replicas_note_part(n->replicas, replica, item.nonce != 0); /* floor_item_of */
         if (item.known == 0) n->initial_sync.is_unfinished = item.firm != 0;
         /* With a hole in the snapshot it may claim what is not there. */
         if (!n->salvage.is_damaged) replicas_raise_known(n->replicas, replica, item.known, item.nonce);
+        checkpoint_recover(n, replica, &item);
         if (item.known > 0) n->salvage.own_is_whole = false; /* whatever the snapshot's record of the boot said */
     }
     return ERR_OK;
@@ -235,6 +236,8 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
         return recover_pledges(n, record);
     case RECORD_RECEIPTS:
         return receipt_sync_recover(n, record);
+    case RECORD_DISCARDS:
+        return discards_remove(n, record);
     case RECORD_SPLIT:
         return recover_split(n, record);
     default:
@@ -302,6 +305,7 @@ enum err identity_finish_recovery(struct node *n)
     enum err err = salvage_finish(n);
     if (err == ERR_OK) err = take_identity(n);
     if (err == ERR_OK) err = check_own(n);
+    if (err == ERR_OK) checkpoint_finish_recovery(n);
     n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->replica_offered);
     if (err == ERR_OK) err = rotation_start(n);
     if (err == ERR_OK) err = settle_recovered(n);

@@ -13,7 +13,7 @@
  *   salvage.c       recovery from a corrupt journal
  *   apply.c         merging journaled blocks
  *   tidy.c          tombstone GC
- *   behind.c        resync after a missed GC
+ *   resync/         resync after a missed GC
  *   fork.c          divergent histories
  *   commit.c        appends, publishing, snapshots
  *   acks.c          clients that wait for replication
@@ -53,6 +53,7 @@
 #include "node/replication/replica_sync.h"
 #include "node/replication/salvage.h"
 #include "node/replication/tidy.h"
+#include "node/resync/horizon.h"
 
 #define LINK_WINDOW_BYTES (32u << 10) /* bulk waits while more than this has not left the process */
 #define PACE_MS 8u                    /* under `sync` a busy link gets at most one burst of fresh blocks in this time */
@@ -127,7 +128,7 @@ struct node {
     struct salvage salvage;
     struct deadlines deadlines;
     struct tidy tidy;
-    struct behind behind;
+    struct resync resync;
     uint64_t now_ms, now_us, wall_ms, started_ms, tick_at_ms, gossip_at_ms, stop_by_ms, pause_ms_max;
     uint64_t pump_at_ms;   /* not before this, a link may want to send without anything having come on it */
     uint64_t told_as_seen; /* of members.told_as: links were looked through for it */

@@ -15,4 +15,5 @@ node_sources = files(
 subdir('ids')
 subdir('peers')
 subdir('replication')
+subdir('resync')
 subdir('scripts')

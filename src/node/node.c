@@ -10,6 +10,7 @@
 #include "node/replication/finalize.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
+#include "node/resync/discards.h"
 
 #define TICK_MS 100u
 #define TIDY_TICK_MS 10u /* while there is much to tidy: a node may forget as many counters as it makes */
@@ -91,6 +92,7 @@ void node_free(struct node *n)
     commits_release(n);
     salvage_release(n);
     tidy_release(&n->tidy);
+    reconcile_release(&n->resync.run);
     incoming_release(&n->incoming);
     mem_free(n->orders.items);
     acks_release(&n->acks);
@@ -201,6 +203,7 @@ static void take_written(struct node *n, uint64_t append)
 {
     for (struct incoming_list *blocks; (blocks = commit_next_written(n, append)) != NULL;) {
         for (uint32_t i = 0; i < blocks->count; i++) node_fail(n, apply_block(n, &blocks->items[i]));
+        if (blocks->discards.len > 0) node_fail(n, discards_remove(n, buffer_view(&blocks->discards)));
     }
 }
 
@@ -268,7 +271,7 @@ static void judge_readiness(struct node *n)
     bool alone = membership_is_alone(&n->members);
     bool met = false;
     for (uint32_t i = 0; i < n->links_count; i++) met |= n->links[i]->digest.heard_whole;
-    if (!n->caught_up && n->commits.synced >= 1 && met && !gossip_is_behind(n)) {
+    if (!n->caught_up && n->commits.synced >= 1 && met && !gossip_is_behind(n) && !resync_is_pending(n)) {
         n->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
     }
@@ -380,6 +383,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     }
     finalize_step(n);
     fork_step(n);
+    if (n->resync.is_requested) reconcile_step(n);
     initial_sync_step(n, timed);
     corrector_step(n);
     begin_append(n);
@@ -421,7 +425,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
 
 uint64_t node_wake_at_ms(const struct node *n)
 {
-    uint64_t wake = n->deadlines.more ? n->now_ms : n->tick_at_ms;
+    uint64_t wake = n->deadlines.more || n->resync.run.can_continue ? n->now_ms : n->tick_at_ms;
     /* A node that stops dials and judges nobody any more. */
     if (n->member_wake_ms < wake && !n->stopping) wake = n->member_wake_ms;
     if (n->gossip_at_ms < wake) wake = n->gossip_at_ms;

@@ -32,7 +32,7 @@
     X(LEAVE_FAILED, WARN) /* detail: why; writes are taken again */                                                    \
     X(DAMAGED, ERROR)     /* the journal had holes; number: how many; detail: the first, and what the replica is */    \
     X(GUESSED, ERROR)     /* ... and of so many replicas nothing says any more which boots wrote what is kept */       \
-    X(HELD_BACK, WARN)    /* a replica is not taken in while a member is away (behind.c); detail: its id */            \
+    X(RECONCILED, INFO)   /* entries were removed that this peer had collected */                                      \
     X(EXCUSED, WARN)      /* garbage collection continues without this member */                                       \
     X(AWAITED, INFO)      /* ... and includes it again */                                                              \
     X(ROTATED, INFO)      /* a running node takes a new replica id; detail: which */                                   \

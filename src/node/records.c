@@ -19,7 +19,9 @@ static struct digest_item floor_item_of(const struct node *n, uint32_t replica)
     const struct known *known = replicas_known(n->replicas, replica);
     return (struct digest_item){ .replica = *replicas_id(n->replicas, replica),
                                  .print = known->floor,
-                                 .nonce = known->is_part,
+                                 .nonce = known_is_partial(known),
+                                 .durable = known->complete,
+                                 .pledged = known->is_tracked ? COMPLETE_TRACKED : COMPLETE_UNTRACKED,
                                  .firm = n->initial_sync.is_unfinished };
 }
 
@@ -30,11 +32,19 @@ struct record records_floors(struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct digest_item item = floor_item_of(n, i);
         const bool carries_marker = n->initial_sync.marker_due && i != n->own; /* one item is enough */
-        if (item.print > 0 || carries_marker) digest_put(&out, &item);
+        if (item.print > 0 || item.durable > 0 || item.pledged == COMPLETE_TRACKED || carries_marker)
+            digest_put(&out, &item);
         if (carries_marker) n->initial_sync.marker_due = false;
     }
     n->tidy.floors_due = false;
     record_from(n, RECORD_VECTOR, &out, &record);
+    return record;
+}
+
+struct record records_discards(struct node *n, struct bytes list)
+{
+    const struct record record = { .kind = RECORD_DISCARDS, .bytes = shared_copy(list) };
+    if (!record.bytes) n->failed = true;
     return record;
 }
 
@@ -76,7 +86,8 @@ static void write_vector(const struct node *n, struct buffer *out)
         item.print = replicas_known(n->replicas, i)->floor; /* nobody needs that of the entries */
         if (item.known > 0) digest_put(out, &item);         /* else hearsay, from a digest or another's reset */
         const struct digest_item ahead = floor_item_of(n, i);
-        if (item.print > item.known || ahead.nonce || ahead.firm) digest_put(out, &ahead); /* see recover_vector */
+        const bool has_state = item.known > 0 || item.print > 0 || ahead.pledged == COMPLETE_TRACKED;
+        if ((has_state && i != n->own) || ahead.firm) digest_put(out, &ahead); /* see recover_vector */
     }
 }
 

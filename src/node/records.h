@@ -18,6 +18,7 @@ void records_identity(struct node *n, struct record *records, uint32_t *count, b
 struct record records_pledges(struct node *n, uint64_t append);
 struct record records_trail(struct node *n); /* of the own replica, up to the seq given last */
 struct record records_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce);
+struct record records_discards(struct node *n, struct bytes list);
 struct record records_floors(struct node *n);
 
 #endif

@@ -34,9 +34,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_DAMAGED] = "the journal has %u corrupt ranges, first in %d; valid records are kept",
     [NOTICE_GUESSED] = ("corruption removed the incarnation history of some counts; they are kept, but check them if "
                         "this data directory was also cloned or restored"),
-    [NOTICE_HELD_BACK] =
-        ("counts of replica %d may differ from other nodes' until member %n returns or is forgotten: no "
-         "peer can tell which of them were deleted"),
+    [NOTICE_RECONCILED] = "resynced with %n: removed counts that were deleted or had expired in the meantime",
     [NOTICE_FORMAT_UPGRADED] =
         "moved to format version %u: 0.2.0 and older can no longer read this data or join this cluster",
     [NOTICE_EXCUSED] = "member %n is excused: expired and deleted counters are freed without it until it returns",

@@ -172,6 +172,31 @@ def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster
     assert new.count("many-19999") == 1
 
 
+@pytest.mark.parametrize("returns_upgraded", [True, False])
+def test_a_forgotten_node_resyncs_with_the_other_version(cluster, returns_upgraded):
+    old = build(commit_of(dict(listed_versions())["0.2.0"]))
+    stays = cluster.new(*Cluster.QUICK)
+    absent = cluster.new(*Cluster.QUICK, peers=[stays])
+    nodes = [stays, absent]
+    run_on([old if returns_upgraded else QUIPU, old], nodes)
+    names = [f"many-{number}" for number in range(5000)]
+    count_each(stays, ["live", *names])
+    wait_digests(nodes)
+    absent.kill()
+    forget = [QUIPU, "forget", absent.id, "--node", stays.id]
+    eventually(lambda: subprocess.run(forget, capture_output=True, check=False).returncode == 0, 20)
+    memory = stays.metric("quipu_counters_memory_bytes")
+    stays.redis().delete(*names)
+    eventually(lambda: stays.metric("quipu_counters_memory_bytes") < memory / 2, 60, "the tombstones are collected")
+    absent.program = QUIPU if returns_upgraded else old
+    absent.start()
+    eventually(lambda: absent.redis().dbsize() == 1, 30, "the deleted counters are removed")
+    assert [node.count("live") for node in nodes] == [1, 1] and stays.redis().dbsize() == 1
+    kill_all(nodes)
+    run_on([old, old], nodes)
+    assert [node.redis().dbsize() for node in nodes] == [1, 1]
+
+
 def test_both_versions_form_a_cluster_and_open_each_others_directories(cluster, earlier):
     nodes = [cluster.new(*Cluster.QUICK) for _ in range(4)]
     for number, node in enumerate(nodes):

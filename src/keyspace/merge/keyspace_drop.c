@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/merge/keyspace_drop.h"
 
+#include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/store/counter.h"
+#include "keyspace/store/keyspace_table.h"
 
 struct search {
     entry_stays *stays;
@@ -37,7 +39,6 @@ static enum err shard_drop(struct keyspace *k, struct shard *s, uint32_t number,
     shard_note_entry(k, replica, &dropped, &nothing);
     older_retain(keyspace_older(k, s), number, replica, NULL, 0);
     extras_free(dropped.extras);
-    shard_fold(k, s, number);
     return ERR_OK;
 }
 
@@ -50,10 +51,74 @@ enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context)
         for (uint32_t number = 1; number <= s->cells.used && err == ERR_OK; number++) {
             uint32_t replica;
             while (err == ERR_OK &&
-                   (replica = cell_next_to_go(s, shard_cell(s, number), stays, context)) != REPLICA_NONE)
+                   (replica = cell_next_to_go(s, shard_cell(s, number), stays, context)) != REPLICA_NONE) {
                 err = shard_drop(k, s, number, replica);
+                if (err == ERR_OK) shard_fold(k, s, number);
+            }
         }
         spinlock_give(&s->lock);
     }
+    return err;
+}
+
+static bool is_collected(const struct keyspace *k, const struct shard *s, uint32_t number, struct entry_version version)
+{
+    const struct known *known = replicas_known(k->replicas, version.replica);
+    if (version.seq > known_collected(known)) return false;
+    if (number == 0) return true;
+    struct counter_room room;
+    const struct entry held = cell_entry(s, shard_cell(s, number), version.replica, &room);
+    if (held.seq == 0) return true;
+    /* A sweep omits such a tombstone, so the peer may never receive it. */
+    struct entry older[BLOCK_OLDER_MAX];
+    return entry_is_bare(&held) && held.seq > version.seq && held.seq <= known->floor &&
+           older_find(keyspace_older(k, s), number, version.replica, UINT64_MAX, older) == 0;
+}
+
+void keyspace_select_collected(struct keyspace *k, struct counter_versions *counter)
+{
+    const uint64_t hash = keyspace_hash(k, counter->name);
+    struct shard *s = keyspace_shard(k, hash);
+    uint32_t kept = 0;
+    spinlock_take(&s->lock);
+    const uint32_t number = table_find(s, hash, counter->name);
+    for (uint32_t i = 0; i < counter->count; i++) {
+        if (is_collected(k, s, number, counter->versions[i])) counter->versions[kept++] = counter->versions[i];
+    }
+    spinlock_give(&s->lock);
+    counter->count = kept;
+}
+
+static enum err shard_discard(struct keyspace *k, struct shard *s, uint32_t number,
+                              const struct counter_versions *counter)
+{
+    const struct reader_view by = keyspace_view(k, s);
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    struct seen before;
+    if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
+    shard_see(k, s, number, by, &before);
+    for (uint32_t i = 0; i < counter->count; i++) {
+        const struct entry_version version = counter->versions[i];
+        struct counter_room room;
+        if (version.replica == own) continue;
+        if (cell_entry(s, shard_cell(s, number), version.replica, &room).seq != version.seq) continue;
+        if (shard_drop(k, s, number, version.replica) != ERR_OK) return ERR_NOMEM;
+    }
+    if (feed_is_on(k->feed))
+        shard_tell_joined(k, s, number, by, &before, 0);
+    else
+        shard_tell_nobody(s, number);
+    shard_fold(k, s, number);
+    return ERR_OK;
+}
+
+enum err keyspace_discard(struct keyspace *k, const struct counter_versions *counter)
+{
+    const uint64_t hash = keyspace_hash(k, counter->name);
+    struct shard *s = keyspace_shard(k, hash);
+    spinlock_take(&s->lock);
+    const uint32_t number = table_find(s, hash, counter->name);
+    const enum err err = number > 0 ? shard_discard(k, s, number, counter) : ERR_OK;
+    spinlock_give(&s->lock);
     return err;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The keyspace after a hole in the journal, before the first keyspace_add: not all that was joined may stay. */
+/* Removing entries without a tombstone: after a hole in the journal, or because peers have collected them. */
 #ifndef QUIPU_COUNT_KEYSPACE_DROP_H
 #define QUIPU_COUNT_KEYSPACE_DROP_H
 
@@ -11,5 +11,24 @@ typedef bool entry_stays(void *context, uint32_t replica, uint64_t seq);
 /* Takes out every entry that does not stay, with its older versions. None of them is the own replica's. ERR_NOMEM: a
  * part is done. */
 MUST_USE enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context);
+
+#define COUNTER_VERSIONS_MAX 255u
+
+struct entry_version {
+    uint32_t replica;
+    uint64_t seq;
+};
+
+/* Some entries of one counter. Large: do not initialize it. */
+struct counter_versions {
+    struct bytes name;
+    uint32_t count;
+    struct entry_version versions[COUNTER_VERSIONS_MAX];
+};
+
+/* Reduces the list to the versions that this node can prove to be garbage collected. */
+void keyspace_select_collected(struct keyspace *k, struct counter_versions *counter);
+/* Atomically removes the entries that have exactly these versions, except the own replica's. ERR_NOMEM. */
+MUST_USE enum err keyspace_discard(struct keyspace *k, const struct counter_versions *counter);
 
 #endif

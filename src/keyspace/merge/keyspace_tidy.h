@@ -29,13 +29,4 @@ MUST_USE enum err keyspace_tidy(struct keyspace *k, struct tidying *t);
 /* False: there is nothing to look at, now or later. */
 bool keyspace_is_untidy(const struct keyspace *k);
 
-/* --- What a node finds that was away while counters went (node/replication/behind.c). Of one replica at a time. --- */
-
-/* Somebody who knows more of the replica has an entry of it for this counter. */
-void keyspace_mark(struct keyspace *k, uint64_t hash, struct bytes name);
-/* From *walk on, at most cells_max cells: takes the marks off, and writes a bare entry in the place of each entry of
- * the replica up to that seq whose counter has none. False when the end was reached. */
-MUST_USE bool keyspace_put_stale(struct keyspace *k, struct walk *walk, uint32_t cells_max, uint32_t replica,
-                                 uint64_t upto, struct block_writer *block);
-
 #endif

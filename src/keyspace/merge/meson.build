@@ -5,7 +5,6 @@ keyspace_sources += files(
   'keyspace_follow.c',
   'keyspace_join.c',
   'keyspace_split.c',
-  'keyspace_stale.c',
   'keyspace_steps.c',
   'keyspace_tidy.c',
 )

@@ -34,8 +34,7 @@ enum cell_kind {
     CELL_SERIALIZED = 8,
     CELL_LISTED_EVEN = 16, /* on the dirty list of an even commit number */
     CELL_LISTED_ODD = 32,
-    CELL_QUEUED = 64,  /* for garbage collection; never a compact cell */
-    CELL_MARKED = 128, /* see keyspace_mark */
+    CELL_QUEUED = 64, /* for garbage collection; never a compact cell */
     CELL_DIRTY = CELL_DIRTY_EVEN | CELL_DIRTY_ODD,
     CELL_LISTED = CELL_LISTED_EVEN | CELL_LISTED_ODD,
 };

@@ -10,6 +10,7 @@
 #include "node/peers/outage.h"
 #include "node/replication/barrier.h"
 #include "node/replication/tidy.h"
+#include "node/resync/reconcile.h"
 #include "node/scripts/sharing.h"
 
 #include <stdbool.h>
@@ -43,6 +44,7 @@ struct peer_link {
     struct receipt_link receipts;
     struct barrier_link barrier;
     struct outage_link outage;
+    struct resync_link resync;
     struct heard_cuts cuts;
     struct spreading spreading;
     uint64_t answered_us; /* when the heartbeat was sent that it answered last */

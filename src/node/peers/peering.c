@@ -282,7 +282,13 @@ static void frame_in_talk(struct node *n, struct peer_link *l, const struct fram
         readiness_receive(n, l, frame->body);
         return;
     case FRAME_FLOORS:
-        behind_floors(n, l, frame->body);
+        horizons_receive(n, l, frame->body);
+        return;
+    case FRAME_CHECKPOINT:
+        checkpoint_receive(n, l, frame->body);
+        return;
+    case FRAME_RESYNC:
+        reconcile_receive(n, l, frame->body);
         return;
     case FRAME_HELLO:
     case FRAME_REFUSE:

@@ -66,7 +66,7 @@ static uint32_t next_rank(struct node *n)
         if (l->answered_us < n->readiness.resumed_us) return 0; /* its claims may predate the stall */
         if (m->status.rank > highest) highest = m->status.rank;
     }
-    return gossip_is_behind(n) ? 0 : highest + (highest < UINT32_MAX);
+    return gossip_is_behind(n) || resync_is_pending(n) ? 0 : highest + (highest < UINT32_MAX);
 }
 
 static void send_status(struct node *n)

@@ -110,7 +110,6 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
         }
         if (bytes_equal(item.node, bytes_of_text(n->name))) {
             if (item.epoch > n->orders.epoch) {
-                behind_returns(n);
                 n->orders.epoch = item.epoch;
                 n->members_changed = true;
             }

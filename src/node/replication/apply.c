@@ -155,6 +155,7 @@ enum err apply_block(struct node *n, struct incoming *item)
     if (recent && !claims) replicas_note_filling(n->replicas, item->replica, false);
     if (recent && !claims) forget_backlog_if_changed(n, item->replica, print_before);
     if (n->started) stats_add(n->stats, STAT_peer_entries_in, head->count);
+    if (claims) checkpoint_block_merged(n, item);
     return ERR_OK;
 }
 

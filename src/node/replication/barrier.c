@@ -155,7 +155,7 @@ static bool round_is_complete(const struct node *n, uint64_t round)
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         if (lacks_entries(n, i) && !link_of_owner(n, i)) return false;
     }
-    return all_members_answered(n, BARRIER_READ, round);
+    return all_members_answered(n, BARRIER_READ, round) && !resync_is_pending(n);
 }
 
 static void end_round(struct node *n)
@@ -202,7 +202,7 @@ struct barrier_poll barrier_poll_start(struct node *n)
 enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll)
 {
     if (poll.members_version != n->members.told_as) return POLL_VOID;
-    if (!all_members_answered(n, BARRIER_POLL, poll.round)) return POLL_PENDING;
+    if (!all_members_answered(n, BARRIER_POLL, poll.round) || resync_is_pending(n)) return POLL_PENDING;
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         if (lacks_entries(n, i)) return POLL_PENDING;
     }

@@ -16,7 +16,7 @@
 void chase_withdraw(struct node *n, struct peer_link *l, uint32_t replica)
 {
     const struct replica_sync *sync = &n->syncs[replica];
-    if (sync->mending != l->id && sync->behind == 0) sync_send_want(n, l, replica, WANT_NO_MORE, 0);
+    if (sync->mending != l->id && !legacy_is_listing(n, l, replica)) sync_send_want(n, l, replica, WANT_NO_MORE, 0);
 }
 
 void chase_heard(struct node *n, uint32_t replica, uint64_t claimed)
@@ -47,6 +47,21 @@ static struct peer_link *best_source(struct node *n, uint32_t replica, uint64_t 
     return best;
 }
 
+static void request_all(struct node *n, struct peer_link *l, uint32_t replica)
+{
+    sync_send_want(n, l, replica, 0, 0);
+    n->syncs[replica].mending = l->id;
+    n->syncs[replica].mend_ms = n->now_ms + MEND_LATE_MS;
+}
+
+/* A replica that is written all the time never stands still for `mend`, and garbage collection waits for it. */
+static void mend_from_owner(struct node *n, uint32_t replica)
+{
+    struct peer_link *owner = link_of_owner(n, replica);
+    n->syncs[replica].lacks_entries = false;
+    if (owner && n->syncs[replica].mending == 0) request_all(n, owner, replica);
+}
+
 /* Another owner's replica of which everybody who can be reached knows as much, and not the same: a delta leaves out
  * what its sender has superseded beyond the delta's end, and if the owner dies before the rest has come, two nodes
  * can know it up to the same seq and hold different entries. Each then takes all that the other holds; the newer
@@ -59,7 +74,7 @@ static void mend(struct node *n, uint32_t replica)
     sync->seen_print = known->print;
     if (!is_still) sync->compared = false;
     if (!is_still || sync->compared || known->known == 0) return;
-    if (n->now_ms < sync->mend_ms) return;
+    if (n->now_ms < sync->mend_ms || resync_is_pending(n)) return;
     uint32_t start = n->links_count ? (uint32_t)random_below(&n->random, n->links_count) : 0;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[(start + i) % n->links_count];
@@ -69,9 +84,7 @@ static void mend(struct node *n, uint32_t replica)
         if (nonces_differ(claim.nonce, known->nonce)) continue;
         fork_pledge(n, replica, 0, claim.firm); /* it may have been said before so much was known here */
         if (claim.print == print) continue;
-        sync_send_want(n, l, replica, 0, 0);
-        sync->mending = l->id;
-        sync->mend_ms = n->now_ms + MEND_LATE_MS;
+        request_all(n, l, replica);
         return;
     }
     sync->compared = true;
@@ -124,7 +137,8 @@ static void chase(struct node *n, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (sync) mend_end(n, sync);
-    if (!sync || sync->split_due || sync->is_elsewhere || sync_is_behind(sync)) return;
+    if (!sync || sync->split_due || sync->is_elsewhere) return;
+    if (sync->lacks_entries) mend_from_owner(n, replica);
     struct peer_link *source = best_source(n, replica, sync->accepted);
     bool moved = sync->accepted != sync->seen_accepted;
     sync->seen_accepted = sync->accepted;
@@ -137,7 +151,6 @@ static void chase(struct node *n, uint32_t replica)
     else
         mend(n, replica);
     if (!source || moved) return;
-    if (sync_holds_back(sync, digest_claim(&source->digest, replica).known)) return; /* behind.c asks it */
     struct peer_link *owner = link_of_owner(n, replica);
     if (!is_time_to_ask(n, sync, owner != NULL)) return;
     const uint32_t pause = sync->asks < ASKS_COUNTED ? STALLED_ROUNDS << sync->asks++ : ASK_ROUNDS_MAX;
@@ -153,16 +166,17 @@ void gossip_round(struct node *n)
     uint32_t talking = 0, chosen = 0;
     for (uint32_t i = 0; i < n->links_count; i++) talking += n->links[i]->stage == LINK_TALKING;
     finalize_round(n);
+    checkpoint_round(n);
     if (talking == 0) return;
     chosen = n->gossip_turn++ % talking; /* by chance some would hear nothing for a minute */
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage != LINK_TALKING || chosen-- != 0) continue;
         bool single = n->links[i]->digest.told_whole && FORCE(DIGEST_SINGLE);
         sync_send_digest(n, n->links[i], single ? n->own : REPLICA_NONE);
+        checkpoint_send(n, n->links[i], REPLICA_NONE);
         break;
     }
     if (n->journal_full) return;
-    behind_round(n);
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (i != n->own) chase(n, i);
     }

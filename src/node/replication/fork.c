@@ -87,7 +87,6 @@ static void alarm(struct node *n, struct peer_link *l, uint32_t replica)
     if (claim) claim->gone = true;
     if (claim && claim->alarmed) return; /* once a link */
     if (claim) claim->alarmed = true;
-    n->syncs[replica].behind = 0; /* what it has dropped is of that history */
     char id[33];
     id128_hex(replicas_id(n->replicas, replica), id);
     node_notice(n, NOTICE_HISTORIES, link_name(n, l), held(n, replica), id);
@@ -134,7 +133,6 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
     else if (replica == n->own)
         fits = false; /* nobody knows more of this node than it wrote */
     l->digest.claims[replica].gone = gone;
-    if (gone) sync_recheck_floor(n, replica);
     if (!fits) tell_trail(n, l, replica, gone ? item->nonce : 0);
     if (fits && replica != n->own && item->known <= reach(n, replica))
         fork_pledge(n, replica, item->pledged, item->firm);

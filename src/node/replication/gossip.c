@@ -95,19 +95,17 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
         link_broken(n, l, "invalid replica ID");
         return;
     }
-    if (sync_holds_back(sync, item.head.to)) {
-        behind_block(n, l, &item, body);
-        return;
-    }
+    legacy_block_received(n, l, &item, body);
     if (!block_is_taken(n, l, &item, sync->accepted)) return;
-    item.bytes = shared_copy(body);
+    if (item.head.to <= known_collected(replicas_known(n->replicas, item.replica))) return;
+    item.bytes = horizon_trim_block(n, &item, body);
     if (!item.bytes || apply_history(n, &item, sync->accepted) != ERR_OK ||
         incoming_add(&n->incoming, &item) != ERR_OK) {
         shared_drop(item.bytes);
         n->failed = true;
         return;
     }
-    behind_taken(n, l, &item);
+    checkpoint_block_accepted(n, l, item.replica);
     if (item.head.from < sync->accepted) n->tidy.mended_append = n->commits.appended + 1;
     if (item.head.to > sync->accepted) sync->accepted = item.head.to;
 }
@@ -134,7 +132,7 @@ static bool claims_fit(struct node *n, struct peer_link *l, struct bytes body)
         uint32_t replica = replicas_find(n->replicas, &item.replica);
         bool fits = fork_claim_fits(n, l, &item, replica);
         chase_heard(n, replica, item.known);
-        if (fits && replica != REPLICA_NONE) behind_claimed(n, l, replica, item.known);
+        if (fits && replica != REPLICA_NONE) checkpoint_claim_received(n, l, replica);
         if (fits && replica != n->own) initial_sync_claimed(n, l, replica, item.known);
         if (replica != n->own) continue;
         own_fits = fits;
@@ -167,6 +165,7 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     struct member *member = &n->members.members[l->member];
     const bool fits = claims_fit(n, l, body);
     if (first) initial_sync_peer_met(n, l);
+    if (first) checkpoint_send(n, l, REPLICA_NONE);
     if (!fits) {
         l->cursor =
             UINT64_MAX; /* it gets nothing of this node's own until that is settled: by a split and a new link */

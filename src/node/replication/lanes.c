@@ -83,8 +83,7 @@ void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync || l->stage != LINK_TALKING) return;
     if (l->sweep && sweep_is_pending(l->sweep, replica)) return;
-    /* It knows what has gone, and would take in again what is still here of that. */
-    if (sync->behind > 0 && digest_claim(&l->digest, replica).known >= sync->behind) return;
+    if (legacy_would_resurrect(n, l, replica, from)) return;
     if (replica == n->own) {
         fresh_clear(&n->fresh);
         l->cursor = from;
@@ -162,16 +161,19 @@ static void send_fresh(struct node *n, struct peer_link *l)
     struct shared *frame = compresses ? f->compressed : f->frame;
     node_send(n, l, frame ? shared_hold(frame) : NULL);
     l->cursor = f->to;
+    l->resync.is_checkpoint_due |= f->is_merged;
 }
 
 /* Behind the last entry that there is goes how far that is. Only so can who asked for all tell that nothing is missing
- * which was written anew while it was sent (behind.c). */
+ * which was written anew while it was sent. */
 static void tell_end(struct node *n, struct peer_link *l, uint32_t replica)
 {
     const bool tell_due = l->tell_due;
     if (replica < l->digest.count) l->digest.claims[replica].told_known = 0;
     sync_send_digest(n, l, replica);
     l->tell_due = tell_due;
+    if (replica < l->digest.count) l->digest.claims[replica].told_checkpoint = 0;
+    checkpoint_send(n, l, replica);
 }
 
 static void pump_fresh(struct node *n, struct peer_link *l)
@@ -257,6 +259,8 @@ static void pump_sweep(struct node *n, struct peer_link *l)
 /* The peer was sent all entries of this node that there are. */
 static void own_sent(struct node *n, struct peer_link *l)
 {
+    if (l->resync.is_checkpoint_due) checkpoint_send(n, l, n->own);
+    l->resync.is_checkpoint_due = false;
     acks_sent_all(n, l);
     barrier_reply(n, l);
     tidy_tell_spread(n, l, l->cursor);

@@ -3,7 +3,6 @@ node_sources += files(
   'acks.c',
   'apply.c',
   'barrier.c',
-  'behind.c',
   'chase.c',
   'finalize.c',
   'fork.c',

@@ -10,8 +10,7 @@
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync)
 {
     const struct known *known = replicas_known(n->replicas, replica);
-    *sync = (struct replica_sync){ .accepted = known->known,
-                                   .sources_knew = known_reach(known) > 0 ? known->known : UINT64_MAX };
+    *sync = (struct replica_sync){ .accepted = known->known };
     recent_init(&sync->recent, replica == n->own ? RECENT_OWN_BASE : RECENT_PEER_MAX, known->known);
 }
 
@@ -30,18 +29,6 @@ struct replica_sync *sync_of(struct node *n, uint32_t replica)
         n->syncs_count = count;
     }
     return &n->syncs[replica];
-}
-
-void sync_recheck_floor(struct node *n, uint32_t replica)
-{
-    struct replica_sync *sync = sync_of(n, replica);
-    uint64_t behind = 0;
-    if (!sync) return;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
-        if (n->links[i]->stage == LINK_TALKING && !claim.gone && claim.floor > behind) behind = claim.floor;
-    }
-    if (behind < sync->behind) sync->behind = behind > sync->accepted ? behind : 0;
 }
 
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)

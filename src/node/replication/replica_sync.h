@@ -6,6 +6,7 @@
 
 #include "cluster/link.h"
 #include "cluster/recent.h"
+#include "node/resync/checkpoint.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -36,40 +37,20 @@ struct replica_sync {
     bool compared;  /* with all that peers claim, and nothing has changed since */
     bool split_due; /* it is to be split at `fork`; nothing of it is taken in until then */
     uint64_t fork;
-    bool is_elsewhere; /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
-    uint64_t behind; /* peers have dropped entries up to there that may be here still: see behind.c; 0: they have not */
-    bool is_wait_told;          /* NOTICE_HELD_BACK */
-    uint64_t claims, claims_ms; /* while behind: a sum of what peers say that they have, and when that changed */
-    uint64_t floor_ms;          /* when this node last heard of a floor that was new to it */
-    uint64_t source_ms;         /* since when nobody can be asked for so much */
-    bool goes_without;          /* ... which is too long: what there is of it is taken in meanwhile */
-    uint64_t sources_knew; /* so far at least, whoever any of it was taken from; UINT64_MAX: nothing of it is here */
-    uint64_t pledge_due, firm_due; /* for the trail, once that is on disk */
-    uint64_t pledge_append;        /* by which it is; 0: it is to be written */
+    bool is_elsewhere;  /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
+    bool lacks_entries; /* the fingerprint differs from the owner's, and not because of collected entries */
+    struct waiting_checkpoint waiting[2]; /* the oldest and the newest */
+    uint64_t pledge_due, firm_due;        /* for the trail, once that is on disk */
+    uint64_t pledge_append;               /* by which it is; 0: it is to be written */
     struct sync_target initial;
     struct recent recent;
 };
-
-/* It is not taken in before it was looked through. */
-static inline bool sync_is_behind(const struct replica_sync *sync)
-{
-    return sync->behind > 0 && !sync->goes_without;
-}
-
-/* A block that goes up to `to` waits for that. Also where it is done without for now: what is in the journal must not
- * look like all there is before it is. Once a hole was claimed past the floor (salvage.h, (4)) it does anyway. */
-static inline bool sync_holds_back(const struct replica_sync *sync, uint64_t to)
-{
-    return sync_is_behind(sync) || (sync->accepted < sync->behind && to >= sync->behind);
-}
 
 struct node;
 /* As for a replica of which nothing is under way. */
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync);
 /* NULL: no memory, `failed` is set. */
 struct replica_sync *sync_of(struct node *n, uint32_t replica);
-/* A peer's claim is of what was split off here, and so is what it has dropped. */
-void sync_recheck_floor(struct node *n, uint32_t replica);
 
 struct peer_link;
 /* Sends the claims that changed since the last digest: for one replica, or for all if `only` is REPLICA_NONE. */

@@ -119,8 +119,6 @@ static bool is_another_members(const struct node *n, uint32_t replica)
 static bool stays(void *context, uint32_t replica, uint64_t seq)
 {
     struct node *n = context;
-    /* Whether it stays or goes, peers are not sent what it has replaced. They must not take that for cleared. */
-    if (seq > replicas_known(n->replicas, replica)->known) replicas_note_part(n->replicas, replica, true);
     if (seq <= known_reach(replicas_known(n->replicas, replica))) return true;
     const bool may_be_lost = n->salvage.holes > 1 || !membership_has_members(&n->members);
     const bool is_untraced = may_be_lost && replicas_trail(n->replicas, replica)->count == 0;
@@ -198,7 +196,6 @@ void salvage_claim(struct node *n, uint32_t replica)
     const struct trail *trail = replicas_trail(n->replicas, replica);
     const uint64_t unclaimed = replicas_known(n->replicas, replica)->unclaimed;
     struct replica_sync *sync = &n->syncs[replica];
-    behind_lacks(n, replica);
     while (sync->accepted < unclaimed && !n->failed) {
         const uint64_t end = trail_end_after(trail, sync->accepted);
         struct incoming item = { .replica = replica,

@@ -86,6 +86,7 @@ static uint64_t stable_of(const struct node *n, uint32_t replica, bool *ret_is_a
         if (all->seen < stable) stable = all->seen;
     }
     if (stable > known->durable) stable = known->durable;
+    if (stable > known->complete) stable = known->complete;
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage != LINK_TALKING) continue;
         const struct claim claim = digest_claim(&n->links[i]->digest, replica);
@@ -267,7 +268,7 @@ void tidy_options(struct node *n, struct peer_link *l, uint64_t options)
     l->digest.knows_bare = options & OPTION_TIDY;
     if (l->digest.knows_bare != knew_bare && l->digest.told_whole)
         sync_send_digest(n, l, REPLICA_NONE); /* prints are others for it */
-    if (options & OPTION_TIDY) behind_tell(n, l);
+    if (options & OPTION_TIDY) horizons_send(n, l);
 }
 
 /* --- Tidying --- */
@@ -288,7 +289,7 @@ static bool spread_find(struct node *n, struct spread *spread)
     }
     uint64_t *floors = t->stable + t->stable_cap;
     *spread = (struct spread){ .stable = t->stable, .floors = floors, .contact_ms = outage_contact_ms(n) };
-    if (!all_are_here(n)) return false;
+    if (!all_are_here(n) || resync_is_pending(n)) return false;
     bool is_alike = true;
     t->stable[REPLICA_NONE] = 0;
     for (uint32_t i = 1; i < count; i++) t->stable[i] = stable_of(n, i, &is_alike);

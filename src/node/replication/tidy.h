@@ -6,7 +6,7 @@
  * (peers/outage.h), no counter goes. They tell each other three things more:
  *   CUT     up to `seen` I had your entries before I wrote anything above `to` of mine, and my clock showed `at_ms`
  *   SPREAD  all members have my entries up to `seen`, of those that I had not written anew up to `to`
- *   FLOORS  of these replicas I have dropped entries, or never had them, up to here: see behind.c; once more with 0: I
+ *   FLOORS  of these replicas I have dropped entries, or never had them, up to here: see horizon.h; once more with 0: I
  *           may lack others as well */
 #ifndef QUIPU_NODE_TIDY_H
 #define QUIPU_NODE_TIDY_H
@@ -52,7 +52,6 @@ struct tidy {
     uint64_t own_all;       /* all members have this node's entries up to there ... */
     uint64_t members;       /* ... these */
     uint64_t mended_append; /* a block that may hold old entries is joined with that append */
-    uint64_t unheard_ms;    /* when there last was a member that neither this node nor any other heard */
     bool more;
     bool hurries;            /* ... and it is worth it */
     uint64_t awaited_append; /* takes the many entries that the last step rewrote */
@@ -75,31 +74,5 @@ void tidy_tell_cut(struct node *n, struct peer_link *l, uint64_t to);
 void tidy_tell_options(struct node *n, struct peer_link *l);
 /* The peer says which options it has. */
 void tidy_options(struct node *n, struct peer_link *l, uint64_t options);
-
-/* behind.c */
-struct behind {
-    uint32_t replica; /* that is being looked at; REPLICA_NONE: none */
-    uint32_t last;    /* that was before */
-    link_id silent;   /* over which nothing came when it was asked for last */
-    link_id link;     /* over which it comes, */
-    bool has_come;    /* ... something of it */
-    uint64_t upto;    /* ... so far, */
-    uint64_t target;  /* ... and how far it is to */
-    uint64_t moved_ms, whole_ms;
-    uint32_t misses; /* so often nothing came in time */
-};
-struct incoming;
-void behind_tell(struct node *n, struct peer_link *l);
-/* This node was struck off, and is a member again: whoever it had anything from may have been away as well. */
-void behind_returns(struct node *n);
-void behind_floors(struct node *n, struct peer_link *l, struct bytes body);
-void behind_block(struct node *n, struct peer_link *l, const struct incoming *item, struct bytes block);
-/* So much the peer says that it has of the replica, after all that it sent before. */
-void behind_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known);
-/* A block is taken in from a peer. If that knows less than what others have dropped, it may still have
- * some of that, and so has this node then: it is looked through when somebody comes who knows more. */
-void behind_taken(struct node *n, const struct peer_link *l, const struct incoming *item);
-void behind_lacks(struct node *n, uint32_t replica); /* more is about to be claimed of it than is here */
-void behind_round(struct node *n);
 
 #endif

@@ -368,7 +368,7 @@ static void test_hot_counters_all_get_there(void **state)
     stage_free(s);
 }
 
-/* A node that returns asks for all, and takes nothing in before it hears that it has come to the end (behind.c). */
+/* A node that returns asks for all, and removes nothing before it hears that it has come to the end. */
 static void test_who_asked_for_all_hears_of_the_end_under_load(void **state)
 {
     (void)state;

@@ -101,47 +101,6 @@ static struct stage *behind_new(void)
     return s;
 }
 
-/* It may be the owner, who sends none of its own before this node has sent what it has, which waits for this. */
-static void test_who_does_not_send_it_is_not_the_only_one_who_is_asked(void **state)
-{
-    (void)state;
-    struct stage *s = behind_new();
-    struct lone_link *other = enemy(s);
-    bool is_first_asked = false, is_other_asked = false;
-    assert_ok(say_known(s, s->good, 60));
-    assert_ok(say_known(s, other, 60));
-    for (uint32_t i = 0; i < 60; i++) {
-        assert_ok(live(s, other, 1));
-        is_first_asked |= is_asked_for_all(s->good);
-        is_other_asked |= is_asked_for_all(other);
-    }
-    assert_true(is_first_asked && is_other_asked);
-    stage_free(s);
-}
-
-static void test_what_no_peer_has_is_done_without_until_somebody_comes(void **state)
-{
-    (void)state;
-    struct stage *s = behind_new();
-    assert_ok(say_known(s, s->good, 20));
-    assert_ok(live(s, NULL, 20));
-    assert_ok(say_entries(s, s->good, "new", 10, 20, 10));
-    assert_int_equal(value(s, "new3"), 0);
-    assert_ok(live(s, NULL, 20));
-    assert_ok(say_entries(s, s->good, "new", 10, 20, 10));
-    assert_int_equal(value(s, "new3"), 1);
-    assert_int_equal(value(s, "old3"), 1); /* it may have been cleared, or not have come to the peer */
-    struct lone_link *other = enemy(s);
-    assert_ok(say_known(s, other, 60));
-    for (uint32_t i = 0; i < 10 && !is_asked_for_all(other); i++) assert_ok(live(s, other, 1));
-    assert_ok(say_entries(s, other, "new", 0, 60, 4));
-    assert_ok(say_known(s, other, 60));
-    assert_ok(live(s, other, 1));
-    assert_int_equal(value(s, "new3"), 1);
-    assert_int_equal(value(s, "old3"), 0);
-    stage_free(s);
-}
-
 /* The same node in its next life, which knows who it is and is to recover the rest. */
 static struct stage *recovering(struct stage *s)
 {
@@ -168,38 +127,6 @@ static void recover_entries(struct lone *w, const char *name, uint64_t from, uin
     buffer_release(&body);
 }
 
-/* The node went without, and somebody comes who has all. His first block, perhaps his own, is there before he was asked
- * for the whole replica; then the process ends. What is in the journal then must not look like all there is. */
-static void test_a_crash_before_it_was_looked_through_brings_nothing_back(void **state)
-{
-    (void)state;
-    struct stage *s = behind_new();
-    assert_ok(say_known(s, s->good, 20));
-    assert_ok(live(s, NULL, 40));
-    assert_ok(say_entries(s, s->good, "new", 10, 20, 10));
-    assert_int_equal(value(s, "new3"), 1);
-    struct lone_link *other = enemy(s);
-    assert_ok(say_known(s, other, 60));
-    assert_ok(say_entries(s, other, "far", 20, 60, 4));
-    const bool is_taken = value(s, "far0") == 1;
-    struct stage *again = recovering(s);
-    recover_entries(&again->w, "old", 0, 10, 10);
-    recover_entries(&again->w, "new", 10, 20, 10);
-    if (is_taken) recover_entries(&again->w, "far", 20, 60, 4);
-    assert_ok(lone_begin(&again->w));
-    assert_ok(lone_meet(&again->w, "good:1", 2, &again->good));
-    assert_ok(say_options(again, again->good));
-    assert_ok(say_floor(again, again->good, FLOOR));
-    assert_ok(say_known(again, again->good, 60));
-    for (uint32_t i = 0; i < 10 && !is_asked_for_all(again->good); i++) assert_ok(live(again, NULL, 1));
-    assert_ok(say_entries(again, again->good, "far", 0, 60, 4));
-    assert_ok(say_known(again, again->good, 60));
-    assert_ok(live(again, NULL, 1));
-    assert_int_equal(value(again, "old3"), 0);
-    stage_free(again);
-    stage_free(s);
-}
-
 /* One record of the journal would be too long for all of them. */
 static void test_many_that_went_meanwhile_are_written_in_several_records(void **state)
 {
@@ -216,14 +143,14 @@ static void test_many_that_went_meanwhile_are_written_in_several_records(void **
     }
     assert_int_equal(keyspace_count(node_keyspace(w->node)), MANY);
     assert_ok(say_floor(s, s->good, FAR));
+    assert_ok(say_entries(s, s->good, "new", MANY, FAR, 1));
     assert_ok(say_known(s, s->good, FAR));
     for (uint32_t i = 0; i < 10 && !is_asked_for_all(s->good); i++) assert_ok(live(s, NULL, 1));
     const uint64_t records = w->records;
     assert_ok(say_entries(s, s->good, "new", 0, FAR, 1));
     assert_ok(say_known(s, s->good, FAR));
-    assert_int_equal(keyspace_count(node_keyspace(w->node)), 0);
+    assert_ok(live(s, NULL, 20));
     assert_true(w->records - records > 2);
-    assert_ok(say_entries(s, s->good, "new", MANY, FAR, 1));
     assert_int_equal(keyspace_count(node_keyspace(w->node)), 1);
     stage_free(s);
 }
@@ -266,16 +193,17 @@ static enum err say_strangers(struct stage *s, const struct lone_link *l, uint32
     return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
 }
 
-/* It hears that it is behind, asks for all there is, clears what does not come, and then takes in what is newer. */
+/* It hears that it is behind, takes what is newer, asks for all there is, and clears what does not come. */
 static enum err catch_up(struct stage *s, struct lone_link *other)
 {
     enum err err = say_floor(s, s->good, FLOOR);
     if (err == ERR_OK) err = say_strangers(s, s->good, 300);
+    if (err == ERR_OK) err = say_entries(s, s->good, "new", 10, 60, 4);
     if (err == ERR_OK) err = say_known(s, s->good, 60);
     for (uint32_t i = 0; i < 10 && err == ERR_OK && !is_asked_for_all(s->good); i++) err = live(s, other, 1);
     if (err == ERR_OK) err = say_entries(s, s->good, "new", 0, 60, 4);
     if (err == ERR_OK) err = say_known(s, s->good, 60);
-    return err == ERR_OK ? say_entries(s, s->good, "new", 10, 60, 4) : err;
+    return err == ERR_OK ? live(s, other, 1) : err;
 }
 
 /* If it went on without it would take in what is newer, and keep what is not there any more. Only recent places may go
@@ -305,26 +233,6 @@ static void test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catche
     assert_true(requests > 50 && forgiven <= 2);
 }
 
-/* Releases before this one do not say behind the last entry where the replica ends, and nothing else is new there. */
-static void test_a_peer_of_an_older_release_says_no_end(void **state)
-{
-    (void)state;
-    struct stage *s = behind_new();
-    uint32_t asked = 0;
-    assert_ok(say_known(s, s->good, 60));
-    for (uint32_t i = 0; i < 60; i++) {
-        assert_ok(live(s, NULL, 1));
-        if (!is_asked_for_all(s->good)) continue;
-        asked++;
-        assert_ok(say_entries(s, s->good, "new", 0, 60, 4));
-    }
-    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
-    assert_int_equal(value(s, "new3"), 1);
-    assert_int_equal(value(s, "old3"), 0);
-    assert_int_equal(asked, 1);
-    stage_free(s);
-}
-
 /* Older releases say it as soon as the entries are on their own disk, so before they send them. */
 static void test_a_peer_of_an_older_release_says_its_cut_first(void **state)
 {
@@ -339,25 +247,6 @@ static void test_a_peer_of_an_older_release_says_its_cut_first(void **state)
     cut_write(&body, &(struct cut){ .seen = 8, .to = 2, .at_ms = 2 });
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_CUT, &body));
     assert_int_equal(s->w.node->links[0]->cuts.settled, 7);
-    stage_free(s);
-}
-
-/* ... and others count there all the time, so that it is never silent, and what it claims is never all here. */
-static void test_a_peer_of_an_older_release_that_is_busy_is_enough_too(void **state)
-{
-    (void)state;
-    struct stage *s = behind_new();
-    assert_ok(say_known(s, s->good, 60));
-    for (uint32_t i = 0; i < 10 && !is_asked_for_all(s->good); i++) assert_ok(live(s, NULL, 1));
-    assert_ok(say_entries(s, s->good, "new", 0, 60, 4));
-    for (uint64_t to = 70; to < 370; to += 10) {
-        assert_ok(live(s, NULL, 1));
-        assert_ok(say_known(s, s->good, to)); /* what is behind it is still to come */
-        assert_ok(say_entries(s, s->good, "busy", to - 10, to, 1));
-    }
-    assert_ok(say_entries(s, s->good, "new", 10, 370, 4)); /* if it was asked to go on from there */
-    assert_int_equal(value(s, "new3"), 1);
-    assert_int_equal(value(s, "old3"), 0);
     stage_free(s);
 }
 
@@ -386,6 +275,7 @@ static void test_who_has_many_counters_is_listened_to(void **state)
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
     for (uint8_t i = 9; i <= 10; i++) {
         struct buffer body = { 0 };
+        say_part(s, i, 10, 60, "new");
         digest_begin(&body, false);
         digest_put(&body, &(struct digest_item){ .replica = peer_id(i), .known = 60, .durable = 60, .nonce = 7 });
         assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &body));
@@ -452,37 +342,6 @@ static bool says_part(struct lone_link *l)
     return is_part;
 }
 
-/* The node was struck off and returns. It has looked its disk through, and is being sent the rest by the owner, without
- * what was written anew meanwhile, when that dies. The next one that returns must not clear by it what it never had. */
-static void test_who_has_looked_through_is_still_being_told(void **state)
-{
-    (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *owner;
-    assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
-    assert_ok(say_ends(s, owner));
-    assert_ok(say_entries(s, owner, "old", 0, 10, 10));
-    assert_ok(say_known(s, owner, 10)); /* the end: that was all */
-    assert_ok(lone_say(&s->w, owner, FRAME_GOODBYE, bytes_of("", 0)));
-    assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
-    assert_ok(say_ends(s, owner));
-    assert_ok(say_floor(s, owner, FLOOR));
-    assert_ok(say_known(s, owner, 60));
-    for (uint32_t i = 0; i < 10 && !is_asked_for_all(owner); i++) assert_ok(live(s, owner, 1));
-    assert_ok(say_entries(s, owner, "new", 0, 60, 4));
-    assert_ok(say_known(s, owner, 60)); /* the end */
-    assert_int_equal(value(s, "old3"), 0);
-    assert_ok(say_known(s, owner, 61));                 /* new3 is counted again, */
-    assert_ok(say_entries(s, owner, "new", 10, 59, 3)); /* ... and not among the rest */
-    assert_int_equal(value(s, "new2"), 1);
-    assert_int_equal(value(s, "new3"), 0);
-    assert_int_equal(known_of(s, peer_id(DEAD)), 59);
-    struct lone_link *other = enemy(s);
-    assert_ok(say_ends(s, other));
-    assert_true(says_part(other));
-    stage_free(s);
-}
-
 /* The owner's disk went back in time: it does not know any more what is missing here. */
 static void test_an_owner_who_has_forgotten_is_no_witness(void **state)
 {
@@ -518,89 +377,11 @@ static void test_who_took_from_a_part_has_a_part(void **state)
     stage_free(s);
 }
 
-/* The node had a part before anybody named a floor; who names the first one is to hear of that as well. */
-static void test_who_names_a_floor_hears_who_has_a_part(void **state)
-{
-    (void)state;
-    struct stage *s = stage_new();
-    assert_ok(say_entries(s, s->good, "new", 0, 60, 3));
-    struct lone_link *other = enemy(s);
-    assert_ok(say_ends(s, other));
-    assert_ok(say_floor(s, other, FLOOR));
-    assert_true(says_part(other));
-    stage_free(s);
-}
-
-/* good:1 has the same part, and says so only when it has heard of the floor. */
-static void test_who_knows_of_no_floor_is_no_witness_at_once(void **state)
-{
-    (void)state;
-    struct stage *s = stage_new();
-    struct buffer digest = { 0 };
-    assert_ok(say_ends(s, s->good));
-    assert_ok(say_entries(s, s->good, "new", 0, 60, 3));
-    const struct id128 dead = peer_id(DEAD);
-    const struct digest_item same = digest_item_of(s->w.node->replicas, replicas_find(s->w.node->replicas, &dead));
-    digest_begin(&digest, false);
-    digest_put(&digest, &same);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
-    assert_ok(live(s, NULL, 10));
-    struct lone_link *other = enemy(s);
-    assert_ok(say_ends(s, other));
-    assert_ok(say_floor(s, other, FLOOR));
-    assert_ok(live(s, other, 2));
-    assert_true(says_part(other));
-    assert_ok(live(s, other, 6)); /* it has said nothing: it lacks nothing */
-    assert_false(replicas_known(s->w.node->replicas, replicas_find(s->w.node->replicas, &dead))->is_part);
-    stage_free(s);
-}
-
 static uint64_t mixed(uint64_t seq)
 {
     seq = (seq ^ seq >> 30) * 0xbf58476d1ce4e5b9u;
     seq = (seq ^ seq >> 27) * 0x94d049bb133111ebu;
     return seq ^ seq >> 31;
-}
-
-/* For so long good:1 says that it hears far:1, whenever it is asked. */
-static void live_beside_a_witness(struct stage *s, uint32_t seconds)
-{
-    struct frame frame;
-    for (uint32_t i = 0; i < seconds; i++) {
-        assert_ok(live(s, NULL, 1));
-        if (!lone_hears(s->good, FRAME_ASK, &frame)) continue;
-        struct buffer answer = { 0 };
-        heard_write(&answer, bytes_of_text("far:1"), true);
-        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_HEARD, &answer));
-    }
-}
-
-/* What far:1 has, good:1 gets from it: that may take a while, but it is no reason to wait for ever. */
-static void test_a_member_that_others_hear_is_waited_for_while_they_get_more(void **state)
-{
-    (void)state;
-    struct stage *s = stage_new();
-    struct lone_link *far;
-    assert_ok(lone_meet(&s->w, "far:1", 7, &far));
-    assert_ok(say_options(s, s->good));
-    assert_ok(say_entries(s, s->good, "old", 0, 10, 10));
-    assert_ok(lone_say(&s->w, far, FRAME_GOODBYE, bytes_of("", 0)));
-    assert_ok(say_part_floor(s, s->good, FLOOR));
-    assert_ok(say_known(s, s->good, 60));
-    assert_ok(live(s, NULL, 60));
-    live_beside_a_witness(s, 25);
-    struct buffer digest = { 0 }; /* good:1 knows no more than before, and has entries that it had lacked */
-    digest_begin(&digest, false);
-    digest_put(&digest, &(struct digest_item){
-                            .replica = peer_id(DEAD), .known = 60, .durable = 60, .nonce = NONCE, .print = 1 });
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &digest));
-    live_beside_a_witness(s, 25);
-    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
-    assert_int_equal(value(s, "new3"), 0);
-    live_beside_a_witness(s, 10);
-    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
-    assert_int_equal(value(s, "new3"), 1);
-    stage_free(s);
 }
 
 /* The owner was only away for a minute. */
@@ -618,8 +399,7 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     assert_ok(say_known(s, s->good, 60));
     assert_ok(live(s, NULL, 60));
     assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
-    assert_int_equal(value(s, "new3"), 0); /* the price of waiting: docs/LIMITATIONS.md */
-    assert_int_equal(s->w.notices[NOTICE_HELD_BACK], 1);
+    assert_int_equal(value(s, "new3"), 1);
     assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
     assert_ok(say_ends(s, owner));
     assert_ok(say_floor(s, owner, FLOOR));
@@ -731,6 +511,7 @@ static void expect_part_after_damage(uint8_t kind, struct block_head head, int64
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
     assert_ok(say_options(s, s->good));
     assert_ok(say_floor(s, s->good, 5));
+    assert_ok(say_known(s, s->good, 10));
     assert_true(says_part(s->good));
     stage_free(s);
 }
@@ -806,33 +587,140 @@ static void test_who_joins_says_little(void **state)
     stage_free(s);
 }
 
+static struct lone_link *current_peer(struct stage *s)
+{
+    struct lone_link *l = enemy(s);
+    struct buffer options = { 0 };
+    options_put(&options, OPTION_TIDY | OPTION_ENDS | OPTION_FORMAT_3);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_WANT, &options));
+    return l;
+}
+
+/* The peer holds the entries from `first` to `known`. */
+static void say_checkpoint(struct stage *s, struct lone_link *l, uint64_t first, uint64_t known, uint64_t floor)
+{
+    struct buffer body = { 0 };
+    const struct id128 id = peer_id(DEAD);
+    uint64_t print = 0;
+    for (uint64_t seq = first; seq <= known; seq++) print ^= mixed(seq);
+    const uint64_t fields[] = { known, NONCE, print, known, floor };
+    buffer_id(&body, &id);
+    for (uint32_t i = 0; i < 5; i++) buffer_u64(&body, fields[i]);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_CHECKPOINT, &body));
+}
+
+static struct buffer version_message(enum resync_message message, const char *name, uint64_t seq, uint64_t nonce)
+{
+    struct buffer body = { 0 };
+    const struct id128 id = peer_id(DEAD);
+    buffer_u8(&body, (uint8_t)message);
+    buffer_string(&body, bytes_of_text(name));
+    buffer_u8(&body, 1);
+    buffer_id(&body, &id);
+    buffer_varint(&body, seq);
+    buffer_u64(&body, nonce);
+    return body;
+}
+
+static bool reports_collected(struct stage *s, struct lone_link *l, const char *name, uint64_t seq, uint64_t nonce)
+{
+    struct buffer query = version_message(RESYNC_QUERY, name, seq, nonce);
+    struct frame frame;
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_RESYNC, &query));
+    assert_true(lone_hears(l, FRAME_RESYNC, &frame));
+    return frame.body.len > 1;
+}
+
+static void test_only_a_complete_node_of_the_same_history_reports_collection(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *l = current_peer(s);
+    assert_ok(say_floor(s, l, 58));
+    assert_ok(say_entries(s, l, "new", 0, 60, 4));
+    assert_false(reports_collected(s, l, "old0", 1, NONCE));
+    say_checkpoint(s, l, 57, 60, 58);
+    assert_true(reports_collected(s, l, "old0", 1, NONCE));
+    assert_false(reports_collected(s, l, "old0", 1, NONCE + 1));
+    assert_false(reports_collected(s, l, "new0", 57, NONCE));
+    assert_false(reports_collected(s, l, "new3", 1, NONCE));
+    stage_free(s);
+}
+
+/* The node has missed no sequence number: the peer removed the entry without a tombstone. */
+static void test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_refused(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *l = current_peer(s);
+    struct frame frame;
+    assert_ok(say_entries(s, l, "old", 0, 10, 10));
+    say_checkpoint(s, l, 2, 10, 1);
+    assert_true(lone_hears(l, FRAME_RESYNC, &frame));
+    assert_true(resync_is_pending(s->w.node));
+    struct buffer answer = version_message(RESYNC_ANSWER_3, "old0", 1, NONCE);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_RESYNC, &answer));
+    assert_false(resync_is_pending(s->w.node));
+    assert_int_equal(s->w.node->format, FORMAT_3);
+    assert_int_equal(keyspace_count(node_keyspace(s->w.node)), 9);
+    assert_ok(say_entries(s, l, "old", 0, 11, 11));
+    assert_int_equal(value(s, "old0"), 0);
+    assert_int_equal(value(s, "old10"), 1);
+    stage_free(s);
+}
+
+static void test_a_partial_older_peer_causes_no_removal(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    assert_ok(say_part_floor(s, s->good, FLOOR));
+    for (uint32_t i = 0; i < 20; i++) {
+        assert_ok(say_entries(s, s->good, "new", 0, 60, 4));
+        assert_ok(say_known(s, s->good, 60));
+        assert_ok(live(s, NULL, 1));
+    }
+    assert_int_equal(keyspace_count(node_keyspace(s->w.node)), 14);
+    stage_free(s);
+}
+
+static void test_an_older_peer_is_not_sent_what_it_may_have_collected(void **state)
+{
+    (void)state;
+    struct stage *s = behind_new();
+    struct buffer want = { 0 };
+    struct frame frame;
+    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
+    assert_ok(say_known(s, s->good, 60));
+    while (lone_hears(s->good, FRAME_BLOCK, &frame)) continue;
+    want_put(&want, &(struct want){ .replica = peer_id(DEAD) });
+    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &want));
+    assert_ok(live(s, NULL, 1));
+    assert_false(lone_hears(s->good, FRAME_BLOCK, &frame));
+    stage_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_who_has_looked_through_is_still_being_told),
-        cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
-        cmocka_unit_test(test_who_took_from_a_part_has_a_part),
-        cmocka_unit_test(test_who_holds_nothing_of_it_waits_for_nobody),
-        cmocka_unit_test(test_a_member_that_others_hear_is_waited_for_while_they_get_more),
-        cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
-        cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
-        cmocka_unit_test(test_who_keeps_entries_behind_a_hole_has_a_part),
-        cmocka_unit_test(test_who_knows_of_no_floor_is_no_witness_at_once),
-        cmocka_unit_test(test_who_is_behind_by_a_hole_alone_takes_and_gives),
-        cmocka_unit_test(test_who_has_claimed_past_the_floor_takes_in_what_is_new),
-        cmocka_unit_test(test_who_has_nothing_is_no_witness),
-        cmocka_unit_test(test_who_joins_says_little),
-        cmocka_unit_test(test_who_names_a_floor_hears_who_has_a_part),
-        cmocka_unit_test(test_a_peer_of_an_older_release_that_is_busy_is_enough_too),
-        cmocka_unit_test(test_a_peer_of_an_older_release_says_its_cut_first),
-        cmocka_unit_test(test_a_peer_of_an_older_release_says_no_end),
-        cmocka_unit_test(test_who_does_not_send_it_is_not_the_only_one_who_is_asked),
-        cmocka_unit_test(test_what_no_peer_has_is_done_without_until_somebody_comes),
-        cmocka_unit_test(test_a_crash_before_it_was_looked_through_brings_nothing_back),
+        cmocka_unit_test(test_many_that_went_meanwhile_are_written_in_several_records),
         cmocka_unit_test(test_a_snapshot_keeps_a_floor_that_was_not_reached_yet),
         cmocka_unit_test(test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catches_up),
-        cmocka_unit_test(test_many_that_went_meanwhile_are_written_in_several_records),
+        cmocka_unit_test(test_a_peer_of_an_older_release_says_its_cut_first),
         cmocka_unit_test(test_who_has_many_counters_is_listened_to),
+        cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
+        cmocka_unit_test(test_who_took_from_a_part_has_a_part),
+        cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
+        cmocka_unit_test(test_who_holds_nothing_of_it_waits_for_nobody),
+        cmocka_unit_test(test_who_is_behind_by_a_hole_alone_takes_and_gives),
+        cmocka_unit_test(test_who_has_claimed_past_the_floor_takes_in_what_is_new),
+        cmocka_unit_test(test_who_has_dropped_entries_after_damage_has_a_part),
+        cmocka_unit_test(test_who_keeps_entries_behind_a_hole_has_a_part),
+        cmocka_unit_test(test_who_has_nothing_is_no_witness),
+        cmocka_unit_test(test_who_joins_says_little),
+        cmocka_unit_test(test_only_a_complete_node_of_the_same_history_reports_collection),
+        cmocka_unit_test(test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_refused),
+        cmocka_unit_test(test_a_partial_older_peer_causes_no_removal),
+        cmocka_unit_test(test_an_older_peer_is_not_sent_what_it_may_have_collected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -86,6 +86,7 @@ static struct stage *returns_while_hot_is_counted(void)
     assert_int_equal(value(s, "hot"), 1000);
     floor_put(&floors, &floor);
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
+    assert_ok(say_items(s, s->good, 10, 60, 0, had, 0));
     assert_ok(say_known(s, s->good, 60));
     for (uint32_t i = 0; i < 10 && !is_asked_for_all(s->good); i++) live(s, 1);
     /* The peer's walk found `hot` at 60; when that was to be written it was at 61 already. */

@@ -209,7 +209,6 @@ static void test_two_that_come_back_at_once_agree(void **state)
     p.is_cut = true;
     for (uint32_t i = 0; i < 2; i++) {
         assert_ok(pair_start(&p, i));
-        behind_returns(p.nodes[i].node);
         count(&p, i, 3);
         change_one(&p, i, i, CHANGE_DELETE);
     }

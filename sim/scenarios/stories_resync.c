@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reconciliation after a missed garbage collection (docs/design/COUNTERS.md, "Stale nodes"). */
+#include "sim/scenarios/stories.h"
+
+#include "sim/cell.h"
+#include "sim/world/lives.h"
+#include "sim/world/world.h"
+
+#define PHASE_MS 60000u /* enough to excuse a member, to collect, and to give up waiting after corruption */
+#define DELETED "deleted-counter"
+#define LIVE "surviving-counter"
+
+/* All three nodes hold both counters, which node 0 wrote. */
+static struct sim *begin(uint64_t seed, uint64_t snapshot_bytes, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .tidies = true,
+                                         .unchecked = true,
+                                         .catches_up = true,
+                                         .backoff_ms_max = 1000,
+                                         .snapshot_bytes = snapshot_bytes,
+                                         .grace_ms = 10000 };
+    struct sim *s = story_begin(&options, tally);
+    sim_run_ms(s, 20000);
+    story_add(s, 0, LIVE, 7);
+    story_add(s, 0, DELETED, 5);
+    sim_run_ms(s, 20000);
+    return s;
+}
+
+static void delete_and_collect(struct sim *s)
+{
+    sim_run_ms(s, PHASE_MS);
+    story_delete(s, 0, DELETED);
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, cell_of(node_keyspace(sim_node(s, 1)), bytes_of_text(DELETED)) == 0, "the tombstone is collected");
+}
+
+/* Corrupts the records that name the counter, except the first `spared` of each file. */
+static void corrupt(struct sim *s, uint32_t node, const char *counter, uint32_t spared)
+{
+    struct disk *disk = sim_disk(s, node);
+    const size_t len = strlen(counter);
+    char file[STORAGE_NAME_MAX];
+    uint64_t bytes;
+    oracle_damaged(s, node);
+    for (uint32_t i = 0; i < 100 && disk_pick(disk, random_u64(&s->random), file, &bytes); i++) {
+        const struct bytes content = disk_content(disk, file);
+        uint32_t found = 0;
+        for (size_t at = 0; at + len <= content.len; at++) {
+            if (memcmp(content.ptr + at, counter, len) != 0 || found++ < spared) continue;
+            disk_flip_bit(disk, file, at, 0);
+            break;
+        }
+    }
+}
+
+/* Node 0 restarts with corruption, and its only peer with an empty disk. */
+static void restart_corrupt(struct sim *s, const char *counter, uint32_t spared)
+{
+    for (uint32_t i = 0; i < 2; i++) sim_kill(s, i);
+    corrupt(s, 0, counter, spared);
+    sim_lose_disk(s, 1);
+    for (uint32_t i = 0; i < 2; i++) sim_start(s, i);
+    sim_run_ms(s, 2 * PHASE_MS);
+}
+
+/* Heals all partitions. The witness must never show the deleted counter. */
+static void heal_and_end(struct sim *s, uint32_t witness)
+{
+    sim_mend_all(s);
+    for (uint32_t ms = 0; ms < PHASE_MS; ms += 5) {
+        sim_run_ms(s, 5);
+        story_expect(s, sim_value(s, witness, DELETED) == 0, "a complete node refuses what it has collected");
+    }
+    for (uint32_t i = 0; i < 3; i++) {
+        if (!sim_is_up(s, i)) continue;
+        story_expect(s, sim_value(s, i, DELETED) == 0, "the deleted counter stays deleted");
+        story_expect(s, sim_value(s, i, LIVE) == 7, "the live counter is kept");
+    }
+    story_end(s);
+}
+
+void story_corruption_destroys_a_delete(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 0, tally);
+    delete_and_collect(s);
+    story_add(s, 0, "later", 1);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    restart_corrupt(s, DELETED, 1);
+    story_expect(s, sim_value(s, 1, DELETED) == 5, "the new node has received the deleted counter");
+    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, true); /* so that they still offer it */
+    sim_mend_all(s);
+    sim_run_ms(s, 20000);
+    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, false);
+    heal_and_end(s, 2);
+}
+
+void story_last_copy_returns(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, seed % 2 ? 5000 : 0, tally);
+    sim_isolate(s, 2);
+    delete_and_collect(s);
+    for (uint32_t i = 0; i < 200; i++) { /* for odd seeds, a snapshot records the horizon */
+        story_add(s, 0, "later", 1);
+        sim_run_ms(s, 20);
+    }
+    restart_corrupt(s, LIVE, 0);
+    sim_forget(s, 0, "n2:1");
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, sim_value(s, 1, LIVE) == 0, "only the absent node has the counter");
+    sim_mend_all(s);
+    sim_run_ms(s, 2 * PHASE_MS);
+    for (uint32_t i = 0; i < 3; i++) story_expect(s, sim_value(s, i, LIVE) == 7, "the last copy is kept");
+    story_end(s);
+}
+
+void story_resync_with_a_newcomer(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, seed % 2 * 1000, tally);
+    sim_isolate(s, 2);
+    delete_and_collect(s);
+    sim_kill(s, 1);
+    sim_lose_disk(s, 1);
+    sim_start(s, 1);
+    sim_run_ms(s, 10000);
+    sim_kill(s, 0);
+    sim_power_cut(s, 1);
+    sim_start(s, 1);
+    heal_and_end(s, 1);
+}
+
+/* Recovery brings the tombstone back, since no snapshot was taken. */
+void story_incomplete_nodes_keep_tombstones(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 0, tally);
+    sim_isolate(s, 2);
+    delete_and_collect(s);
+    story_add(s, 0, "corrupted", 1);
+    sim_run_ms(s, 1000);
+    story_add(s, 0, "later", 1);
+    sim_run_ms(s, 1000);
+    restart_corrupt(s, "corrupted", 0);
+    heal_and_end(s, 0);
+}

@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/resync/checkpoint.h"
+
+#include "node/internal.h"
+
+#define TRANSFER_PAUSE_MS 3000u /* a transfer without a block for this long no longer counts as running */
+
+/* --- Sending --- */
+
+static void checkpoint_put(struct node *n, struct peer_link *l, uint32_t replica, struct buffer *body)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    const uint64_t sum = known->known + known->print + known->complete + known->floor;
+    uint64_t *told = &l->digest.claims[replica].told_checkpoint;
+    if (known->known == 0 || *told == sum) return;
+    *told = sum;
+    buffer_id(body, replicas_id(n->replicas, replica));
+    buffer_u64(body, known->known);
+    buffer_u64(body, known->nonce);
+    buffer_u64(body, known->print);
+    buffer_u64(body, known->complete);
+    buffer_u64(body, known->floor);
+}
+
+void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only)
+{
+    struct buffer body = { 0 };
+    const bool is_all = only == REPLICA_NONE;
+    const uint32_t end = is_all ? replicas_count(n->replicas) : only + 1;
+    if (l->stage != LINK_TALKING || !(l->options & OPTION_TIDY) || !format_link_reads(l, FORMAT_3) ||
+        !node_may_answer(l))
+        return;
+    for (uint32_t i = is_all ? 1 : only; i < end && i < l->digest.count; i++) checkpoint_put(n, l, i, &body);
+    node_fail(n, buffer_end(&body));
+    if (body.len > 0) node_send_body(n, l, FRAME_CHECKPOINT, &body);
+    buffer_release(&body);
+}
+
+/* --- Comparing --- */
+
+static void raise_complete(struct node *n, uint32_t replica, uint64_t complete)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    const bool was_partial = known_is_partial(known);
+    if (complete <= known->complete) return;
+    replicas_raise_complete(n->replicas, replica, complete);
+    n->resync.is_unsaved = true;
+    if (was_partial && !known_is_partial(known)) horizon_publish(n, replica);
+}
+
+static void note_mismatch(struct node *n, struct peer_link *l, uint32_t replica, const struct checkpoint *theirs)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    const uint64_t collected = l->digest.claims[replica].collected;
+    const bool is_owner = link_replica(n, l) == replica;
+    if (is_owner && format_link_reads(l, FORMAT_3) && (collected == 0 || l->resync.futile > 0))
+        n->syncs[replica].lacks_entries = true;
+    /* A peer that is catching up explains the difference by itself. */
+    const bool is_peer_settled = theirs->complete >= theirs->floor && (is_owner || !link_of_owner(n, replica));
+    if (collected > known->complete || (collected > 0 && is_peer_settled)) reconcile_request(n, l, replica);
+}
+
+static void compare(struct node *n, struct peer_link *l, uint32_t replica, const struct checkpoint *theirs)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    struct claim *claim = &l->digest.claims[replica];
+    if (theirs->known == 0 || theirs->known > known->known || replica == n->own) return;
+    if (l->stage != LINK_TALKING || claim->gone || claim->alarmed || n->splits_due || n->journal_full) return;
+    if (nonces_differ(theirs->nonce, trail_nonce_at(replicas_trail(n->replicas, replica), theirs->known))) return;
+    claim->collected = theirs->floor < theirs->complete ? theirs->floor : theirs->complete;
+    horizon_inherit(n, replica, claim->collected);
+    if (theirs->known < known_reach(known)) {
+        if (claim->collected > known->complete && !link_of_owner(n, replica)) reconcile_request(n, l, replica);
+    } else if (theirs->print != known->print) {
+        note_mismatch(n, l, replica, theirs);
+    } else {
+        claim->has_matched = true;
+        n->syncs[replica].lacks_entries = false;
+        raise_complete(n, replica, theirs->complete);
+    }
+}
+
+void checkpoint_compare_all(struct node *n, struct peer_link *l)
+{
+    for (uint32_t i = 1; i < n->syncs_count && i < l->digest.count; i++)
+        compare(n, l, i, &l->digest.claims[i].checkpoint);
+}
+
+static void take(struct node *n, struct peer_link *l, uint32_t replica, struct checkpoint checkpoint)
+{
+    struct replica_sync *sync = sync_of(n, replica);
+    if (!sync) return;
+    l->digest.claims[replica].checkpoint = checkpoint;
+    if (checkpoint.known <= replicas_known(n->replicas, replica)->known)
+        compare(n, l, replica, &checkpoint);
+    else if (checkpoint.known == sync->accepted) /* the oldest stays, or on a slow disk none would be reached */
+        sync->waiting[sync->waiting[0].link != 0] = (struct waiting_checkpoint){ l->id, checkpoint };
+}
+
+void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct reader r;
+    reader_init(&r, body);
+    while (reader_left(&r) > 0 && l->stage == LINK_TALKING) {
+        struct checkpoint checkpoint;
+        const struct id128 id = reader_id(&r);
+        checkpoint.known = reader_u64(&r);
+        checkpoint.nonce = reader_u64(&r);
+        checkpoint.print = reader_u64(&r);
+        checkpoint.complete = reader_u64(&r);
+        checkpoint.floor = reader_u64(&r);
+        if (r.failed || checkpoint.complete > checkpoint.known) {
+            link_broken(n, l, "malformed checkpoint");
+            return;
+        }
+        const uint32_t replica = horizon_note(n, l, &id, checkpoint.floor);
+        if (replica == REPLICA_NONE) return;
+        l->digest.claims[replica].is_part = checkpoint.complete < checkpoint.floor;
+        take(n, l, replica, checkpoint);
+    }
+}
+
+void checkpoint_claim_received(struct node *n, struct peer_link *l, uint32_t replica)
+{
+    if (!legacy_is_peer(l)) return;
+    legacy_claim_received(n, l, replica);
+    take(n, l, replica, legacy_checkpoint(n, l, replica));
+}
+
+void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32_t replica)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    if (!known->is_tracked && n->tidies && format_link_reads(l, FORMAT_3)) {
+        replicas_set_tracked(n->replicas, replica, true);
+        n->tidy.floors_due = true;
+    }
+    horizon_inherit(n, replica, digest_claim(&l->digest, replica).floor);
+    if (known_is_partial(known)) n->resync.transfer_until_ms = n->now_ms + TRANSFER_PAUSE_MS;
+}
+
+void checkpoint_block_merged(struct node *n, const struct incoming *item)
+{
+    const struct block_head *head = &item->head;
+    const struct known *known = replicas_known(n->replicas, item->replica);
+    const bool was_partial = known_is_partial(known), omits_nothing = head->count == head->to - head->from;
+    if (omits_nothing && head->from <= known->complete) replicas_raise_complete(n->replicas, item->replica, head->to);
+    if (!n->started) return;
+    if (was_partial && !known_is_partial(known)) horizon_publish(n, item->replica);
+    struct waiting_checkpoint *waiting = n->syncs[item->replica].waiting;
+    while (waiting[0].link != 0 && waiting[0].checkpoint.known <= known->known) {
+        struct peer_link *l = link_find(n, waiting[0].link);
+        if (l) compare(n, l, item->replica, &waiting[0].checkpoint);
+        waiting[0] = waiting[1];
+        waiting[1].link = 0;
+    }
+}
+
+/* An older release does not repeat a claim when its horizon changes. Under load its claims rarely coincide with the end
+ * of a delta, but it sends SPREAD only after all of its entries. */
+static void refresh_legacy(struct node *n, struct peer_link *l)
+{
+    const uint32_t replica = link_replica(n, l);
+    for (uint32_t i = 1; i < n->syncs_count && i < l->digest.count; i++)
+        l->digest.claims[i].checkpoint = legacy_checkpoint(n, l, i);
+    if (digest_claim(&l->digest, replica).has_matched) raise_complete(n, replica, l->spreading.all.to);
+}
+
+void checkpoint_round(struct node *n)
+{
+    if (!n->tidies || n->journal_full || n->stopping) return;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        l->resync.is_checkpoint_due = true;
+        if (legacy_is_peer(l)) refresh_legacy(n, l);
+        checkpoint_compare_all(n, l);
+    }
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        if (legacy_is_agreed(n, i)) raise_complete(n, i, replicas_known(n->replicas, i)->known);
+    }
+    n->tidy.floors_due |= n->resync.is_unsaved;
+    n->resync.is_unsaved = false;
+}
+
+/* --- Recovery --- */
+
+void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_item *item)
+{
+    if (replica == n->own) replicas_raise_complete(n->replicas, replica, item->known);
+    if (item->known > 0) return;
+    if (item->pledged == COMPLETE_ABSENT) {
+        replicas_set_tracked(n->replicas, replica, item->nonce != 0); /* a partial copy gets no benefit of the doubt */
+        return;
+    }
+    n->resync.is_recorded = true;
+    replicas_set_tracked(n->replicas, replica, item->pledged == COMPLETE_TRACKED);
+    replicas_raise_complete(n->replicas, replica, item->durable);
+}
+
+void checkpoint_finish_recovery(struct node *n)
+{
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        const struct known *known = replicas_known(n->replicas, i);
+        /* Release 0.2.0 trusts a copy up to its horizon. */
+        if (!n->resync.is_recorded && !known->is_tracked) replicas_raise_complete(n->replicas, i, known->floor);
+        if (n->salvage.is_damaged) replicas_reset_complete(n->replicas, i);
+        if (i == n->own) replicas_raise_complete(n->replicas, i, known->known);
+        n->resync.is_unsaved |= !n->resync.is_recorded && known->complete > 0;
+    }
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/resync/discards.h"
+
+#include "crdt/name.h"
+#include "node/internal.h"
+
+void discards_put(const struct node *n, struct buffer *list, const struct counter_versions *counter)
+{
+    if (counter->count == 0) return;
+    buffer_string(list, counter->name);
+    buffer_u8(list, (uint8_t)counter->count);
+    for (uint32_t i = 0; i < counter->count; i++) {
+        const struct entry_version *version = &counter->versions[i];
+        buffer_id(list, replicas_id(n->replicas, version->replica));
+        buffer_varint(list, version->seq);
+        buffer_u64(list, trail_nonce_at(replicas_trail(n->replicas, version->replica), version->seq));
+    }
+}
+
+static bool is_in_history(const struct node *n, uint32_t replica, uint64_t seq, uint64_t nonce)
+{
+    if (replica == REPLICA_NONE || seq > known_reach(replicas_known(n->replicas, replica))) return false;
+    return !nonces_differ(trail_nonce_at(replicas_trail(n->replicas, replica), seq), nonce);
+}
+
+bool discards_next(const struct node *n, struct reader *r, struct counter_versions *ret_counter)
+{
+    if (reader_left(r) == 0) return false;
+    ret_counter->name = reader_string(r, STORED_NAME_BYTES_MAX);
+    ret_counter->count = 0;
+    const uint8_t count = reader_u8(r);
+    if (count == 0 || !name_is_well_formed(ret_counter->name)) r->failed = true;
+    for (uint32_t i = 0; i < count && !r->failed; i++) {
+        const struct id128 id = reader_id(r);
+        const uint64_t seq = reader_varint(r), nonce = reader_u64(r);
+        const uint32_t replica = replicas_find(n->replicas, &id);
+        if (seq == 0) r->failed = true;
+        if (is_in_history(n, replica, seq, nonce))
+            ret_counter->versions[ret_counter->count++] = (struct entry_version){ replica, seq };
+    }
+    return !r->failed;
+}
+
+bool discards_are_valid(const struct node *n, struct bytes list)
+{
+    struct reader r;
+    struct counter_versions counter;
+    reader_init(&r, list);
+    while (discards_next(n, &r, &counter)) continue;
+    return reader_end(&r) == ERR_OK;
+}
+
+enum err discards_remove(struct node *n, struct bytes list)
+{
+    struct reader r;
+    struct counter_versions counter;
+    reader_init(&r, list);
+    while (discards_next(n, &r, &counter)) {
+        for (uint32_t i = 0; i < counter.count; i++) {
+            const struct entry_version version = counter.versions[i];
+            if (version.replica != n->own) replicas_raise_floor(n->replicas, version.replica, version.seq);
+        }
+        const enum err err = keyspace_discard(n->keyspace, &counter);
+        if (err != ERR_OK) return err;
+    }
+    return reader_end(&r);
+}
+
+/* The owner's tombstone is later than the version, so a sequence number one higher overrides no live entry. Sweeps omit
+ * the substitute because it is below the horizon. */
+static void put_tombstone(struct node *n, struct block_writer *block, struct bytes name, struct entry_version version)
+{
+    const uint64_t seq = version.seq + 1;
+    struct extras bare = { .add_seq = version.seq, .self_base = { .seq = seq } };
+    if (version.replica == n->own || seq > replicas_known(n->replicas, version.replica)->known) return;
+    n->tidy.floors_due |= seq > replicas_known(n->replicas, version.replica)->floor;
+    replicas_raise_floor(n->replicas, version.replica, seq);
+    block_put(block, n->replicas, name, &(struct entry){ .seq = seq, .extras = &bare });
+}
+
+/* Queues one replica's tombstones. Returns the next higher replica in the list, or UINT32_MAX. */
+static uint32_t queue_tombstones(struct node *n, struct bytes list, uint32_t replica)
+{
+    struct incoming item = { .replica = replica,
+                             .head = { .kind = BLOCK_SNAPSHOT, .replica = *replicas_id(n->replicas, replica) } };
+    struct buffer out = { 0 };
+    struct block_writer block;
+    struct reader r;
+    struct counter_versions counter;
+    uint32_t next = UINT32_MAX;
+    block_begin(&block, &out, &item.head);
+    reader_init(&r, list);
+    while (discards_next(n, &r, &counter)) {
+        for (uint32_t i = 0; i < counter.count; i++) {
+            const struct entry_version version = counter.versions[i];
+            if (version.replica == replica) put_tombstone(n, &block, counter.name, version);
+            if (version.replica > replica && version.replica < next) next = version.replica;
+        }
+    }
+    const bool is_empty = block.count == 0;
+    block_end(&block, block.seq_max);
+    node_fail(n, is_empty ? buffer_end(&out) : incoming_add_written(&n->incoming, &item, &out));
+    buffer_release(&out);
+    return next;
+}
+
+void discards_apply(struct node *n, struct bytes list)
+{
+    if (n->format < FORMAT_3) {
+        for (uint32_t replica = 1; replica != UINT32_MAX;) replica = queue_tombstones(n, list, replica);
+        return;
+    }
+    buffer_bytes(&n->incoming.discards, list);
+    n->incoming.bytes += list.len;
+    node_fail(n, buffer_end(&n->incoming.discards));
+}

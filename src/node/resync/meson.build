@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
+node_sources += files(
+  'checkpoint.c',
+  'discards.c',
+  'horizon.c',
+  'legacy.c',
+  'reconcile.c',
+)

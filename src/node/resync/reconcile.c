@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/resync/reconcile.h"
+
+#include "base/force.h"
+#include "node/internal.h"
+#include "node/resync/discards.h"
+
+#define STEP_CELLS 4096u
+#define SLICE_CELLS 16u
+#define UNANSWERED_MAX 16u
+#define PAUSE_MS 1000u /* doubles with each futile run */
+#define PAUSE_DOUBLINGS_MAX 5u
+#define DELTAS_WAIT_MS 10000u
+
+/* --- Starting and ending --- */
+
+static struct peer_link *next_link(const struct node *n)
+{
+    struct peer_link *next = NULL;
+    for (uint32_t i = 0; n->resync.is_requested && i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        if (l->stage != LINK_TALKING || l->resync.differs == REPLICA_NONE) continue;
+        if (!next || l->resync.not_before_ms < next->resync.not_before_ms) next = l;
+    }
+    return next;
+}
+
+void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica)
+{
+    struct resync_link *link = &l->resync;
+    if (link->differs == REPLICA_NONE) {
+        link->requested_ms = n->now_ms;
+        if (n->now_ms > link->not_before_ms + (PAUSE_MS << PAUSE_DOUBLINGS_MAX)) link->futile = 0;
+    }
+    if (link->differs == REPLICA_NONE || !l->digest.claims[replica].is_listed) link->differs = replica;
+    n->resync.is_requested = true;
+}
+
+bool resync_is_pending(const struct node *n)
+{
+    for (uint32_t i = 0; n->resync.is_requested && i < n->links_count; i++) {
+        const struct peer_link *l = n->links[i];
+        if (l->stage == LINK_TALKING && l->resync.differs != REPLICA_NONE && l->resync.futile == 0) return true;
+    }
+    for (uint32_t i = 1; n->now_ms < n->resync.transfer_until_ms && i < n->syncs_count; i++) {
+        if (known_is_partial(replicas_known(n->replicas, i))) return true;
+    }
+    return false;
+}
+
+static bool may_remove(const struct node *n)
+{
+    return !n->journal_full && !n->splits_due && !n->stopping;
+}
+
+/* One run should cover all replicas, since an entry of one may hold the baseline that clears an entry of another. */
+static bool awaits_deltas(struct node *n, struct peer_link *l)
+{
+    checkpoint_compare_all(n, l);
+    for (uint32_t i = 1; i < n->syncs_count && i < l->digest.count; i++) {
+        const struct claim *claim = &l->digest.claims[i];
+        const struct known *known = replicas_known(n->replicas, i);
+        if (claim_fits(claim) && claim->collected == 0 && claim->floor > known->complete && claim->known > known->known)
+            return n->now_ms - l->resync.requested_ms < DELTAS_WAIT_MS;
+    }
+    return false;
+}
+
+static void run_begin(struct node *n)
+{
+    struct peer_link *l = next_link(n);
+    n->resync.is_requested = l != NULL;
+    if (!l || n->now_ms < l->resync.not_before_ms || awaits_deltas(n, l)) return;
+    n->resync.run.link = l->id;
+    if (!format_link_reads(l, FORMAT_3)) legacy_listing_request(n, l, l->resync.differs);
+}
+
+void reconcile_release(struct reconcile_run *run)
+{
+    buffer_release(&run->listing.hashes);
+    *run = (struct reconcile_run){ 0 };
+}
+
+static void run_end(struct node *n, struct peer_link *l)
+{
+    struct reconcile_run *run = &n->resync.run;
+    const bool has_removed = run->append > 0;
+    if (run->listing.has_ended) {
+        l->digest.claims[run->listing.replica].is_listed = true;
+        sync_request_missing(n, l, run->listing.replica); /* the reply ends with a current fingerprint */
+    }
+    reconcile_release(run);
+    l->resync.differs = REPLICA_NONE;
+    l->resync.futile = has_removed ? 0 : l->resync.futile + (l->resync.futile < PAUSE_DOUBLINGS_MAX);
+    l->resync.not_before_ms = n->now_ms + (has_removed ? 0 : PAUSE_MS << l->resync.futile);
+    if (!has_removed) return;
+    node_notice(n, NOTICE_RECONCILED, link_name(n, l), 0, "");
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *other = n->links[i];
+        if (other->stage != LINK_TALKING || !other->digest.told_whole) continue;
+        other->resync.differs = REPLICA_NONE; /* probably the same difference; if not, it is found again */
+        checkpoint_compare_all(n, other);
+        sync_send_digest(n, other, REPLICA_NONE);
+        checkpoint_send(n, other, REPLICA_NONE);
+    }
+}
+
+static void run_remove(struct node *n, struct bytes list)
+{
+    const uint64_t queued = n->incoming.bytes;
+    discards_apply(n, list);
+    if (n->incoming.bytes > queued) n->resync.run.append = n->commits.appended + 1;
+}
+
+/* --- Asking --- */
+
+struct query {
+    const struct node *node;
+    const struct peer_link *link;
+    struct buffer body;
+};
+
+static bool may_be_collected(const struct query *q, struct bytes name, const struct share *share)
+{
+    if (share->replica == q->node->own || share->replica >= q->link->digest.count) return false;
+    const struct claim *claim = &q->link->digest.claims[share->replica];
+    if (claim->gone || claim->alarmed || share->entry.seq > claim->collected) return false;
+    if (share->entry.seq == 0 || entry_is_bare(&share->entry)) return false;
+    return format_link_reads(q->link, FORMAT_3) || legacy_listing_lacks(q->node, name, share);
+}
+
+static void query_visit(void *context, const struct visit *visit)
+{
+    struct query *q = context;
+    struct counter_versions counter;
+    counter.name = visit->name;
+    counter.count = 0;
+    for (uint32_t i = 0; i < visit->count; i++) {
+        const struct share *share = &visit->shares[i];
+        if (!may_be_collected(q, visit->name, share)) continue;
+        counter.versions[counter.count++] = (struct entry_version){ share->replica, share->entry.seq };
+        if (counter.count < COUNTER_VERSIONS_MAX) continue;
+        discards_put(q->node, &q->body, &counter);
+        counter.count = 0;
+    }
+    discards_put(q->node, &q->body, &counter);
+}
+
+static struct bytes list_of(struct bytes body)
+{
+    return bytes_of(body.ptr + 1, body.len - 1);
+}
+
+static void query_next(struct node *n, struct peer_link *l)
+{
+    struct reconcile_run *run = &n->resync.run;
+    struct query q = { .node = n, .link = l };
+    const size_t goal = FORCE(FRAME_CUT) ? 2 : FRAME_BODY_BYTES_GOAL;
+    buffer_u8(&q.body, RESYNC_QUERY);
+    for (uint32_t cells = 0; cells < STEP_CELLS && q.body.len < goal && !run->is_walked; cells += SLICE_CELLS)
+        run->is_walked = !keyspace_walk(n->keyspace, &run->walk, SLICE_CELLS, query_visit, &q);
+    node_fail(n, buffer_end(&q.body));
+    if (q.body.len > 1 && !n->failed) {
+        if (format_link_reads(l, FORMAT_3)) {
+            run->unanswered++;
+            node_send_body(n, l, FRAME_RESYNC, &q.body);
+        } else {
+            run_remove(n, list_of(buffer_view(&q.body)));
+        }
+    }
+    buffer_release(&q.body);
+}
+
+static bool may_query(const struct reconcile_run *run, const struct peer_link *l)
+{
+    if (run->is_walked || run->unanswered >= UNANSWERED_MAX || l->stage != LINK_TALKING) return false;
+    /* One query is always allowed, or a link that is full of deltas would never carry any. */
+    if (format_link_reads(l, FORMAT_3)) return run->unanswered == 0 || l->outstanding < LINK_WINDOW_BYTES;
+    return run->listing.has_ended;
+}
+
+void reconcile_step(struct node *n)
+{
+    struct reconcile_run *run = &n->resync.run;
+    if (run->link == 0 && may_remove(n)) run_begin(n);
+    if (run->link == 0) return;
+    struct peer_link *l = link_find(n, run->link);
+    if (!l || l->stage != LINK_TALKING) {
+        reconcile_release(run);
+        return;
+    }
+    if (!may_remove(n) || legacy_listing_has_failed(n)) {
+        run->is_walked = true;
+        run->listing.has_ended = false;
+    }
+    if (may_query(run, l)) query_next(n, l);
+    run->can_continue = may_query(run, l);
+    if (run->is_walked && run->unanswered == 0 && n->commits.written >= run->append) run_end(n, l);
+}
+
+/* --- Answering --- */
+
+static void answer(struct node *n, struct peer_link *l, struct bytes query)
+{
+    struct reader r;
+    struct counter_versions counter;
+    struct buffer body = { 0 };
+    buffer_u8(&body, n->format >= FORMAT_3 ? RESYNC_ANSWER_3 : RESYNC_ANSWER);
+    reader_init(&r, query);
+    while (discards_next(n, &r, &counter)) {
+        keyspace_select_collected(n->keyspace, &counter);
+        discards_put(n, &body, &counter);
+    }
+    node_send_body(n, l, FRAME_RESYNC, &body);
+}
+
+void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct reconcile_run *run = &n->resync.run;
+    if (body.len == 0 || body.ptr[0] > RESYNC_ANSWER_3 || !discards_are_valid(n, list_of(body))) {
+        link_broken(n, l, "malformed resync message");
+    } else if (body.ptr[0] == RESYNC_QUERY) {
+        answer(n, l, list_of(body));
+    } else if (run->link != l->id || run->unanswered == 0) {
+        link_broken(n, l, "resync answer without a query");
+    } else {
+        run->unanswered--;
+        if (!may_remove(n) || body.len == 1) return;
+        if (body.ptr[0] == RESYNC_ANSWER_3) format_upgrade(n, FORMAT_3);
+        run_remove(n, list_of(body));
+    }
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reconcile: removes the entries whose tombstones were collected while this node was away. Private to src/node.
+ *
+ * The node walks its keyspace and sends a peer the versions that it holds below the peer's GC horizons. The peer
+ * answers with those that it lacks although its `complete` covers them. Deltas flow meanwhile, and horizon.c refuses
+ * what the local `complete` covers. Together this is the merge of an observed-remove set, so any peer will do.
+ *
+ * Each answer stands alone. An interrupted run needs no cleanup: the fingerprints still differ, which starts another.
+ */
+#ifndef QUIPU_NODE_RECONCILE_H
+#define QUIPU_NODE_RECONCILE_H
+
+#include "cluster/link.h"
+#include "keyspace/keyspace.h"
+#include "node/resync/legacy.h"
+
+/* The first byte of a FRAME_RESYNC. */
+enum resync_message {
+    RESYNC_QUERY,
+    RESYNC_ANSWER,
+    RESYNC_ANSWER_3, /* from a node on format version 3, which may have removed entries that had no tombstone */
+};
+
+struct resync_link {
+    uint32_t differs;       /* a replica whose fingerprint differs from the peer's, or REPLICA_NONE */
+    uint32_t futile;        /* consecutive runs that removed nothing */
+    uint64_t not_before_ms; /* of the next run */
+    uint64_t requested_ms;
+    bool is_checkpoint_due; /* a delta of this node's entries may have omitted some */
+};
+
+struct reconcile_run {
+    link_id link; /* 0: no run is active */
+    struct walk walk;
+    uint32_t unanswered;
+    uint64_t append; /* journals the last removal; 0: there was none */
+    bool is_walked, can_continue;
+    struct legacy_listing listing;
+};
+
+struct resync {
+    struct reconcile_run run;
+    bool is_requested;          /* a run is active, or some link has a replica that differs */
+    bool is_unsaved;            /* recovery would find a lower `complete` */
+    bool is_recorded;           /* recovery has found values of `complete` */
+    uint64_t transfer_until_ms; /* a partial replica has recently received a block */
+};
+
+struct node;
+struct peer_link;
+
+void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica);
+void reconcile_release(struct reconcile_run *run);
+void reconcile_step(struct node *n);
+void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body);
+/* Whether reads may include counts that the cluster has deleted. */
+bool resync_is_pending(const struct node *n);
+
+#endif
