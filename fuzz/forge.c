@@ -282,6 +282,20 @@ static void forge_resync(struct random *r, struct buffer *out)
     }
 }
 
+static void forge_beat(struct random *r, struct buffer *out)
+{
+    if (one_in(r, 2))
+        buffer_u64(out, random_below(r, 6000000)); /* as 0.1.0 does */
+    else
+        beat_write(out, &(struct beat){ random_below(r, 6000000), random_below(r, 6000) });
+}
+
+static void forge_scripts(struct random *r, struct buffer *out)
+{
+    buffer_u8(out, (uint8_t)random_below(r, 5));
+    for (int words = one_in(r, 2) ? 1 : 6; words > 0; words--) buffer_u64(out, random_below(r, 3));
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -311,8 +325,7 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_overdue(r, out);
         break;
     case FRAME_SCRIPTS:
-        buffer_u8(out, (uint8_t)random_below(r, 5));
-        for (int words = one_in(r, 2) ? 1 : 6; words > 0; words--) buffer_u64(out, random_below(r, 3));
+        forge_scripts(r, out);
         break;
     case FRAME_LZ4:
         forge_compressed(r, out);
@@ -326,21 +339,16 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_MEMBERS:
         forge_members(r, out);
         break;
+    case FRAME_REFUSE: /* any text */
     case FRAME_ASK:
         buffer_bytes(out, forge_address(r));
         break;
     case FRAME_HEARD:
         heard_write(out, forge_address(r), one_in(r, 2));
         break;
-    case FRAME_REFUSE:
-        buffer_text(out, "it belongs to another cluster");
-        break;
     case FRAME_PING:
     case FRAME_PONG:
-        if (one_in(r, 2))
-            buffer_u64(out, random_below(r, 6000000)); /* as 0.1.0 does */
-        else
-            beat_write(out, &(struct beat){ random_below(r, 6000000), random_below(r, 6000) });
+        forge_beat(r, out);
         break;
     case FRAME_LEAVE:
         leave_write(out, (uint32_t)random_below(r, 4));

@@ -221,80 +221,70 @@ static void frame_before_talk(struct node *n, struct peer_link *l, const struct 
         hello_taken(n, l, &hello);
 }
 
-static void frame_in_talk(struct node *n, struct peer_link *l, const struct frame *frame)
+typedef void frame_handler(struct node *n, struct peer_link *l, struct bytes body);
+
+/* NULL for the frames of the handshake. */
+static frame_handler *handler_of(enum frame_kind kind)
 {
-    switch (frame->kind) {
+    switch (kind) {
     case FRAME_PING:
-        heartbeat_ping(n, l, frame->body);
-        return;
+        return heartbeat_ping;
     case FRAME_PONG:
-        heartbeat_pong(n, l, frame->body);
-        return;
+        return heartbeat_pong;
     case FRAME_DIGEST:
-        gossip_digest(n, l, frame->body);
-        return;
+        return gossip_digest;
     case FRAME_BLOCK:
-        gossip_block(n, l, frame->body);
-        return;
+        return gossip_block;
     case FRAME_LZ4:
-        gossip_compressed(n, l, frame->body);
-        return;
+        return gossip_compressed;
     case FRAME_WANT:
-        gossip_wants(n, l, frame->body);
-        return;
+        return gossip_wants;
     case FRAME_MEMBERS:
-        roster_members(n, l, frame->body);
-        return;
+        return roster_members;
     case FRAME_ASK:
-        roster_ask(n, l, frame->body);
-        return;
+        return roster_ask;
     case FRAME_HEARD:
-        roster_heard(n, l, frame->body);
-        return;
+        return roster_heard;
     case FRAME_TRAIL:
-        fork_trail(n, l, frame->body);
-        return;
+        return fork_trail;
     case FRAME_GOODBYE:
-        roster_goodbye(n, l, frame->body);
-        return;
+        return roster_goodbye;
     case FRAME_LEAVE:
-        roster_leave(n, l, frame->body);
-        return;
+        return roster_leave;
     case FRAME_CUT:
-        tidy_cut(n, l, frame->body);
-        return;
+        return tidy_cut;
     case FRAME_SPREAD:
-        tidy_spread(n, l, frame->body);
-        return;
+        return tidy_spread;
     case FRAME_BARRIER:
-        barrier_receive(n, l, frame->body);
-        return;
+        return barrier_receive;
     case FRAME_RECEIPTS:
-        receipt_sync_receive(n, l, frame->body);
-        return;
+        return receipt_sync_receive;
     case FRAME_OVERDUE:
-        outage_receive(n, l, frame->body);
-        return;
+        return outage_receive;
     case FRAME_SCRIPTS:
-        sharing_receive(n, l, frame->body);
-        return;
+        return sharing_receive;
     case FRAME_STATUS:
-        readiness_receive(n, l, frame->body);
-        return;
+        return readiness_receive;
     case FRAME_FLOORS:
-        horizons_receive(n, l, frame->body);
-        return;
+        return horizons_receive;
     case FRAME_CHECKPOINT:
-        checkpoint_receive(n, l, frame->body);
-        return;
+        return checkpoint_receive;
     case FRAME_RESYNC:
-        reconcile_receive(n, l, frame->body);
-        return;
+        return reconcile_receive;
     case FRAME_HELLO:
     case FRAME_REFUSE:
         break;
     }
-    link_broken(n, l, "duplicate handshake");
+    return NULL;
+}
+
+static void frame_in_talk(struct node *n, struct peer_link *l, const struct frame *frame)
+{
+    frame_handler *handler = handler_of(frame->kind);
+    if (handler)
+        handler(n, l, frame->body);
+    else
+        link_broken(n, l, "duplicate handshake");
 }
 
 static void heard(struct node *n, struct peer_link *l)
