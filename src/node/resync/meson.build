@@ -4,5 +4,6 @@ node_sources += files(
   'discards.c',
   'horizon.c',
   'legacy.c',
+  'pending.c',
   'reconcile.c',
 )

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Requests for a reconciliation, which reconcile.c carries out. */
+#include "node/internal.h"
+
+#define FUTILE_RESET_MS 32000u /* a difference after such a quiet time is a new one */
+
+void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica)
+{
+    struct resync_link *link = &l->resync;
+    if (link->differs == REPLICA_NONE) {
+        link->requested_ms = n->now_ms;
+        if (n->now_ms > link->not_before_ms + FUTILE_RESET_MS) link->futile = 0;
+    }
+    if (link->differs == REPLICA_NONE || !l->digest.claims[replica].is_listed) link->differs = replica;
+    n->resync.is_requested = true;
+}
+
+bool resync_is_pending(const struct node *n)
+{
+    for (uint32_t i = 0; n->resync.is_requested && i < n->links_count; i++) {
+        const struct peer_link *l = n->links[i];
+        if (l->stage == LINK_TALKING && l->resync.differs != REPLICA_NONE && l->resync.futile == 0) return true;
+    }
+    for (uint32_t i = 1; n->now_ms < n->resync.transfer_until_ms && i < n->syncs_count; i++) {
+        if (known_is_partial(replicas_known(n->replicas, i))) return true;
+    }
+    return false;
+}
