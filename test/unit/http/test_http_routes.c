@@ -491,16 +491,16 @@ static void test_metrics_follow_the_exposition_format(void **state)
     world_send_text(&w, "GET /metrics HTTP/1.1\r\n" HOST "\r\n");
     static const char *const parts[] = {
         "\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n",
-        "# HELP quipu_build_info Always 1; the label gives this node's version.\n# TYPE quipu_build_info gauge\n"
-        "quipu_build_info{version=\"0.1.0\"} 1\n",
+        ("# HELP quipu_build_info Always 1; the label gives this node's version.\n# TYPE quipu_build_info gauge\n"
+         "quipu_build_info{version=\"0.1.0\"} 1\n"),
         "# TYPE quipu_increments_total counter\nquipu_increments_total 1\n",
         "\nquipu_counters 1\n",
         "\nquipu_journal_sync_p99_seconds 0.001250\n",
         "\nprocess_cpu_seconds_total 1.500020\n",
         "\nquipu_peers_up 2\n",
         "\nquipu_peer_excused{peer=\"localhost:8002\"} 1\nquipu_peer_excused{peer=\"localhost:8003\"} 0\n",
-        "# TYPE quipu_peer_up gauge\nquipu_peer_up{peer=\"a\\\"b\\\\c\\nd:1\"} 1\n"
-        "quipu_peer_up{peer=\"localhost:8002\"} 0\nquipu_peer_up{peer=\"localhost:8003\"} 1\n",
+        ("# TYPE quipu_peer_up gauge\nquipu_peer_up{peer=\"a\\\"b\\\\c\\nd:1\"} 1\n"
+         "quipu_peer_up{peer=\"localhost:8002\"} 0\nquipu_peer_up{peer=\"localhost:8003\"} 1\n"),
         "\nquipu_replication_lag_seconds{peer=\"a\\\"b\\\\c\\nd:1\"} 0.040\n",
     };
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
