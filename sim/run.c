@@ -72,6 +72,7 @@ static void draw_world(struct run *r)
                                    .backoff_ms_max = SIM_BACKOFF_MS_MAX >> run_draw(r, 6),
                                    .seeds = 1 + run_draw(r, 3) };
     if (options.seed % 3 == 2) options.grace_ms = 500u << options.seed % 5;
+    if (options.seed % 7 < 3) options.retention_ms = 1 + (uint32_t)(options.seed % 7) * 20000;
     if (options.seeds > options.nodes) options.seeds = options.nodes;
     r->nodes_max = options.nodes + 1 + run_draw(r, 3);
     r->disks_lost_max = 1 + run_draw(r, 3);

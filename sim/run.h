@@ -88,7 +88,7 @@ void run_agree(struct run *r, const char *who); /* within bounded time; then all
 void commands_draw(struct run *r);
 void commands_allow(struct run *r, uint32_t skew_ms); /* as drawn in command_every; skew 0: without deadlines */
 void commands_tidy(struct run *r);                    /* what they leave behind goes */
-/* Where nodes tidy up: after a last FLUSHALL nothing is left, unless somebody's replica is without its owner. */
+/* Where nodes tidy up: after a last FLUSHALL nothing is left. Replicas without an owner need retirement for that. */
 void commands_end(struct run *r);
 /* False: it is to be an increment. */
 bool command_runs(struct run *r, uint32_t node, const char *name);

@@ -37,6 +37,7 @@ struct sim_options {
     uint32_t backoff_ms_max;                 /* [SIM_BACKOFF_MS_MAX] */
     uint32_t heartbeat_ms;                   /* a peer is thought dead after six [SIM_HEARTBEAT_MS] */
     uint32_t grace_ms;                       /* until an absent member is excused [never] */
+    uint32_t retention_ms;                   /* of deleted entries without an owner [nothing is retired] */
     uint32_t segment_bytes;                  /* of the journal [64 Ki] */
     bool grow_only;   /* increments are positive, so what a node has shown must not become less, but for power cuts */
     bool no_seeds;    /* nodes know nobody; else each knows the first ones */

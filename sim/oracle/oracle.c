@@ -202,7 +202,19 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
     }
 }
 
-/* Only a version that its owner has replaced with a tombstone may be removed. */
+/* The oracle goes on expecting the entry's increments unless they were cleared, so reads reveal a wrong retirement. */
+static void note_retired(struct sim *s, uint32_t node, uint32_t line, uint64_t seq)
+{
+    struct line *truth = &s->registry.lines[line];
+    struct line_entry *entry = &truth->entries[seq - 1];
+    const struct ledger *owner = truth->owner != UINT32_MAX ? &sim_machine(s, truth->owner)->ledger : NULL;
+    entry->is_retired = true;
+    sim_moment(s, node, "retires entry of line, seq", line, seq);
+    if (!owner || owner->own != line || owner->ended == END_LOST) return;
+    s->registry.fates[entry->counter].is_beyond = true; /* the owner may restore it (docs/LIMITATIONS.md) */
+}
+
+/* Without retirement, only a version that its owner has replaced with a tombstone may be removed. */
 static void append_discards(struct sim *s, uint32_t node, struct bytes list, struct append_facts *a)
 {
     struct reader r;
@@ -212,7 +224,12 @@ static void append_discards(struct sim *s, uint32_t node, struct bytes list, str
         const uint32_t counter = registry_counter(&s->registry, removed.name);
         for (uint32_t i = 0; i < removed.count; i++) {
             const uint32_t line = oracle_line_of(s, node, removed.versions[i].replica);
-            const uint64_t bare = line_bare_from(&s->registry.lines[line], counter, removed.versions[i].seq);
+            const uint64_t seq = removed.versions[i].seq;
+            const uint64_t tombstone = line_bare_from(&s->registry.lines[line], counter, seq);
+            if (s->options.retention_ms > 0 &&
+                (tombstone == 0 || tombstone > sim_machine(s, node)->ledger.claimed[line]))
+                note_retired(s, node, line, seq);
+            const uint64_t bare = line_bare_from(&s->registry.lines[line], counter, seq);
             if (bare == 0)
                 oracle_fail(s, node, "SEQ_RISES", "a live entry of %s is removed", s->registry.fates[counter].name);
             fact_add(&sim_machine(s, node)->ledger, a, &(struct fact){ line, counter, 0, bare });

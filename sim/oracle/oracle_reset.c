@@ -61,6 +61,7 @@ struct sight {
         uint32_t adds, resets, cleared;
         uint32_t sure; /* from this add on no deadline can have ended it */
         bool is_whole; /* all that there is */
+        bool is_retired;
     } of[LINES_MAX];
     struct assignment assigned;
     int64_t back[LINES_MAX]; /* what may show in place of that, or of nothing: see may_come_back */
@@ -173,6 +174,7 @@ static uint32_t first_sure(const struct sight *v, uint32_t line)
 static bool is_dropped(const struct sight *v, uint32_t line, const struct reset *last)
 {
     const struct line_entry *entry = v->of[line].entry;
+    if (v->of[line].is_retired) return true;
     if (!entry || entry->assigned >= last->assigned.stamp.time || entry->resets == 0) return false;
     /* Once it was beaten and has gone, an earlier deadline that ends may leave its "none" there. */
     if (entry->assigned > 0 && !is_beaten(v, last->assigned.stamp)) return false;
@@ -192,7 +194,7 @@ static void sight_drop_assigned(struct sight *v, uint32_t line)
 static bool last_is_said(const struct sight *v)
 {
     const struct line_entry *entry = v->of[v->assigned.stamp.replica].entry;
-    return entry && entry->assigned >= v->assigned.stamp.time;
+    return entry && !v->of[v->assigned.stamp.replica].is_retired && entry->assigned >= v->assigned.stamp.time;
 }
 
 /* What this node remembers as the last one was known to who assigned this, and nobody said it any more. So by a slow
@@ -258,6 +260,7 @@ static void sight_begin(struct sight *v, struct sim *s, uint32_t node, uint32_t 
         if (i == l->own || entry) v->of[i].resets = i == l->own ? p->resets_count : entry->resets;
         if (entry) v->of[i].cleared = entry->cleared;
         v->of[i].entry = entry;
+        v->of[i].is_retired = gone && gone->is_retired && held.gone >= held.seq;
         if (!gone || held.gone <= held.seq) continue;
         v->of[i].entry = gone;
         v->of[i].cleared = gone->adds;
@@ -554,7 +557,7 @@ static struct stamp next_stamp(struct sim *s, uint32_t node, uint32_t counter, b
     for (uint32_t i = 1; i < l->lines_cap; i++) {
         const struct version held = ledger_version(l, i, counter);
         const struct line_entry *entry = line_entry_at(&s->registry.lines[i], held.seq);
-        if (i != l->own && entry && held.gone <= held.seq && entry->stamp > latest) latest = entry->stamp;
+        if (i != l->own && entry && held.gone < held.seq && entry->stamp > latest) latest = entry->stamp;
     }
     const uint64_t time = now_us > latest ? now_us : latest + 1;
     return (struct stamp){ time + (time % 2 != !is_of_deadline), l->own };

@@ -116,7 +116,7 @@ uint64_t line_bare_from(const struct line *l, uint32_t counter, uint64_t seq)
 {
     for (seq = seq > 0 ? seq : 1; seq <= l->count; seq++) {
         const struct line_entry *entry = line_entry_at(l, seq);
-        if (entry->counter == counter && entry->is_bare) return seq;
+        if (entry->counter == counter && (entry->is_bare || entry->is_retired)) return seq;
     }
     return 0;
 }

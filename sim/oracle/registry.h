@@ -26,6 +26,7 @@ struct line_entry {
     int128 net;
     uint32_t counter;
     bool is_bare;          /* nothing is in it: it may be dropped (crdt/tidy.h) */
+    bool is_retired;       /* a node has removed it without a tombstone (crdt/retirement.h) */
     uint32_t extras;       /* a digest of what is beyond net; 0: nothing is */
     uint32_t adds, resets; /* oracle_reset.c: so much of the counter's past is in it */
     uint32_t cleared;      /* of the adds, as its owner knew by then */
@@ -75,7 +76,7 @@ uint32_t registry_counter(struct registry *r, struct bytes name); /* made if the
 uint32_t registry_line(struct registry *r, const struct id128 *id);
 /* The entry, or NULL if the owner never wrote one of that seq. */
 const struct line_entry *line_entry_at(const struct line *l, uint64_t seq);
-/* The first bare entry that the owner wrote of the counter from that seq on; 0: there is none. */
+/* The first bare or retired entry that the owner wrote of the counter from that seq on; 0: there is none. */
 uint64_t line_bare_from(const struct line *l, uint32_t counter, uint64_t seq);
 void line_append(struct line *l, const struct line_entry *entry);
 void line_boot(struct line *l, uint64_t nonce, uint64_t after);

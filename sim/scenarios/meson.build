@@ -12,5 +12,6 @@ sim_sources += files(
   'stories_outage.c',
   'stories_reset.c',
   'stories_resync.c',
+  'stories_retire.c',
   'stories_store.c',
 )

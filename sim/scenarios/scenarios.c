@@ -104,6 +104,10 @@ static const struct scenario scenarios[] = {
     { "SIM-60c", "a node reconciles with a restarted peer that never saw the tombstone", story_resync_with_a_newcomer },
     { "SIM-60d", "nodes keep a tombstone whose absence they could not vouch for",
       story_incomplete_nodes_keep_tombstones },
+    { "SIM-70", "expired and deleted entries of a replaced disk are freed", story_retirement },
+    { "SIM-70b", "... not while their TTL can be extended", story_retirement_awaits_extensions },
+    { "SIM-70c", "a forgotten node returns after its entries were retired", story_retired_owner_returns },
+    { "SIM-70d", "a random run with every command and lost disks leaves nothing behind", story_random_retirement },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

@@ -83,6 +83,12 @@ void story_leaves_beside_a_diskless_one(uint64_t seed, struct tally *tally);
 void story_owner_away(uint64_t seed, struct tally *tally);
 void story_two_return(uint64_t seed, struct tally *tally);
 
+/* stories_retire.c */
+void story_retirement(uint64_t seed, struct tally *tally);
+void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally);
+void story_random_retirement(uint64_t seed, struct tally *tally);
+void story_retired_owner_returns(uint64_t seed, struct tally *tally);
+
 /* stories_resync.c */
 void story_corruption_destroys_a_delete(uint64_t seed, struct tally *tally);
 void story_last_copy_returns(uint64_t seed, struct tally *tally);

@@ -5,7 +5,6 @@
 #include "crdt/replicas.h"
 #include "keyspace/keyspace_change.h"
 #include "node/internal.h"
-#include "node/rotation.h"
 #include "sim/cell.h"
 #include "sim/run.h"
 #include "sim/world/world.h"
@@ -527,9 +526,13 @@ void story_absence_under_resets(uint64_t seed, struct tally *tally)
 void story_crash_after_word_on_resets(uint64_t seed, struct tally *tally)
 {
     enum { ROUNDS = 40 };
-    const struct sim_options options = {
-        .nodes = 3, .seed = seed, .commands = true, .tidies = true, .sync_ms_max = 30, .snapshot_bytes = 20000
-    };
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .tidies = true,
+                                         .sync_ms_max = 30,
+                                         .snapshot_bytes = 20000,
+                                         .retention_ms = 1 };
     struct sim *s = story_begin(&options, tally);
     story_settle(s, 30000);
     for (uint32_t i = 0; i < ROUNDS; i++) {
@@ -543,8 +546,7 @@ void story_crash_after_word_on_resets(uint64_t seed, struct tally *tally)
         sim_run_ms(s, 100);
         if (sim_is_up(s, other)) sim_power_cut(s, other);
         sim_start(s, other);
-        /* Time to finalize, or the node would take a new id, and the entries of a former id are not collected. */
-        sim_run_ms(s, i % ROTATION_PROVISIONAL_MAX == 0 ? 60000 : 300);
+        sim_run_ms(s, 300);
     }
     story_settle(s, RUN_AGREE_MS);
     await_nothing_left(s, 0, ROUNDS, "nothing is left of what was deleted");

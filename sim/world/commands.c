@@ -207,7 +207,8 @@ void commands_end(struct run *r)
     const uint32_t old = run_draw(r, 2 * s->options.nodes);
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (!s->options.tidies || sim_machine(s, i)->stopped_for_good) return;
-        if (replicas_count(node_replicas(sim_node(s, i))) != s->options.nodes + 1) return;
+        const bool all_have_owners = replicas_count(node_replicas(sim_node(s, i))) == s->options.nodes + 1;
+        if (!all_have_owners && s->options.retention_ms == 0) return;
     }
     if (old < s->options.nodes) sim_keep_image(s, old);
     if (!sim_run_until(s, all_take_writes, WRITES_MS_MAX)) oracle_fail(s, 0, "WRITES", "are refused at rest");
@@ -217,6 +218,10 @@ void commands_end(struct run *r)
     const struct replicas *replicas = node_replicas(sim_node(s, 0));
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {
         if (is_loose_everywhere(s, replicas_id(replicas, i))) return;
+        /* Its owner was lost during a transfer (docs/LIMITATIONS.md). */
+        const struct known *known = replicas_known(replicas, i);
+        const bool has_ownerless = s->disks_lost > 0 || replicas_count(replicas) > s->options.nodes + 1;
+        if (known->complete < known->known && has_ownerless) return;
     }
     for (uint32_t i = 0; i < s->options.nodes && !has_ended; i++) {
         for (uint32_t c = 0; c < s->registry.fates_count; c++) oracle_explain(s, i, c);

@@ -13,7 +13,7 @@ static bool decide(enum force force)
 {
     uint32_t one_in = asked->one_in[force];
     if (one_in == 0 || random_below(&asked->random, one_in) != 0) return false;
-    if (force == FORCE_NEW_REPLICA_ID && asked->sim->ids_forced == NEW_IDS_MAX) return false;
+    if (force == FORCE_NEW_REPLICA_ID && asked->sim->ids_forced >= NEW_IDS_MAX) return false;
     asked->sim->ids_forced += force == FORCE_NEW_REPLICA_ID;
     asked->sim->tally->forces[force]++;
     return true;

@@ -44,6 +44,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .backoff_ms_max = s->options.backoff_ms_max,
                                     .durability_sync = !s->options.async,
                                     .grace_ms = s->options.grace_ms,
+                                    .retention_ms = s->options.retention_ms,
                                     .is_diskless = m->is_diskless,
                                     .tidies = s->options.tidies,
                                     .shards = SIM_SHARDS,

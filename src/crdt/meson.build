@@ -7,6 +7,7 @@ crdt_sources = files(
   'name.c',
   'replicas.c',
   'reset.c',
+  'retirement.c',
   'tidy.c',
   'trail.c',
   'window.c',

@@ -39,8 +39,7 @@ static bool is_free(const struct extras *x)
     return !x->assigned.has_value && (x->due.at_ms == DEADLINE_NEVER || stamp_equal(x->assigned.stamp, x->due.set));
 }
 
-/* A deadline can end the share, or has. */
-static bool is_mortal(const struct extras *x)
+bool tidy_is_volatile(const struct extras *x)
 {
     return x && !is_free(x) && x->due.at_ms < DEADLINE_NEVER;
 }
@@ -52,7 +51,7 @@ static bool predates_outage(struct stamp stamp, const struct spread *spread)
 
 bool tidy_expiry_is_protected(const struct extras *x, const struct spread *spread)
 {
-    return is_mortal(x) && predates_outage(x->due.set, spread);
+    return tidy_is_volatile(x) && predates_outage(x->due.set, spread);
 }
 
 /* Of the assignment or of the deadline, whichever is later. */
@@ -87,7 +86,7 @@ static bool is_spare_value(const struct replicas *replicas, const struct share *
 /* The share is under a deadline, and a later one has ended: that is known by the "none" it left. */
 static bool is_replaced_by(const struct replicas *replicas, const struct extras *x, const struct extras *none)
 {
-    return is_mortal(x) && stamp_is_of_deadline(none->assigned.stamp) &&
+    return tidy_is_volatile(x) && stamp_is_of_deadline(none->assigned.stamp) &&
            stamp_is_later(replicas, none->assigned.stamp, x->due.set);
 }
 
@@ -151,6 +150,8 @@ static struct findings look(const struct replicas *replicas, const struct share 
         f.value = is_spare_value(replicas, shares, count, which, spread);
     else if (x && last_stamp(x).time > 0 && is_free(x))
         f.end = is_spare_end(replicas, shares, count, which, spread);
+    /* A remaining baseline may be for a replica without an owner. Retirement needs the time of the deletion. */
+    if (f.end && f.bases < x->bases.count) f.end = shares_exist(replicas, shares, count);
     return f;
 }
 
@@ -191,8 +192,8 @@ struct untidy tidy_judge(const struct replicas *replicas, const struct share *sh
     const struct base foreign = shares_foreign_base(shares, count, &shares[which]);
     if (f.later > 0) return (struct untidy){ .is_due = true };
     const bool is_ending = f.is_nothing || (x && x->fresh && x->is_over);
-    if (is_mortal(x) && is_ending) return judge_end(replicas, shares, count, which, spread);
-    if (is_mortal(x)) return (struct untidy){ .waits = x->fresh };
+    if (tidy_is_volatile(x) && is_ending) return judge_end(replicas, shares, count, which, spread);
+    if (tidy_is_volatile(x)) return (struct untidy){ .waits = x->fresh };
     struct untidy u = { .is_due = f.bases > 0 || f.value || f.end };
     u.waits = x && (x->bases.count > 0 || (last_stamp(x).time > 0 && !x->assigned.has_value && is_free(x)));
     if (x && x->assigned.has_value) {

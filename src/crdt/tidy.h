@@ -20,6 +20,8 @@ struct spread {
     bool is_nobody_else;    /* this node has never met anybody, and copies of its disk are all that can know it */
 };
 
+/* A TTL can expire the entry, or has. */
+bool tidy_is_volatile(const struct extras *x);
 /* An excused member may have seen the entry's TTL and extended it, so the expiry must not be made permanent. */
 bool tidy_expiry_is_protected(const struct extras *x, const struct spread *spread);
 

@@ -51,6 +51,7 @@
 #include "node/replication/acks.h"
 #include "node/replication/fresh.h"
 #include "node/replication/replica_sync.h"
+#include "node/replication/retire.h"
 #include "node/replication/salvage.h"
 #include "node/replication/tidy.h"
 #include "node/resync/horizon.h"
@@ -129,6 +130,7 @@ struct node {
     struct deadlines deadlines;
     struct tidy tidy;
     struct resync resync;
+    struct retire retire;
     uint64_t now_ms, now_us, wall_ms, started_ms, tick_at_ms, gossip_at_ms, stop_by_ms, pause_ms_max;
     uint64_t pump_at_ms;   /* not before this, a link may want to send without anything having come on it */
     uint64_t told_as_seen; /* of members.told_as: links were looked through for it */

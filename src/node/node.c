@@ -38,6 +38,7 @@ static void take_options(struct node *n, const struct node_options *o)
     n->is_diskless = o->is_diskless;
     n->tidies = o->tidies;
     n->outage.grace_ms = o->grace_ms;
+    n->retire.retention_ms = o->retention_ms;
     n->initial_sync.serves_partial = o->serves_partial;
     n->keeps_id = o->keeps_id;
     n->snapshot_bytes = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
@@ -92,6 +93,7 @@ void node_free(struct node *n)
     commits_release(n);
     salvage_release(n);
     tidy_release(&n->tidy);
+    retire_release(&n->retire);
     reconcile_release(&n->resync.run);
     incoming_release(&n->incoming);
     mem_free(n->orders.items);
@@ -213,6 +215,7 @@ static void take_synced(struct node *n, uint64_t append)
     take_written(n, append);
     while (commit_next_synced(n, append, &blocks)) {
         for (uint32_t i = 0; i < blocks.count; i++) apply_synced(n, &blocks.items[i]);
+        if (blocks.discards.len > 0) discards_synced(n, append);
         incoming_release(&blocks);
     }
     fork_pledged(n, append);
@@ -354,7 +357,7 @@ static void pump_links(struct node *n, const struct event *event)
 static uint64_t next_tick_ms(const struct node *n)
 {
     uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->heartbeat_ms;
-    if (n->tidy.hurries) return n->now_ms + TIDY_TICK_MS;
+    if (n->tidy.hurries || n->retire.is_scanning) return n->now_ms + TIDY_TICK_MS;
     if (n->scripts.waiters.len > 0) return soon;
     if (!n->ready || initial_sync_blocks(n) || n->stopping || n->orders.count > 0 || n->tidy.more) return soon;
     for (uint32_t i = 0; i < n->links_count; i++) {
@@ -372,6 +375,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) commit_tick(n);
     if (timed) outage_step(n);
     if (timed) tidy_step(n);
+    if (timed) retire_step(n);
     if (n->now_ms >= n->gossip_at_ms) {
         n->gossip_at_ms = n->now_ms + random_jitter(&n->random, GOSSIP_MS, GOSSIP_JITTER_PERCENT);
         gossip_round(n);

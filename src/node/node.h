@@ -32,6 +32,7 @@ struct node_options {
     uint32_t seeds_count;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
     uint32_t grace_ms;           /* until an absent member is excused (peers/outage.h); 0: never */
+    uint64_t retention_ms;       /* of deleted entries without an owner (replication/retire.h); 0: none is retired */
     uint32_t barrier_timeout_ms; /* 0: the default */
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */

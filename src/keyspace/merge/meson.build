@@ -4,6 +4,7 @@ keyspace_sources += files(
   'keyspace_drop.c',
   'keyspace_follow.c',
   'keyspace_join.c',
+  'keyspace_retire.c',
   'keyspace_split.c',
   'keyspace_steps.c',
   'keyspace_tidy.c',

@@ -74,7 +74,7 @@ static void mend(struct node *n, uint32_t replica)
     sync->seen_print = known->print;
     if (!is_still) sync->compared = false;
     if (!is_still || sync->compared || known->known == 0) return;
-    if (n->now_ms < sync->mend_ms || resync_is_pending(n)) return;
+    if (n->now_ms < sync->mend_ms || n->now_ms < n->resync.retiring_until_ms || resync_is_pending(n)) return;
     uint32_t start = n->links_count ? (uint32_t)random_below(&n->random, n->links_count) : 0;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[(start + i) % n->links_count];

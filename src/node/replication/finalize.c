@@ -120,12 +120,17 @@ static void finalize_ownerless(struct node *n, uint32_t replica)
     fork_pledge(n, replica, vote, have_all_voted ? vote : 0);
 }
 
+bool finalize_knows_all_owners(const struct node *n)
+{
+    return membership_has_members(&n->members) ? is_membership_stable(n) : has_listened(n);
+}
+
 void finalize_round(struct node *n)
 {
     if (is_vote_open(n) && has_listened(n)) finalize_own(n, n->boot_start + 1);
     if (is_vote_open(n) && needs_new_id(n)) fork_rotate(n);
-    const bool is_alone = !membership_has_members(&n->members) && has_listened(n);
-    if (!is_alone && !is_membership_stable(n)) return;
+    if (!finalize_knows_all_owners(n)) return;
+    const bool is_alone = !membership_has_members(&n->members);
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (i != n->own && (!is_alone || may_vote_alone(n, i))) finalize_ownerless(n, i);
     }

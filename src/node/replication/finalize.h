@@ -9,11 +9,15 @@
 #ifndef QUIPU_NODE_FINALIZE_H
 #define QUIPU_NODE_FINALIZE_H
 
+#include <stdbool.h>
+
 /* An incarnation that has written this many entries holds enough memory to be finalized early. */
 #define FINALIZE_BUSY_ENTRIES 4096u
 
 struct node;
 
+/* Whether a replica that no connected peer owns can be taken to have no owner. */
+bool finalize_knows_all_owners(const struct node *n);
 /* Call once per gossip round. */
 void finalize_round(struct node *n);
 /* Call in every step. */

@@ -10,6 +10,7 @@ node_sources += files(
   'gossip.c',
   'lanes.c',
   'replica_sync.c',
+  'retire.c',
   'salvage.c',
   'tidy.c',
 )

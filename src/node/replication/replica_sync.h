@@ -37,8 +37,9 @@ struct replica_sync {
     bool compared;  /* with all that peers claim, and nothing has changed since */
     bool split_due; /* it is to be split at `fork`; nothing of it is taken in until then */
     uint64_t fork;
-    bool is_elsewhere;  /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
-    bool lacks_entries; /* the fingerprint differs from the owner's, and not because of collected entries */
+    bool is_elsewhere; /* it is a part of another replica, which keeps it here for good: nothing of it is taken in */
+    uint64_t discards_append; /* removes entries and is not synced yet; 0: none */
+    bool lacks_entries;       /* the fingerprint differs from the owner's, and not because of collected entries */
     struct waiting_checkpoint waiting[2]; /* the oldest and the newest */
     uint64_t pledge_due, firm_due;        /* for the trail, once that is on disk */
     uint64_t pledge_append;               /* by which it is; 0: it is to be written */

@@ -273,8 +273,7 @@ void tidy_options(struct node *n, struct peer_link *l, uint64_t options)
 
 /* --- Tidying --- */
 
-/* How far entries have spread. While somebody is away nothing is known to have. */
-static bool spread_find(struct node *n, struct spread *spread)
+bool tidy_find_spread(struct node *n, struct spread *spread)
 {
     struct tidy *t = &n->tidy;
     const uint32_t count = replicas_count(n->replicas);
@@ -324,7 +323,7 @@ void tidy_step(struct node *n)
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / CLAIMS_PER_MS;
     t->at_ms = n->now_ms + TIDY_MS + pause_ms;
     struct tidying work = { .cells_max = TIDY_CELLS };
-    work.may_drop = spread_find(n, &work.spread) && n->commits.written >= t->mended_append;
+    work.may_drop = tidy_find_spread(n, &work.spread) && n->commits.written >= t->mended_append;
     /* A snapshot says up to where entries had gone when it began, and one that failed is tried again before the same
      * segment: what is in the journal before that must still be in the keyspace. */
     if (n->commits.snapshot != SNAPSHOT_NONE || n->commits.snapshot_segment != 0) work.may_drop = false;

@@ -61,6 +61,9 @@ struct tidy {
 struct node;
 struct peer_link;
 struct commit;
+struct spread;
+/* Computes what is stable; false if that is unknown. The result is valid until the next call. */
+bool tidy_find_spread(struct node *n, struct spread *spread);
 void tidy_release(struct tidy *t);
 void tidy_step(struct node *n);
 void tidy_commit_taken(struct node *n, const struct commit *c);

@@ -53,10 +53,14 @@ static void note_mismatch(struct node *n, struct peer_link *l, uint32_t replica,
     const struct known *known = replicas_known(n->replicas, replica);
     const uint64_t collected = l->digest.claims[replica].collected;
     const bool is_owner = link_replica(n, l) == replica;
-    if (is_owner && format_link_reads(l, FORMAT_3) && (collected == 0 || l->resync.futile > 0))
-        n->syncs[replica].lacks_entries = true;
+    const bool is_ownerless = !link_of_owner(n, replica);
+    if (is_ownerless && n->now_ms < n->resync.retiring_until_ms) return;
+    if (format_link_reads(l, FORMAT_3) && (collected == 0 || l->resync.futile > 0)) {
+        n->syncs[replica].lacks_entries |= is_owner;
+        l->resync.is_request_due |= (is_owner || is_ownerless) && known_collected(known) > 0;
+    }
     /* A peer that is catching up explains the difference by itself. */
-    const bool is_peer_settled = theirs->complete >= theirs->floor && (is_owner || !link_of_owner(n, replica));
+    const bool is_peer_settled = theirs->complete >= theirs->floor && (is_owner || is_ownerless);
     if (collected > known->complete || (collected > 0 && is_peer_settled)) reconcile_request(n, l, replica);
 }
 
@@ -64,10 +68,12 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
 {
     const struct known *known = replicas_known(n->replicas, replica);
     struct claim *claim = &l->digest.claims[replica];
-    if (theirs->known == 0 || theirs->known > known->known || replica == n->own) return;
+    if (theirs->known == 0 || theirs->known > known->known) return;
+    if (replica == n->own && !format_link_reads(l, FORMAT_3)) return;
     if (l->stage != LINK_TALKING || claim->gone || claim->alarmed || n->splits_due || n->journal_full) return;
     if (nonces_differ(theirs->nonce, trail_nonce_at(replicas_trail(n->replicas, replica), theirs->known))) return;
     claim->collected = theirs->floor < theirs->complete ? theirs->floor : theirs->complete;
+    if (replica == n->own) return;
     horizon_inherit(n, replica, claim->collected);
     if (theirs->known < known_reach(known)) {
         if (claim->collected > known->complete && !link_of_owner(n, replica)) reconcile_request(n, l, replica);
@@ -173,6 +179,8 @@ void checkpoint_round(struct node *n)
         l->resync.is_checkpoint_due = true;
         if (legacy_is_peer(l)) refresh_legacy(n, l);
         checkpoint_compare_all(n, l);
+        if (l->resync.is_request_due && node_may_answer(l)) resync_send(n, l, RESYNC_REQUEST, (struct bytes){ 0 });
+        l->resync.is_request_due = false;
     }
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (legacy_is_agreed(n, i)) raise_complete(n, i, replicas_known(n->replicas, i)->known);

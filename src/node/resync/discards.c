@@ -50,6 +50,31 @@ bool discards_are_valid(const struct node *n, struct bytes list)
     return reader_end(&r) == ERR_OK;
 }
 
+/* The digest reports nothing of the replica as durable meanwhile, so peers keep the baselines for removed entries. */
+static void await_sync(struct node *n, uint32_t replica)
+{
+    struct replica_sync *sync = sync_of(n, replica);
+    if (!sync) return;
+    if (sync->discards_append == 0) replicas_note_filling(n->replicas, replica, false);
+    sync->discards_append = n->commits.written;
+}
+
+void discards_synced(struct node *n, uint64_t append)
+{
+    for (uint32_t replica = 1; replica < n->syncs_count; replica++) {
+        struct replica_sync *sync = &n->syncs[replica];
+        if (sync->discards_append == 0 || sync->discards_append > append) continue;
+        sync->discards_append = 0;
+        replicas_note_filling(n->replicas, replica, true);
+        for (uint32_t i = 0; i < n->links_count; i++) {
+            struct peer_link *l = n->links[i];
+            if (l->stage != LINK_TALKING || !l->digest.told_whole) continue;
+            sync_send_digest(n, l, replica);
+            checkpoint_send(n, l, replica);
+        }
+    }
+}
+
 enum err discards_remove(struct node *n, struct bytes list)
 {
     struct reader r;
@@ -58,7 +83,9 @@ enum err discards_remove(struct node *n, struct bytes list)
     while (discards_next(n, &r, &counter)) {
         for (uint32_t i = 0; i < counter.count; i++) {
             const struct entry_version version = counter.versions[i];
-            if (version.replica != n->own) replicas_raise_floor(n->replicas, version.replica, version.seq);
+            if (version.replica == n->own) continue;
+            replicas_raise_floor(n->replicas, version.replica, version.seq);
+            if (n->started && !link_of_owner(n, version.replica)) await_sync(n, version.replica);
         }
         const enum err err = keyspace_discard(n->keyspace, &counter);
         if (err != ERR_OK) return err;

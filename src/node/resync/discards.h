@@ -23,5 +23,7 @@ bool discards_are_valid(const struct node *n, struct bytes list);
 void discards_apply(struct node *n, struct bytes list);
 /* Removes the versions of a journaled list, and raises the GC horizons to them. Also used at recovery. */
 MUST_USE enum err discards_remove(struct node *n, struct bytes list);
+/* Reports the removals up to this append to the peers. */
+void discards_synced(struct node *n, uint64_t append);
 
 #endif

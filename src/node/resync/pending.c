@@ -15,6 +15,15 @@ void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica)
     n->resync.is_requested = true;
 }
 
+void resync_send(struct node *n, struct peer_link *l, enum resync_message type, struct bytes list)
+{
+    struct buffer body = { 0 };
+    if (!format_link_reads(l, FORMAT_3)) return;
+    buffer_u8(&body, (uint8_t)type);
+    buffer_bytes(&body, list);
+    node_send_body(n, l, FRAME_RESYNC, &body);
+}
+
 bool resync_is_pending(const struct node *n)
 {
     for (uint32_t i = 0; n->resync.is_requested && i < n->links_count; i++) {

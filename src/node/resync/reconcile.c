@@ -3,6 +3,7 @@
 
 #include "base/force.h"
 #include "node/internal.h"
+#include "node/replication/fork.h"
 #include "node/resync/discards.h"
 
 #define STEP_CELLS 4096u
@@ -11,6 +12,7 @@
 #define PAUSE_MS 1000u /* doubles with each futile run */
 #define PAUSE_DOUBLINGS_MAX 5u
 #define DELTAS_WAIT_MS 10000u
+#define RETIRING_MS 3000u /* for all members to journal a list of retired entries and report it */
 
 /* --- Starting and ending --- */
 
@@ -25,7 +27,7 @@ static struct peer_link *next_link(const struct node *n)
     return next;
 }
 
-static bool may_remove(const struct node *n)
+bool reconcile_may_remove(const struct node *n)
 {
     return !n->journal_full && !n->splits_due && !n->stopping;
 }
@@ -99,7 +101,7 @@ struct query {
 
 static bool may_be_collected(const struct query *q, struct bytes name, const struct share *share)
 {
-    if (share->replica == q->node->own || share->replica >= q->link->digest.count) return false;
+    if (share->replica >= q->link->digest.count) return false;
     const struct claim *claim = &q->link->digest.claims[share->replica];
     if (claim->gone || claim->alarmed || share->entry.seq > claim->collected) return false;
     if (share->entry.seq == 0 || entry_is_bare(&share->entry)) return false;
@@ -159,20 +161,50 @@ static bool may_query(const struct reconcile_run *run, const struct peer_link *l
 void reconcile_step(struct node *n)
 {
     struct reconcile_run *run = &n->resync.run;
-    if (run->link == 0 && may_remove(n)) run_begin(n);
+    if (run->link == 0 && reconcile_may_remove(n)) run_begin(n);
     if (run->link == 0) return;
     struct peer_link *l = link_find(n, run->link);
     if (!l || l->stage != LINK_TALKING) {
         reconcile_release(run);
         return;
     }
-    if (!may_remove(n) || legacy_listing_has_failed(n)) {
+    if (!reconcile_may_remove(n) || legacy_listing_has_failed(n)) {
         run->is_walked = true;
         run->listing.has_ended = false;
     }
     if (may_query(run, l)) query_next(n, l);
     run->can_continue = may_query(run, l);
     if (run->is_walked && run->unanswered == 0 && n->commits.written >= run->append) run_end(n, l);
+}
+
+/* --- Retired entries --- */
+
+static bool names_own_entry(const struct node *n, struct bytes list)
+{
+    struct reader r;
+    struct counter_versions counter;
+    reader_init(&r, list);
+    while (discards_next(n, &r, &counter)) {
+        for (uint32_t i = 0; i < counter.count; i++) {
+            if (counter.versions[i].replica == n->own) return true;
+        }
+    }
+    return false;
+}
+
+static void remove_retired(struct node *n, struct bytes list)
+{
+    format_upgrade(n, FORMAT_3);
+    discards_apply(n, list);
+    n->resync.retiring_until_ms = n->now_ms + RETIRING_MS;
+}
+
+void reconcile_retire(struct node *n, struct bytes list)
+{
+    remove_retired(n, list);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->stage == LINK_TALKING) resync_send(n, n->links[i], RESYNC_RETIRED, list);
+    }
 }
 
 /* --- Answering --- */
@@ -194,16 +226,23 @@ static void answer(struct node *n, struct peer_link *l, struct bytes query)
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reconcile_run *run = &n->resync.run;
-    if (body.len == 0 || body.ptr[0] > RESYNC_ANSWER_3 || !discards_are_valid(n, list_of(body))) {
+    if (body.len == 0 || body.ptr[0] > RESYNC_LAST || !discards_are_valid(n, list_of(body))) {
         link_broken(n, l, "malformed resync message");
     } else if (body.ptr[0] == RESYNC_QUERY) {
         answer(n, l, list_of(body));
+    } else if (body.ptr[0] == RESYNC_REQUEST) {
+        if (n->own < l->digest.count) reconcile_request(n, l, n->own);
+    } else if (body.ptr[0] == RESYNC_RETIRED) {
+        if (reconcile_may_remove(n) && !names_own_entry(n, list_of(body))) remove_retired(n, list_of(body));
     } else if (run->link != l->id || run->unanswered == 0) {
         link_broken(n, l, "resync answer without a query");
     } else {
         run->unanswered--;
-        if (!may_remove(n) || body.len == 1) return;
+        if (!reconcile_may_remove(n) || body.len == 1) return;
         if (body.ptr[0] == RESYNC_ANSWER_3) format_upgrade(n, FORMAT_3);
-        run_remove(n, list_of(body));
+        if (names_own_entry(n, list_of(body)))
+            fork_rotate(n); /* the next run removes it as an entry of the former id */
+        else
+            run_remove(n, list_of(body));
     }
 }

@@ -19,6 +19,9 @@ enum resync_message {
     RESYNC_QUERY,
     RESYNC_ANSWER,
     RESYNC_ANSWER_3, /* from a node on format version 3, which may have removed entries that had no tombstone */
+    RESYNC_RETIRED,  /* the sender has just retired these (replication/retire.h) */
+    RESYNC_REQUEST,  /* the sender has nothing to remove, so the receiver may hold retired entries */
+    RESYNC_LAST = RESYNC_REQUEST,
 };
 
 struct resync_link {
@@ -27,6 +30,7 @@ struct resync_link {
     uint64_t not_before_ms; /* of the next run */
     uint64_t requested_ms;
     bool is_checkpoint_due; /* a delta of this node's entries may have omitted some */
+    bool is_request_due;    /* RESYNC_REQUEST */
 };
 
 struct reconcile_run {
@@ -44,12 +48,17 @@ struct resync {
     bool is_unsaved;            /* recovery would find a lower `complete` */
     bool is_recorded;           /* recovery has found values of `complete` */
     uint64_t transfer_until_ms; /* a partial replica has recently received a block */
+    uint64_t retiring_until_ms; /* fingerprints of replicas without an owner are expected to differ */
 };
 
 struct node;
 struct peer_link;
 
 void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica);
+void resync_send(struct node *n, struct peer_link *l, enum resync_message type, struct bytes list);
+bool reconcile_may_remove(const struct node *n);
+/* Removes a list of versions (discards.h) here and on all connected peers. */
+void reconcile_retire(struct node *n, struct bytes list);
 void reconcile_release(struct reconcile_run *run);
 void reconcile_step(struct node *n);
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body);

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Retirement of the entries of replicas that no member owns (crdt/retirement.h). */
+#include "sim/scenarios/stories.h"
+
+#include "node/counters.h"
+#include "sim/cell.h"
+#include "sim/run.h"
+#include "sim/world/lives.h"
+#include "sim/world/world.h"
+
+#define FREED_WITHIN_MS 120000u
+#define RETENTION_MS 300000u
+
+static struct sim *begin(uint64_t seed, uint32_t retention_ms, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .tidies = true,
+                                         .skew_ms = 30000,
+                                         .snapshot_bytes = seed % 2 ? 2000 : 0,
+                                         .grace_ms = 10000,
+                                         .retention_ms = retention_ms };
+    struct sim *s = story_begin(&options, tally);
+    sim_run_ms(s, 45000);
+    return s;
+}
+
+static void expire(struct sim *s, uint32_t node, const char *name, uint64_t ttl_ms)
+{
+    const struct change change = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = sim_judged_ms(s, node) + ttl_ms };
+    story_expect(s, sim_change(s, node, name, &change) == ERR_OK, "the TTL is accepted");
+}
+
+static uint32_t nodes_storing(struct sim *s, const char *name)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++)
+        count += sim_is_up(s, i) && cell_of(node_keyspace(sim_node(s, i)), bytes_of_text(name)) != 0;
+    return count;
+}
+
+static void replace_disk(struct sim *s, uint32_t node)
+{
+    sim_run_ms(s, 2000);
+    sim_kill(s, node);
+    sim_lose_disk(s, node);
+    sim_start(s, node);
+}
+
+static void expect_value(struct sim *s, const char *name, int64_t value, const char *what)
+{
+    story_settle(s, RUN_AGREE_MS);
+    for (uint32_t i = 0; i < s->options.nodes; i++) story_expect(s, sim_value(s, i, name) == value, what);
+}
+
+void story_retirement(uint64_t seed, struct tally *tally)
+{
+    static const char *const names[] = { "expired", "expired later", "missed", "live", "deleted" };
+    struct sim *s = begin(seed, RETENTION_MS, tally);
+    for (uint32_t i = 0; i < 3 * sizeof names / sizeof *names; i++) story_add(s, i % 3, names[i / 3], 5);
+    sim_run_ms(s, 1000);
+    sim_kill(s, 1); /* so that only the lost replica's entry will clear its part of "missed" */
+    expire(s, 2, "missed", 500);
+    expire(s, 2, "expired", 10000);
+    replace_disk(s, 2);
+    sim_start(s, 1);
+    expire(s, 0, "expired later", 10000);
+    story_delete(s, 0, "deleted");
+    sim_run_ms(s, FREED_WITHIN_MS);
+    for (uint32_t i = 0; i < 3; i++) story_expect(s, nodes_storing(s, names[i]) == 0, "expired entries are freed");
+    sim_run_ms(s, RETENTION_MS - FREED_WITHIN_MS - 10000);
+    story_expect(s, nodes_storing(s, "deleted") == 3, "deleted entries are retained");
+    for (uint32_t i = 0; i < 3; i++) sim_power_cut(s, i);
+    sim_start_all(s);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    story_expect(s, nodes_storing(s, "deleted") == 0, "a restart does not prolong the retention");
+    expect_value(s, "live", 15, "live entries stay");
+    story_end(s);
+}
+
+void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 1, tally);
+    sim_wall_offset(s, 0, 29000);
+    story_add(s, 2, "k", 5);
+    expire(s, 2, "k", FREED_WITHIN_MS);
+    replace_disk(s, 2);
+    sim_run_ms(s, FREED_WITHIN_MS - 3000);
+    expire(s, 1, "k", 100 * FREED_WITHIN_MS);
+    expect_value(s, "k", 5, "a node whose clock is ahead does not retire what another can extend");
+    story_end(s);
+}
+
+static void shape_retirement(struct run *r)
+{
+    r->counters = 20;
+    for (uint32_t i = 0; i < COMMAND_COUNT; i++) r->command_every[i] = i == COMMAND_FLUSHALL ? 0 : 4u << run_draw(r, 3);
+    commands_allow(r, 1 + run_draw(r, 1000));
+    commands_tidy(r);
+    r->every_ms[FAULT_DISK_LOST] = 10000;
+    r->sim->options.retention_ms = 1;
+    r->sim->options.backoff_ms_max = 1000; /* shortens the wait for unknown members */
+}
+
+void story_random_retirement(uint64_t seed, struct tally *tally)
+{
+    run_seed(&(struct run_options){ .seed = seed, .nodes = 3, .tally = tally, .shape = shape_retirement });
+}
+
+void story_retired_owner_returns(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 1, tally);
+    story_add(s, 2, "deleted", 100);
+    story_add(s, 2, "live", 1);
+    story_add(s, 2, "expired", 100);
+    expire(s, 2, "expired", 5000);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    story_delete(s, 0, "deleted");
+    sim_run_ms(s, FREED_WITHIN_MS);
+    story_expect(s, nodes_storing(s, "deleted") == 3, "an absent member still owns its entries");
+    sim_forget(s, 0, sim_machine(s, 2)->name);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    story_expect(s, nodes_storing(s, "deleted") == 1, "a forgotten node's entries are retired");
+    story_add(s, 0, "deleted", 3);
+    if (seed % 4 >= 2) story_add(s, 2, "expired", 7);
+    sim_mend_all(s);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    story_add(s, 2, "deleted", 20);
+    expect_value(s, "deleted", 23, "the owner does not restore its retired entry");
+    expect_value(s, "expired", seed % 4 >= 2 ? 7 : 0, "its new window counts");
+    expect_value(s, "live", 1, "its other entries stay");
+    story_end(s);
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/merge/keyspace_retire.h"
+
+#include "crdt/reset.h"
+#include "keyspace/hash/hash.h"
+#include "keyspace/store/counter.h"
+
+/* Records in the own entry what other entries already say: that it adds and assigns nothing. */
+static enum err empty_own_entry(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+{
+    struct own_change own;
+    if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
+    enum err err = shard_begin_own(k, s, number, by, &own);
+    if (err != ERR_OK) return err;
+    err = entry_renew(own.entry, own.seq_open, true);
+    if (err == ERR_OK && own.entry->extras->assigned.has_value) own.entry->extras->assigned = (struct assignment){ 0 };
+    own.has_changed = err == ERR_OK;
+    own.is_quiet = true;
+    shard_end_own(k, s, number, &own);
+    return err;
+}
+
+static void report(const struct keyspace *k, const struct shard *s, uint32_t number, struct counter_view view,
+                   const struct retirement_scan *scan)
+{
+    struct counter_versions counter;
+    struct entry older[BLOCK_OLDER_MAX];
+    counter.name = cell_name(shard_cell(s, number));
+    counter.count = 0;
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct share *share = &view.shares[i];
+        /* A reassignment would restore the before-image, which may need a removed baseline. */
+        if (older_find(keyspace_older(k, s), number, share->replica, UINT64_MAX, older) > 0) return;
+        if (!retirement_covers(&scan->rules, share)) continue;
+        if (counter.count == COUNTER_VERSIONS_MAX) return;
+        counter.versions[counter.count++] = (struct entry_version){ share->replica, share->entry.seq };
+    }
+    scan->found(scan->context, &counter);
+}
+
+static enum err examine(struct keyspace *k, struct shard *s, uint32_t number, const struct retirement_scan *scan)
+{
+    const struct cell *c = shard_cell(s, number);
+    if (cell_is_free(c) || cell_exists(c) || hash_is_deferred(k, s, number)) return ERR_OK;
+    const struct reader_view by = keyspace_view(k, s);
+    const enum err unrenewed = hash_maintain(k, s, number, by);
+    if (unrenewed != ERR_OK || c->open) return unrenewed == ERR_NOMEM ? ERR_NOMEM : ERR_OK;
+    struct seen seen;
+    struct counter_room room;
+    shard_see(k, s, number, by, &seen);
+    const struct counter_view view = shard_view(s, number, &room);
+    const enum retirement_verdict verdict =
+        retirement_judge(k->replicas, view.shares, view.count, atomic_load(&k->own), &scan->rules);
+    if (verdict == RETIREMENT_DUE) report(k, s, number, view, scan);
+    return verdict == RETIREMENT_NEEDS_OWN_REWRITE ? empty_own_entry(k, s, number, by) : ERR_OK;
+}
+
+enum err keyspace_scan_retirable(struct keyspace *k, struct retirement_scan *scan)
+{
+    struct walk *walk = &scan->walk;
+    struct shard *s = &k->shards[walk->shard];
+    enum err err = ERR_OK;
+    spinlock_take(&s->lock);
+    for (uint32_t i = 0; i < SLICE_ITEMS && walk->cell < s->cells.used && err == ERR_OK; i++)
+        err = examine(k, s, ++walk->cell, scan);
+    if (walk->cell >= s->cells.used) *walk = (struct walk){ .shard = walk->shard + 1 };
+    spinlock_give(&s->lock);
+    scan->is_done = walk->shard == k->count;
+    return err;
+}

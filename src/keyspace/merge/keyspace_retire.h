@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* keyspace_retire: scans the keyspace for entries that crdt/retirement.h allows to remove. */
+#ifndef QUIPU_KEYSPACE_RETIRE_H
+#define QUIPU_KEYSPACE_RETIRE_H
+
+#include "crdt/retirement.h"
+#include "keyspace/merge/keyspace_drop.h"
+
+struct retirement_scan {
+    struct retirement_rules rules;
+    struct walk walk;
+    bool is_done;
+    /* Called under a shard's lock. The scan itself removes nothing. */
+    void (*found)(void *context, const struct counter_versions *counter);
+    void *context;
+};
+
+/* Examines the next few counters, and rewrites own entries that are in the way. ERR_NOMEM. */
+MUST_USE enum err keyspace_scan_retirable(struct keyspace *k, struct retirement_scan *scan);
+
+#endif

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/retire.h"
+
+#include "node/internal.h"
+#include "node/replication/finalize.h"
+#include "node/resync/discards.h"
+
+#define SCAN_EVERY_MS 15000u
+#define STEP_SLICES 512u
+#define LIST_BYTES_GOAL (64u << 10)
+
+void retire_release(struct retire *r)
+{
+    buffer_release(&r->stable);
+    buffer_release(&r->ownerless_since_ms);
+}
+
+/* An absent member may own any replica, since it can have changed its id. */
+static bool may_retire(const struct node *n)
+{
+    if (n->members.members_count == 0 && !membership_is_alone(&n->members))
+        return false; /* its peers are unreachable */
+    return finalize_knows_all_owners(n) && format_available(n, FORMAT_3) && reconcile_may_remove(n);
+}
+
+/* Returns whether a replica without an owner has entries. */
+static bool update_owners(struct node *n)
+{
+    struct buffer *list = &n->retire.ownerless_since_ms;
+    const uint32_t count = replicas_count(n->replicas);
+    while (list->len < count * sizeof(uint64_t) && !list->failed) buffer_u64(list, 0);
+    node_fail(n, buffer_end(list));
+    uint64_t *since_ms = (uint64_t *)list->ptr;
+    bool has_entries = false;
+    for (uint32_t i = 1; i < count && !n->failed; i++) {
+        const bool is_ownerless = i != n->own && !link_of_owner(n, i);
+        if (!is_ownerless || since_ms[i] == 0) since_ms[i] = is_ownerless ? n->skew.judged_ms : 0;
+        has_entries |= is_ownerless && replicas_known(n->replicas, i)->print != 0;
+    }
+    return has_entries;
+}
+
+/* The scan keeps a copy of the stability vector, because its own removals suspend stability. */
+static bool scan_begin(struct node *n)
+{
+    struct retire *r = &n->retire;
+    const uint64_t wall_ms = n->skew.judged_ms;
+    struct spread spread;
+    r->scan_at_ms = n->now_ms + random_jitter(&n->random, SCAN_EVERY_MS, GOSSIP_JITTER_PERCENT);
+    if (!update_owners(n)) return false;
+    if (n->tidy.until_ms < wall_ms) n->tidy.until_ms = wall_ms; /* the members' answers serve the next scan */
+    if (!tidy_find_spread(n, &spread)) return false;
+    r->stable.len = 0;
+    buffer_bytes(&r->stable, bytes_of(spread.stable, spread.count * sizeof *spread.stable));
+    node_fail(n, buffer_end(&r->stable));
+    r->scan = (struct retirement_scan){
+        .rules = { .spread = { .stable = (uint64_t *)r->stable.ptr, .count = spread.count, .past_ms = spread.past_ms },
+                   .ownerless_since_ms = (uint64_t *)r->ownerless_since_ms.ptr,
+                   .deleted_before_ms = wall_ms > r->retention_ms ? wall_ms - r->retention_ms : 0 },
+    };
+    return !n->failed;
+}
+
+struct retired_batch {
+    const struct node *node;
+    struct buffer list;
+};
+
+static void batch_add(void *context, const struct counter_versions *counter)
+{
+    struct retired_batch *batch = context;
+    discards_put(batch->node, &batch->list, counter);
+}
+
+static bool is_backlogged(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->outstanding >= LINK_WINDOW_BYTES) return true;
+    }
+    return n->commits.held_count > 0;
+}
+
+void retire_step(struct node *n)
+{
+    struct retire *r = &n->retire;
+    if (r->retention_ms == 0 || !n->tidies || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
+    r->is_scanning = may_retire(n) && (r->is_scanning || scan_begin(n));
+    if (!r->is_scanning || is_backlogged(n)) return;
+    struct retired_batch batch = { .node = n };
+    r->scan.found = batch_add;
+    r->scan.context = &batch;
+    for (uint32_t i = 0; i < STEP_SLICES && batch.list.len < LIST_BYTES_GOAL && !r->scan.is_done; i++)
+        node_fail(n, keyspace_scan_retirable(n->keyspace, &r->scan));
+    r->scan.context = NULL;
+    r->is_scanning = !r->scan.is_done;
+    node_fail(n, buffer_end(&batch.list));
+    if (batch.list.len > 0 && !n->failed) reconcile_retire(n, buffer_view(&batch.list));
+    buffer_release(&batch.list);
+}
