@@ -192,10 +192,10 @@ static bool names_own_entry(const struct node *n, struct bytes list)
     return false;
 }
 
-static void remove_retired(struct node *n, struct bytes list)
+static void remove_retired(struct node *n, struct bytes retired)
 {
     format_upgrade(n, FORMAT_3);
-    discards_apply(n, list);
+    discards_apply(n, retired);
     n->resync.retiring_until_ms = n->now_ms + RETIRING_MS;
 }
 
