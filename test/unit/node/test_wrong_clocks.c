@@ -660,8 +660,8 @@ static void test_who_goes_by_others_time_follows_their_deadlines(void **state)
 }
 
 /* A hypervisor stops one of two machines for five minutes, its clocks with it. Meanwhile a window ends on the other
- * one; what is counted afterwards is not in it. */
-static void stopped_by_hypervisor(uint32_t nodes)
+ * one. The resumed node increments the old value: that increment lasts for at least one more TTL of real time. */
+static void stopped_by_hypervisor(uint32_t nodes, bool persists, int64_t final_value)
 {
     struct sim *s = cluster(nodes);
     assert_ok(sim_add(s, 0, "quota", 1));
@@ -673,23 +673,27 @@ static void stopped_by_hypervisor(uint32_t nodes)
     sim_run_ms(s, 280000);
     hypervisor_goes_on(s, 1, 300000);
     assert_ok(sim_add(s, 1, "quota", 5));
-    sim_run_ms(s, 60000);
+    assert_int_equal(sim_value(s, 1, "quota"), 7);
+    sim_run_ms(s, 59000);
+    assert_int_equal(sim_value(s, 0, "quota"), 5);
+    if (persists) change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER });
     sim_wall_offset(s, 1, 0);
     sim_run_ms(s, 60000);
-    for (uint32_t i = 0; i < nodes; i++) assert_int_equal(sim_value(s, i, "quota"), 5);
+    for (uint32_t i = 0; i < nodes; i++) assert_int_equal(sim_value(s, i, "quota"), final_value);
     sim_free(s);
 }
 
 static void test_who_was_stopped_counts_into_no_window_that_ended_meanwhile(void **state)
 {
     (void)state;
-    stopped_by_hypervisor(3);
+    stopped_by_hypervisor(3, false, 0); /* the fallback TTL ends it */
+    stopped_by_hypervisor(3, true, 5);
 }
 
 static void test_who_was_stopped_of_two_counts_into_no_window_that_ended_meanwhile(void **state)
 {
     (void)state;
-    stopped_by_hypervisor(2);
+    stopped_by_hypervisor(2, false, 5); /* one peer cannot correct the clock, so there is no fallback TTL */
 }
 
 /* Nobody is there to say otherwise, so it is done at once, not at the next heartbeat. */
