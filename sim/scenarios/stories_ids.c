@@ -133,8 +133,10 @@ void story_ids_in_an_outage(uint64_t seed, struct tally *tally)
     story_expect(s, apply(s, 0, add_ten, 1), "an id outlives its counter");
 
     duplicate(s, 1, 2, 2);
+    sim_run_ms(s, 90000);
     (void)apply(s, 0, delete, 0);
     sim_run_ms(s, 120000);
+    story_expect(s, story_is_dropped(s), "the counter is collected without the absent member");
     (void)apply(s, 1, add_one, 3);
     heal_to(s, 1, "a winner that was deleted and collected in the outage still cancels its duplicate");
 
