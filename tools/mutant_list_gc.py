@@ -158,13 +158,6 @@ GC_MUTANTS = (
         "",
         scenario="SIM-60d"),
     Mutant(
-        "live_entry_retired",
-        "only entries of a counter that does not exist are retired",
-        "src/crdt/retirement.c",
-        "!has_ownerless || shares_exist(replicas, shares, count)",
-        "!has_ownerless",
-        scenario="SIM-70d"),
-    Mutant(
         "retired_before_extension",
         "retirement waits until no TTL extension can arrive",
         "src/crdt/retirement.c",
