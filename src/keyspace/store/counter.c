@@ -134,7 +134,9 @@ enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t ha
     return ERR_OK;
 }
 
-bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica, const struct entry *entry)
+/* Flattened, so that the compiler drops the handling of extras from the most common merge. */
+__attribute__((flatten)) bool shard_join_plain(struct keyspace *k, struct shard *s, uint32_t number, uint32_t replica,
+                                               const struct entry *entry)
 {
     uint64_t old_seq;
     if (!entry_is_plain(entry) || !shard_is_plain(k, s)) return false;

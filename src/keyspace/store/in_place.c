@@ -8,7 +8,7 @@ enum err shard_reserve_share(struct shard *s, uint32_t number, const struct shar
 {
     struct cell *c = shard_cell(s, number);
     if (place->from + len <= place->to) return ERR_OK;
-    const uint32_t needed = serialized_used(cell_serialized(s, c)) + place->from + len - place->to;
+    const uint32_t needed = serialized_used(cell_serialized(s, c), place) + place->from + len - place->to;
     return needed > c->serialized_len ? cell_relocate(s, number, c, needed) : ERR_OK;
 }
 
@@ -21,7 +21,7 @@ static enum err shard_put_share(struct shard *s, uint32_t number, const struct s
     const uint32_t len = serialized_write_share(place, share, bytes);
     if (place->from + len > place->to) {
         /* The padding may be reserved for an own entry that is being committed. */
-        uint32_t reserved = c->open ? c->serialized_len - serialized_used(cell_serialized(s, c)) : 0;
+        uint32_t reserved = c->open ? c->serialized_len - serialized_used(cell_serialized(s, c), place) : 0;
         if (reserved > SERIALIZED_SHARE_BYTES_MAX) reserved = SERIALIZED_SHARE_BYTES_MAX;
         const enum err err = shard_reserve_share(s, number, place, len + reserved);
         if (err != ERR_OK) return err;

@@ -327,8 +327,9 @@ uint32_t serialized_write_share(const struct share_place *place, const struct sh
     return (uint32_t)(put_share(ret_bytes, &place->times, share) - ret_bytes);
 }
 
-uint32_t serialized_used(struct serialized z)
+uint32_t serialized_used(struct serialized z, const struct share_place *place)
 {
+    if (!is_share_at(z, z.bytes + place->to)) return place->to;
     struct extras room;
     struct share_place end;
     (void)serialized_find(z, 0, &room, &end); /* no replica has that index */
@@ -339,7 +340,7 @@ void serialized_splice(struct serialized z, const struct share_place *place, str
 {
     const size_t to = place->from + share.len;
     if (to != place->to) {
-        const size_t rest = serialized_used(z) - place->to;
+        const size_t rest = serialized_used(z, place) - place->to;
         REQUIRE(to + rest <= z.len);
         memmove(z.bytes + to, z.bytes + place->to, rest);
         memset(z.bytes + to + rest, 0, z.len - to - rest);

@@ -68,8 +68,8 @@ struct entry serialized_find(struct serialized z, uint32_t replica, struct extra
 /* Encodes a share for that place, and returns the length. */
 uint32_t serialized_write_share(const struct share_place *place, const struct share *share,
                                 uint8_t ret_bytes[SERIALIZED_SHARE_BYTES_MAX]);
-/* The length without padding. */
-uint32_t serialized_used(struct serialized z);
+/* The length without padding. place: of any share; that of the last one saves a scan. */
+uint32_t serialized_used(struct serialized z, const struct share_place *place);
 /* Replaces the share at that place. If the new one is longer, there must be that much padding. */
 void serialized_splice(struct serialized z, const struct share_place *place, struct bytes share);
 
