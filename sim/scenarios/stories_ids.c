@@ -195,6 +195,20 @@ static void resets_within_one_commit(struct sim *s)
     heal_to(s, 11, "only the duplicate that followed the DEL is subtracted");
 }
 
+static void duplicate_that_expires_first(struct sim *s)
+{
+    (void)apply(s, 1, delete, 0);
+    duplicate(s, 1, 2, 12);
+    (void)apply(s, 2, expire(120000), 0);
+    sim_run_ms(s, 2000);
+    (void)apply(s, 1, (struct change){ .kind = CHANGE_SET, .amount = 100 }, 0);
+    const uint64_t abandoned = stats_at(s, 0).abandoned;
+    ids_heal(s);
+    sim_run_ms(s, 120000);
+    expect_value(s, 100, "no correction outlives its duplicate");
+    story_expect(s, stats_at(s, 0).abandoned == abandoned + 1, "the uncorrected duplicate is reported");
+}
+
 void story_ids_with_resets(uint64_t seed, struct tally *tally)
 {
     struct sim *s = begin(seed, tally);
@@ -223,6 +237,7 @@ void story_ids_with_resets(uint64_t seed, struct tally *tally)
     heal_to(s, 1, "a correction that a concurrent DEL missed is undone");
 
     resets_within_one_commit(s);
+    duplicate_that_expires_first(s);
     story_end(s);
 }
 

@@ -15,7 +15,7 @@ struct examination {
     const struct duplicate_pass *pass;
     const struct suspect *suspect;
     struct reader_view by;
-    bool is_closed;    /* dropped, or at or below the horizon */
+    bool is_closed;    /* dropped, at or below the horizon, or left to expire */
     bool may_correct;  /* the winner is on every member's disk, and no correction is pending */
     bool is_spreading; /* some member lacks a correction */
     bool has_corrections;
@@ -82,13 +82,27 @@ static void sum_excess(struct examination *e, uint32_t suspect, struct counter_v
     };
 }
 
+/* Whether the rest of the counter outlives the increment. A correction would too, and would then cancel another one. */
+static bool expires_before_counter(const struct examination *e, uint32_t ref, struct counter_view view,
+                                   const struct window *now)
+{
+    if (!now->is_timed) return false;
+    const uint64_t expires_ms = window_expires_ms(now, view.shares, view.count);
+    (void)window_judge(e->by.replicas, view.shares, view.count, expires_ms > 0 ? expires_ms - 1 : INT64_MAX);
+    const bool has_expired = !receipt_counts(e->r, ref, view);
+    (void)window_judge(e->by.replicas, view.shares, view.count, now->now_ms); /* restores the shares' marks */
+    return has_expired;
+}
+
 static enum err examine_shares(void *context, struct counter_view view)
 {
     struct examination *e = context;
-    (void)window_judge(e->by.replicas, view.shares, view.count, view_ms(e->by));
+    const struct window now = window_judge(e->by.replicas, view.shares, view.count, view_ms(e->by));
     spinlock_take(&e->r->lock);
     const uint32_t ref = suspect_receipt(e->r, e->suspect);
     if (ref > 0) sum_excess(e, ref, view);
+    if (e->excess != 0 && e->may_correct && !e->has_corrections)
+        e->is_closed |= expires_before_counter(e, ref, view, &now);
     spinlock_give(&e->r->lock);
     return ERR_OK;
 }
