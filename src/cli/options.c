@@ -141,6 +141,7 @@ static enum err resolve_node(struct options *o, const char *given, const char *p
             return fail(ret_error, "%s: the URLs name different databases", name);
         if (o->nodes_count == 0) o->node = address.endpoint;
         o->db = address.db;
+        o->has_db |= address.has_db;
         o->tls |= address.uses_tls;
     }
     return ERR_OK;
@@ -195,7 +196,7 @@ static enum err resolve_keys(struct options *o, const char *const values[VALUES_
         return fail(ret_error, "--db: \"%s\" is not a database; allowed: %s", shown, valued[VALUE_DB].allowed);
     }
     if (values[VALUE_DB]) o->db = (uint32_t)db;
-    o->has_db = values[VALUE_DB] || o->db > 0;
+    o->has_db |= values[VALUE_DB] != NULL;
     o->hash = values[VALUE_HASH];
     if (!o->hash || (o->hash[0] != '\0' && strlen(o->hash) <= NAME_BYTES_MAX)) return ERR_OK;
     return fail(ret_error, "--hash: the name is %zu bytes long; allowed: %s", strlen(o->hash),

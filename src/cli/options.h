@@ -25,7 +25,7 @@ struct options {
     struct tls_files tls_files;       /* then */
     struct caller caller;             /* what login.h makes of all these */
     uint32_t db;                      /* --db */
-    bool has_db;                      /* whether --db was given */
+    bool has_db;                      /* whether --db or a URL in --node names one */
     const char *hash;                 /* --hash: names are fields of this hash; or NULL */
     const char *id;                   /* --id: the idempotency key of incr; or NULL */
     int words_count;                  /* what follows the verb: of serve all words, else those that are no options */

@@ -160,7 +160,8 @@ enum err spelling_address(struct bytes text, uint16_t default_port, struct typed
     int64_t db = 0;
     if (scheme && text.len > 0 && (!scheme->has_db || bytes_to_int64(text, &db) != ERR_OK)) return ERR_INVALID;
     if (db < 0 || db >= DATABASES || authority.len >= ADDRESS_BYTES_MAX) return ERR_INVALID;
-    *ret_address = (struct typed_address){ .uses_tls = scheme && scheme->uses_tls, .db = (uint32_t)db };
+    *ret_address =
+        (struct typed_address){ .uses_tls = scheme && scheme->uses_tls, .has_db = text.len > 0, .db = (uint32_t)db };
     if (endpoint_parse(authority, &ret_address->endpoint) == ERR_OK) return ERR_OK;
     char with_port[ADDRESS_BYTES_MAX + sizeof ":65535"];
     snprintf(with_port, sizeof with_port, "%.*s:%u", (int)authority.len, (const char *)authority.ptr,

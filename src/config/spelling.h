@@ -18,7 +18,8 @@ MUST_USE enum err spelling_boolean(struct bytes text, bool *ret_value);
 struct typed_address {
     struct endpoint endpoint;
     bool uses_tls; /* https:// or rediss:// */
-    uint32_t db;   /* the path of a redis:// URL, or 0 */
+    bool has_db;
+    uint32_t db; /* the path of a redis:// URL, or 0 */
 };
 /* "host:port", "host", or a URL without credentials. With a default port of 0, a bare host is invalid. */
 MUST_USE enum err spelling_address(struct bytes text, uint16_t default_port, struct typed_address *ret_address);

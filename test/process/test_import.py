@@ -167,6 +167,15 @@ def test_round_trip(node, load, form, flags):
     assert [(contents(client), expiries(client)) for client in clients] == before
 
 
+def test_node_url_selects_database_0(node, tmp_path):
+    url, file = f"redis://{node.id}/", tmp_path / "rows.csv"
+    file.write_text("name,value,db\na,1,3\n")
+    for path in ("", "0"):
+        out("import", file, "--node", url + path)
+    assert out("export", "--node", url + "0") == '{"name":"a","value":1,"db":0}\n'
+    assert len(out("export", "--node", url).splitlines()) == 2
+
+
 def test_cluster_mode_does_not_redirect(cluster):
     nodes = cluster.start(2, "--cluster-mode")
     agreed_primary(nodes)

@@ -46,7 +46,8 @@ static bool take_row(void *context, const struct row *parsed)
     if (m->input.is_list && row.value == 0 && !m->arguments.sets) return true; /* as in release 0.2.0 */
     if (row.has_db) m->databases |= 1U << row.db;
     if (m->options->has_db && (m->databases & (m->databases - 1)))
-        return input_fail(&m->input, "the file has several databases, which --db would merge; omit --db");
+        return input_fail(&m->input,
+                          "the file has several databases, which would be merged; omit --db and any /N in --node");
     if (m->options->has_db) row.db = m->options->db;
     if (row.expires_at_ms > 0 && (uint64_t)row.expires_at_ms <= clock_wall_us() / 1000) {
         m->expired++;
