@@ -123,6 +123,8 @@ struct service {
     struct key_locks *locks;        /* NULL: this is the only worker */
     struct barrier_queue *barriers; /* NULL: the node never has peers */
     bool is_fresh;                  /* --consistency */
+    /* --idempotency-key */
+    bool ignores_id_header, is_id_header_strict;
     struct stats *stats;
     struct response_counts *responses; /* of this worker; NULL: HTTP responses are not counted by route */
     struct random *random;

@@ -41,8 +41,9 @@ struct settings {
     uint64_t max_memory; /* 0: no limit */
     uint32_t id_window_ms;
     uint64_t id_memory;
-    uint64_t max_client_memory; /* for the buffers of all clients together */
-    bool reclaims;              /* what deleted counters leave behind goes */
+    bool ignores_id_header, is_id_header_strict; /* --idempotency-key */
+    uint64_t max_client_memory;                  /* for the buffers of all clients together */
+    bool reclaims;                               /* what deleted counters leave behind goes */
     uint64_t retire_deleted_after_ms;
     uint32_t outage_grace_ms;        /* 0: absent members are always waited for */
     bool serves_partial;             /* clients do not wait for the initial sync */

@@ -195,6 +195,15 @@ static enum err parse_consistency(const struct row *row, struct bytes value, str
     return err;
 }
 
+static enum err parse_idempotency_key(const struct row *row, struct bytes value, struct settings *s)
+{
+    unsigned index = 0;
+    enum err err = choice(row, value, &index);
+    s->is_id_header_strict = index == 1;
+    s->ignores_id_header = index == 2;
+    return err;
+}
+
 static enum err parse_reclaim(const struct row *row, struct bytes value, struct settings *s)
 {
     unsigned index = 0;
@@ -381,6 +390,10 @@ const struct row settings_rows[ROW_COUNT] = {
                         "memory for the ids of the whole cluster, apart from --max-memory; at the limit, new ids are "
                         "refused",
                         parse_id_memory, 1 << 20, INT64_MAX },
+    [ROW_IDEMPOTENCY_KEY] = { "--idempotency-key", "QUIPU_IDEMPOTENCY_KEY", "HOW", "lenient", "lenient, strict, off",
+                              "whether an increment whose Idempotency-Key header cannot be honoured is counted "
+                              "(lenient) or refused (strict); off always ignores the header",
+                              parse_idempotency_key, 0, 0 },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
                       parse_reclaim, 0, 0 },

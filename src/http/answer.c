@@ -198,6 +198,7 @@ static void origin_write(const struct answer *a, struct buffer *out)
     buffer_text(out, "\r\n");
     field_write(out, "Vary", "Origin");
     if (a->consistency) field_write(out, "Access-Control-Expose-Headers", "Quipu-Consistency");
+    if (a->ignored_key) field_write(out, "Access-Control-Expose-Headers", "Quipu-Idempotency");
     if (a->status != 204 || !a->allow) return;
     field_write(out, "Access-Control-Allow-Methods", a->allow);
     field_write(out, "Access-Control-Allow-Headers",
@@ -210,7 +211,7 @@ static bool is_usual(const struct answer *a, const struct answer_frame *frame)
 {
     const bool is_plain = a->status == 200 && a->media == media_json && !a->is_endless && !a->allow && !a->retry_after;
     return is_plain && !a->page && !a->consistency && a->origin.len == 0 && !frame->close && !frame->old_version &&
-           !frame->without_body;
+           !frame->without_body && !a->ignored_key;
 }
 
 /* A browser asks each time whether it still has the right one: after an update no old page talks to a new node. */
@@ -254,6 +255,7 @@ void answer_write(const struct answer *a, const struct answer_frame *frame, stru
     if (a->allow) field_write(out, "Allow", a->allow);
     if (a->page) page_write(a->page, out);
     if (a->consistency) field_write(out, "Quipu-Consistency", a->consistency);
+    if (a->ignored_key) field_write(out, "Quipu-Idempotency", "ignored");
     if (a->status == 401) field_write(out, "WWW-Authenticate", "Basic realm=\"quipu\", charset=\"UTF-8\"");
     if (a->origin.len > 0) origin_write(a, out);
     if (a->retry_after) field_write(out, "Retry-After", "1");

@@ -23,6 +23,7 @@ struct answer {
     const char *consistency; /* what a request for `fresh` has got; otherwise NULL */
     struct bytes origin;     /* of another site whose page may read this; lives as long as the service */
     bool retry_after;
+    bool ignored_key;        /* an increment ran without the id in its Idempotency-Key */
     bool has_users;          /* pages that may ask may log in */
     bool is_endless;         /* what follows the body comes as it happens, until the connection ends */
     bool close;              /* what follows the request may be its missing body */

@@ -30,9 +30,17 @@ bool exchange_may_use_ids(struct exchange *x)
 
 bool exchange_check_key(struct exchange *x)
 {
-    if (x->request->key.state != KEY_INVALID) return x->request->key.state == KEY_ABSENT || exchange_may_use_ids(x);
+    if (x->request->key.state == KEY_ABSENT || x->service->ignores_id_header) return true;
+    if (x->request->key.state == KEY_VALID) return exchange_may_use_ids(x);
+    if (!x->service->is_id_header_strict) return true;
     answer_fail(x->answer, FAULT_INVALID, "Idempotency-Key must be one id of 1 to 255 bytes, bare or in double quotes");
     return false;
+}
+
+struct increment_id exchange_header_id(const struct exchange *x)
+{
+    if (x->request->key.state == KEY_ABSENT) return (struct increment_id){ .use = ID_NONE };
+    return (struct increment_id){ x->request->key.id, x->service->is_id_header_strict ? ID_REQUIRED : ID_OPTIONAL };
 }
 
 bool exchange_succeeded(struct exchange *x, enum err err)

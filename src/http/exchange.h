@@ -67,6 +67,7 @@ bool exchange_is_loaded(struct exchange *x);
  * whether its members support ids. False: the exchange was answered or deferred. */
 bool exchange_check_key(struct exchange *x);
 bool exchange_may_use_ids(struct exchange *x);
+struct increment_id exchange_header_id(const struct exchange *x);
 /* Answers with the error, if there is one. */
 bool exchange_succeeded(struct exchange *x, enum err err);
 

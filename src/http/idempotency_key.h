@@ -5,10 +5,17 @@
 
 #include "node/counters.h"
 
-/* An invalid key is an error only on the routes that use it. */
+/* An invalid key is an error only on the routes that use it, and only with --idempotency-key strict. */
 struct idempotency_key {
     struct request_id id;
     enum { KEY_ABSENT, KEY_VALID, KEY_INVALID } state;
+};
+
+/* Release 0.2.0 ignored the header, so by default its id is optional: an increment that cannot have one still counts.
+ */
+struct increment_id {
+    struct request_id value;
+    enum { ID_NONE, ID_OPTIONAL, ID_REQUIRED } use;
 };
 
 /* Takes one header value: bare, or in double quotes with \" and \\ as the only escapes. */

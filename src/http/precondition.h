@@ -12,9 +12,10 @@ bool precondition_holds(const struct request *r, bool exists);
  * ret_changed->before is set. */
 enum fault precondition_apply(struct exchange *x, struct bytes name, const struct change *change,
                               struct changed *ret_changed);
-/* The same for command_apply_once. A replay succeeds whatever the preconditions say by now. */
+/* The same for command_apply_once. A replay succeeds whatever the preconditions say by now. An optional id
+ * that cannot be used becomes ID_NONE, which the response reports. */
 enum fault precondition_apply_once(struct exchange *x, struct bytes name, const struct change *change,
-                                   const struct request_id *id, struct changed *ret_changed);
+                                   struct increment_id *id, struct changed *ret_changed);
 /* The same for command_add, with the id in the request's header if there is one. */
 enum fault precondition_add(struct exchange *x, struct bytes name, int64_t delta, struct seen *ret_seen);
 

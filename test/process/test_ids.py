@@ -53,7 +53,9 @@ def test_transactions_and_scripts(node):
     assert r.eval("return redis.call('INCREX', KEYS[1], 'ID', 'x')", 1, "n") == [1, 1, 1]
 
 
-def test_http_header(node):
+def test_http_header(cluster):
+    node = cluster.new("--idempotency-key", "strict").start()
+
     def post(key, body={}, **headers):
         return node.http.post("/v1/counters/n/increment", body, Idempotency_Key=key, **headers)
     first = {"name": "n", "value": 1, "value_string": "1", "applied": 1, "replayed": False}
@@ -68,6 +70,29 @@ def test_http_header(node):
     assert [post(key).json["value"] for key in ("x" * 255, f'"{"x" * 255}"')] == [2, 2]
     assert node.http("PUT", "/v1/counters/n", {"value": 0}, {"Idempotency-Key": '"'}).status == 200
     assert "replayed" not in node.http.post("/v1/counters/n/increment").json
+
+
+@pytest.mark.parametrize("flags, key", [((), ""), ((), '"a'), ((), "x" * 256), (("--idempotency-key", "off"), "x")],
+                         ids=["empty", "malformed", "long", "off"])
+def test_unusable_header_is_ignored_and_reported(cluster, flags, key):
+    node = cluster.new(*flags).start()
+    for path, body in 2 * [("/v1/counters/n/increment", {}), ("/increment", {"counter": "n"}),
+                           ("/v1/increments", [{"name": "n"}])]:
+        reply = node.http.post(path, body, Idempotency_Key=key)
+        assert reply.headers["Quipu-Idempotency"] == "ignored" and b"replayed" not in reply.body
+    assert (node.count("n"), node.metric("quipu_ids_ignored_total"), node.metric("quipu_ids")) == (6, 6, 0)
+    for replayed in (False, True):
+        reply = node.http.post("/v1/increments", [{"name": "n", "id": "x"}], Idempotency_Key=key)
+        assert reply.json["results"][0]["replayed"] == replayed and "Quipu-Idempotency" not in reply.headers
+
+
+def test_header_skips_saturating_increments(node):
+    saturating = {"delta": 2, "upper": 5, "saturate": True}
+    for _ in range(2):
+        reply = node.http.post("/v1/increments", [{"name": "a"}, {"name": "b", **saturating}], Idempotency_Key="k")
+    assert [(item["value"], item.get("replayed")) for item in reply.json["results"]] == [(1, True), (4, None)]
+    assert reply.headers["Quipu-Idempotency"] == "ignored"
+    assert node.http.post("/v1/counters/b/increment", saturating, Idempotency_Key="k").json["applied"] == 1
 
 
 def test_http_batch(node):
@@ -97,17 +122,18 @@ def test_cli(node):
     assert add(node.redis(), "x", amount=2) == [2, 2, 1]
 
 
-def test_memory_limit_refuses_new_ids_only(cluster):
-    node = cluster.new("--id-memory", 1 << 20).start()
+@pytest.mark.parametrize("mode, status", [("strict", 507), ("lenient", 200)])
+def test_memory_limit_refuses_new_ids_only(cluster, mode, status):
+    node = cluster.new("--id-memory", 1 << 20, "--idempotency-key", mode).start()
     unchecked = Http(node.host, node.port, contract=None)  # validating such long replies takes seconds
     for key in "abc":
         assert unchecked.post("/v1/increments", [{"name": "n"}] * 9000, Idempotency_Key=key).status == 200
     r = node.redis()
     with pytest.raises(redis.ResponseError, match="no room for more ids"):
         add(r, "x")
-    assert node.http.post("/v1/counters/n/increment", Idempotency_Key="x").status == 507
+    assert node.http.post("/v1/counters/n/increment", Idempotency_Key="x").status == status
     assert node.http.post("/v1/increments", [{"name": "n"}], Idempotency_Key="a").json["results"][0]["replayed"]
-    assert r.incr("n") == node.metric("quipu_ids") + 1
+    assert r.incr("n") == (node.metric("quipu_ids") if mode == "strict" else 27001) + 1
 
 
 def test_backup_holds_the_ids(cluster, node):

@@ -336,9 +336,13 @@ def test_ids_wait_for_the_upgrade(cluster, earlier):
     with pytest.raises(redis.ResponseError, match="a member does not support ids"):
         new.redis().execute_command("INCREX", "default", "ID", "x")
     assert new.http.post("/v1/increments", [{"name": "default"}, {"name": "default", "id": "x"}]).status == 409
+    for path, body in (("/v1/counters/n/increment", {}), ("/increment", {"counter": "n"}),
+                       ("/v1/increments", [{"name": "n"}])):
+        assert new.http.post(path, body, Idempotency_Key="x").headers["Quipu-Idempotency"] == "ignored"
+    eventually(lambda: old.count("n") == 3)
     old.stop()
     old.program = QUIPU
     old.start()
-    eventually(lambda: new.http.post("/increment", {}, Idempotency_Key="x").status == 200, 10)
+    eventually(lambda: new.http.post("/v1/increments", [{"name": "default", "id": "x"}]).status == 200, 10)
     eventually(lambda: old.count() == 1)
     assert old.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 1]

@@ -62,7 +62,7 @@ static bool set_member(struct wish *w, enum member member, const struct json_fie
         return set_name(w, field->text, member == MEMBER_NAME_BASE64);
     case MEMBER_ID:
         if (!id_is_valid(field->text)) return fail(w, "an id has 1 to 255 bytes");
-        w->id = request_id_of(field->text);
+        w->id = (struct increment_id){ request_id_of(field->text), ID_REQUIRED };
         break;
     case MEMBER_DELTA:
         w->delta = field->integer;
@@ -113,13 +113,12 @@ static bool read_field(struct wish *w, const struct json_field *field, uint32_t 
 
 static bool check_id(struct wish *w)
 {
-    return !(w->saturate && w->given & MEMBER_ID) || fail(w, "an id cannot be combined with saturate");
+    return !(w->saturate && w->id.use == ID_REQUIRED) || fail(w, "an id cannot be combined with saturate");
 }
 
-bool wish_default_id(struct wish *wish, struct request_id id)
+bool wish_default_id(struct wish *wish, struct increment_id id)
 {
     if (!(wish->given & MEMBER_ID)) wish->id = id;
-    wish->given |= MEMBER_ID;
     return check_id(wish);
 }
 
@@ -127,6 +126,7 @@ bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *
 {
     struct wish *w = ret_wish;
     w->given = 0;
+    w->id.use = ID_NONE;
     w->delta = 1;
     w->lower = INT64_MIN;
     w->upper = INT64_MAX;

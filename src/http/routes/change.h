@@ -30,7 +30,7 @@ enum member {
 struct wish {
     uint32_t given; /* which members there were */
     struct name name;
-    struct request_id id;
+    struct increment_id id;
     int64_t delta, value, lower, upper, ttl_ms;
     bool saturate, only_new;
     char wrong[256]; /* what is, and what is allowed; without a full stop */
@@ -40,7 +40,7 @@ struct wish {
  */
 bool wish_read(const struct json_object *object, uint32_t allowed, struct wish *ret_wish);
 /* Gives an increment this id, unless it has its own. False: wish->wrong says why it cannot have one. */
-bool wish_default_id(struct wish *wish, struct request_id id);
+bool wish_default_id(struct wish *wish, struct increment_id id);
 /* As an increment, or with a value as a SET; a time to live begins now. */
 struct change wish_change(const struct wish *wish);
 

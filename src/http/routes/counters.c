@@ -118,12 +118,12 @@ static bool has_condition(const struct wish *wish)
 }
 
 /* Writes the counter, unless there is an error. */
-static enum fault increment(struct exchange *x, const struct wish *wish, struct bytes name)
+static enum fault increment(struct exchange *x, struct wish *wish, struct bytes name)
 {
     struct changed changed = { .applied = wish->delta, .done = true };
     enum fault fault;
-    const struct request_id *id = wish->given & MEMBER_ID ? &wish->id : NULL;
-    if (id || wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
+    struct increment_id *id = &wish->id;
+    if (id->use != ID_NONE || wish->given & (MEMBERS_INCREMENT & ~(uint32_t)MEMBER_DELTA)) {
         const struct change change = wish_change(wish);
         fault = precondition_apply_once(x, name, &change, id, &changed);
     } else {
@@ -136,7 +136,7 @@ static enum fault increment(struct exchange *x, const struct wish *wish, struct 
     exchange_write_counter(x, name, &changed.after);
     buffer_text(body, ",\"applied\":");
     buffer_decimal(body, changed.applied);
-    if (id) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
+    if (id->use != ID_NONE) buffer_text(body, changed.is_replay ? ",\"replayed\":true" : ",\"replayed\":false");
     buffer_u8(body, '}');
     return FAULT_NONE;
 }
@@ -149,7 +149,7 @@ void route_increment(struct exchange *x)
     if (has_condition(&wish) && !exchange_is_loaded(x)) return;
     if (x->request->key.state != KEY_ABSENT) {
         if (!exchange_check_key(x)) return;
-        if (!wish_default_id(&wish, x->request->key.id)) {
+        if (!wish_default_id(&wish, exchange_header_id(x))) {
             answer_fail(x->answer, FAULT_INVALID, wish.wrong);
             return;
         }
@@ -171,9 +171,10 @@ static bool item_read(json_t *item, struct wish *ret_wish)
 /* The header gives each item without an id one that depends on its position. */
 static bool item_read_with_id(const struct exchange *x, json_t *items, size_t at, struct wish *ret_wish)
 {
-    const struct idempotency_key *key = &x->request->key;
+    struct increment_id id = exchange_header_id(x);
     if (!item_read(json_array_get(items, at), ret_wish)) return false;
-    return key->state != KEY_VALID || wish_default_id(ret_wish, request_id_derive(key->id, at));
+    if (x->request->key.state == KEY_VALID) id.value = request_id_derive(id.value, at);
+    return wish_default_id(ret_wish, id);
 }
 
 /* Everything is looked at before anything is done. False: answered. */
@@ -188,8 +189,8 @@ static bool batch_check(struct exchange *x, json_t *items)
         if (item_read_with_id(x, items, at, &wish)) {
             if (!exchange_permits(x, bytes_of(wish.name.ptr, wish.name.len))) return false;
             if (has_condition(&wish) && !exchange_is_loaded(x)) return false;
-            if (wish.given & MEMBER_ID && !exchange_may_use_ids(x)) return false;
-            if (wish.given & MEMBER_ID && status_refuses_ids(x->service))
+            if (wish.id.use == ID_REQUIRED && !exchange_may_use_ids(x)) return false;
+            if (wish.id.use == ID_REQUIRED && status_refuses_ids(x->service))
                 return exchange_succeeded(x, ERR_IDS_UNSUPPORTED);
             continue;
         }

@@ -297,6 +297,8 @@ static enum err connections_open(struct worker *w)
                      .locks = w->locks.users ? &w->locks : NULL,
                      .barriers = &w->barriers,
                      .is_fresh = server->settings->consistency_fresh,
+                     .ignores_id_header = server->settings->ignores_id_header,
+                     .is_id_header_strict = server->settings->is_id_header_strict,
                      .site = &server->site,
                      .stats = &w->stats,
                      .responses = &w->responses,
