@@ -24,7 +24,7 @@
     X(STALE, "stale data")                                                                                             \
     X(WRONG_TYPE, "the key holds another type")                                                                        \
     X(OLD_MEMBER, "hashes and databases above 0 cannot be used yet: a member runs 0.2.0 or older, or has not "         \
-                  "connected to this node since it started; upgrade, start or forget that member")                     \
+                  "connected to this node since its upgrade; upgrade, start or forget that member")                    \
     X(ID_REUSED, "this id was used with another amount")                                                               \
     X(IDS_FULL, "no room for more ids")                                                                                \
     X(IDS_UNSUPPORTED, "a member does not support ids")                                                                \
