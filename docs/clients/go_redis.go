@@ -82,6 +82,7 @@ func ConnectAs(user, password string, nodes ...string) *redis.Client {
 const retryFor = time.Minute // must stay below --id-window-ms
 
 var unsupported = regexp.MustCompile("syntax error|unknown command|does not support ids")
+var temporary = regexp.MustCompile("^LOADING|^ERR .*writes are refused")
 var errorReply = regexp.MustCompile("^[A-Z]+ ")
 
 // Increment retries with one id until a node acknowledges the increment, and returns the value.
@@ -100,7 +101,7 @@ func Increment(ctx context.Context, client *redis.Client, name string, amount in
 		if isFirst && unsupported.MatchString(err.Error()) {
 			return client.IncrBy(ctx, name, amount).Result()
 		}
-		isFinal := errorReply.MatchString(err.Error()) && !strings.HasPrefix(err.Error(), "LOADING")
+		isFinal := errorReply.MatchString(err.Error()) && !temporary.MatchString(err.Error())
 		if isFinal || ctx.Err() != nil || time.Now().After(deadline) {
 			return 0, err
 		}

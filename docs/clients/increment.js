@@ -8,7 +8,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 
 const RETRY_MS = 60000; // must stay below --id-window-ms
 const UNSUPPORTED = /syntax error|unknown command|does not support ids/;
-const FINAL_REPLY = /^(?!LOADING)[A-Z]+ /;
+const FINAL_REPLY = /^(?!LOADING|ERR .*writes are refused)[A-Z]+ /; // not from a starting or stopping node
 
 async function increment(send, name, amount = 1) {
   const id = randomUUID();

@@ -13,6 +13,7 @@ from redis.retry import Retry
 
 RETRY_S = 60  # must stay below --id-window-ms
 UNSUPPORTED = ("syntax error", "unknown command", "does not support ids")
+TEMPORARY = "writes are refused"  # the node is stopping, leaving or changing its replica ID
 
 
 class AnyNode(redis.Connection):
@@ -59,7 +60,8 @@ def increment(client: redis.Redis, name: str, amount: int = 1) -> int:
             # An older cluster gets one plain increment, unless an earlier attempt may have been applied.
             if is_first and any(text in str(error) for text in UNSUPPORTED):
                 return client.incrby(name, amount)
-            raise
+            if TEMPORARY not in str(error) or time.monotonic() > deadline:
+                raise
         except (redis.ConnectionError, redis.TimeoutError) as error:
             if isinstance(error, redis.AuthenticationError) or time.monotonic() > deadline:
                 raise

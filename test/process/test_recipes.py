@@ -8,6 +8,7 @@ import importlib.util
 import json
 import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
@@ -169,6 +170,33 @@ def test_ids_in_redis_py(cluster, mixed):
     redis_py().increment(client, "recipe", 10)
     nodes[0].thaw()
     wait_counts(nodes, 11, 20, "recipe")
+
+
+@pytest.mark.parametrize("client", ["redis_py", "ioredis", "node_redis", "go_redis"])
+def test_ids_are_retried_while_a_node_leaves(cluster, client, monkeypatch):
+    monkeypatch.setenv("RECIPE_IDS", "1")
+    nodes = leaving, staying = cluster.start(2, "--peer-timeout-ms", 30000)
+    for node in nodes:
+        node.wait_ready()
+
+    def leave(start_client=lambda: None):
+        staying.freeze()  # prolongs the handover, during which writes are refused
+        leaving.redis().incr("unreplicated")
+        left = pool.submit(leaving.new_http().post, "/v1/cluster/leave")
+        eventually(lambda: leaving.http.get("/readyz").status == 503)
+        started = start_client()
+        eventually(lambda: leaving.redis().info("commandstats").get("cmdstat_increx", {}).get("failed_calls"))
+        staying.thaw()
+        assert left.result().status == 204 and leaving.wait_end() == 0
+        return started
+
+    with ThreadPoolExecutor() as pool:
+        if client == "redis_py":
+            connection = connect_redis_py([(node.host, node.port) for node in nodes])
+            total = leave(lambda: pool.submit(redis_py().increment, connection, "recipe")).result()
+        else:
+            total = count_with_ids(cluster, client, nodes, leave)
+    wait_counts([staying], total, 20, "recipe")
 
 
 def test_ids_in_the_cli(cluster, mixed):
