@@ -390,7 +390,7 @@ const struct row settings_rows[ROW_COUNT] = {
                         "memory for the ids of the whole cluster, apart from --max-memory; at the limit, new ids are "
                         "refused",
                         parse_id_memory, 1 << 20, INT64_MAX },
-    [ROW_IDEMPOTENCY_KEY] = { "--idempotency-key", "QUIPU_IDEMPOTENCY_KEY", "HOW", "lenient", "lenient, strict, off",
+    [ROW_IDEMPOTENCY_KEY] = { "--idempotency-key", "QUIPU_IDEMPOTENCY_KEY", "HOW", "strict", "lenient, strict, off",
                               "whether an increment whose Idempotency-Key header cannot be honoured is counted "
                               "(lenient) or refused (strict); off always ignores the header",
                               parse_idempotency_key, 0, 0 },

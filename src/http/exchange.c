@@ -40,7 +40,9 @@ bool exchange_check_key(struct exchange *x)
 struct increment_id exchange_header_id(const struct exchange *x)
 {
     if (x->request->key.state == KEY_ABSENT) return (struct increment_id){ .use = ID_NONE };
-    return (struct increment_id){ x->request->key.id, x->service->is_id_header_strict ? ID_REQUIRED : ID_OPTIONAL };
+    /* Older members ignore the header, and their clients must keep working through a rolling upgrade. */
+    const bool is_required = x->service->is_id_header_strict && !status_refuses_ids(x->service);
+    return (struct increment_id){ x->request->key.id, is_required ? ID_REQUIRED : ID_OPTIONAL };
 }
 
 bool exchange_succeeded(struct exchange *x, enum err err)

@@ -53,9 +53,7 @@ def test_transactions_and_scripts(node):
     assert r.eval("return redis.call('INCREX', KEYS[1], 'ID', 'x')", 1, "n") == [1, 1, 1]
 
 
-def test_http_header(cluster):
-    node = cluster.new("--idempotency-key", "strict").start()
-
+def test_http_header(node):
     def post(key, body={}, **headers):
         return node.http.post("/v1/counters/n/increment", body, Idempotency_Key=key, **headers)
     first = {"name": "n", "value": 1, "value_string": "1", "applied": 1, "replayed": False}
@@ -72,10 +70,10 @@ def test_http_header(cluster):
     assert "replayed" not in node.http.post("/v1/counters/n/increment").json
 
 
-@pytest.mark.parametrize("flags, key", [((), ""), ((), '"a'), ((), "x" * 256), (("--idempotency-key", "off"), "x")],
+@pytest.mark.parametrize("mode, key", [("lenient", ""), ("lenient", '"a'), ("lenient", "x" * 256), ("off", "x")],
                          ids=["empty", "malformed", "long", "off"])
-def test_unusable_header_is_ignored_and_reported(cluster, flags, key):
-    node = cluster.new(*flags).start()
+def test_unusable_header_is_ignored_and_reported(cluster, mode, key):
+    node = cluster.new("--idempotency-key", mode).start()
     for path, body in 2 * [("/v1/counters/n/increment", {}), ("/increment", {"counter": "n"}),
                            ("/v1/increments", [{"name": "n"}])]:
         reply = node.http.post(path, body, Idempotency_Key=key)
@@ -86,7 +84,8 @@ def test_unusable_header_is_ignored_and_reported(cluster, flags, key):
         assert reply.json["results"][0]["replayed"] == replayed and "Quipu-Idempotency" not in reply.headers
 
 
-def test_header_skips_saturating_increments(node):
+def test_header_skips_saturating_increments(cluster):
+    node = cluster.new("--idempotency-key", "lenient").start()
     saturating = {"delta": 2, "upper": 5, "saturate": True}
     for _ in range(2):
         reply = node.http.post("/v1/increments", [{"name": "a"}, {"name": "b", **saturating}], Idempotency_Key="k")
