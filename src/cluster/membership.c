@@ -23,9 +23,10 @@ void membership_release(struct membership *m)
     m->members_count = m->contacts_count = m->members_cap = m->contacts_cap = 0;
 }
 
-static bool name_is(const char *text, struct bytes name)
+static bool name_is(const char text[ADDRESS_BYTES_MAX], struct bytes name)
 {
-    return strlen(text) == name.len && memcmp(text, name.ptr, name.len) == 0;
+    if (name.len >= ADDRESS_BYTES_MAX || text[name.len] != '\0') return false;
+    return memcmp(text, name.ptr, name.len) == 0 && strlen(text) == name.len;
 }
 
 static void name_set(char text[ADDRESS_BYTES_MAX], struct bytes name)
