@@ -18,7 +18,7 @@ signal.signal(signal.SIGHUP, signal.SIG_DFL)
 # Left out of the quick suite: exhaustive fault injection, long timeouts, and tests that build other programs.
 SLOW_FILES = {f"test_{name}" for name in """
     backup chaos disk failing_calls formats hostile instructions libraries members model pitfalls power_loss prometheus
-    random_sessions recipes released_names routing simulator tls versions web""".split()}
+    races random_sessions recipes released_names routing simulator tls versions web""".split()}
 
 
 def pytest_configure(config):

@@ -70,7 +70,7 @@ def start(cluster, durability, peers):
     return node.start(within=60)
 
 
-@pytest.mark.skipif(not PROGRAM.exists(), reason="`./dev test` builds the program with ThreadSanitizer")
+@pytest.mark.skipif(not PROGRAM.exists(), reason="`./dev test --slow` builds the program with ThreadSanitizer")
 def test_mixed_load_on_several_workers_has_no_race_and_adds_up(cluster):
     nodes = [start(cluster, "async", [])]
     nodes.append(start(cluster, "sync", nodes))

@@ -2,10 +2,14 @@
 # A unit test is <folder>/test_<name>.c and one line in that folder's meson.build. Names are unique across folders.
 #   link      what it needs: node is the whole core, sim the core with the simulator, then any library of src/
 #   needs     optional: external libraries whose headers it includes
-#   threaded  it starts threads, so `./dev test` runs it under ThreadSanitizer as well
+#   threaded  it starts threads, so `./dev test --slow` runs it under ThreadSanitizer as well
 
 threads = dependency('threads')
 threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
+
+# Left out of the quick suite: each takes over ten seconds under the sanitizers.
+slow_tests = ['block', 'damage', 'faults', 'hot', 'keyspace_resets', 'keyspace_threads', 'keyspace_twins', 'lanes',
+  'membership', 'node', 'protocol_limits', 'snapshot', 'tidy', 'transaction']
 
 foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim', 'access',
     'command', 'resp', 'http', 'os', 'config', 'net', 'disk', 'server', 'cli']
@@ -16,7 +20,7 @@ foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'rep
       dependencies: [cmocka, threads, llhttp.partial_dependency(compile_args: true), how.get('needs', [])],
       link_with: how['link'])
     test(name, test_program,
-      suite: how['threaded'] ? ['unit', 'threaded'] : ['unit'],
+      suite: [name in slow_tests ? 'slow' : 'unit'] + (how['threaded'] ? ['threaded'] : []),
       protocol: 'tap',
       env: ['CMOCKA_MESSAGE_OUTPUT=TAP'],
       timeout: 300)

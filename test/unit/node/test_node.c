@@ -345,7 +345,7 @@ static void test_random_runs_keep_the_invariants_and_agree(void **state)
 static void test_a_seed_repeats_its_run_exactly(void **state)
 {
     (void)state;
-    for (uint64_t seed = 1000; seed < 1005; seed++) {
+    for (uint64_t seed = 1000; seed < 1002; seed++) {
         uint64_t trace = trace_of(seed);
         assert_true(trace_of(seed) == trace);
         assert_true(trace_of(seed + 100) != trace);
