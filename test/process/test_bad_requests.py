@@ -202,8 +202,8 @@ def test_deep_and_long_json(node):
 
 
 def test_numbers_keep_all_digits_or_are_refused(node):
-    for number in ("9223372036854775808", "-9223372036854775809", "1.0", "1e0", '"1"', "null", "true", "[1]",
-                   "1" * 400):
+    for number in ("9223372036854775808", "-9223372036854775809", "1.0", "1e0", '"1.0"', "null", "true", "[1]",
+                   '"9223372036854775808"', "1" * 400):
         assert node.http("PUT", "/v1/counters/a", f'{{"value":{number}}}').status == 400, number
     for number in (2 ** 53 + 1, 2 ** 63 - 1, -2 ** 63, 0):
         answer = node.http("PUT", "/v1/counters/a", {"value": number})
