@@ -209,6 +209,24 @@ def test_client_that_never_reads(node, canary, command):
         assert time.monotonic() - began > 9
 
 
+@pytest.mark.parametrize("command", [
+    b"KEYS listed-*\r\n", b"GET /v1/counters?limit=1000 HTTP/1.1\r\nHost: localhost\r\n\r\n"], ids=short)
+def test_pipelined_scans_pause_and_resume(node, command):
+    """Scans run in slices. The end of one must not start the next while too many replies are unread."""
+    count_each(node, [f"listed-{number:0200}" for number in range(998)] + ["listed-~"])
+    client, scans = node.redis(), 400
+    with node.connect() as connection:
+        connection.sendall(command * scans)
+        eventually(lambda: client.info("memory")["mem_clients_normal"] > 8 << 20, 30, "unread replies")
+        until = time.monotonic() + 2  # well before the node disconnects the client
+        while time.monotonic() < until:
+            assert client.info("memory")["mem_clients_normal"] < 64 << 20
+        while scans > 0:
+            data = connection.recv(1 << 20)
+            assert data
+            scans -= data.count(b"~")
+
+
 def test_two_thousand_connections_opened_and_dropped(node, canary):
     for wave in range(4):
         connections = [node.connect() for _ in range(500)]

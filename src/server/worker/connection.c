@@ -369,7 +369,13 @@ static void on_wake(void *context)
     }
     if (c->phase != PHASE_OPEN || !(c->is_held || c->listens)) return;
     c->is_held = false;
-    take_input(c, connection_rest_of_input(c));
+    if (c->is_paused && !c->listens) {
+        /* Only the current request may finish. The next ones wait until connection_go_on ends the pause. */
+        (void)feed(c, bytes_of(NULL, 0));
+        c->is_paused |= c->phase == PHASE_OPEN;
+    } else {
+        take_input(c, connection_rest_of_input(c));
+    }
     if (c->phase != PHASE_CLOSED) connection_go_on(c);
 }
 
