@@ -299,6 +299,7 @@ enum err full_seal(struct full *f, uint64_t seq, struct entry *ret_sealed)
     if (err != ERR_OK) return err;
     entry_seal(&sealed, seq_open, seq);
     entry_seal(own, seq_open, seq);
+    if (f->is_quiet) f->quiet_seq = seq;
     *ret_sealed = sealed;
     return ERR_OK;
 }

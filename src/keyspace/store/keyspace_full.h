@@ -24,6 +24,7 @@ struct full {
     int128 shown;
     struct entry durable;
     uint64_t since_ms, until_ms, expires_ms;
+    uint64_t quiet_seq; /* of the last entry that was sealed while is_quiet */
     uint16_t count, cap;
     uint16_t own; /* where the own share is; unknown until the first own change */
     bool open, exists;

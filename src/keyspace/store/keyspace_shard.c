@@ -61,7 +61,7 @@ void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t nu
     }
     /* What readers see may be the work of later changes: they are told with their own commits. */
     struct full *f = c->full;
-    if (f->is_quiet) return;
+    if (entry->seq == f->quiet_seq) return;
     uint32_t events = entry_events(&f->durable, entry, f->shares[f->own].replica);
     const bool makes = events & (FEED_SET | FEED_INCRBY), ends = events & FEED_DEL;
     if (makes && !f->was_there) events |= FEED_NEW;

@@ -293,6 +293,28 @@ static void reset_elsewhere(struct fixture *f, const char *name, uint64_t seen)
     assert_ok(try_join(f, FOREIGN, name, 4, 3, reset));
 }
 
+static void test_a_write_during_the_commit_of_gc_causes_one_event(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct commit gc;
+    assert_ok(fixture_new(1, &f));
+    assert_ok(feed_start(keyspace_feed(f.keyspace)));
+    add(&f, "a", 5);
+    commit_all(&f);
+    remove_counter(&f, "a");
+    commit_all(&f);
+    const uint64_t events = feed_last(keyspace_feed(f.keyspace));
+    assert_int_equal(tidy(&f, f.seq, UINT64_MAX, f.seq), 0);
+    assert_ok(commit_take(&f, &gc));
+    assert_int_equal(gc.batch.count, 1);
+    add(&f, "a", 1);
+    commit_publish(&f, &gc);
+    commit_all(&f);
+    assert_int_equal(feed_last(keyspace_feed(f.keyspace)), events + 1);
+    fixture_release(&f);
+}
+
 /* Else a deleted counter would be new to whoever listens. */
 static void test_nobody_is_told_of_tidying(void **state)
 {
@@ -387,6 +409,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_what_is_pending_is_later_than_a_reset_of_what_was_dropped),
+        cmocka_unit_test(test_a_write_during_the_commit_of_gc_causes_one_event),
         cmocka_unit_test(test_nobody_is_told_of_tidying),
         cmocka_unit_test(test_those_that_wait_for_good_keep_no_others_from_going),
         cmocka_unit_test(test_record_of_a_dropped_counter_names_no_other),
