@@ -197,8 +197,10 @@ def test_full_disk_is_said(cluster, browser):
     browser.sees("Nothing was changed: the disk of this node is full", "#notice")
     powered.mend()
     browser.misses("is refusing writes", "#trouble")
+    before = int(node.redis().get("hits"))
+    assert before in (1, 2)  # 1 if a background write found the disk full before the first click did
     add_one(browser, "hits")
-    browser.sees("3", row("hits"))
+    browser.sees(str(before + 1), row("hits"))
 
 
 def log_in(browser: Browser, name: str, password: str) -> None:
