@@ -17,8 +17,12 @@ signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 # Left out of the quick suite: exhaustive fault injection, long timeouts, and tests that build other programs.
 SLOW_FILES = {f"test_{name}" for name in """
-    backup chaos disk failing_calls formats hostile instructions libraries members model pitfalls power_loss prometheus
-    races random_sessions recipes released_names routing simulator tls versions web""".split()}
+    backup chaos client_limits disk failing_calls formats hostile instructions libraries lint lint_scripts members model
+    pitfalls power_loss prometheus races random_sessions recipes released_names routing simulator tls versions
+    web""".split()}
+# These start first, so that no suite ends with one long file running alone.
+LONG_FILES = {f"test_{name}" for name in """
+    backup cli connections failing_calls failures model recipes tidy users versions watch web""".split()}
 
 
 def pytest_configure(config):
@@ -28,6 +32,10 @@ def pytest_configure(config):
 def pytest_itemcollected(item):
     if item.path.stem in SLOW_FILES or "earlier" in item.fixturenames:
         item.add_marker("slow")
+
+
+def pytest_collection_modifyitems(items):
+    items.sort(key=lambda item: item.path.stem not in LONG_FILES)
 
 
 @pytest.hookimpl(hookwrapper=True)

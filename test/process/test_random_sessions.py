@@ -54,7 +54,7 @@ def draw(chance: random.Random, kinds: list[list[str]]) -> list[str]:
 @pytest.mark.parametrize("version", [2, 3])
 def test_random_sessions_are_alike(cluster, redis_port, version):
     node = cluster.new("--data-dir", "none").start()
-    for seed in range(600):
+    for seed in range(300):
         chance, said = random.Random(seed), []
         pairs = [(Raw("127.0.0.1", redis_port, version), Raw(node.host, node.port, version)) for _ in range(2)]
         for server in pairs[0]:

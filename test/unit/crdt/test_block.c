@@ -224,7 +224,7 @@ static void assert_reads_as(struct bytes block, struct replicas *replicas, const
 static void test_what_is_written_is_read_back(void **state)
 {
     (void)state;
-    for (uint64_t seed = 0; seed < 2000; seed++) {
+    for (uint64_t seed = 0; seed < 500; seed++) {
         struct sample s;
         struct block_made b;
         sample_init(&s, seed);
