@@ -246,8 +246,10 @@ static enum err batch_cut_block(struct batch *b, struct block_writer *block)
 static enum err shard_take(struct keyspace *k, uint32_t shard, const struct taking *taking)
 {
     struct shard *s = &k->shards[shard];
-    enum err err = batch_cut_block(taking->batch, taking->block);
+    enum err err = ERR_OK;
     while (err == ERR_OK && s->taken > 0) { /* which nobody else changes now */
+        err = batch_cut_block(taking->batch, taking->block);
+        if (err != ERR_OK) break;
         spinlock_take(&s->lock);
         const uint32_t first = taking->batch->count;
         err = shard_encode_slice(k, s, taking);

@@ -34,9 +34,9 @@ void batch_release(struct batch *b);
  *
  * Invariant (4) does not let a commit leave anything for the next one: a reply that was told the number of this commit
  * would go before its change is on disk. So a commit has no size bound, and what is bounded is a block. When the one
- * being written has reached batch->block_bytes_max, it is ended before the next shard and another begun behind it in
+ * being written has reached batch->block_bytes_max, it is ended before the next slice and another begun behind it in
  * the same buffer; all are deltas that join without a gap, and all must be in the journal before the commit is
- * complete. A block is longer than the bound by the list of one shard at most; the writer is left in the last one.
+ * complete. A block is longer than the bound by SLICE_ITEMS entries at most; the writer is left in the last one.
  *
  * ERR_NOMEM: a part may be in batch and block, whole and sound; the commit is complete, and may be answered, only after
  * another call with the very same arguments has returned OK. */

@@ -485,11 +485,10 @@ static void test_a_counter_with_a_short_name_costs_at_most_48_bytes(void **state
 #define story(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 /* However small its bound, a commit takes everything; its blocks are sound, follow each other, and are bounded. */
-static void test_a_commit_is_cut_into_blocks(void **state)
+static void check_commit_is_cut_into_blocks(uint32_t shards)
 {
-    (void)state;
     struct fixture fixture, *f = &fixture;
-    assert_ok(fixture_new(16, f));
+    assert_ok(fixture_new(shards, f));
     char name[600];
     memset(name, 'n', sizeof name);
     for (int i = 0; i < 300; i++) {
@@ -523,6 +522,13 @@ static void test_a_commit_is_cut_into_blocks(void **state)
     assert_int_equal(get(f, name).commit, 0);
     assert_int_equal(add(f, name, 1).commit, 2);
     fixture_release(f);
+}
+
+static void test_a_commit_is_cut_into_blocks(void **state)
+{
+    (void)state;
+    check_commit_is_cut_into_blocks(16);
+    check_commit_is_cut_into_blocks(1); /* all fields of a hash are in one shard */
 }
 
 int main(void)
