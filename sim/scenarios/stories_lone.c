@@ -25,8 +25,8 @@ struct known_deeds {
 struct lone_deed {
     uint32_t counter;
     int64_t amount;
-    bool is_reset, assigns;
-    struct known_deeds seen; /* of a reset */
+    bool is_reset, assigns, expires;
+    struct known_deeds seen; /* by its node, at the time */
 };
 
 struct lone {
@@ -82,11 +82,34 @@ static bool stands(const struct lone *l, const struct known_deeds *known, uint32
     return true;
 }
 
-/* Of what was assigned on both sides either may hold, or nothing, if one side has deleted it. */
-static bool is_right(struct lone *l, uint32_t node, uint32_t counter, bool says)
+/* The sum of the increments that a fallback TTL may have ended: those whose node had missed an expiry, and those made
+ * on top of them. */
+static int64_t fallback_sum(const struct lone *l, const struct known_deeds *known, uint32_t counter)
+{
+    struct known_deeds late = { 0 };
+    int64_t sum = 0;
+    for (uint32_t i = 0; i < l->deeds_count; i++) {
+        const struct lone_deed *d = &l->deeds[i];
+        if (d->counter != counter || d->is_reset || !has_deed(known, i) || !stands(l, known, i)) continue;
+        bool is_late = false;
+        for (uint32_t k = 0; k < l->deeds_count; k++) {
+            if (l->deeds[k].counter != counter || !has_deed(known, k)) continue;
+            is_late |= has_deed(&d->seen, k) ? has_deed(&late, k) : l->deeds[k].expires;
+        }
+        if (!is_late) continue;
+        late.bits[i / 64] |= (uint64_t)1 << i % 64;
+        sum += d->amount;
+    }
+    return sum;
+}
+
+/* Of what was assigned on both sides either may hold, or nothing, if one side has deleted it. Only the final check
+ * allows for fallback TTLs: before it, a missing increment may still be in transit. */
+static bool is_right(struct lone *l, uint32_t node, uint32_t counter, bool is_final)
 {
     const struct known_deeds *known = &l->known[node];
     const struct seen seen = sim_look(l->sim, node, lone_name(counter));
+    const int64_t slack = is_final ? fallback_sum(l, known, counter) : 0;
     int64_t sum = 0;
     uint32_t adds = 0, resets = 0;
     bool is_one = false, is_assigned = false;
@@ -101,20 +124,21 @@ static bool is_right(struct lone *l, uint32_t node, uint32_t counter, bool says)
     for (uint32_t i = 0; i < l->deeds_count; i++) {
         const struct lone_deed *d = &l->deeds[i];
         if (d->counter != counter || !d->assigns || !has_deed(known, i) || !stands(l, known, i)) continue;
-        is_one |= seen.exists && seen.value == sum + d->amount;
+        is_one |= seen.exists && seen.value <= sum + d->amount && seen.value >= sum + d->amount - slack;
     }
-    if (!is_assigned || resets > 1) is_one |= seen.value == sum && seen.exists == (adds > 0);
-    if (!is_one && says)
+    if (!is_assigned || resets > 1)
+        is_one |= seen.value <= sum && seen.value >= sum - slack && seen.exists == (seen.value > 0);
+    if (!is_one && is_final)
         printf("n%u shows %s as %lld%s, not %lld of %u adds, %u resets%s\n", node, lone_name(counter),
                (long long)seen.value, seen.exists ? "" : " (none)", (long long)sum, adds, resets,
                is_assigned ? ", assigned" : "");
     return is_one;
 }
 
-static bool are_right(struct lone *l, uint32_t node, bool says)
+static bool are_right(struct lone *l, uint32_t node, bool is_final)
 {
     for (uint32_t i = 0; i < COUNTERS; i++) {
-        if (!is_right(l, node, i, says)) return false;
+        if (!is_right(l, node, i, is_final)) return false;
     }
     return true;
 }
@@ -124,7 +148,7 @@ static void lone_note(struct lone *l, uint32_t node, const struct lone_deed *dee
     REQUIRE(l->deeds_count < DEEDS_MAX);
     struct lone_deed *d = &l->deeds[l->deeds_count];
     *d = *deed;
-    if (d->is_reset) d->seen = l->known[node];
+    d->seen = l->known[node];
     l->known[node].bits[l->deeds_count / 64] |= (uint64_t)1 << l->deeds_count % 64;
     l->deeds_count++;
 }
@@ -150,8 +174,9 @@ static void lone_agree(struct lone *l, uint32_t crowd)
         if (!agree) sim_run_ms(s, 100);
     }
     if (s->histories) return;
-    for (uint32_t i = 0; i < s->options.nodes && !agree; i++) {
-        if (l->crowd[i] == crowd) (void)are_right(l, i, true);
+    agree = true;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (l->crowd[i] == crowd) agree &= are_right(l, i, true);
     }
     story_expect(s, agree, members > 1 ? "who has met agrees on what was counted" : "a node shows what was counted");
 }
@@ -187,6 +212,7 @@ static void lone_act(struct lone *l, uint32_t node)
             change = (struct change){ .kind = CHANGE_SET, .amount = 1000 * deed.amount, .life = LIFE_FOREVER };
             deed.amount = change.amount;
         } else if (ends) {
+            deed.expires = true;
             change = (struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 1 + lone_draw(l, TTL_MS) };
         }
         if (ends) l->ends_ms[counter] = sim_now_ms(s) + TTL_MS + 100;
