@@ -522,7 +522,8 @@ static void play_write(struct world *w, uint32_t replica, uint32_t which)
             bool is_firm = !history_is_loose(other, 0, others[i].entry.seq);
             if (others[i].replica != replica && is_firm) others[count++] = others[i];
         }
-        struct assignment assigned = { { ++w->clock, replica }, random_below(&random, 2), 0 };
+        /* A SET or DEL has an odd stamp. */
+        struct assignment assigned = { { 2 * ++w->clock + 1, replica }, random_below(&random, 2), 0 };
         if (assigned.has_value) assigned.value = (int64_t)random_u64(&random) >> random_below(&random, 64);
         REQUIRE(entry_observe_reset(&entry, seq, others, count, &assigned) == ERR_OK);
     }
