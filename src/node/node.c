@@ -416,6 +416,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     skew_tell(n, event->now_ms, event->wall_ms);
     n->now_ms = event->now_ms;
     n->now_us = event->now_us;
+    readiness_detect_stall(n);
     take_event(n, event);
     /* Members and links are looked after by time, not with each commit and each frame. */
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||

@@ -2,6 +2,7 @@
 """Memory is freed while a member is down, restarts do not multiply it, and copied directories still merge."""
 import shutil
 import subprocess
+import time
 
 from cluster import QUIPU, Cluster, wait_counts, wait_digests
 from waiting import eventually
@@ -71,3 +72,24 @@ def test_copies_of_a_lone_directory_merge_after_restarts(cluster):
     assert copy.redis().execute_command("QUIPU.DRAIN", "default")[3] == 8
     subprocess.run([QUIPU, "join", original.id, "--node", copy.id], check=True, timeout=30)
     wait_counts([original, copy], 3, within=20)
+
+
+def test_a_stalled_node_does_not_renew_a_hash_by_an_outdated_ttl(cluster):
+    nodes = first, _, stalled = cluster.start(3, *FLAGS)
+    for node in nodes:
+        node.wait_ready()
+    client = first.redis()
+    for key in "shortened", "kept":
+        client.pipeline().hincrby(key, "field", 5).expire(key, 3).expire(key, 900).execute()
+    wait_digests(nodes)
+    stalled.freeze()
+    eventually(lambda: stalled.id not in first.peers(), 10, "the member is down")
+    assert client.pexpire("shortened", 100)
+    time.sleep(3)  # the first TTL runs out
+    stalled.thaw()
+    stalled.increment()
+    wait_counts(nodes, 1, within=20)
+    wait_digests(nodes, within=20)
+    for node in nodes:
+        assert node.redis().hgetall("shortened") == {}
+        assert node.redis().hgetall("kept") == {b"field": b"5"}

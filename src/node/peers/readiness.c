@@ -84,7 +84,7 @@ static void send_status(struct node *n)
 }
 
 /* The peers may have replaced a stalled node, which need not notice: new links can arrive before the old ones end. */
-static void detect_stall(struct node *n)
+void readiness_detect_stall(struct node *n)
 {
     struct readiness *r = &n->readiness;
     const uint64_t gap_ms = r->step_ms > 0 ? n->now_ms - r->step_ms : 0;
@@ -94,12 +94,23 @@ static void detect_stall(struct node *n)
     r->own.rank = 0;
     r->has_changed = true;
     n->view_version++;
+    if (!n->ready || !keyspace_has_scoped(n->keyspace) || membership_is_alone(&n->members)) return;
+    r->renew_at_ms = n->now_ms + READY_AFTER_MS;
+    keyspace_defer_renewals(n->keyspace, true);
+}
+
+static void resume_renewals(struct node *n)
+{
+    struct readiness *r = &n->readiness;
+    if (r->renew_at_ms == 0 || (r->own.rank == 0 && n->now_ms < r->renew_at_ms)) return;
+    r->renew_at_ms = 0;
+    keyspace_defer_renewals(n->keyspace, false);
+    deadlines_follow(n);
 }
 
 void readiness_step(struct node *n, bool timed)
 {
     struct readiness *r = &n->readiness;
-    detect_stall(n);
     if (!timed && !r->is_due && r->own.rank > 0) return;
     if (timed || r->is_due) review_members(n);
     const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;
@@ -111,6 +122,7 @@ void readiness_step(struct node *n, bool timed)
         r->has_changed = true;
         n->view_version++;
     }
+    resume_renewals(n);
     if (timed || r->is_due || r->has_changed) send_status(n);
     r->is_due = r->has_changed = false;
 }

@@ -6,7 +6,8 @@
  *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
  *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.
  *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while
- *      other members reach that peer, so that one broken link does not divide the clients. */
+ *      other members reach that peer, so that one broken link does not divide the clients.
+ *  (5) After a stall its TTL counters may be outdated, so it defers the renewal of hashes until it has a rank. */
 #ifndef QUIPU_NODE_READINESS_H
 #define QUIPU_NODE_READINESS_H
 
@@ -14,8 +15,9 @@
 
 struct readiness {
     struct member_status own;
-    uint64_t step_ms;    /* of the last step */
-    uint64_t resumed_us; /* the end of the last stall */
+    uint64_t step_ms;     /* of the last step */
+    uint64_t resumed_us;  /* the end of the last stall */
+    uint64_t renew_at_ms; /* when renewals resume at the latest (5); 0: not deferred */
     bool has_majority;
     bool is_due;      /* a link or the usage is new */
     bool has_changed; /* since `own` was last sent */
@@ -29,6 +31,8 @@ bool readiness_serves(const struct node *n);
 /* The member's last report, neither ready nor ranked if that has ended (4). */
 struct member_status readiness_of(const struct member *m);
 void readiness_receive(struct node *n, struct peer_link *l, struct bytes body);
+/* Call at the start of a step, before anything expires by the new time. */
+void readiness_detect_stall(struct node *n);
 void readiness_step(struct node *n, bool timed);
 
 #endif
