@@ -2,10 +2,9 @@
 """Memory is freed while a member is down, restarts do not multiply it, and copied directories still merge."""
 import shutil
 import subprocess
-import time
 
 from cluster import QUIPU, Cluster, wait_counts, wait_digests
-from waiting import eventually
+from waiting import eventually, pass_time
 
 FLAGS = (*Cluster.QUICK, "--outage-grace-ms", 2500)
 MEMORY = "quipu_counters_memory_bytes"
@@ -85,7 +84,7 @@ def test_a_stalled_node_does_not_renew_a_hash_by_an_outdated_ttl(cluster):
     stalled.freeze()
     eventually(lambda: stalled.id not in first.peers(), 10, "the member is down")
     assert client.pexpire("shortened", 100)
-    time.sleep(3)  # the first TTL runs out
+    pass_time(3)  # the first TTL runs out
     stalled.thaw()
     stalled.increment()
     wait_counts(nodes, 1, within=20)
