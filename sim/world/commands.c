@@ -205,10 +205,12 @@ void commands_end(struct run *r)
 {
     struct sim *s = r->sim;
     const uint32_t old = run_draw(r, 2 * s->options.nodes);
+    bool has_ownerless = s->disks_lost > 0;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (!s->options.tidies || sim_machine(s, i)->stopped_for_good) return;
         const bool all_have_owners = replicas_count(node_replicas(sim_node(s, i))) == s->options.nodes + 1;
         if (!all_have_owners && s->options.retention_ms == 0) return;
+        has_ownerless |= replicas_count(node_replicas(sim_node(s, i))) > s->options.nodes + 1;
     }
     if (old < s->options.nodes) sim_keep_image(s, old);
     if (!sim_run_until(s, all_take_writes, WRITES_MS_MAX)) oracle_fail(s, 0, "WRITES", "are refused at rest");
@@ -220,7 +222,6 @@ void commands_end(struct run *r)
         if (is_loose_everywhere(s, replicas_id(replicas, i))) return;
         /* Its owner was lost during a transfer (docs/LIMITATIONS.md). */
         const struct known *known = replicas_known(replicas, i);
-        const bool has_ownerless = s->disks_lost > 0 || replicas_count(replicas) > s->options.nodes + 1;
         if (known->complete < known->known && has_ownerless) return;
     }
     for (uint32_t i = 0; i < s->options.nodes && !has_ended; i++) {
