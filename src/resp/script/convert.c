@@ -6,7 +6,8 @@
 #include <stdio.h>
 
 #define SLOTS_PER_LEVEL 6 /* of the Lua stack */
-#define FORMAT_BYTES 3u   /* "txt", before the colon of a verbatim string */
+#define SHORT_ARRAY_MAX 8
+#define FORMAT_BYTES 3u /* "txt", before the colon of a verbatim string */
 
 /* --- RESP to Lua --- */
 
@@ -148,6 +149,20 @@ static void put_array(lua_State *lua, struct output *o)
     }
 }
 
+/* Cheaper, for the usual short array, than looking up each field that selects a RESP type. */
+static bool is_short_array(lua_State *lua)
+{
+    const int top = lua_gettop(lua);
+    lua_pushnil(lua);
+    for (int seen = 0; lua_next(lua, top); seen++) {
+        lua_pop(lua, 1);
+        if (seen < SHORT_ARRAY_MAX && lua_type(lua, -1) == LUA_TNUMBER) continue;
+        lua_settop(lua, top);
+        return false;
+    }
+    return true;
+}
+
 /* False if the table has none of the fields that select a RESP type. */
 static bool put_typed(lua_State *lua, struct output *o)
 {
@@ -198,7 +213,7 @@ static void put_value(lua_State *lua, struct output *o)
         break;
     case LUA_TTABLE:
         if (++o->depth > SCRIPT_REPLY_DEPTH_MAX || !lua_checkstack(lua, SLOTS_PER_LEVEL)) vm_abort(VM_REPLY_TOO_LARGE);
-        if (!put_typed(lua, o)) put_array(lua, o);
+        if (is_short_array(lua) || !put_typed(lua, o)) put_array(lua, o);
         o->depth--;
         break;
     default:
