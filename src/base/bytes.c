@@ -2,6 +2,7 @@
 #include "base/bytes.h"
 
 #include "base/alloc.h"
+#include "base/varint.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -194,13 +195,17 @@ static void buffer_varint_wide(struct buffer *b, uint128 value)
 
 void buffer_varint(struct buffer *b, uint64_t value)
 {
-    buffer_varint_wide(b, value);
+    uint8_t *room = reserve(b, WIDE_BYTES_MAX);
+    if (room) b->len += (size_t)(varint_put(room, value) - room);
 }
 
 void buffer_signed(struct buffer *b, int128 value)
 {
     uint128 sign = value < 0 ? ~(uint128)0 : 0;
-    buffer_varint_wide(b, ((uint128)value << 1) ^ sign);
+    if (value == (int64_t)value)
+        buffer_varint(b, zigzag((int64_t)value));
+    else
+        buffer_varint_wide(b, ((uint128)value << 1) ^ sign);
 }
 
 void buffer_id(struct buffer *b, const struct id128 *id)

@@ -59,6 +59,7 @@ static const struct {
 static unsigned parts_meant(unsigned parts)
 {
     unsigned meant = 0;
+#pragma GCC unroll 16
     for (size_t i = 0; i < sizeof parts_needed / sizeof *parts_needed; i++) {
         unsigned part = parts_needed[i].part, without = parts_needed[i].without;
         if ((parts & without) == without) meant |= parts & part;

@@ -11,8 +11,8 @@
 void extras_free(struct extras *extras)
 {
     if (!extras) return;
-    mem_free(extras->bases.items);
-    mem_free(extras->later.items);
+    if (extras->bases.items) mem_free(extras->bases.items);
+    if (extras->later.items) mem_free(extras->later.items);
     mem_free(extras);
 }
 
@@ -84,6 +84,7 @@ bool stamp_is_later(const struct replicas *replicas, struct stamp a, struct stam
 
 static struct base base_raised(struct base base, const struct base_list *list, const struct share *share)
 {
+    if (list->count == 0) return base;
     const struct base seen = base_list_seen(list, share->replica, share->entry.seq);
     return seen.seq > base.seq ? seen : base;
 }
@@ -102,6 +103,8 @@ struct base shares_base(const struct share *shares, uint32_t count, uint32_t whi
 {
     const struct extras *extras = shares[which].entry.extras;
     struct base self = extras ? extras->self_base : (struct base){ 0 };
+    *ret_is_foreign = false;
+    if (count == 1) return self;
     struct base foreign = shares_foreign_base(shares, count, &shares[which]);
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *other = shares[i].entry.extras;

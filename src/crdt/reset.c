@@ -35,9 +35,19 @@ static enum err extras_begin(const struct entry *own, struct extras **ret_extras
     return ERR_OK;
 }
 
+/* For a change that cannot fail after this, and so needs no copy. */
+static enum err extras_begin_in_place(const struct entry *own, struct extras **ret_extras)
+{
+    if (!own->extras) return extras_begin(own, ret_extras);
+    base_list_settle(&own->extras->bases);
+    base_list_settle(&own->extras->later);
+    *ret_extras = own->extras;
+    return ERR_OK;
+}
+
 static void extras_finish(struct entry *own, uint64_t seq_open, struct extras *extras)
 {
-    extras_free(own->extras);
+    if (own->extras != extras) extras_free(own->extras);
     own->extras = extras;
     own->seq = seq_open;
 }
@@ -75,8 +85,8 @@ enum err entry_observe_reset(struct entry *own, uint64_t seq_open, const struct 
 {
     REQUIRE(seq_open >= own->seq);
     struct extras *extras = NULL;
-    enum err err = extras_begin(own, &extras);
-    if (err == ERR_OK) err = bases_observe(&extras->bases, others, count);
+    enum err err = count == 0 ? extras_begin_in_place(own, &extras) : extras_begin(own, &extras);
+    if (err == ERR_OK && count > 0) err = bases_observe(&extras->bases, others, count);
     if (err != ERR_OK) {
         extras_free(extras);
         return err;
@@ -125,7 +135,7 @@ enum err entry_set_due(struct entry *own, uint64_t seq_open, const struct deadli
 {
     REQUIRE(seq_open >= own->seq);
     struct extras *extras = NULL;
-    enum err err = extras_begin(own, &extras);
+    enum err err = extras_begin_in_place(own, &extras);
     if (err != ERR_OK) return err;
     mem_free(extras->later.items);
     extras->later = later ? *later : (struct base_list){ 0 };

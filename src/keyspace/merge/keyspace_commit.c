@@ -313,13 +313,14 @@ static void item_publish(const struct keyspace *k, struct shard *s, struct cell 
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     const struct entry narrow = { .seq = item->seq, .net = item->net }, *entry = item->wide ? item->wide : &narrow;
-    struct extras room;
-    const struct entry durable = cell_durable(s, c, &room);
-    shard_note_entry(k, own, &durable, entry);
-    const bool is_kept = older_version(keyspace_older(k, s), (uint32_t)item->cell, own, durable.seq).seq > 0;
-    if (!is_kept) item->superseded = durable.seq;
     shard_tell_own(k, s, (uint32_t)item->cell, entry);
-    cell_publish(s, c, record, entry);
+    const bool is_tombstone = entry_is_bare(entry);
+    const struct replaced old = cell_publish(s, c, record, entry);
+    replicas_note_entry(k->replicas, own, old.seq, item->seq);
+    if (old.is_tombstone) replicas_note_bare(k->replicas, own, old.seq);
+    if (is_tombstone) replicas_note_bare(k->replicas, own, item->seq);
+    const bool is_kept = older_version(keyspace_older(k, s), (uint32_t)item->cell, own, old.seq).seq > 0;
+    if (!is_kept) item->superseded = old.seq;
     mem_free(item->wide); /* without its extras */
     item->wide = NULL;
 }

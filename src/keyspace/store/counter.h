@@ -137,8 +137,12 @@ MUST_USE enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, stru
 /* Changes nothing, so the caller may still use cell_seal. *ret_durable is the sequence number of the durable entry. */
 bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, int64_t *ret_net,
                      uint64_t *ret_durable);
-/* The sealed entry is on disk and becomes the durable one. Takes over its extras. */
-void cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry);
+struct replaced {
+    uint64_t seq; /* 0: there was no entry */
+    bool is_tombstone;
+};
+/* The sealed entry is on disk and replaces the durable one. Takes over its extras. */
+struct replaced cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry);
 bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
                         uint64_t *ret_superseded);
 

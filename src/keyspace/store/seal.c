@@ -101,9 +101,13 @@ bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, 
     return true;
 }
 
-/* This and the next return the sequence number of the entry that they replace. */
-static uint64_t serialized_publish(const struct shard *s, struct cell *c, struct open_record *record,
-                                   const struct entry *entry)
+static struct replaced replaced_of(const struct entry *entry)
+{
+    return (struct replaced){ entry->seq, entry_is_bare(entry) };
+}
+
+static struct replaced serialized_publish(const struct shard *s, struct cell *c, struct open_record *record,
+                                          const struct entry *entry)
 {
     uint8_t bytes[SERIALIZED_SHARE_BYTES_MAX];
     struct extras room;
@@ -115,9 +119,10 @@ static uint64_t serialized_publish(const struct shard *s, struct cell *c, struct
     serialized_splice(z, &place, bytes_of(bytes, serialized_write_share(&place, &own, bytes)));
     record->net_durable = (int64_t)(record->net_durable + entry->net - old.net);
     c->was_there = true;
-    return old.seq;
+    return replaced_of(&old);
 }
 
+/* Returns the sequence number of the entry that it replaces. */
 static uint64_t compact_publish(struct cell *c, struct open_record *record, uint64_t seq, int64_t net)
 {
     const uint64_t old_seq = c->seq;
@@ -127,17 +132,20 @@ static uint64_t compact_publish(struct cell *c, struct open_record *record, uint
     return old_seq;
 }
 
-void cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry)
+struct replaced cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry)
 {
+    struct replaced old = { 0 };
     if (cell_is_expanded(c)) {
+        old = replaced_of(&c->full->durable);
         s->heap_bytes += extras_bytes(entry->extras) - extras_bytes(c->full->durable.extras);
         full_publish(c->full, entry);
     } else if (cell_is_serialized(c)) {
-        (void)serialized_publish(s, c, record, entry);
+        old = serialized_publish(s, c, record, entry);
         extras_free(entry->extras);
     } else {
-        (void)compact_publish(c, record, entry->seq, (int64_t)entry->net);
+        old.seq = compact_publish(c, record, entry->seq, (int64_t)entry->net);
     }
+    return old;
 }
 
 bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
@@ -145,7 +153,7 @@ bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_recor
 {
     if (cell_is_expanded(c)) return false;
     *ret_superseded = cell_is_serialized(c)
-                          ? serialized_publish(s, c, record, &(struct entry){ .seq = seq, .net = net })
+                          ? serialized_publish(s, c, record, &(struct entry){ .seq = seq, .net = net }).seq
                           : compact_publish(c, record, seq, net);
     return true;
 }
