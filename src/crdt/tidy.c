@@ -170,16 +170,20 @@ static struct untidy judge_end(const struct replicas *replicas, const struct sha
 {
     const struct extras *own = shares[which].entry.extras;
     bool holds = !own->fresh && !own->is_over && shares_exist(replicas, shares, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct extras *x = shares[i].entry.extras;
+        holds &= !window_is_meant(x) || !stamp_is_later(replicas, x->due.set, own->due.set);
+    }
+    if (holds) return (struct untidy){ 0 }; /* only a change or the expiry ends that, and both queue the counter */
     struct untidy u = { .waits = true };
     bool have_all = true;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = shares[i].entry.extras;
         if (tidy_expiry_is_protected(x, spread)) return (struct untidy){ .waits = true };
         have_all &= is_everywhere(&shares[i], spread);
-        holds &= !window_is_meant(x) || !stamp_is_later(replicas, x->due.set, own->due.set);
         if (x && x->is_over && x->due.at_ms > spread->past_ms && x->due.at_ms > u.until_ms) u.until_ms = x->due.at_ms;
     }
-    u.is_under_deadline = have_all && u.until_ms == 0 && !holds;
+    u.is_under_deadline = have_all && u.until_ms == 0;
     return u;
 }
 
@@ -206,6 +210,25 @@ struct untidy tidy_judge(const struct replicas *replicas, const struct share *sh
     else
         u.is_due |= foreign.seq > 0 && !entry_covers(own, foreign);
     return u;
+}
+
+static bool share_is_idle(const struct share *shares, uint32_t count, uint32_t which)
+{
+    const struct entry *entry = &shares[which].entry;
+    const struct extras *x = entry->extras;
+    if (!x) return entry->seq > 0;
+    if (x->bases.count > 0 || x->fresh || x->is_over) return false;
+    const bool is_sole_value = count == 1 && x->assigned.has_value;
+    if (tidy_is_volatile(x)) return is_sole_value || share_exists(shares, count, which);
+    return is_sole_value && (says_nothing(entry, (struct base){ 0 }) || share_exists(shares, count, which));
+}
+
+bool tidy_is_idle(const struct share *shares, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (!share_is_idle(shares, count, i)) return false;
+    }
+    return count > 0;
 }
 
 static void drop_spare(const struct share *shares, uint32_t count, const struct spread *spread, struct base_list *bases)

@@ -34,6 +34,9 @@ struct untidy {
 };
 struct untidy tidy_judge(const struct replicas *replicas, const struct share *shares, uint32_t count, uint32_t which,
                          const struct spread *spread);
+/* A quick test for common counters, with a running TTL or a single SET: whatever has been replicated, no node can
+ * rewrite or drop an entry until the counter changes or expires. */
+bool tidy_is_idle(const struct share *shares, uint32_t count);
 /* Writes it anew; seq_open as in reset.h. Nobody sees a difference. ERR_NOMEM changes nothing. */
 MUST_USE enum err tidy_write(const struct replicas *replicas, struct share *shares, uint32_t count, uint32_t which,
                              const struct spread *spread, uint64_t seq_open);

@@ -159,6 +159,14 @@ uint64_t window_expires_ms(const struct window *w, const struct share *shares, u
     return w->last.set.time > 0 ? window_ends(w, shares, count, true).at_ms : 0;
 }
 
+bool window_is_joined(const struct window *w, const struct share *shares, uint32_t count, uint32_t which,
+                      const struct deadline *ends)
+{
+    const struct deadline *due = window_due(shares[which].entry.extras);
+    return due && !deadline_is_fallback(due) && window_governs_all(w) && deadline_equal(due, &w->last) &&
+           deadline_equal(due, ends) && share_exists(shares, count, which);
+}
+
 /* --- Fallback deadlines and dependent shares --- */
 
 bool share_is_observed(const struct share *share, const struct base_list *list)

@@ -78,6 +78,11 @@ struct deadline window_ends(const struct window *w, const struct share *shares, 
 /* The same as a time, for a counter that exists; 0: it does not end. */
 uint64_t window_expires_ms(const struct window *w, const struct share *shares, uint32_t count);
 
+/* Whether shares[which] exists and is already under the deadline that the counter shows, `ends`. Its owner's next
+ * increment then needs none of the steps below. */
+bool window_is_joined(const struct window *w, const struct share *shares, uint32_t count, uint32_t which,
+                      const struct deadline *ends);
+
 /* --- What the owner of a share does. shares: all there are, marked, and the own one last. The own entry may be
  * changed, with seq_open as in reset.h; then *ret_changed is set, and all is to be judged anew. ERR_NOMEM changes
  * nothing. --- */

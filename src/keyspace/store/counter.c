@@ -104,7 +104,7 @@ static enum err shard_join_full(const struct keyspace *k, struct shard *s, uint3
         if (err != ERR_OK) return err;
     }
     full_join(c->full, replica, entry);
-    shard_changed(k, s, number, by, before);
+    shard_written(k, s, number, by, before);
     return ERR_OK;
 }
 

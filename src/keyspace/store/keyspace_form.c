@@ -181,9 +181,10 @@ void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
     const enum err err = cell_serialize(s, number, c);
     if (err == ERR_NOMEM) mem_forgive();
     if (err != ERR_OK) return;
+    const bool may_compact = f->count == 1 && !f->shares[0].entry.extras;
     s->heap_bytes -= full_bytes(f);
     full_free(f);
-    if (cell_is_sum(c)) cell_try_compact(s, number, c);
+    if (may_compact && cell_is_sum(c)) cell_try_compact(s, number, c);
 }
 
 void gc_queue_dismiss(const struct keyspace *k, struct shard *s, uint32_t number)

@@ -53,6 +53,9 @@ struct counter_view cell_view(const struct shard *s, const struct cell *c, struc
 /* The durable shares of a cell that is not expanded. */
 struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room);
 
+/* As shard_changed, when a commit or merge will fold the counter. Garbage collection then skips an idle one. */
+void shard_written(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                   struct weight before);
 /* Makes any cell an expanded one. ERR_NOMEM changes nothing. */
 MUST_USE enum err shard_spill(struct shard *s, struct cell *c);
 /* The cell is an expanded one from now on, with this working copy. */

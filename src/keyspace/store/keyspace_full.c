@@ -112,7 +112,10 @@ void full_refresh(struct full *f, struct reader_view by)
     f->exists = shares_exist(by.replicas, f->shares, f->count);
     f->until_ms = w.until_ms;
     if (w.is_timed) f->since_ms = view_ms(by);
-    if (f->exists) f->expires_ms = window_expires_ms(&w, f->shares, f->count);
+    if (!f->exists || w.last.set.time == 0) return;
+    const struct deadline ends = window_ends(&w, f->shares, f->count, true);
+    f->expires_ms = ends.at_ms;
+    f->is_steady = f->own != FULL_OWN_UNKNOWN && window_is_joined(&w, f->shares, f->count, f->own, &ends);
 }
 
 void full_join(struct full *f, uint32_t replica, const struct entry *entry)

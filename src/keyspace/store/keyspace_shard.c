@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/short.h"
 #include "crdt/block.h"
+#include "crdt/tidy.h"
 #include "crdt/window.h"
 #include "keyspace/hash/key_index.h"
 #include "keyspace/keyspace_change.h"
@@ -254,8 +255,8 @@ void shard_resized(struct shard *s, const struct full *f, struct weight before)
     s->heap_bytes += full_bytes(f) - before.bytes;
 }
 
-void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                   struct weight before)
+static void shard_refresh(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                          struct weight before)
 {
     struct full *f = shard_cell(s, number)->full;
     const uint64_t scheduled_ms = f->until_ms;
@@ -267,7 +268,22 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
     f->is_scheduled = is_scheduled;
     index_counter_changed(k, s, number,
                           (struct counter_transition){ before.exists, f->exists, before.expires_ms, f->expires_ms });
+}
+
+void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                   struct weight before)
+{
+    shard_refresh(k, s, number, by, before);
     shard_list_untidy(k, s, number);
+}
+
+void shard_written(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                   struct weight before)
+{
+    const struct cell *c = shard_cell(s, number);
+    shard_refresh(k, s, number, by, before);
+    const bool is_in_hash = name_decode(cell_name(c)).kind != NAME_COUNTER; /* GC also maintains hashes */
+    if (is_in_hash || !tidy_is_idle(c->full->shares, c->full->count)) shard_list_untidy(k, s, number);
 }
 
 enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
@@ -348,11 +364,13 @@ void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const s
 {
     struct cell *c = shard_cell(s, number);
     change->full->is_quiet = change->is_quiet;
-    shard_changed(k, s, number, change->by, change->before);
-    if (change->has_changed)
+    if (change->has_changed) {
+        shard_written(k, s, number, change->by, change->before);
         shard_mark_dirty(k, s, c);
-    else
+    } else {
+        shard_changed(k, s, number, change->by, change->before);
         shard_settle(s, c);
+    }
 }
 
 void shard_report_dirty(struct keyspace *k, const struct shard *s)

@@ -121,6 +121,33 @@ static void test_ended_counter_goes_too(void **state)
     fixture_release(&f);
 }
 
+static void test_live_counters_leave_the_gc_queue_until_they_expire(void **state)
+{
+    (void)state;
+    struct fixture f;
+    const struct change set = { .kind = CHANGE_SET, .amount = 1, .life = LIFE_ENDS, .at_ms = 2000 };
+    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = 3000 };
+    assert_ok(fixture_new(1, &f));
+    keyspace_set_clock(f.keyspace, 1000000);
+    (void)change(&f, "set", set);
+    add(&f, "counted", 5);
+    (void)tidy_alone(&f);
+    assert_false(keyspace_is_untidy(f.keyspace));
+
+    (void)change(&f, "set", set);
+    (void)change(&f, "counted", expire);
+    commit_all(&f);
+    assert_false(keyspace_is_untidy(f.keyspace));
+    const struct seen seen = add(&f, "counted", 1);
+    assert_int_equal(seen.value, 6);
+    assert_int_equal(seen.expires_ms, 3000);
+
+    keyspace_set_clock(f.keyspace, 3000000);
+    assert_false(keyspace_end_due(f.keyspace, 100));
+    assert_int_equal(tidy_alone(&f), 2);
+    fixture_release(&f);
+}
+
 /* The only foreign entry: a deadline, and what its setter had seen of the own share. */
 static void join_deadline(struct fixture *f, uint64_t seq, uint64_t at_ms, struct base seen)
 {
@@ -417,6 +444,7 @@ int main(void)
         cmocka_unit_test(test_who_was_at_the_limit_takes_new_counters_for_those_that_have_gone),
         cmocka_unit_test(test_drained_counter_stays_until_all_that_was_written_before_is_known),
         cmocka_unit_test(test_ended_counter_goes_too),
+        cmocka_unit_test(test_live_counters_leave_the_gc_queue_until_they_expire),
         cmocka_unit_test(test_what_a_deadline_has_cleared_stays_until_its_setter_says_so),
         cmocka_unit_test(test_a_deadline_stays_until_all_know_what_took_its_place),
         cmocka_unit_test(test_others_are_found_while_counters_come_and_go),
