@@ -11,7 +11,7 @@ COMMITS = {name: commit for name, commit in listed_versions() + listed_formats()
 EXPIRY = 4_000_000_000
 
 
-def write(node, suffix, has_hashes):
+def write(node, suffix, version):
     """Returns the expected (value, expiry time) by (database, key)."""
     client, expected = node.redis(), {}
     client.incrby(b"plain\xf5" + suffix, -7)
@@ -21,13 +21,21 @@ def write(node, suffix, has_hashes):
     expected[0, b"expiring" + suffix] = (b"6", EXPIRY)
     client.incr(b"deleted" + suffix)
     client.delete(b"deleted" + suffix)
-    if has_hashes:
+    if version >= 2:
         client.hset(b"hash" + suffix, mapping={"a": 1, "b": 2})
         client.expireat(b"hash" + suffix, EXPIRY)
         expected[0, b"hash" + suffix] = ({b"a": b"1", b"b": b"2"}, EXPIRY)
         node.redis(db=15).incr(b"other" + suffix)
         expected[15, b"other" + suffix] = (b"1", -1)
+    if version >= 3:
+        assert increment_once(node, suffix) == [3, 3, 0]
+        expected[0, b"billed" + suffix] = (b"3", -1)
     return expected
+
+
+def increment_once(node, suffix):
+    """Returns the value, the amount and whether it was a replay."""
+    return node.redis().execute_command("INCREX", b"billed" + suffix, "BYINT", 3, "ID", "event")
 
 
 def read(node):
@@ -45,15 +53,21 @@ def test_directory_and_backup_open_whole(cluster, tmp_path, name):
     node, restored = cluster.new(), cluster.new()
     node.program = build(commit_of(COMMITS[name]))
     node.start().wait_ready()
-    expected = write(node, b"-in-snapshot", name != "0.2.0")
+    version = int(name.removeprefix("format-")) if name.startswith("format-") else 1
+    expected = write(node, b"-in-snapshot", version)
     assert node.redis().save()
-    expected |= write(node, b"-in-journal", name != "0.2.0")
+    expected |= write(node, b"-in-journal", version)
     backup = tmp_path / "backup.tar"
     subprocess.run([node.program, "backup", backup, "--node", node.id], check=True, env=clean_environment())
     node.kill()
 
+    def check(opened):
+        assert read(opened) == expected
+        if version >= 3:
+            assert increment_once(opened, b"-in-snapshot") == increment_once(opened, b"-in-journal") == [3, 3, 1]
+
     node.program = QUIPU
-    assert read(node.start()) == expected
+    check(node.start())
     node.stop()
     subprocess.run([QUIPU, "restore", backup, restored.data], check=True)
-    assert read(restored.start()) == expected
+    check(restored.start())
