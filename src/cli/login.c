@@ -17,9 +17,7 @@
 
 #define TEXT_BYTES_MAX (64u << 10)
 
-/* Finds the first line that is neither blank nor a comment. Passwords may start with #, so here a comment needs a blank
- * or nothing after its # signs. False: there is no such line, and *ret_line is the first line. */
-static bool find_password(struct bytes text, struct line *ret_line)
+bool login_find_password(struct bytes text, struct line *ret_line)
 {
     for (struct bytes rest = text; lines_next(&rest, ret_line);) {
         const struct bytes t = ret_line->text;
@@ -36,7 +34,7 @@ static bool has_password(struct bytes text, bool is_terminal)
 {
     struct line line;
     while (text.len > 0 && text.ptr[text.len - 1] != '\n') text.len--;
-    return text.len > 0 && (is_terminal || find_password(text, &line));
+    return text.len > 0 && (is_terminal || login_find_password(text, &line));
 }
 
 /* On a terminal nobody sees what is typed. */
@@ -102,7 +100,7 @@ static bool is_rejected(const struct options *o)
 static enum err choose_password(struct options *o, struct bytes text, struct buffer *field)
 {
     struct line line, first = { 0 };
-    (void)find_password(text, &line);
+    (void)login_find_password(text, &line);
     (void)lines_next(&text, &first);
     const struct bytes readings[] = { line.text, line.padded, first.verbatim };
     enum err err = set_password(o, bytes_of_text(o->user), readings[0], field);
@@ -118,7 +116,7 @@ static enum err use_token(struct options *o, struct bytes text, struct buffer *f
 {
     struct line line;
     struct bytes user, password;
-    if (!find_password(text, &line) || !token_split(line.text, &user, &password)) return ERR_INVALID;
+    if (!login_find_password(text, &line) || !token_split(line.text, &user, &password)) return ERR_INVALID;
     return set_password(o, user, password, field);
 }
 
@@ -170,7 +168,7 @@ int verb_hash_password(const struct options *o, struct output *out)
     const struct id128 salt = entropy_id();
     enum err err = read_secretly(&text);
     struct line line;
-    const bool is_found = find_password(buffer_view(&text), &line);
+    const bool is_found = login_find_password(buffer_view(&text), &line);
     if (err == ERR_OK) err = password_hash(line.padded, salt.bytes, hash);
     if (err == ERR_OK && line.padded.len != line.text.len)
         output_complain(out, "warning: the leading or trailing blanks are part of the password");

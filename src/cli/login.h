@@ -4,6 +4,7 @@
 #ifndef QUIPU_CLI_LOGIN_H
 #define QUIPU_CLI_LOGIN_H
 
+#include "access/lines.h"
 #include "cli/options.h"
 #include "cli/output.h"
 
@@ -11,5 +12,9 @@
  * releases what that holds. False after a message. */
 bool login_read(const struct output *out, struct options *o, struct buffer *ret_secret);
 void login_forget(struct options *o, struct buffer *secret);
+
+/* Finds the first line that is neither blank nor a comment. Passwords may start with #, so here a comment needs a blank
+ * or nothing after its # signs. False: there is no such line, and *ret_line is the first line. */
+bool login_find_password(struct bytes text, struct line *ret_line);
 
 #endif

@@ -238,6 +238,12 @@ def test_passwords_and_tls(cluster, tmp_path):
         assert "WRONGPASS" in fails(1, "import", url, *login, environment={"REDISCLI_AUTH": "wrong"})
         assert "TLS handshake" in fails(1, "import", secure, *login)
         assert "copied 3000 " in out("import", secure, "--source-tls-ca", authority.ca, *login)
-        assert "copied 3000 " in out("import", url + "/3", "--source-password-file", tmp_path / "password", *login)
+        from_file = ["import", url + "/3", "--source-password-file", tmp_path / "source", *login]
+        for text in ("p@ss\r\n", "\ufeff# for Redis\n\n p@ss \n"):
+            (tmp_path / "source").write_bytes(text.encode())
+            assert "copied 3000 " in out(*from_file)
+        for data, cause in ((b"", "is empty"), ("p@ss".encode("utf-16"), "UTF-16")):
+            (tmp_path / "source").write_bytes(data)
+            assert cause in fails(1, *from_file)
     assert "requires a login" in fails(1, "export", node=node)
     assert len(out("export", *login).splitlines()) == 3000

@@ -3,6 +3,7 @@
 
 #include "access/lines.h"
 #include "access/password.h"
+#include "cli/login.h"
 #include "cli/transfer/loader.h"
 #include "cli/transfer/redis_url.h"
 #include "cli/transfer/scanner.h"
@@ -42,11 +43,13 @@ static bool read_password(struct migration *m)
         output_complain(m->out, "password file %s: %s", path, err == ERR_IO ? strerror(errno) : err_text(err));
         return false;
     }
-    struct bytes rest = buffer_view(&text);
+    const bool is_utf16 = lines_are_utf16(buffer_view(&text));
+    if (is_utf16) output_complain(m->out, "password file %s: %s", path, LINES_UTF16_ERROR);
+    (void)login_find_password(buffer_view(&text), &line); /* a lone comment is taken as the password */
     secret_release(&m->url.password);
-    if (lines_next(&rest, &line)) buffer_bytes(&m->url.password, line.text);
+    buffer_bytes(&m->url.password, line.text);
     secret_release(&text);
-    return true;
+    return !is_utf16;
 }
 
 static bool connect_source(struct migration *m)
@@ -59,11 +62,13 @@ static bool connect_source(struct migration *m)
         return false;
     }
     if (!read_password(m)) return false;
+    const char *hint = m->arguments->password_file ? "the file in --source-password-file is empty"
+                                                   : "pass --source-password-file FILE or set REDISCLI_AUTH";
     const struct pipeline_target target = { .server = &m->url.server,
                                             .caller = &m->caller,
                                             .user = buffer_view(&m->url.user),
                                             .password = buffer_view(&m->url.password),
-                                            .login_hint = "pass --source-password-file FILE or set REDISCLI_AUTH" };
+                                            .login_hint = hint };
     return scanner_open(&m->scanner, &target);
 }
 
