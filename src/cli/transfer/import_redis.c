@@ -14,6 +14,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define PASSWORD_FILE_BYTES_MAX (64u << 10)
@@ -69,7 +70,13 @@ static bool connect_source(struct migration *m)
                                             .user = buffer_view(&m->url.user),
                                             .password = buffer_view(&m->url.password),
                                             .login_hint = hint };
-    return scanner_open(&m->scanner, &target);
+    if (scanner_open(&m->scanner, &target)) return true;
+    if (m->scanner.pages.needs_http && !m->caller.tls) {
+        struct failure *failure = &m->scanner.pages.failure;
+        const size_t len = strlen(failure->text);
+        snprintf(failure->text + len, sizeof failure->text - len, "; if the server requires TLS, write rediss://");
+    }
+    return false;
 }
 
 static void warn_of_other_databases(const struct migration *m, const char *info)
