@@ -49,6 +49,19 @@ def test_package_declares_every_library_that_dev_installs():
     assert {name for name in installed if name.endswith("-dev")} - set(declared) == {"libc6-dev"}
 
 
+@pytest.mark.parametrize("action, calls", [("remove", "stop quipu.service\n"), ("upgrade", "")])
+def test_removing_the_package_stops_the_service(tmp_path, action, calls):
+    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
+        pytest.skip("mount namespaces are not available")
+    (tmp_path / "deb-systemd-invoke").write_text('#!/bin/sh\necho "$@" >&2\n')
+    (tmp_path / "deb-systemd-invoke").chmod(0o755)
+    with_systemd = 'mount -t tmpfs none /run && mkdir -p /run/systemd/system && exec sh "$@"'
+    result = subprocess.run(["unshare", "--mount", "sh", "-c", with_systemd, "sh", PACKAGING / "debian" / "quipu.prerm",
+                             action], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, capture_output=True, text=True,
+                            check=True)
+    assert result.stderr == calls
+
+
 def test_without_apt_dev_lists_what_is_missing(tmp_path):
     for name in ("bash", "dirname", "readlink", "gcc", "ninja", "pkg-config"):
         (tmp_path / name).symlink_to(shutil.which(name, path="/usr/bin:/bin"))
