@@ -12,6 +12,7 @@ function connect(nodes, options = {}) {
     return { host, port: Number(port) };
   };
   const client = new Redis({
+    socketTimeout: 10000, // ms after which a silent node is given up
     ...options,
     ...place(),
     // No retries: an unacknowledged increment may have been applied, so the caller gets an error instead.

@@ -4,7 +4,7 @@
 const [library, ...nodes] = process.argv.slice(2);
 const { RECIPE_USER: username, RECIPE_PASSWORD: password } = process.env;
 const timeout = process.env.RECIPE_TIMEOUT_MS && { socketTimeout: Number(process.env.RECIPE_TIMEOUT_MS) };
-const options = { username, password, ...(library === 'ioredis' ? timeout : { socket: timeout }) };
+const options = { username, password, ...timeout };
 const made = require(`../../docs/clients/${library}.js`).connect(nodes, options);
 const clientNow = typeof made === 'function' ? made : async () => made;
 
@@ -13,6 +13,9 @@ let goesOn = true;
 process.stdin.resume().on('end', () => { goesOn = false; });
 
 const send = async (words) => (library === 'ioredis' ? made.call(...words) : (await made()).sendCommand(words));
+
+// As in a server, new commands keep coming while earlier ones wait.
+if (timeout) setInterval(() => send(['PING']).catch(() => {}), 20);
 
 async function increment() {
   if (process.env.RECIPE_IDS) return require('../../docs/clients/increment.js').increment(send, 'recipe');
