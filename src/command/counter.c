@@ -43,6 +43,13 @@ enum err command_apply_once(struct command_context *c, struct key key, const str
     return err;
 }
 
+bool command_has_id(const struct command_context *c, struct key key, struct request_id id)
+{
+    struct name_buffer room;
+    key = stored_key(c, key, &room);
+    return keyspace_has_id(c->service->keyspace, key.hash, key.name, id);
+}
+
 enum err command_apply(struct command_context *c, struct key key, const struct change *change,
                        struct changed *ret_changed)
 {

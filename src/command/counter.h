@@ -119,6 +119,8 @@ MUST_USE enum err command_apply(struct command_context *c, struct key key, const
 /* The same, where an increment may have an id (keyspace_add_once). NULL: it has none. */
 MUST_USE enum err command_apply_once(struct command_context *c, struct key key, const struct change *change,
                                      const struct request_id *id, struct changed *ret_changed);
+/* keyspace_has_id, for a key that has passed command_check_key. */
+bool command_has_id(const struct command_context *c, struct key key, struct request_id id);
 /* Sets all the counters at one instant; with if_absent, only if none of them exists. */
 MUST_USE enum err command_set_all(struct command_context *c, const struct named_amount *items, uint32_t count,
                                   bool if_absent, bool *ret_done);

@@ -12,12 +12,24 @@ static bool is_pending(const struct exchange *x)
     return request_is_conditional(x->request) && !x->preconditions_met;
 }
 
+static bool uses_id(const struct exchange *x, const struct change *change, const struct increment_id *id)
+{
+    if (id->use != ID_OPTIONAL) return id->use == ID_REQUIRED;
+    return x->request->key.state == KEY_VALID && !change->saturate && !x->service->ignores_id_header;
+}
+
+bool precondition_is_waived(const struct exchange *x, struct key key, const struct change *change,
+                            const struct increment_id *id)
+{
+    return uses_id(x, change, id) && command_has_id(x->context, key, id->value);
+}
+
 static enum err apply_with_id(struct exchange *x, struct key key, const struct change *change, struct increment_id *id,
                               struct changed *ret_changed)
 {
     if (id->use != ID_OPTIONAL)
         return command_apply_once(x->context, key, change, id->use == ID_REQUIRED ? &id->value : NULL, ret_changed);
-    if (x->request->key.state == KEY_VALID && !change->saturate && !x->service->ignores_id_header) {
+    if (uses_id(x, change, id)) {
         const enum err err = command_apply_once(x->context, key, change, &id->value, ret_changed);
         if (err != ERR_IDS_UNSUPPORTED && err != ERR_IDS_FULL) return err;
     }

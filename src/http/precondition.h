@@ -8,6 +8,9 @@
 
 /* Whether the request's preconditions hold for a resource that does or does not exist. */
 bool precondition_holds(const struct request *r, bool exists);
+/* Whether the increment's id has been used, so that the preconditions do not apply. The caller has read the key. */
+bool precondition_is_waived(const struct exchange *x, struct key key, const struct change *change,
+                            const struct increment_id *id);
 /* command_apply, with the preconditions tested under the same lock. FAULT_PRECONDITION: nothing has changed, and
  * ret_changed->before is set. */
 enum fault precondition_apply(struct exchange *x, struct bytes name, const struct change *change,

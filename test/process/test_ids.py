@@ -105,6 +105,17 @@ def test_http_batch(node):
     assert node.count("n") == 3
 
 
+@pytest.mark.parametrize("db", [0, 1])
+def test_conditional_batch_is_replayed(node, db):
+    def post(items, key):
+        return node.http.post(f"/v1/increments?db={db}", items, Idempotency_Key=key, If_None_Match="*")
+    items = [{"name": "a"}, {"name": "b", "id": "x"}]
+    for replayed in (False, True):
+        assert [(item["value"], item["replayed"]) for item in post(items, "k").json["results"]] == [(1, replayed)] * 2
+    assert post(items, "other").status == post([*items, {"name": "a"}], "k").status == 412
+    assert node.metric("quipu_replays_total") == 2
+
+
 def incr(nodes, *words):
     run = subprocess.run([QUIPU, "incr", "--node", ",".join(n.id for n in nodes), "n", *words],
                          capture_output=True, text=True)

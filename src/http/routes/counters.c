@@ -254,10 +254,12 @@ static bool batch_meets_preconditions(struct exchange *x, json_t *items)
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct wish wish;
         struct seen seen;
-        REQUIRE(item_read(json_array_get(items, at), &wish));
+        REQUIRE(item_read_with_id(x, items, at, &wish));
         const struct key key = command_lock_key(x->context, bytes_of(wish.name.ptr, wish.name.len));
         if (!exchange_succeeded(x, command_get(x->context, key, &seen))) return false;
         if (precondition_holds(x->request, seen.exists)) continue;
+        const struct change change = wish_change(&wish);
+        if (precondition_is_waived(x, key, &change, &wish.id)) continue;
         char detail[96];
         snprintf(detail, sizeof detail, "item %zu: the precondition is false; nothing was applied", at);
         answer_fail(x->answer, FAULT_PRECONDITION, detail);

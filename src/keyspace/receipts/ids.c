@@ -90,6 +90,18 @@ enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name,
     return err;
 }
 
+bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id)
+{
+    struct shard *s = keyspace_shard(k, hash);
+    spinlock_take(&s->lock);
+    spinlock_take(&k->receipts->lock);
+    const enum err err =
+        look_up(k->receipts, s, (struct counter_name){ hash, name }, &(struct receipt_data){ .id = id });
+    spinlock_give(&k->receipts->lock);
+    spinlock_give(&s->lock);
+    return err != ERR_OK;
+}
+
 struct id_stats keyspace_id_stats(const struct keyspace *k)
 {
     struct receipts *r = k->receipts;

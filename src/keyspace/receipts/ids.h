@@ -28,6 +28,8 @@ struct request_id request_id_derive(struct request_id id, uint64_t number);
  * ERR_IDS_UNSUPPORTED. */
 MUST_USE enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
                                     struct request_id id, struct changed *ret_changed);
+/* Whether keyspace_add_once would find that the id has been used on this counter, with any amount. */
+bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id);
 
 struct id_stats {
     uint64_t count, bytes, bytes_max;
