@@ -37,6 +37,7 @@ struct exchange {
     struct ack_option *ack;
     handler *finish;        /* set by exchange_block: the answer comes later */
     bool preconditions_met; /* a batch has tested them for all its counters, in its atomic section */
+    bool requires_key;      /* set by exchange_check_key: the increment must not count without the header's id */
     bool needs_data;        /* set by the router: the request depends on existing values */
     bool is_fresh;          /* set by the router: the request takes the read barrier */
     bool is_deferred;       /* set by exchange_is_loaded: the handler runs again later */

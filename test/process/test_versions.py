@@ -338,8 +338,9 @@ def test_ids_wait_for_the_upgrade(cluster, earlier):
     assert new.http.post("/v1/increments", [{"name": "default"}, {"name": "default", "id": "x"}]).status == 409
     for path, body in (("/v1/counters/n/increment", {}), ("/increment", {"counter": "n"}),
                        ("/v1/increments", [{"name": "n"}])):
-        assert new.http.post(path, body, Idempotency_Key="x").headers["Quipu-Idempotency"] == "ignored"
-    eventually(lambda: old.count("n") == 3)
+        for key in ("x", '"malformed'):
+            assert new.http.post(path, body, Idempotency_Key=key).headers["Quipu-Idempotency"] == "ignored"
+    eventually(lambda: old.count("n") == 6)
     old.stop()
     old.program = QUIPU
     old.start()
