@@ -1,6 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Increments with an id: the RESP and HTTP interfaces, retries on other nodes, and the correction of duplicates."""
+import http.server
+import json
+import re
 import subprocess
+import threading
+from types import SimpleNamespace
 
 import pytest
 import redis
@@ -130,6 +135,27 @@ def test_cli(node):
         status, output, error = incr([node], *words)
         assert (status, output) == expected and message in error
     assert add(node.redis(), "x", amount=2) == [2, 2, 1]
+
+
+def test_cli_reports_an_invalid_id_once(cluster):
+    assert incr(cluster.start(2), "--id=") == (1, "", "quipu incr: --id is 0 bytes long; allowed: 1 to 255\n")
+
+
+def test_cli_shows_the_generated_id_when_it_retries(node):
+    class LosesReplies(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+
+        def do_POST(self):
+            node.new_http().post(self.path, json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+
+    with http.server.HTTPServer(("127.0.0.1", 0), LosesReplies) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        status, output, error = incr([SimpleNamespace(id=f"127.0.0.1:{proxy.server_port}"), node])
+        proxy.shutdown()
+    assert (status, output) == (0, "1\n")
+    shown = re.search(f"retrying on {node.id} with --id (.+)", error)
+    assert shown and add(node.redis(), shown[1]) == [1, 1, 1]
 
 
 @pytest.mark.parametrize("mode, status", [("strict", 507), ("lenient", 200)])

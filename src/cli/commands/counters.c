@@ -198,6 +198,8 @@ static int incr_with_id(const struct options *o, struct output *out, int64_t del
         output_complain(out, "--id: cannot encode the name and the id: %s", error.text);
         return EXIT_FAILED;
     }
+    char id_shown[NAME_SHOWN_BYTES];
+    text_show(bytes_of_text(id), id_shown, sizeof id_shown);
     bool missing = false, refused = false;
     struct endpoint node = o->node;
     struct question q = { .node = &node,
@@ -212,7 +214,9 @@ static int incr_with_id(const struct options *o, struct output *out, int64_t del
     q.refused = NULL;
     for (uint32_t i = 0; !response && !refused && i < o->nodes_count; i++) {
         node = nodes_at(o, i);
-        if (strcmp(node.text, o->node.text) != 0) response = ask(out, &q, &missing);
+        if (strcmp(node.text, o->node.text) == 0) continue;
+        output_complain(out, "retrying on %s with --id %s", node.text, id_shown);
+        response = ask(out, &q, &missing);
     }
     json_decref(body);
     if (!response) return refused ? incr_without_id(o, out, delta) : EXIT_FAILED;
@@ -229,6 +233,10 @@ int verb_incr(const struct options *o, struct output *out)
     if (o->id && o->hash) {
         output_complain(out, "--id cannot be combined with --hash");
         return EXIT_USAGE;
+    }
+    if (o->id && !id_is_valid(bytes_of_text(o->id))) {
+        output_complain(out, "--id is %zu bytes long; allowed: 1 to %d", strlen(o->id), ID_BYTES_MAX);
+        return EXIT_FAILED;
     }
     if (o->id) return incr_with_id(o, out, delta, o->id);
     /* The first id rules out a downgrade, so none is generated unless there is another node to try. */
