@@ -65,6 +65,11 @@ void story_extension_by_an_excused_member(uint64_t seed, struct tally *tally);
 void story_persist_during_an_outage(uint64_t seed, struct tally *tally);
 void story_restarts_during_an_outage(uint64_t seed, struct tally *tally);
 void story_start_into_an_outage(uint64_t seed, struct tally *tally);
+void story_commands_during_an_outage(uint64_t seed, struct tally *tally);
+void story_delays_during_an_outage(uint64_t seed, struct tally *tally);
+void story_clock_jump_before_an_outage(uint64_t seed, struct tally *tally);
+void story_backup_from_an_outage(uint64_t seed, struct tally *tally);
+void story_outage_during_an_upgrade(uint64_t seed, struct tally *tally);
 void story_random_outages(uint64_t seed, struct tally *tally);
 
 /* stories_hash.c */
@@ -86,6 +91,7 @@ void story_two_return(uint64_t seed, struct tally *tally);
 /* stories_retire.c */
 void story_retirement(uint64_t seed, struct tally *tally);
 void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally);
+void story_retirement_awaits_the_upgrade(uint64_t seed, struct tally *tally);
 void story_random_retirement(uint64_t seed, struct tally *tally);
 void story_retired_owner_returns(uint64_t seed, struct tally *tally);
 
@@ -93,6 +99,7 @@ void story_retired_owner_returns(uint64_t seed, struct tally *tally);
 void story_corruption_destroys_a_delete(uint64_t seed, struct tally *tally);
 void story_last_copy_returns(uint64_t seed, struct tally *tally);
 void story_incomplete_nodes_keep_tombstones(uint64_t seed, struct tally *tally);
+void story_writes_during_a_resync(uint64_t seed, struct tally *tally);
 void story_resync_with_a_newcomer(uint64_t seed, struct tally *tally);
 
 /* stories_cluster.c: members, links, time */

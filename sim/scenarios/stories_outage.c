@@ -4,6 +4,7 @@
 
 #include "crdt/replicas.h"
 #include "node/counters.h"
+#include "node/peers/skew.h"
 #include "node/replication/finalize.h"
 #include "sim/cell.h"
 #include "sim/run.h"
@@ -99,22 +100,24 @@ void story_collection_in_a_partition(uint64_t seed, struct tally *tally)
     expect_after_healing(s, 7, "deleted increments stay deleted, and the others count");
 }
 
-enum ttl_path { PATH_DIRECT, PATH_FAST_CLOCK, PATH_RELAYED, PATH_BRIEF_RETURN, PATH_COUNT };
+enum ttl_path { PATH_DIRECT, PATH_FAST_CLOCK, PATH_FAST_MEMBER, PATH_RELAYED, PATH_BRIEF_RETURN, PATH_COUNT };
 
 /* Node 2 learns of a TTL, is partitioned, and extends or removes the TTL in time. */
 static void extend_unheard(uint64_t seed, enum ttl_path path, struct tally *tally)
 {
     struct sim *s = begin(3, seed, tally);
     if (path == PATH_FAST_CLOCK) sim_wall_offset(s, 0, 20000);
+    if (path == PATH_FAST_MEMBER) sim_wall_offset(s, 2, 20000);
     if (path == PATH_RELAYED) sim_cut_both(s, 0, 2);
     if (path == PATH_BRIEF_RETURN) sim_isolate(s, 2);
     sim_run_ms(s, PHASE_MS);
     story_expect(s, path != PATH_RELAYED || sim_notices(s, 0, NOTICE_EXCUSED) == 0,
                  "a member that a peer reaches is not excused");
     story_add(s, 0, "k", 5);
-    expire(s, 0, "k", PHASE_MS);
+    while (path == PATH_FAST_MEMBER && sim_value(s, 2, "k") == 0) sim_run_ms(s, 1);
+    expire(s, path == PATH_FAST_MEMBER ? 2 : 0, "k", PHASE_MS);
     if (path == PATH_BRIEF_RETURN) sim_mend_all(s);
-    while (sim_look(s, 2, "k").expires_ms == 0) sim_run_ms(s, 1);
+    while (sim_look(s, 0, "k").expires_ms == 0 || sim_look(s, 2, "k").expires_ms == 0) sim_run_ms(s, 1);
     sim_isolate(s, 2);
     if (seed % 2)
         persist(s, 2, "k");
@@ -143,8 +146,10 @@ void story_persist_during_an_outage(uint64_t seed, struct tally *tally)
     sim_run_ms(s, PHASE_MS);
     const bool deletes = seed % 4 >= 2;
     (deletes ? story_delete : persist)(s, seed % 2, "k");
-    sim_run_ms(s, PHASE_MS);
+    const bool writes_at_once = seed % 8 >= 4;
+    sim_run_ms(s, writes_at_once ? 100 : PHASE_MS);
     story_add(s, 0, "k", 100);
+    if (writes_at_once) sim_run_ms(s, PHASE_MS);
     sim_mend_all(s);
     sim_run_ms(s, 3 * PHASE_MS);
     expect_after_healing(s, deletes ? 100 : 107, "the excused member does not bring the removed TTL back");
@@ -207,6 +212,192 @@ void story_start_into_an_outage(uint64_t seed, struct tally *tally)
 {
     start_unverified(false, seed, tally);
     start_unverified(true, seed, tally);
+}
+
+/* The DEL falls before the contact time, so it must outlast the outage to beat the SET. */
+static void set_unheard(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    story_add(s, 0, "k", -5);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    apply(s, 2, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER });
+    sim_run_ms(s, 500);
+    story_delete(s, 0, "k");
+    sim_run_ms(s, 2 * PHASE_MS);
+    expect_after_healing(s, 0, "a DEL beats the earlier SET of an excused member");
+}
+
+static void delete_assigned(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    apply(s, 0, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER });
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    story_delete(s, 1, "k");
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, !is_stored(s, 0, "k"), "a deleted value is freed during the outage");
+    expect_after_healing(s, 0, "the excused member does not bring the value back");
+}
+
+static void shorten_ttl(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    story_add(s, 0, "k", 5);
+    expire(s, 0, "k", HOUR_MS);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    expire(s, 0, "k", 2000);
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, !is_stored(s, 0, "k"), "a counter whose TTL was shortened during the outage is freed");
+    expect_after_healing(s, 0, "the excused member does not bring the longer TTL back");
+}
+
+/* Node 2 sees its increment expire, and collects garbage on its side of the partition. */
+static void slide_ttl(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    story_add(s, 2, "k", 5);
+    expire(s, 2, "k", 2 * GRACE_MS);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    for (uint32_t i = 0; i < 12; i++) {
+        story_add(s, i % 2, "k", 10);
+        expire(s, i % 2, "k", 2 * GRACE_MS);
+        sim_run_ms(s, GRACE_MS / 2);
+    }
+    expire(s, 0, "k", HOUR_MS);
+    expect_after_healing(s, 125, "a sliding TTL keeps the increments of an excused member");
+}
+
+void story_commands_during_an_outage(uint64_t seed, struct tally *tally)
+{
+    set_unheard(seed, tally);
+    delete_assigned(seed, tally);
+    shorten_ttl(seed, tally);
+    slide_ttl(seed, tally);
+}
+
+/* Node 1 extends a TTL in time, but its disk or its link delays that until the TTL has run out on node 0. */
+static void extend_delayed(bool by_disk, uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    sim_kill(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "k", 5);
+    expire(s, 0, "k", 5000);
+    sim_run_ms(s, 4900);
+    if (by_disk)
+        sim_hold_disk(s, 1, true);
+    else
+        sim_cut(s, 1, 0);
+    expire(s, 1, "k", HOUR_MS);
+    sim_run_ms(s, SIM_PEER_TIMEOUT_MS - 2 * SIM_HEARTBEAT_MS);
+    sim_hold_disk(s, 1, false);
+    expect_after_healing(s, 5, "a delayed extension holds");
+}
+
+/* Node 1 returns briefly, and node 0 loses power before it has recorded that. */
+static void return_unrecorded(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(2, seed, tally);
+    sim_isolate(s, 1);
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "k", 5);
+    expire(s, 0, "k", PHASE_MS);
+    sim_run_ms(s, 1000);
+    sim_hold_disk(s, 0, true);
+    sim_mend_all(s);
+    sim_run_ms(s, GRACE_MS);
+    sim_isolate(s, 1);
+    const int64_t seen = sim_value(s, 1, "k");
+    if (seen > 0) expire(s, 1, "k", HOUR_MS);
+    sim_power_cut(s, 0);
+    sim_hold_disk(s, 0, false);
+    sim_start(s, 0);
+    sim_run_ms(s, 2 * PHASE_MS);
+    expect_after_healing(s, seen, "a member can extend every TTL that it has received");
+}
+
+void story_delays_during_an_outage(uint64_t seed, struct tally *tally)
+{
+    extend_delayed(true, seed, tally);
+    extend_delayed(false, seed, tally);
+    return_unrecorded(seed, tally);
+}
+
+void story_clock_jump_before_an_outage(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, HOUR_MS);
+    sim_run_ms(s, PHASE_MS);
+    for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, 0);
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "k", 5);
+    sim_kill(s, 2);
+    sim_run_ms(s, SKEW_MS_MAX + PHASE_MS);
+    expect_collection(s, 0, "other");
+    expect_after_healing(s, 5, "the live counter is kept");
+}
+
+/* The backup or file copy records an absence that has ended since, and a TTL that the member then extended. */
+void story_backup_from_an_outage(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(2, seed, tally);
+    sim_kill(s, 1);
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "k", 5);
+    expire(s, 0, "k", 2 * PHASE_MS);
+    sim_run_ms(s, 1000);
+    sim_keep_image(s, 0);
+    sim_start(s, 1);
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 0, "k", 10);
+    sim_run_ms(s, 1000);
+    sim_kill(s, 0);
+    sim_isolate(s, 1);
+    expire(s, 1, "k", HOUR_MS);
+    sim_restore_image(s, 0);
+    if (seed % 2)
+        sim_mark_restored(s, 0);
+    else
+        sim_machine(s, 0)->is_file_copy = true;
+    s->options.grace_ms = PHASE_MS; /* longer than the wait for readiness */
+    sim_start(s, 0);
+    const uint32_t excused = sim_notices(s, 0, NOTICE_EXCUSED);
+    sim_run_ms(s, PHASE_MS - 1000);
+    story_expect(s, sim_notices(s, 0, NOTICE_EXCUSED) == excused, "the grace period starts again");
+    sim_run_ms(s, 3 * PHASE_MS);
+    expect_after_healing(s, 15, "the extension holds");
+}
+
+void story_outage_during_an_upgrade(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .tidies = true,
+                                         .upgrades = true,
+                                         .skew_ms = 1000,
+                                         .backoff_ms_max = 1000,
+                                         .grace_ms = GRACE_MS };
+    struct sim *s = story_begin(&options, tally);
+    story_add(s, 0, "k", 5);
+    sim_run_ms(s, PHASE_MS);
+    sim_kill(s, 0);
+    sim_run_ms(s, PHASE_MS);
+    story_add(s, 1, "deleted", 1);
+    story_delete(s, 1, "deleted");
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, is_stored(s, 1, "deleted"), "a member of an older release is waited for");
+    sim_upgrade(s);
+    sim_run_ms(s, PHASE_MS);
+    sim_kill(s, 0);
+    sim_run_ms(s, PHASE_MS);
+    expect_collection(s, 1, "other");
+    expect_after_healing(s, 5, "the upgraded member keeps its increments");
 }
 
 static void shape_outages(struct run *r)

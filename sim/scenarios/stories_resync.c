@@ -6,6 +6,9 @@
 #include "sim/world/lives.h"
 #include "sim/world/world.h"
 
+#include <stdio.h>
+
+#define REUSED 200u
 #define PHASE_MS 60000u /* enough to excuse a member, to collect, and to give up waiting after corruption */
 #define DELETED "deleted-counter"
 #define LIVE "surviving-counter"
@@ -145,4 +148,41 @@ void story_incomplete_nodes_keep_tombstones(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 1000);
     restart_corrupt(s, "corrupted", 0);
     heal_and_end(s, 0);
+}
+
+static const char *reused_name(uint32_t number, char name[static 16])
+{
+    snprintf(name, 16, "reused%u", number);
+    return name;
+}
+
+/* While node 2 removes its stale entries of node 0, both write to those counters again. */
+void story_writes_during_a_resync(uint64_t seed, struct tally *tally)
+{
+    char name[16];
+    struct sim *s = begin(seed, 0, tally);
+    story_add_many(s, 0, "reused", REUSED);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    for (uint32_t i = 0; i < REUSED; i++) story_delete(s, 0, reused_name(i, name));
+    sim_run_ms(s, PHASE_MS);
+    s->options.write_ms_max = 50; /* puts a removal and a new version into one commit */
+    sim_mend_all(s);
+    while (!story_all_met(s)) sim_run_ms(s, 1);
+    bool has_arrived[REUSED] = { 0 };
+    for (uint32_t i = 0; i < REUSED; i++) {
+        story_add(s, 0, reused_name(i, name), 10);
+        story_add(s, 2, name, 100);
+        sim_run_ms(s, 1 + seed % 20);
+        for (uint32_t k = 0; k <= i; k++) {
+            const bool is_current = sim_value(s, 2, reused_name(k, name)) == 110;
+            story_expect(s, is_current || !has_arrived[k], "a new version is never removed");
+            has_arrived[k] = is_current;
+        }
+    }
+    sim_run_ms(s, 5000);
+    for (uint32_t i = 0; i < 3 * REUSED; i++)
+        story_expect(s, sim_value(s, i % 3, reused_name(i / 3, name)) == 110, "only the stale versions are removed");
+    story_end(s);
 }

@@ -57,9 +57,12 @@ static void expect_value(struct sim *s, const char *name, int64_t value, const c
 void story_retirement(uint64_t seed, struct tally *tally)
 {
     static const char *const names[] = { "expired", "expired later", "missed", "live", "deleted" };
+    const struct change set = { .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER };
+    const int64_t amount = seed % 4 >= 2 ? -5 : 5;
     struct sim *s = begin(seed, RETENTION_MS, tally);
+    story_expect(s, sim_change(s, 2, "assigned", &set) == ERR_OK, "the SET is accepted");
     for (uint32_t i = 0; i < 3 * sizeof names / sizeof *names; i++) {
-        if (i % 3 > 0 || strcmp(names[i / 3], "missed") != 0) story_add(s, i % 3, names[i / 3], 5);
+        if (i % 3 > 0 || strcmp(names[i / 3], "missed") != 0) story_add(s, i % 3, names[i / 3], amount);
     }
     sim_run_ms(s, 1000);
     sim_kill(s, 1); /* so that only the lost replica's entry will clear its part of "missed" */
@@ -77,7 +80,8 @@ void story_retirement(uint64_t seed, struct tally *tally)
     sim_start_all(s);
     sim_run_ms(s, FREED_WITHIN_MS);
     story_expect(s, nodes_storing(s, "deleted") == 0, "a restart does not prolong the retention");
-    expect_value(s, "live", 15, "live entries stay");
+    expect_value(s, "live", 3 * amount, "live entries stay");
+    expect_value(s, "assigned", set.amount, "so does an assigned value");
     story_end(s);
 }
 
@@ -91,6 +95,24 @@ void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
     sim_run_ms(s, FREED_WITHIN_MS - 3000);
     expire(s, 1, "k", 100 * FREED_WITHIN_MS);
     expect_value(s, "k", 5, "a node whose clock is ahead does not retire what another can extend");
+    story_end(s);
+}
+
+void story_retirement_awaits_the_upgrade(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = {
+        .nodes = 3, .seed = seed, .commands = true, .tidies = true, .upgrades = true, .skew_ms = 1000, .retention_ms = 1
+    };
+    struct sim *s = story_begin(&options, tally);
+    sim_run_ms(s, 45000);
+    story_add(s, 2, "k", 5);
+    expire(s, 2, "k", 10000);
+    replace_disk(s, 2);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    story_expect(s, story_all_met(s) && nodes_storing(s, "k") == 3, "retirement does not lock an older release out");
+    sim_upgrade(s);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    story_expect(s, nodes_storing(s, "k") == 0, "the entry is retired after the upgrade");
     story_end(s);
 }
 

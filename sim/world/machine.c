@@ -118,6 +118,8 @@ enum err machine_start(struct sim *s, uint32_t node)
         return err;
     }
     judge_restored(m);
+    if (m->is_file_copy) node_was_copied(m->node);
+    m->is_file_copy = false;
     s->options.catches_up |= report.holes > 0 && s->options.tidies; /* a share may be there without its reset */
     if (report.holes > 0 && !s->damaged)
         oracle_fail(s, node, "RECOVERED", "a hole in %s at %llu", report.hole[0].file,

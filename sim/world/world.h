@@ -47,6 +47,7 @@ struct machine {
     char name[24];
     struct disk *disk, *image; /* image: an earlier state of the disk, kept to go back to */
     struct restored restored, image_restored;
+    bool is_file_copy;    /* its next start recognizes the directory as a copy */
     bool catches_up;      /* it began with an empty disk: until all agree it may show what others have let go of */
     bool is_newcomer;     /* it was added: the same holds until it has caught up for the first time */
     bool is_forked;       /* it went back to that, its disk was copied or is a copy, or was damaged */
@@ -116,6 +117,7 @@ struct sim {
     void *listener_context;
     sim_planner *planner;
     void *planner_context;
+    bool is_upgraded;  /* see sim_upgrade */
     bool is_bridged;   /* two of those that take part cannot reach each other */
     bool judges_early; /* forced: verdicts before their time */
 };
