@@ -251,8 +251,8 @@ static void forge_barrier(struct random *r, struct buffer *out)
 
 static void forge_status(struct random *r, struct buffer *out)
 {
-    member_status_write(out,
-                        &(struct member_status){ one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });
+    member_status_write(out, &(struct member_status){
+                                 one_in(r, 2), one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });
 }
 
 static void forge_checkpoint(struct random *r, struct buffer *out)

@@ -15,8 +15,9 @@ struct member_usage {
 };
 
 struct member_status {
-    bool is_ready; /* as /readyz */
-    uint32_t rank; /* 0: not caught up. Members that caught up earlier have lower ranks */
+    bool is_ready;     /* as /readyz */
+    bool is_outranked; /* it knows of a member that precedes it as the primary */
+    uint32_t rank;     /* 0: not caught up. Members that caught up earlier have lower ranks */
     struct member_usage usage;
 };
 

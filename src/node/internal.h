@@ -165,4 +165,9 @@ void link_up(struct node *n, link_id id, const char *address);
 void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes);
 void link_down(struct node *n, struct peer_link *l, const char *reason);
 
+static inline uint64_t view_version_of(const struct node *n)
+{
+    return n->view_version + n->members.version;
+}
+
 #endif

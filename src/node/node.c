@@ -448,5 +448,5 @@ bool node_awaits_snapshot(const struct node *n)
 
 uint64_t node_view_version(const struct node *n)
 {
-    return n->view_version + n->members.version;
+    return view_version_of(n);
 }

@@ -13,6 +13,14 @@ static enum fitness fitness_of(const struct view *v, const struct view_member *m
     return m->is_self && v->ready ? FIT_TO_READ : UNFIT;
 }
 
+bool routing_outranks(const struct member_status *a, const char *a_name, const struct member_status *b,
+                      const char *b_name)
+{
+    if (!a->is_ready || !b->is_ready) return a->is_ready;
+    if (a->rank == b->rank) return strcmp(a_name, b_name) < 0;
+    return b->rank == 0 || (a->rank > 0 && a->rank < b->rank);
+}
+
 void routing_prepare(struct view *v)
 {
     enum fitness best = FIT_TO_READ;
@@ -28,8 +36,15 @@ void routing_prepare(struct view *v)
     for (uint32_t i = 0; i < v->ring_count; i++) {
         struct view_member *m = v->ring[i];
         m->is_candidate = fitness_of(v, m) == best;
-        if (m->is_candidate && (!v->primary || m->status.rank < v->primary->status.rank)) v->primary = m;
+        if (m->is_candidate &&
+            (!v->primary || routing_outranks(&m->status, m->node, &v->primary->status, v->primary->node)))
+            v->primary = m;
     }
+}
+
+const struct view_member *routing_confirmed_primary(const struct view *v)
+{
+    return v->primary && (v->primary->is_self || !v->primary->status.is_outranked) ? v->primary : NULL;
 }
 
 static struct bytes hashed_part(struct bytes key)

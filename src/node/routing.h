@@ -8,7 +8,9 @@
  *  (3) Each member has an equal range of slots, in name order. If it is no candidate, the members after it share that
  *      range, and no other slot moves.
  *  (4) A slot's order of preference depends only on the member list, so candidates that disagree about a failure do not
- *      redirect in a circle. */
+ *      redirect in a circle.
+ *  (5) A node that is reconnecting hears some members before others, so its primary may be the wrong one. Clients that
+ *      ask only once are given the primary only if that member does not report being outranked. */
 #ifndef QUIPU_NODE_ROUTING_H
 #define QUIPU_NODE_ROUTING_H
 
@@ -18,6 +20,11 @@
 
 /* Sets self, primary, is_candidate and the ring, which must have room for all members. */
 void routing_prepare(struct view *v);
+/* Whether member a precedes member b as the primary (2). */
+bool routing_outranks(const struct member_status *a, const char *a_name, const struct member_status *b,
+                      const char *b_name);
+/* The primary, or NULL if there is none or it is known to be the wrong one (5). */
+const struct view_member *routing_confirmed_primary(const struct view *v);
 /* As in Redis Cluster, including {hash tags}. */
 uint32_t routing_key_slot(struct bytes key);
 /* The view must have a primary. */

@@ -109,7 +109,7 @@ static void measure_usage(void *context, struct member_usage *ret_usage)
 static void report_view(void *context, const struct view *view)
 {
     struct serve *s = context;
-    failover_observe(&s->server.resp->failover, view);
+    failover_observe(&s->server.resp->failover, view, clock_ms());
 }
 
 /* Connections */

@@ -3,6 +3,7 @@
 
 #include "node/internal.h"
 #include "node/replication/gossip.h"
+#include "node/routing.h"
 
 #define STALL_SLACK_MS 200u /* an idle node steps once per heartbeat, and up to this much later */
 
@@ -31,7 +32,9 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     m->status_link = l->id;
-    if (before.is_ready != m->status.is_ready || before.rank != m->status.rank) n->view_version++;
+    if (before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
+        before.is_outranked != m->status.is_outranked)
+        n->view_version++;
 }
 
 void node_report_usage(struct node *n, const struct member_usage *usage)
@@ -67,6 +70,20 @@ static uint32_t next_rank(struct node *n)
         if (m->status.rank > highest) highest = m->status.rank;
     }
     return gossip_is_behind(n) || resync_is_pending(n) ? 0 : highest + (highest < UINT32_MAX);
+}
+
+static void review_outranked(struct node *n)
+{
+    struct readiness *r = &n->readiness;
+    bool is_outranked = false;
+    for (uint32_t i = 0; i < n->members.members_count && !is_outranked; i++) {
+        const struct member *m = &n->members.members[i];
+        const struct member_status status = readiness_of(m);
+        is_outranked = member_counts(m) && routing_outranks(&status, m->name, &r->own, n->name);
+    }
+    r->has_changed |= is_outranked != r->own.is_outranked;
+    r->own.is_outranked = is_outranked;
+    r->view_version = view_version_of(n);
 }
 
 static void send_status(struct node *n)
@@ -111,7 +128,7 @@ static void resume_renewals(struct node *n)
 void readiness_step(struct node *n, bool timed)
 {
     struct readiness *r = &n->readiness;
-    if (!timed && !r->is_due && r->own.rank > 0) return;
+    if (!timed && !r->is_due && r->own.rank > 0 && r->view_version == view_version_of(n)) return;
     if (timed || r->is_due) review_members(n);
     const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;
     uint32_t rank = 0;
@@ -122,6 +139,7 @@ void readiness_step(struct node *n, bool timed)
         r->has_changed = true;
         n->view_version++;
     }
+    if (timed || r->view_version != view_version_of(n)) review_outranked(n);
     resume_renewals(n);
     if (timed || r->is_due || r->has_changed) send_status(n);
     r->is_due = r->has_changed = false;

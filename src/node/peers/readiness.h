@@ -15,9 +15,10 @@
 
 struct readiness {
     struct member_status own;
-    uint64_t step_ms;     /* of the last step */
-    uint64_t resumed_us;  /* the end of the last stall */
-    uint64_t renew_at_ms; /* when renewals resume at the latest (5); 0: not deferred */
+    uint64_t step_ms;      /* of the last step */
+    uint64_t resumed_us;   /* the end of the last stall */
+    uint64_t renew_at_ms;  /* when renewals resume at the latest (5); 0: not deferred */
+    uint64_t view_version; /* for which own.is_outranked was computed */
     bool has_majority;
     bool is_due;      /* a link or the usage is new */
     bool has_changed; /* since `own` was last sent */

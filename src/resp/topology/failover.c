@@ -2,6 +2,7 @@
 #include "resp/topology/failover.h"
 
 #include "base/alloc.h"
+#include "node/routing.h"
 #include "resp/shared.h"
 #include "resp/topology/address.h"
 
@@ -14,13 +15,26 @@ struct failover_watch {
     char primary[ADDRESS_BYTES_MAX]; /* as the subscriber knows it; empty: there was none yet */
 };
 
-void failover_observe(struct failover *f, const struct view *view)
+/* A client that was given this node's address just before the demotion connects after it, so it counts twice. */
+static void count_demotion(struct failover *f, bool is_primary, uint64_t now_ms)
+{
+    if (is_primary) {
+        f->repeat_at_ms = 0;
+    } else if (f->was_primary || (f->repeat_at_ms > 0 && now_ms >= f->repeat_at_ms)) {
+        atomic_fetch_add(&f->demotions, 1);
+        f->repeat_at_ms = f->was_primary ? now_ms + FAILOVER_REPEAT_MS : 0;
+    }
+    f->was_primary = is_primary;
+}
+
+void failover_observe(struct failover *f, const struct view *view, uint64_t now_ms)
 {
     if (!view->primary) return;
+    const struct view_member *primary = routing_confirmed_primary(view);
     spinlock_take(&f->lock);
-    if (strcmp(f->primary, view->primary->node) != 0) {
-        if (strcmp(f->primary, view->node) == 0) atomic_fetch_add(&f->demotions, 1);
-        memcpy(f->primary, view->primary->node, sizeof f->primary);
+    count_demotion(f, view->primary == view->self, now_ms);
+    if (primary && strcmp(f->primary, primary->node) != 0) {
+        memcpy(f->primary, primary->node, sizeof f->primary);
         for (const struct failover_watch *w = f->watches; w; w = w->next) w->service->ops->waker_wake(w->waker);
     }
     spinlock_give(&f->lock);

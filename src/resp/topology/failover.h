@@ -8,13 +8,16 @@
 #include "command/service.h"
 
 #define FAILOVER_CHANNEL "+switch-master"
+#define FAILOVER_REPEAT_MS 1000u
 
 struct failover_watch;
 
 struct failover {
     const char *name;      /* --sentinel; NULL: not given. Constant while there are sessions */
-    atomic_uint demotions; /* how often another member has replaced this node as the primary */
+    atomic_uint demotions; /* rises when another member replaces this node, and FAILOVER_REPEAT_MS later */
     struct spinlock lock;  /* for the rest */
+    bool was_primary;
+    uint64_t repeat_at_ms; /* 0: not pending */
     char primary[ADDRESS_BYTES_MAX];
     struct failover_watch *watches;
 };
@@ -24,7 +27,8 @@ static inline const char *failover_name(const struct failover *f)
     return f->name ? f->name : "mymaster";
 }
 
-void failover_observe(struct failover *f, const struct view *view);
+/* Call for every view; views are also published periodically. The clock is monotonic. */
+void failover_observe(struct failover *f, const struct view *view, uint64_t now_ms);
 
 /* Runs on the service's worker, and may free the watch. The message has failed if memory ran out. */
 typedef void failover_notify(void *context, const struct buffer *message);

@@ -3,6 +3,7 @@
  * reject a replica whose role is master. */
 #include "resp/topology/commands.h"
 
+#include "node/routing.h"
 #include "resp/handler.h"
 #include "resp/shared.h"
 #include "resp/topology/address.h"
@@ -31,8 +32,9 @@ static void put_master(struct resp_session *s)
 {
     struct reply *r = &s->reply;
     const struct view *view = s->service->ops->view(s->service->server);
-    put_instance(r, view->primary ? view->primary : view->self, failover_name(&s->service->resp->failover),
-                 view->primary ? "master" : "s_down,o_down,master", 4);
+    const struct view_member *primary = routing_confirmed_primary(view);
+    put_instance(r, primary ? primary : view->self, failover_name(&s->service->resp->failover),
+                 primary ? "master" : "s_down,o_down,master", 4);
     put_field(r, "role-reported", "master");
     put_field(r, "num-slaves", "0");
     put_field(r, "quorum", "1");
@@ -89,8 +91,9 @@ void sentinel_sentinels(struct resp_session *s, const struct request *q)
 void sentinel_address(struct resp_session *s, const struct request *q)
 {
     const struct view *view = s->service->ops->view(s->service->server);
-    if (view->primary && bytes_equal(request_arg(q, 2), bytes_of_text(failover_name(&s->service->resp->failover)))) {
-        const struct redis_address address = redis_address_of(view->primary->node);
+    const struct view_member *primary = routing_confirmed_primary(view);
+    if (primary && bytes_equal(request_arg(q, 2), bytes_of_text(failover_name(&s->service->resp->failover)))) {
+        const struct redis_address address = redis_address_of(primary->node);
         reply_array(&s->reply, 2);
         reply_bulk_text(&s->reply, address.host);
         reply_bulk_integer(&s->reply, address.port);

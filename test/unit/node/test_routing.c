@@ -123,6 +123,37 @@ static void test_one_broken_link_does_not_divide_the_clients(void **state)
     sim_free(s);
 }
 
+static bool confirms_primary(struct sim *s, uint32_t node)
+{
+    const struct view *view = sim_view(s, node);
+    const bool confirms = routing_confirmed_primary(view);
+    view_drop(view);
+    return confirms;
+}
+
+static void test_returning_node_confirms_no_primary_until_it_hears_the_right_one(void **state)
+{
+    (void)state;
+    struct sim *s = slow_cluster();
+    const uint32_t primary = primary_at(s, 0), returning = (primary + 1) % 3, other = (primary + 2) % 3;
+    sim_kill(s, returning);
+    sim_cut_both(s, returning, primary);
+    sim_start(s, returning);
+    sim_run_ms(s, 10000);
+    assert_int_equal(primary_at(s, returning), other);
+    assert_false(confirms_primary(s, returning));
+    assert_true(confirms_primary(s, other));
+    sim_mend_all(s);
+    sim_run_ms(s, 10000);
+    assert_int_equal(primary_at(s, returning), primary);
+    assert_true(confirms_primary(s, returning));
+    sim_kill(s, primary);
+    sim_run_ms(s, 200); /* less than a heartbeat */
+    assert_int_equal(primary_at(s, returning), other);
+    assert_true(confirms_primary(s, returning));
+    sim_free(s);
+}
+
 static void test_stalled_primary_steps_down_even_if_its_links_survive(void **state)
 {
     (void)state;
@@ -157,13 +188,14 @@ static void test_silent_primary_is_replaced_after_one_timeout(void **state)
 static void test_status_may_grow_but_not_shrink(void **state)
 {
     (void)state;
-    struct member_status read, sent = { true, 7, { "1.2.3", 1, 300, UINT64_MAX } };
+    struct member_status read, sent = { true, true, 7, { "1.2.3", 1, 300, UINT64_MAX } };
     struct buffer body = { 0 };
     member_status_write(&body, &sent);
     for (size_t len = 0; len < body.len; len++)
         assert_int_equal(member_status_read(bytes_of(body.ptr, len), &read), ERR_CORRUPT);
     buffer_u8(&body, 9);
     assert_ok(member_status_read(buffer_view(&body), &read));
+    assert_true(read.is_ready && read.is_outranked);
     assert_memory_equal(&read.usage, &sent.usage, sizeof sent.usage);
     buffer_release(&body);
 }
@@ -175,6 +207,7 @@ int main(void)
         cmocka_unit_test(test_a_failure_moves_only_the_failed_members_slots),
         cmocka_unit_test(test_returning_node_gets_no_clients_until_it_has_caught_up),
         cmocka_unit_test(test_one_broken_link_does_not_divide_the_clients),
+        cmocka_unit_test(test_returning_node_confirms_no_primary_until_it_hears_the_right_one),
         cmocka_unit_test(test_stalled_primary_steps_down_even_if_its_links_survive),
         cmocka_unit_test(test_silent_primary_is_replaced_after_one_timeout),
         cmocka_unit_test(test_status_may_grow_but_not_shrink),

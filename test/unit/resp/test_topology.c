@@ -2,6 +2,8 @@
 /* CLUSTER, SENTINEL and redirects. Of the fixture's members, 8000 (this node) owns "b" and 8001 owns "c". */
 #include "test/unit/resp/resp_talk.h"
 
+#include "command/glob.h"
+#include "resp/handler.h"
 #include "resp/topology/redirect.h"
 
 #define MOVED "-MOVED 7365 localhost:8001\r\n"
@@ -12,7 +14,7 @@ static void set_ranks(struct talk *t, uint32_t own, uint32_t peer)
     t->f.members[0].status = (struct member_status){ .is_ready = own > 0, .rank = own };
     t->f.members[1].status = (struct member_status){ .is_ready = peer > 0, .rank = peer };
     routing_prepare(&t->f.view);
-    failover_observe(&t->f.service.resp->failover, &t->f.view);
+    failover_observe(&t->f.service.resp->failover, &t->f.view, 0);
 }
 
 static void test_only_cluster_mode_redirects(void **state)
@@ -56,11 +58,51 @@ static void test_sentinel_follows_the_primary(void **state)
     talk_free(t);
 }
 
+static void test_sentinel_does_not_name_an_outranked_member(void **state)
+{
+    (void)state;
+    struct talk *t = talk_new();
+    struct failover *f = &t->f.service.resp->failover;
+    f->name = "m";
+    set_ranks(t, 1, 2);
+    t->f.members[0].status.rank = 0;
+    t->f.members[1].status.is_outranked = true;
+    routing_prepare(&t->f.view);
+    failover_observe(f, &t->f.view, 0);
+    assert_string_equal(f->primary, t->f.view.node); /* no switch is published */
+    const struct bytes master = ask(t, bytes_of_text("SENTINEL MASTER m\r\n"));
+    assert_true(glob_match_exactly(bytes_of_text("*o_down*"), master));
+    assert_answer(t, "SENTINEL GET-MASTER-ADDR-BY-NAME m\r\nINCR c\r\n", "*-1\r\n");
+    assert_true(t->o.close);
+    talk_free(t);
+}
+
+static void test_client_that_connects_just_after_a_demotion_is_closed_too(void **state)
+{
+    (void)state;
+    struct talk *t = talk_new();
+    struct failover *f = &t->f.service.resp->failover;
+    f->name = "m";
+    set_ranks(t, 1, 2);
+    set_ranks(t, 3, 2);
+    t->s->redirect.demotions = atomic_load(&f->demotions); /* it connects now */
+    failover_observe(f, &t->f.view, FAILOVER_REPEAT_MS - 1);
+    assert_answer(t, "INCR c\r\n", ":1\r\n");
+    failover_observe(f, &t->f.view, FAILOVER_REPEAT_MS);
+    assert_answer(t, "PING\r\nINCR c\r\n", "+PONG\r\n");
+    assert_true(t->o.close);
+    failover_observe(f, &t->f.view, 9 * FAILOVER_REPEAT_MS);
+    assert_int_equal(atomic_load(&f->demotions), 2); /* later connections stay */
+    talk_free(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_cluster_mode_redirects),
         cmocka_unit_test(test_sentinel_follows_the_primary),
+        cmocka_unit_test(test_sentinel_does_not_name_an_outranked_member),
+        cmocka_unit_test(test_client_that_connects_just_after_a_demotion_is_closed_too),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
