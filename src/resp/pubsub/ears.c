@@ -160,13 +160,15 @@ static void on_wake(void *context)
     if (ears->out.len > 0 || ears->out.failed || ears->has_missed) blocked_wake(&s->context.blocked);
 }
 
-static void on_failover(void *context, const struct buffer *message)
+static void on_failover(void *context, const struct buffer *down, const struct buffer *message)
 {
     struct resp_session *s = context;
-    if (message->failed)
+    if (down->failed || message->failed) {
         s->ears->has_missed = true;
-    else
+    } else {
+        if (down->len > 0) deliver(s, bytes_of_text(FAILOVER_DOWN_CHANNEL), buffer_view(down));
         deliver(s, bytes_of_text(FAILOVER_CHANNEL), buffer_view(message));
+    }
     on_wake(s);
 }
 
@@ -197,7 +199,9 @@ static enum err ears_open(struct resp_session *s)
 /* Without --sentinel, a subscriber to "*" expects only keyspace notifications. */
 static enum err watch_failover(struct resp_session *s, struct bytes name)
 {
-    const bool is_wanted = s->service->resp->failover.name || bytes_equal(name, bytes_of_text(FAILOVER_CHANNEL));
+    const bool is_wanted = s->service->resp->failover.name || bytes_equal(name, bytes_of_text(FAILOVER_CHANNEL)) ||
+                           bytes_equal(name, bytes_of_text(FAILOVER_DOWN_CHANNEL)) ||
+                           bytes_equal(name, bytes_of_text("[-+]odown"));
     if (!is_wanted || s->ears->failover) return ERR_OK;
     return failover_watch_new(s->service, on_failover, s, &s->ears->failover);
 }

@@ -51,9 +51,11 @@ static void on_switch(void *context)
     spinlock_give(&f->lock);
     if (strcmp(before, w->primary) == 0) return;
     const struct redis_address to = redis_address_of(w->primary), from = before[0] ? redis_address_of(before) : to;
-    struct buffer message = { 0 };
+    struct buffer down = { 0 }, message = { 0 };
+    if (before[0]) buffer_printf(&down, "master %s %s %u", failover_name(f), from.host, from.port);
     buffer_printf(&message, "%s %s %u %s %u", failover_name(f), from.host, from.port, to.host, to.port);
-    w->notify(w->context, &message);
+    w->notify(w->context, &down, &message);
+    buffer_release(&down);
     buffer_release(&message);
 }
 

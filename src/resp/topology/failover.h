@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* failover: follows changes of the primary for Sentinel clients. The node thread reports each view; subscribed sessions
- * are woken on their workers and publish +switch-master. */
+ * are woken on their workers and publish +odown and +switch-master. node-redis listens only for the first. */
 #ifndef QUIPU_RESP_TOPOLOGY_FAILOVER_H
 #define QUIPU_RESP_TOPOLOGY_FAILOVER_H
 
 #include "base/lock.h"
 #include "command/service.h"
 
+#define FAILOVER_DOWN_CHANNEL "+odown"
 #define FAILOVER_CHANNEL "+switch-master"
 #define FAILOVER_REPEAT_MS 1000u
 
@@ -30,8 +31,9 @@ static inline const char *failover_name(const struct failover *f)
 /* Call for every view; views are also published periodically. The clock is monotonic. */
 void failover_observe(struct failover *f, const struct view *view, uint64_t now_ms);
 
-/* Runs on the service's worker, and may free the watch. The message has failed if memory ran out. */
-typedef void failover_notify(void *context, const struct buffer *message);
+/* Runs on the service's worker, and may free the watch. A message has failed if memory ran out. `down` is empty
+ * if there was no primary before. */
+typedef void failover_notify(void *context, const struct buffer *down, const struct buffer *message);
 MUST_USE enum err failover_watch_new(const struct service *service, failover_notify *notify, void *context,
                                      struct failover_watch **ret_watch);
 void failover_watch_free(struct failover_watch *w); /* NULL is fine */
