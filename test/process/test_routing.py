@@ -80,14 +80,19 @@ def one_by_one(increment):
 
 
 def ioredis(stack, nodes, **options):
-    options.update(nodes=[{"host": node.host, "port": node.port} for node in nodes], password=PASSWORD)
+    return node_js(stack, "ioredis-sentinel" if "sentinel" in options else "ioredis-cluster",
+                   [node.port for node in nodes], nodes[0].host, **options)
+
+
+def node_js(stack, library, ports, host="127.0.0.1", **options):
+    options.update(library=library, nodes=[{"host": host, "port": port} for port in ports], password=PASSWORD)
     process = stack.enter_context(start_node_js("routed.js", json.dumps(options), stdin=subprocess.PIPE,
                                                 stdout=subprocess.PIPE))
     stack.callback(process.kill)
 
     def client(key, count):
         print(json.dumps([key, count]), file=process.stdin, flush=True)
-        assert select.select([process.stdout], [], [], 30)[0], "ioredis does not reply"
+        assert select.select([process.stdout], [], [], 30)[0], f"{library} does not reply"
         return json.loads(process.stdout.readline())
     return client
 
@@ -138,8 +143,8 @@ class Haproxy:
                          " stats uri /\n")
         variables.update(zip(("NODE_A", "NODE_B", "NODE_C"), itertools.cycle(node.id for node in nodes)),
                          PROXY_RESP=f"127.0.0.1:{self.resp}", PROXY_HTTP=f"127.0.0.1:{self.http}")
-        start_proxy(stack, folder, [needs("/usr/sbin/haproxy"), "-db", "-f", CONFIGS / "haproxy.cfg", "-f", extra],
-                    variables)
+        self.words, self.variables = [needs("/usr/sbin/haproxy"), "-db", "-f", CONFIGS / "haproxy.cfg"], variables
+        start_proxy(stack, folder, [*self.words, "-f", extra], variables)
 
     def wait_checked(self):
         """Until the health checks reflect the running nodes."""
@@ -272,6 +277,12 @@ def test_routed_and_plain_clients_share_nodes(cluster, stack):
     primary.kill()
     survivors = [node for node in nodes if node.alive]
     agreed_primary(survivors)
+
+    def uses_one_node():
+        before = {node: node.metric("quipu_increments_total") for node in survivors}
+        by_slot[0](key, 40)
+        return any(node.metric("quipu_increments_total") == before[node] + 40 for node in survivors)
+    eventually(uses_one_node, 10, "ioredis, which picks nodes at random meanwhile, has reloaded the map")
     for limit in limits:
         limit.assert_exact(survivors)
     primary.start()
@@ -293,23 +304,42 @@ def test_default_settings_do_not_affect_plain_clients(cluster):
     assert b"pong" in plain.ask("PING")
 
 
+def test_node_redis_leaves_a_silent_primary(cluster, stack):
+    """It does not subscribe to +switch-master."""
+    nodes = start_group(cluster, 3, *Cluster.QUICK, "--peer-timeout-ms", 1500)
+    old = agreed_primary(nodes)
+    others = [node for node in nodes if node is not old]
+    client = node_js(stack, "node-redis-sentinel", [node.port for node in others], sentinel="mymaster")
+    assert client("k", 1) == [1] and old.metric("quipu_increments_total") == 1
+    old.freeze()
+    new = agreed_primary(others)
+    old.thaw()
+    eventually(lambda: client("k", 1) and new.metric("quipu_increments_total"), 10, "the client moves")
+
+
 def test_twemproxy_over_two_groups(cluster, stack):
     nodes, [other] = start_group(cluster, 3), start_group(cluster, 1, "--cluster", "second")
     proxies = [Haproxy(stack, cluster.folder, group) for group in (nodes, [other])]
     port, primary = start_twemproxy(stack, cluster.folder, proxies), agreed_primary(nodes)
     proxies[0].wait_checked()
+    same_http_port = clean_environment({**proxies[0].variables, "PROXY_RESP": f"127.0.0.1:{free_port()}"})
+    refused = subprocess.run(proxies[0].words, env=same_http_port, capture_output=True, text=True, timeout=10)
+    assert refused.returncode != 0 and "Address already in use" in refused.stderr
     clients = [plain_client(port, primary) for _ in range(3)]
     here, there = key_served_by(primary, clients[0]), key_served_by(other, clients[0])
     check_failover(nodes, primary, [Limit(here, *clients)], proxies)
 
     client = redis.Redis("127.0.0.1", port, **login_options(other))
+    for library, options in ("ioredis", {"protocol": 2, "enableReadyCheck": False}), ("node-redis", {"RESP": 2}):
+        assert node_js(stack, library, [port], disableClientInfo=True, **options)(library, 2) == [1, 2]
     assert client.mset({here: 1, there: 2}) and client.mget(here, there) == [b"1", b"2"]
     assert other.redis().mget(here, there) == [None, b"2"]
     assert client.hincrby(f"{{{there}}}:hash", "field") == 1 == other.redis().hlen(f"{{{there}}}:hash")
     assert client.expire(there, 100) and client.ttl(there) > 0 and client.getdel(there) == b"2"
     assert client.eval("return redis.call('INCREX', KEYS[1], 'UBOUND', 5)", 1, there) == [1, 1]
     for command in ("INCREX k", "MULTI", "SCAN 0", "KEYS *", "SCRIPT LOAD x", "INFO", "HELLO 3", "WAIT 1 1",
-                    "SELECT 1", "SUBSCRIBE c", "QUIPU.DRAIN k", "EXPIRE k 1 NX", "EXPIRETIME k"):
+                    "SELECT 1", "SUBSCRIBE c", "QUIPU.DRAIN k", "EXPIRE k 1 NX", "EXPIRETIME k", "WATCH k",
+                    "RENAME k l", "CLIENT ID"):
         with pytest.raises(redis.RedisError):
             client.execute_command(*command.split())
 
