@@ -64,7 +64,7 @@ static bool list_is_narrow(const struct base_list *list)
 static bool full_fits(const struct full *f)
 {
     uint64_t bases = 0;
-    if (f->count == 0 || f->count > SERIALIZED_SHARES_MAX || !net_is_narrow(f->shown)) return false;
+    if (f->count > SERIALIZED_SHARES_MAX || !net_is_narrow(f->shown)) return false;
     for (uint32_t i = 0; i < f->count; i++) {
         const struct entry *entry = &f->shares[i].entry;
         const struct extras *x = entry->extras;
@@ -181,6 +181,7 @@ enum err serialized_write(const struct full *f, struct serialized_draft *ret_dra
         to = put_share(to, &times, &f->shares[i]);
         if (to > d->bytes + SERIALIZED_BYTES_MAX) return ERR_TOO_LONG;
     }
+    if (to == d->bytes) *to++ = 0; /* padding, since a length of 0 means that a cell has no room */
     d->len = (uint32_t)(to - d->bytes);
     return ERR_OK;
 }

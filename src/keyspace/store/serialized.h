@@ -42,7 +42,7 @@ struct decoded_shares {
     uint32_t count;
 };
 
-/* Encodes the times and shares. ERR_TOO_LONG if the counter has no share, an uncommitted one, a number beyond 64 bits,
+/* Encodes the times and shares. ERR_TOO_LONG if the counter has an uncommitted share, a number beyond 64 bits,
  * or exceeds a limit above. */
 MUST_USE enum err serialized_write(const struct full *f, struct serialized_draft *ret_draft);
 struct counter_times serialized_times(struct serialized z);

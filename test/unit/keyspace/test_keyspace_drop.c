@@ -67,6 +67,34 @@ static void test_what_stays_ends_with_its_window(void **state)
     fixture_release(&f);
 }
 
+/* GC frees the emptied cells only once the whole resync or retirement is over. */
+static void test_discarding_the_last_entry_does_not_grow_a_counter(void **state)
+{
+    (void)state;
+    enum { COUNTERS = 10000 };
+    struct fixture f;
+    struct counter_versions counter = { .count = 1 };
+    char name[32];
+    assert_ok(fixture_new(1, &f));
+    for (uint32_t i = 1; i <= COUNTERS; i++) {
+        snprintf(name, sizeof name, "%u", i);
+        join(&f, OTHER, name, i, 10);
+    }
+    const uint64_t before = keyspace_bytes(f.keyspace);
+    for (uint32_t i = 1; i <= COUNTERS; i++) {
+        snprintf(name, sizeof name, "%u", i);
+        counter.name = bytes_of_text(name);
+        counter.versions[0] = (struct entry_version){ OTHER, i };
+        assert_ok(keyspace_discard(f.keyspace, &counter));
+    }
+    assert_in_range(keyspace_bytes(f.keyspace), 0, before + before / 2);
+    assert_int_equal(keyspace_count(f.keyspace), 0);
+    assert_int_equal(add(&f, "1", 3).value, 3);
+    join(&f, OTHER, "2", COUNTERS + 1, 4);
+    assert_int_equal(get(&f, "2").value, 4);
+    fixture_release(&f);
+}
+
 static enum err story_without_memory(void *context)
 {
     (void)context;
@@ -95,6 +123,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entries_that_do_not_stay_are_taken_out),
         cmocka_unit_test(test_what_stays_ends_with_its_window),
+        cmocka_unit_test(test_discarding_the_last_entry_does_not_grow_a_counter),
         cmocka_unit_test(test_any_allocation_may_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
