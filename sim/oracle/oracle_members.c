@@ -4,6 +4,7 @@
 #include "sim/world/world.h"
 
 #include "cluster/frame.h"
+#include "node/replication/finalize.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -202,17 +203,28 @@ static void check_return(struct sim *s, uint32_t node, uint32_t peer)
 static void note_excused(struct sim *s, uint32_t node, uint32_t peer)
 {
     s->options.catches_up |= s->options.tidies;
+    sim_machine(s, node)->outage.has_excused = true;
     if (s->options.unchecked || peer == UINT32_MAX) return;
     pledges_excused(s, node, peer);
     for (uint32_t i = 1; i < s->registry.lines_count; i++)
         s->registry.lines[i].is_unheard |= s->registry.lines[i].owner == peer;
 }
 
+/* A busy incarnation that has excused a member may take one new replica id. */
+static void note_rotated(struct sim *s, uint32_t node)
+{
+    struct machine *m = sim_machine(s, node);
+    const uint64_t entries = stats_get(&m->stats, STAT_commit_entries) - m->outage.entries_before;
+    s->ids_forced += m->outage.has_excused && !m->outage.has_rotated && entries >= FINALIZE_BUSY_ENTRIES;
+    m->outage.has_rotated = true;
+    /* As after a split, the ledger cannot follow a running node to another id; deeds.h does. */
+    oracle_forked(s, node);
+}
+
 void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
 {
     if (notice->kind == NOTICE_EXCUSED) note_excused(s, node, node_by_name(s, notice->node));
-    /* As after a split, the ledger cannot follow a running node to another id; deeds.h does. */
-    if (notice->kind == NOTICE_ROTATED) oracle_forked(s, node);
+    if (notice->kind == NOTICE_ROTATED) note_rotated(s, node);
     if (s->options.unchecked) return;
     uint32_t peer = node_by_name(s, notice->node);
     if (peer == UINT32_MAX) return;

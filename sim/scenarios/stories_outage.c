@@ -199,7 +199,6 @@ static void start_unverified(bool is_rolled_back, uint64_t seed, struct tally *t
     story_delete(s, 0, "garbage");
     story_add(s, 0, "k", 100);
     story_add_many(s, 0, "load", FINALIZE_BUSY_ENTRIES);
-    s->ids_forced++;
     sim_run_ms(s, PHASE_MS);
     expect_collection(s, 0, "other");
     if (seed % 2) restart(s, 0);

@@ -101,6 +101,8 @@ enum err machine_start(struct sim *s, uint32_t node)
     struct machine *m = sim_machine(s, node);
     REQUIRE(!m->up);
     m->life++;
+    m->outage.entries_before = stats_get(&m->stats, STAT_commit_entries);
+    m->outage.has_excused = m->outage.has_rotated = false;
     m->node = make_node(s, node);
     struct journal_options options = { .storage = disk_storage(m->disk),
                                        .id = random_id(s),

@@ -86,6 +86,10 @@ struct machine {
     uint64_t stepped_ms, listens_ms; /* last step; since when it has not stood still */
     uint32_t lost_peer;              /* whose link ended last, and whether the next wait has to be the first one */
     bool lost_was_healthy;
+    struct {
+        uint64_t entries_before; /* committed by earlier incarnations */
+        bool has_excused, has_rotated;
+    } outage; /* of the running incarnation */
 };
 
 struct sim {
