@@ -379,7 +379,7 @@ MUTANTS = (
         "a commit takes the whole dirty list, however long it is",
         "src/keyspace/merge/keyspace_commit.c",
         "    while (err == ERR_OK && s->taken > 0) {",
-        "    if (err == ERR_OK && s->taken > 0) {",
+        "    for (int slices = 0; slices < 1 && s->taken > 0; slices++) {",
         large=True),
     Mutant(
         "sync_counts_for_all",
@@ -696,9 +696,9 @@ MUTANTS = (
     Mutant(
         "members_are_not_kept",
         "known members are on disk, so that a cluster that starts as a whole finds itself",
-        "src/node/peers/roster.c",
-        "    m->told_by = told_by;\n    n->members_changed = true;\n",
-        "    m->told_by = told_by;\n"),
+        "src/node/commit.c",
+        "    if (has_identity || n->members_changed) members_record(n, records, &count);\n",
+        "    if (has_identity) members_record(n, records, &count);\n"),
     Mutant(
         "hearsay_brings_back",
         "a member that was forgotten comes back by contact with itself, and by nothing else",

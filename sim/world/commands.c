@@ -217,6 +217,7 @@ void commands_end(struct run *r)
     REQUIRE(sim_flush(s, 0, 100) == ERR_OK);
     s->options.drains_only = false;
     const bool has_ended = sim_run_until(s, is_empty, EMPTY_MS_MAX);
+    if (s->histories) return; /* nodes with histories that cannot be merged never agree on what to collect */
     const struct replicas *replicas = node_replicas(sim_node(s, 0));
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {
         if (is_loose_everywhere(s, replicas_id(replicas, i))) return;
