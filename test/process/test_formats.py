@@ -8,6 +8,7 @@ from cluster import QUIPU, clean_environment
 from test_versions import build, commit_of, listed_formats, listed_versions
 
 COMMITS = {name: commit for name, commit in listed_versions() + listed_formats() if name != "0.1.0"}  # it has no backup
+NEWEST_FORMAT = {"0.2.0": 1, "0.3.0": 3}
 EXPIRY = 4_000_000_000
 
 
@@ -53,7 +54,7 @@ def test_directory_and_backup_open_whole(cluster, tmp_path, name):
     node, restored = cluster.new(), cluster.new()
     node.program = build(commit_of(COMMITS[name]))
     node.start().wait_ready()
-    version = int(name.removeprefix("format-")) if name.startswith("format-") else 1
+    version = NEWEST_FORMAT.get(name) or int(name.removeprefix("format-"))
     expected = write(node, b"-in-snapshot", version)
     assert node.redis().save()
     expected |= write(node, b"-in-journal", version)
