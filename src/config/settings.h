@@ -46,6 +46,7 @@ struct settings {
     bool reclaims;                               /* what deleted counters leave behind goes */
     uint64_t retire_deleted_after_ms;
     uint32_t outage_grace_ms;        /* 0: absent members are always waited for */
+    uint64_t forget_after_ms;        /* 0: members are never removed automatically */
     bool serves_partial;             /* clients do not wait for the initial sync */
     char cluster[CLUSTER_BYTES_MAX]; /* UTF-8 */
     enum discover discover;

@@ -335,6 +335,7 @@ NUMBER_PARSER(barrier_timeout_ms, uint32_t)
 NUMBER_PARSER(heartbeat_ms, uint32_t)
 NUMBER_PARSER(peer_timeout_ms, uint32_t)
 NUMBER_PARSER(outage_grace_ms, uint32_t)
+NUMBER_PARSER(forget_after_ms, uint64_t)
 NUMBER_PARSER(retire_deleted_after_ms, uint64_t)
 NUMBER_PARSER(backoff_ms_min, uint32_t)
 NUMBER_PARSER(backoff_ms_max, uint32_t)
@@ -400,6 +401,10 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_OUTAGE_GRACE] = { "--outage-grace-ms", "QUIPU_OUTAGE_GRACE_MS", "MS", "10000", "0 to 604800000",
                            "time until garbage collection continues without an unreachable member; 0 always waits",
                            parse_outage_grace_ms, 0, 604800000 },
+    [ROW_FORGET_AFTER] = { "--forget-after-ms", "QUIPU_FORGET_AFTER_MS", "MS", "0", "0 to 365d",
+                           "remove a member that has been down this long, unless this node may be in a minority; 0 "
+                           "never does",
+                           parse_forget_after_ms, 0, 31536000000 },
     [ROW_RETIRE_DELETED_AFTER] = { "--retire-deleted-after-ms", "QUIPU_RETIRE_DELETED_AFTER_MS", "MS", "7d",
                                    "1 to 36500d",
                                    "how long deleted counts of a forgotten node or a replaced disk are remembered, in "
