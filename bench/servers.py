@@ -45,8 +45,11 @@ class Config:
 
 class Server:
     def __init__(self, product: Product, config: Config, folder: Path, primary: Optional["Server"]):
-        with socket.create_server((HOST, 0)) as probe:
-            self.port = probe.getsockname()[1]
+        # Bound but not listening: the server can bind the port too, and the kernel gives it to no other socket.
+        self.reservation = socket.socket()
+        self.reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.reservation.bind((HOST, 0))
+        self.port = self.reservation.getsockname()[1]
         if product.is_quipu:
             options = ["serve", "--node-id", f"{HOST}:{self.port}", "--data-dir", str(folder / "data"),
                        "--discover", "off", "--workers", str(config.workers),

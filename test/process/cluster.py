@@ -21,39 +21,13 @@ import redis
 from contract import CONTRACT, Contract
 from certificates import Visitor
 from http_client import Answer, Http, NoAnswer
+from ports import free_port
 from waiting import SLOW, eventually
 
 ROOT = Path(__file__).resolve().parents[2]
 QUIPU = Path(os.environ.get("QUIPU_BINARY", ROOT / "build" / "quipu")).resolve()
 PRELOAD = QUIPU.parent.parent / "test" / "preload" / "libpower.so"  # beside the program, from the same build
 SETTING_VARIABLES = ("NODE_ID", "PEERS")
-
-
-def _ports_below_ephemeral() -> Iterable[int]:
-    """Ports that outgoing connections are never given. One that the system hands out for port 0 is such a port, and
-    could be taken while a test has its node down."""
-    first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    ports = list(range(max(1024, first_ephemeral - 16384), first_ephemeral))
-    random.SystemRandom().shuffle(ports)
-    return iter(ports)
-
-
-_candidates = _ports_below_ephemeral()
-
-
-def free_port(kind: socket.SocketKind = socket.SOCK_STREAM) -> int:
-    """A port that nobody has on either loopback address; never the same one twice."""
-    for port in _candidates:
-        try:
-            for family, host in ((socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1")):
-                with socket.socket(family, kind) as probe:
-                    probe.bind((host, port))
-        except OSError as error:
-            if error.errno == 99:  # no ::1 on this machine
-                return port
-            continue
-        return port
-    raise RuntimeError("all ports are taken")
 
 
 def clean_environment(extra: Mapping[str, str] = {}) -> dict[str, str]:
