@@ -621,7 +621,7 @@ MUTANTS = (
         "src/node/replication/salvage.c",
         "    if (whole == REPLICA_NONE) return ERR_OK;\n",
         "    if (whole == REPLICA_NONE || whole != replica) return ERR_OK;\n",
-        always=DAMAGE + FORKS),
+        scenario="SIM-16c"),
 
     # --- Two histories of one replica
 
@@ -760,6 +760,13 @@ MUTANTS = (
         "src/node/replication/barrier.c",
         "    if (merged < out->seq) {\n",
         "    if (merged < out->seq && replica == REPLICA_NONE) {\n"),
+    Mutant(
+        "barrier_reply_after_a_gap",
+        "a reply that follows dropped entries does not count, because their retransmission may omit some",
+        "src/node/replication/barrier.c",
+        "    if (had_gap) {\n",
+        "    if (had_gap && kind == BARRIER_POLL) {\n",
+        scenario="SIM-40c"),
     Mutant(
         "barrier_ignores_unsynced",
         "under async a peer has acknowledged entries that it may not send yet",

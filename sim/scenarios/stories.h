@@ -37,11 +37,13 @@ void story_own_history_lost(uint64_t seed, struct tally *tally);
 
 /* stories_barrier.c */
 void story_read_barrier(uint64_t seed, struct tally *tally);
+void story_barrier_after_lost_entries(uint64_t seed, struct tally *tally);
 void story_poll(uint64_t seed, struct tally *tally);
 
 /* stories_damage.c */
 void story_damaged_journal(uint64_t seed, struct tally *tally);
 void story_damaged_copies(uint64_t seed, struct tally *tally);
+void story_lost_split_record(uint64_t seed, struct tally *tally);
 
 /* stories_reset.c */
 void story_resets_in_partitions(uint64_t seed, struct tally *tally);

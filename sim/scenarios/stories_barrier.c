@@ -81,6 +81,35 @@ void story_read_barrier(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
+static bool cuts_frames(enum force force)
+{
+    return force == FORCE_FRAME_CUT;
+}
+
+/* SIM-40c: the reply arrives without the entry for k. Node 1 then rewrites k, so its retransmission passes the reply's
+ * seq several frames before it includes k. */
+void story_barrier_after_lost_entries(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 2, .seed = seed, .piece_bytes_max = 100, .link_bytes_per_ms = 20 };
+    struct sim *s = story_begin(&options, tally);
+    const struct barrier_rounds *rounds = node_barrier_rounds(sim_node(s, 0));
+    sim_run_ms(s, 10000);
+    s->network.weather.drop = 10000; /* every block */
+    story_add(s, 1, "k", 1);
+    sim_run_ms(s, ROUND_MS_MAX);
+    const uint64_t round = oracle_barrier_request(s, 0);
+    sim_run_ms(s, ROUND_MS_MAX);
+    story_add_many(s, 1, "other", 10);
+    sim_run_ms(s, ROUND_MS_MAX / 2);
+    s->network.weather.drop = 0;
+    force_decide_by(cuts_frames);
+    story_add(s, 1, "k", 1);
+    while (!barrier_has_ended(rounds, round)) sim_run_ms(s, 1);
+    force_decide_by(NULL);
+    story_expect(s, barrier_is_complete(rounds, round) && sim_value(s, 0, "k") == 2, "the barrier waits for k");
+    story_end(s);
+}
+
 /* On node 0, as its own code would during a step. */
 static struct barrier_poll start_poll(struct sim *s)
 {

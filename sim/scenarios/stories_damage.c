@@ -2,6 +2,7 @@
 /* Stories about disks that do not hold any more what was written. */
 #include "sim/scenarios/stories.h"
 
+#include "journal/segment.h"
 #include "sim/run.h"
 #include "sim/world/lives.h"
 #include "sim/world/world.h"
@@ -170,5 +171,64 @@ void story_damaged_copies(uint64_t seed, struct tally *tally)
     sim_mend_all(s);
     story_settle(s, RUN_AGREE_MS);
     marks_check(s, &marks, true);
+    story_end(s);
+}
+
+/* Returns false if the file is not a segment with a record of this kind. */
+static bool corrupt_record(struct disk *disk, const char *name, enum record_kind kind)
+{
+    const struct bytes file = disk_content(disk, name);
+    struct segment_head head;
+    struct segment_block block;
+    if (segment_get_head(file, SEGMENT_MAGIC, &head) != ERR_OK) return false;
+    for (uint64_t at = SEGMENT_HEAD_BYTES;
+         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.place, at, &block);
+         at += SEGMENT_BLOCK_BYTES + block.record_bytes) {
+        if (block.kind != kind) continue;
+        disk_flip_bit(disk, name, at + SEGMENT_BLOCK_BYTES, 0);
+        return true;
+    }
+    return false;
+}
+
+static void corrupt_split_record(struct sim *s, uint32_t node)
+{
+    char name[STORAGE_NAME_MAX];
+    uint64_t bytes;
+    oracle_damaged(s, node);
+    for (uint32_t attempt = 0; attempt < 100; attempt++) {
+        story_expect(s, disk_pick(sim_disk(s, node), random_u64(&s->random), name, &bytes), "the disk has files");
+        if (corrupt_record(sim_disk(s, node), name, RECORD_SPLIT)) return;
+    }
+    story_expect(s, false, "the journal records the split");
+}
+
+/* SIM-16c: node 1 is rolled back and its writes move to a new replica ID. Corruption destroys the record of that move,
+ * so its journal has the same increment under both IDs. */
+void story_lost_split_record(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 2, .seed = seed, .seeds = 2, .backoff_ms_max = 1000 };
+    struct sim *s = story_begin(&options, tally);
+    story_add(s, 1, "k", 1);
+    sim_run_ms(s, 60000);
+    sim_keep_image(s, 1);
+    story_add(s, 1, "k", 10);
+    story_settle(s, RUN_AGREE_MS);
+    sim_kill(s, 1);
+    sim_restore_image(s, 1);
+    sim_isolate(s, 1);
+    sim_start(s, 1);
+    story_add(s, 1, "k", 100);
+    sim_run_ms(s, 1000);
+    sim_mend_all(s);
+    story_settle(s, RUN_AGREE_MS);
+    story_add(s, 1, "k", 1000);
+    story_settle(s, RUN_AGREE_MS);
+    sim_kill(s, 1);
+    corrupt_split_record(s, 1);
+    sim_start(s, 1);
+    story_expect(s, sim_value(s, 1, "k") <= 1111, "no increment counts twice after recovery");
+    story_settle(s, RUN_AGREE_MS);
+    story_expect(s, !is_excused(s) && sim_value(s, 1, "k") == 1111, "the total is exact, without an alarm");
     story_end(s);
 }

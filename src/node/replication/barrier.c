@@ -48,6 +48,15 @@ void barrier_reply(struct node *n, struct peer_link *l)
     }
 }
 
+static void take_reply(struct node *n, struct peer_link *l, struct barrier_outgoing *out, uint64_t seq)
+{
+    const uint32_t replica = link_replica(n, l);
+    const struct replica_sync *sync = replica == REPLICA_NONE ? NULL : sync_of(n, replica);
+    out->reply = (sync ? sync->accepted : 0) >= seq ? BARRIER_REPLY_IN_ORDER : BARRIER_REPLY_AFTER_GAP;
+    out->seq = seq;
+    n->barrier.is_due = true;
+}
+
 void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader r;
@@ -61,8 +70,7 @@ void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
     } else if (round != l->barrier.out[kind].requested) {
         link_broken(n, l, "barrier reply without a request");
     } else {
-        l->barrier.out[kind].has_reply = n->barrier.is_due = true;
-        l->barrier.out[kind].seq = seq;
+        take_reply(n, l, &l->barrier.out[kind], seq);
     }
 }
 
@@ -83,18 +91,24 @@ static void ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uin
 }
 
 /* Rule (3). True if this ends the open request. */
-static bool count_reply(struct node *n, struct peer_link *l, struct barrier_outgoing *out)
+static bool count_reply(struct node *n, struct peer_link *l, enum barrier_kind kind)
 {
-    if (!out->has_reply) return false;
+    struct barrier_outgoing *out = &l->barrier.out[kind];
+    if (out->reply == BARRIER_REPLY_NONE) return false;
     const uint32_t replica = link_replica(n, l);
     const uint64_t merged = replica == REPLICA_NONE ? 0 : replicas_known(n->replicas, replica)->known;
     if (merged < out->seq) {
         n->barrier.is_due = true;
         return false;
     }
+    const bool had_gap = out->reply == BARRIER_REPLY_AFTER_GAP;
+    out->reply = BARRIER_REPLY_NONE;
+    if (had_gap) {
+        send_message(n, l, BARRIER_REQUEST, kind, out->requested);
+        return false;
+    }
     out->answered = out->requested;
     out->requested = 0;
-    out->has_reply = false;
     return true;
 }
 
@@ -105,9 +119,9 @@ static bool step_link(struct node *n, struct peer_link *l)
     struct barrier_link *link = &l->barrier;
     struct barrier_outgoing *read = &link->out[BARRIER_READ], *poll = &link->out[BARRIER_POLL];
     if (!can_ask(l)) return false;
-    (void)count_reply(n, l, poll);
+    (void)count_reply(n, l, BARRIER_POLL);
     if (poll->answered < b->polls) ask(n, l, BARRIER_POLL, b->polls);
-    if (count_reply(n, l, read) && n->now_ms - read->requested_ms < b->timeout_ms) link->is_lagging = false;
+    if (count_reply(n, l, BARRIER_READ) && n->now_ms - read->requested_ms < b->timeout_ms) link->is_lagging = false;
     const uint64_t round = atomic_load(&b->rounds.started);
     const bool is_needed = b->deadline_ms > 0 && read->answered < round;
     if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging) {

@@ -7,7 +7,8 @@
  *  (1) A peer replies once it has synced and sent every entry that it had committed when the request arrived. That
  *      includes all writes that it had acknowledged, in any durability mode.
  *  (2) It replies only directly after its newest entry, because a delta omits entries superseded beyond its end.
- *  (3) A reply counts once the entries before it are merged here.
+ *  (3) A reply counts once the entries before it are merged here. If this node has dropped some, as with a full disk,
+ *      their retransmission does not satisfy (2), so it asks again after merging that.
  *  (4) A round does not wait for a member that is disconnected, runs an older release, or is lagging. It is then
  *      incomplete. A peer that misses the timeout is lagging until it answers a background request in time.
  *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. */
@@ -20,12 +21,18 @@
 enum barrier_kind { BARRIER_READ, BARRIER_POLL, BARRIER_KINDS };
 enum barrier_message { BARRIER_REQUEST, BARRIER_REPLY };
 
+enum barrier_reply_state {
+    BARRIER_REPLY_NONE,
+    BARRIER_REPLY_IN_ORDER,  /* all entries before it were accepted */
+    BARRIER_REPLY_AFTER_GAP, /* some were dropped */
+};
+
 /* This node's requests on one link. */
 struct barrier_outgoing {
     uint64_t answered;                /* the latest round whose reply counts */
     uint64_t requested, requested_ms; /* the round of the open request; 0: none */
-    uint64_t seq;                     /* of the peer's newest entry, if has_reply */
-    bool has_reply;
+    uint64_t seq;                     /* of the peer's newest entry, if it has replied */
+    enum barrier_reply_state reply;
 };
 
 /* The peer's unanswered request. */
