@@ -145,6 +145,7 @@ static void forge_hello(struct random *r, struct buffer *out)
     if (one_in(r, 8)) hello.cluster = bytes_of_text("another");
     if (one_in(r, 8)) hello.version++;
     if (one_in(r, 8)) hello.features = 1;
+    if (one_in(r, 16)) hello.reads_scoped = false;
     if (one_in(r, 8)) hello.nonce = 0x1001; /* the node's own, in most targets */
     if (one_in(r, 8)) hello.sample = bytes_of_text("a sample");
     hello_write(out, &hello);

@@ -83,7 +83,6 @@ static struct lone_link *meet_friend(struct lone *w)
 {
     struct lone_link *l;
     struct hello hello = peer_hello("friend:1", 2);
-    hello.reads_scoped = true;
     REQUIRE(lone_accept(w, &l) == ERR_OK);
     REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
     REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);

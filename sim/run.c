@@ -139,8 +139,7 @@ static void client_changes(struct run *r, uint32_t node, const char *name)
     int64_t delta = 1 + (int64_t)random_below(&r->random, (uint64_t)r->delta_max);
     if (!r->grow_only && run_draw(r, 3) == 0) delta = -delta;
     enum err err = sim_add(r->sim, node, name, delta);
-    REQUIRE(err == ERR_OK || err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_RANGE ||
-            err == ERR_OLD_MEMBER);
+    REQUIRE(err == ERR_OK || err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_RANGE);
 }
 
 /* More than a commit takes at a stretch. (The node may fall in the middle of it.) */

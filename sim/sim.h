@@ -48,7 +48,6 @@ struct sim_options {
     bool catches_up;  /* somebody was struck off, and may come back with what others let go of: until all agree, reads
                        * are not looked at */
     bool tidies;      /* what resets leave behind goes */
-    bool upgrades;    /* the links of node 0 lack format 3, as with release 0.2.0, until sim_upgrade */
     bool commands;    /* clients do more than increments (sim_change): values are oracle_reset.h's to judge */
     bool drains_only; /* ... but nothing that clears what it had not counted out */
     uint32_t skew_ms; /* ... and set deadlines, while wall clocks are up to so far off [0: they set none] */
@@ -79,7 +78,6 @@ uint32_t sim_add_copy(struct sim *s, uint32_t of); /* a node, not started, on a 
 void sim_mark_restored(struct sim *s, uint32_t node);
 /* In one of its next steps, between two actions, the process is killed or the power goes out. */
 void sim_blow(struct sim *s, uint32_t node, bool power, uint32_t actions);
-void sim_upgrade(struct sim *s);      /* restarts node 0 with format 3; see `upgrades` */
 uint32_t sim_add_node(struct sim *s); /* its number; not started */
 
 /* The node's own clocks: monotonic, which runs at so many thousandths of the simulated time, and wall. */

@@ -291,13 +291,6 @@ GC_MUTANTS = (
         "",
         scenario="SIM-50j"),
     Mutant(
-        "older_release_excused",
-        "no member is excused until all read format 3",
-        "src/node/peers/outage.c",
-        "can_reconcile = format_available(n, FORMAT_3)",
-        "can_reconcile = true",
-        scenario="SIM-50l"),
-    Mutant(
         "resync_removes_new_version",
         "a removal spares a version that was written meanwhile",
         "src/keyspace/merge/keyspace_drop.c",
@@ -332,11 +325,4 @@ GC_MUTANTS = (
         "            replicas_raise_floor(n->replicas, version.replica, version.seq);\n",
         "",
         scenario="SIM-70c"),
-    Mutant(
-        "retired_beside_older_release",
-        "nothing is retired until all members read format 3",
-        "src/node/replication/retire.c",
-        " && format_available(n, FORMAT_3)",
-        "",
-        scenario="SIM-70e"),
 )

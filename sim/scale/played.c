@@ -131,7 +131,8 @@ static void greet(struct mesh *m, uint32_t node)
                                          .cluster = bytes_of_text("scale"),
                                          .node = bytes_of_text(name),
                                          .replica = m->spots[node].replica,
-                                         .nonce = p->nonce });
+                                         .nonce = p->nonce,
+                                         .reads_scoped = true });
     say(m, p, FRAME_HELLO, &hello);
     digest_begin(&digest, true);
     put_confirmation(m, &digest, p);

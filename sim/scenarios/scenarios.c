@@ -104,7 +104,6 @@ static const struct scenario scenarios[] = {
     { "SIM-50i", "an extension is delayed by a disk or a link during an outage", story_delays_during_an_outage },
     { "SIM-50j", "clocks that were an hour ahead do not stop collection", story_clock_jump_before_an_outage },
     { "SIM-50k", "a backup or file copy from an outage starts in isolation", story_backup_from_an_outage },
-    { "SIM-50l", "a member is excused only after its upgrade", story_outage_during_an_upgrade },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
       story_corruption_destroys_a_delete },
     { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", story_last_copy_returns },
@@ -116,7 +115,6 @@ static const struct scenario scenarios[] = {
     { "SIM-70b", "... not while their TTL can be extended", story_retirement_awaits_extensions },
     { "SIM-70c", "a forgotten node returns after its entries were retired", story_retired_owner_returns },
     { "SIM-70d", "a random run with every command and lost disks leaves nothing behind", story_random_retirement },
-    { "SIM-70e", "nothing is retired while a member runs an older release", story_retirement_awaits_the_upgrade },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

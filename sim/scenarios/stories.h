@@ -71,7 +71,6 @@ void story_commands_during_an_outage(uint64_t seed, struct tally *tally);
 void story_delays_during_an_outage(uint64_t seed, struct tally *tally);
 void story_clock_jump_before_an_outage(uint64_t seed, struct tally *tally);
 void story_backup_from_an_outage(uint64_t seed, struct tally *tally);
-void story_outage_during_an_upgrade(uint64_t seed, struct tally *tally);
 void story_random_outages(uint64_t seed, struct tally *tally);
 
 /* stories_hash.c */
@@ -93,7 +92,6 @@ void story_two_return(uint64_t seed, struct tally *tally);
 /* stories_retire.c */
 void story_retirement(uint64_t seed, struct tally *tally);
 void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally);
-void story_retirement_awaits_the_upgrade(uint64_t seed, struct tally *tally);
 void story_random_retirement(uint64_t seed, struct tally *tally);
 void story_retired_owner_returns(uint64_t seed, struct tally *tally);
 

@@ -61,7 +61,6 @@ static void attempt(struct history *h, uint32_t node, uint32_t number)
     if (sim_now_ms(h->s) - q->first_ms > RETRY_MS) return;
     const enum err err = ids_apply(h->s, node, name_of(number / DIGITS), change, number + 1, &changed);
     if (err == ERR_FENCED || (err == ERR_IDS_FULL && h->mix == MIX_LOW_MEMORY)) return;
-    if (err == ERR_IDS_UNSUPPORTED && h->mix == MIX_GROWTH) return; /* a new node has met no member yet */
     if (err != ERR_OK) oracle_fail(h->s, node, "STORY", "an id is refused: %s", err_text(err));
     story_expect(h->s, q->copies > 0 || !changed.is_replay, "a first attempt is no replay");
     q->copies += !changed.is_replay;

@@ -372,33 +372,6 @@ void story_backup_from_an_outage(uint64_t seed, struct tally *tally)
     expect_after_healing(s, 15, "the extension holds");
 }
 
-void story_outage_during_an_upgrade(uint64_t seed, struct tally *tally)
-{
-    const struct sim_options options = { .nodes = 3,
-                                         .seed = seed,
-                                         .commands = true,
-                                         .tidies = true,
-                                         .upgrades = true,
-                                         .skew_ms = 1000,
-                                         .backoff_ms_max = 1000,
-                                         .grace_ms = GRACE_MS };
-    struct sim *s = story_begin(&options, tally);
-    story_add(s, 0, "k", 5);
-    sim_run_ms(s, PHASE_MS);
-    sim_kill(s, 0);
-    sim_run_ms(s, PHASE_MS);
-    story_add(s, 1, "deleted", 1);
-    story_delete(s, 1, "deleted");
-    sim_run_ms(s, PHASE_MS);
-    story_expect(s, is_stored(s, 1, "deleted"), "a member of an older release is waited for");
-    sim_upgrade(s);
-    sim_run_ms(s, PHASE_MS);
-    sim_kill(s, 0);
-    sim_run_ms(s, PHASE_MS);
-    expect_collection(s, 1, "other");
-    expect_after_healing(s, 5, "the upgraded member keeps its increments");
-}
-
 static void shape_outages(struct run *r)
 {
     r->counters = 20;

@@ -98,24 +98,6 @@ void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
-void story_retirement_awaits_the_upgrade(uint64_t seed, struct tally *tally)
-{
-    const struct sim_options options = {
-        .nodes = 3, .seed = seed, .commands = true, .tidies = true, .upgrades = true, .skew_ms = 1000, .retention_ms = 1
-    };
-    struct sim *s = story_begin(&options, tally);
-    sim_run_ms(s, 45000);
-    story_add(s, 2, "k", 5);
-    expire(s, 2, "k", 10000);
-    replace_disk(s, 2);
-    sim_run_ms(s, FREED_WITHIN_MS);
-    story_expect(s, story_all_met(s) && nodes_storing(s, "k") == 3, "retirement does not lock an older release out");
-    sim_upgrade(s);
-    sim_run_ms(s, FREED_WITHIN_MS);
-    story_expect(s, nodes_storing(s, "k") == 0, "the entry is retired after the upgrade");
-    story_end(s);
-}
-
 static void shape_retirement(struct run *r)
 {
     r->counters = 20;

@@ -141,7 +141,7 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
         const struct change change = change_of(r, node, command);
         err = sim_change(s, node, name, &change);
     }
-    const bool is_refused = err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_OLD_MEMBER;
+    const bool is_refused = err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED;
     REQUIRE(err == ERR_OK || is_refused || err == ERR_RANGE || err == ERR_SKEWED); /* after a jump of its clock */
     return true;
 }

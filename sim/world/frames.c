@@ -161,26 +161,6 @@ static void pass_touched(struct sim *s, uint32_t wire, uint32_t end, struct shar
     bring_swapped(s, wire, end, stash);
 }
 
-/* If the frame has the link's options, sends them without format 3 and returns true. */
-static bool put_older_options(struct sim *s, uint32_t wire, uint32_t end, const struct shared *frame)
-{
-    struct frame head;
-    struct reader items;
-    struct want want;
-    struct buffer body = { 0 };
-    size_t len;
-    REQUIRE(frame_read(bytes_of(frame->ptr, frame->len), &head, &len) == ERR_OK);
-    if (head.kind != FRAME_WANT || !has_options(head.body)) return false;
-    REQUIRE(wants_read(head.body, &items) == ERR_OK && want_next(&items, &want));
-    options_put(&body, want.from & ~(uint64_t)OPTION_FORMAT_3);
-    struct shared *older = frame_new(FRAME_WANT, buffer_view(&body));
-    REQUIRE(buffer_end(&body) == ERR_OK && older);
-    put(s, wire, end, older);
-    shared_drop(older);
-    buffer_release(&body);
-    return true;
-}
-
 void frames_pass(struct sim *s, uint32_t wire, uint32_t end, struct shared *frame)
 {
     const struct weather *weather = &s->network.weather;
@@ -188,8 +168,6 @@ void frames_pass(struct sim *s, uint32_t wire, uint32_t end, struct shared *fram
     bool calm = !weather->drop && !weather->twice && !weather->swap && !weather->late && !weather->replay;
     struct frame head = { 0 };
     size_t len = 0;
-    const bool is_older = s->options.upgrades && !s->is_upgraded && (w->ends[0].node == 0 || w->ends[1].node == 0);
-    if (is_older && w->ends[end].greeted && put_older_options(s, wire, end, frame)) return;
     if (calm || !w->ends[end].greeted) {
         w->ends[end].greeted = true;
         put(s, wire, end, frame);

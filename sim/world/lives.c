@@ -21,8 +21,6 @@ static enum err start(struct sim *s, uint32_t node)
         oracle_ended(s, node, dark ? END_POWER : END_KILL);
         return err;
     }
-    /* The format version decides how a resync journals its removals. */
-    if (s->options.tidies && !s->options.upgrades && s->options.seed / 2 % 2) m->node->format = FORMAT_3;
     REQUIRE(node_start(m->node, sim_node_ms(s, node), sim_wall_ms(s, node), &s->actions) == ERR_OK);
     oracle_started(s, node);
     oracle_members_begin(s, node);
@@ -156,13 +154,6 @@ void sim_mark_restored(struct sim *s, uint32_t node)
 {
     REQUIRE(!sim_is_up(s, node));
     sim_machine(s, node)->restored = (struct restored){ .is_new = true };
-}
-
-void sim_upgrade(struct sim *s)
-{
-    if (sim_is_up(s, 0)) sim_kill(s, 0);
-    s->is_upgraded = true;
-    sim_start(s, 0);
 }
 
 void sim_pause(struct sim *s, uint32_t node)

@@ -121,7 +121,6 @@ struct sim {
     void *listener_context;
     sim_planner *planner;
     void *planner_context;
-    bool is_upgraded;  /* see sim_upgrade */
     bool is_bridged;   /* two of those that take part cannot reach each other */
     bool judges_early; /* forced: verdicts before their time */
 };

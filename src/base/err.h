@@ -23,11 +23,8 @@
     X(NEWER, "written by a newer version")                                                                             \
     X(STALE, "stale data")                                                                                             \
     X(WRONG_TYPE, "the key holds another type")                                                                        \
-    X(OLD_MEMBER, "hashes and databases above 0 cannot be used yet: a member runs 0.2.0 or older, or has not "         \
-                  "connected to this node since its upgrade; upgrade, start or forget that member")                    \
     X(ID_REUSED, "this id was used with another amount")                                                               \
     X(IDS_FULL, "no room for more ids")                                                                                \
-    X(IDS_UNSUPPORTED, "a member does not support ids")                                                                \
     X(CLOSED, "closed")                                                                                                \
     X(FENCED, "writes are refused: this node is changing its replica ID; retry, or use another node")                  \
     X(SKEWED, "cannot set a TTL: this node's clock is skewed or has not yet been checked against its peers")

@@ -49,7 +49,6 @@ struct member {
     uint64_t heard_ms;               /* last time; when it was added if never */
     uint64_t asked_ms, answer_by_ms; /* when others were asked last, and until when they are waited for */
     bool asking, vouched;            /* an answer is awaited; somebody hears it */
-    uint8_t reads_format;            /* see node/peers/format.h */
     bool met;                        /* heard at least once in this process's life */
     uint64_t confirmed;              /* seq up to which it has said to hold this node's entries on its disk */
     uint64_t lag_since_ms;           /* since when that is less than what there is; 0: it is not */

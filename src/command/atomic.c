@@ -14,9 +14,8 @@ static enum err check_limits(const struct keyspace *keyspace, write_preflight *p
     const enum err refused = keyspace_writes_refused(keyspace);
     if (refused != ERR_OK) return refused;
     const struct write_limits limits = { .refuses_ttls = keyspace_deadlines_refused(keyspace),
-                                         .refuses_new_keys = keyspace_is_full(keyspace),
-                                         .refuses_scoped = keyspace_refuses_scoped(keyspace) };
-    const bool has_limit = limits.refuses_ttls || limits.refuses_new_keys || limits.refuses_scoped;
+                                         .refuses_new_keys = keyspace_is_full(keyspace) };
+    const bool has_limit = limits.refuses_ttls || limits.refuses_new_keys;
     return has_limit ? preflight(context, limits) : ERR_OK;
 }
 

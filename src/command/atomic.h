@@ -15,10 +15,10 @@
 
 /* What the node would refuse at the start of a section. */
 struct write_limits {
-    bool refuses_ttls, refuses_new_keys, refuses_scoped;
+    bool refuses_ttls, refuses_new_keys;
 };
 
-/* Returns ERR_SKEWED, ERR_NOMEM or ERR_OLD_MEMBER if a write would hit a limit. Called only while one applies. */
+/* Returns ERR_SKEWED or ERR_NOMEM if a write would hit a limit. Called only while one applies. */
 typedef enum err write_preflight(void *context, struct write_limits limits);
 /* For a preflight: whether a write to this name would create a counter. */
 bool command_would_create(const struct command_context *c, struct bytes name);

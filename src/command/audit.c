@@ -27,7 +27,6 @@ void command_audit_login_failure(const struct command_context *c, const struct u
 
 void command_audit_refusal(const struct command_context *c, enum err err)
 {
-    if (err == ERR_OLD_MEMBER) emit(c, AUDIT_OLD_MEMBER, c->user, bytes_of(NULL, 0));
     if (err == ERR_IDS_FULL) stats_add(c->service->stats, STAT_ids_refused, 1);
     if (err != ERR_NOMEM) return;
     stats_add(c->service->stats, STAT_memory_refusals, 1);

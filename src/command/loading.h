@@ -14,13 +14,6 @@ static inline bool status_is_loading(const struct service *service)
     return service->is_loading && atomic_load(service->is_loading);
 }
 
-/* Hashes and databases above 0 are refused until the node knows its peers' versions (node/peers/format.h). The initial
- * sync settles that, so increments of such keys wait for it too. */
-static inline bool status_refuses_scoped(const struct service *service)
-{
-    return keyspace_refuses_scoped(service->keyspace);
-}
-
 /* True: the client is blocked; dispatch the request again when it wakes. False: reject the request. A client that has
  * just waited is not blocked again, so that a pipeline waits once and not once per command. */
 bool command_await_loaded(struct command_context *c);

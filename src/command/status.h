@@ -53,11 +53,6 @@ static inline struct id_stats status_ids(const struct service *service)
     return keyspace_id_stats(service->keyspace);
 }
 
-static inline bool status_refuses_ids(const struct service *service)
-{
-    return keyspace_refuses_ids(service->keyspace);
-}
-
 /* The notify-keyspace-events setting. */
 static inline atomic_uint *status_notify_classes(const struct service *service)
 {

@@ -549,7 +549,6 @@ enum err block_open(struct block_reader *r, struct bytes block)
     reader_init(&r->rest, bytes_of(in.ptr, reader_left(&in))); /* a copy of `in` defeats store forwarding */
     r->seq_last = head->from;
     r->left = head->count;
-    r->has_scoped = false;
     r->older_count = 0;
     return ERR_OK;
 }
@@ -563,7 +562,6 @@ static inline bool read_plain(struct block_reader *r, struct bytes *ret_name, st
     if (len >= (size_t)(end - at) || at[len] & ~FLAG_SCOPED) return false;
     struct bytes name = bytes_of(at, len);
     if (!name_from_block(&name, at[len])) return false;
-    if (at[len] & FLAG_SCOPED) r->has_scoped = true;
     at += len + 1;
     if (!varint_get(&at, end, &net) || __builtin_add_overflow(r->seq_last, unzigzag(step), &seq)) return false;
     if (seq <= (r->head.kind == BLOCK_DELTA ? r->seq_last : r->head.from) || seq > r->head.to) return false;
@@ -658,7 +656,6 @@ static enum err read_any(struct block_reader *r, struct replicas *replicas, stru
     if (err != ERR_OK) return err;
     r->older = p.older.items;
     r->older_count = p.older.count;
-    r->has_scoped |= name_is_scoped(p.name);
     *ret_name = p.name;
     *ret_entry = p.entry;
     return ERR_OK;

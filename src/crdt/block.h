@@ -75,7 +75,6 @@ struct block_reader {
     uint32_t left;
     struct reader older; /* versions of the entry handed out last, still as bytes */
     uint32_t older_count;
-    bool has_scoped; /* an entry read so far has a scoped name */
 };
 
 MUST_USE enum err block_open(struct block_reader *r, struct bytes block);

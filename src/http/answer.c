@@ -38,14 +38,10 @@ enum fault fault_of_err(enum err err)
         return FAULT_MEMORY;
     case ERR_WRONG_TYPE:
         return FAULT_WRONG_TYPE;
-    case ERR_OLD_MEMBER:
-        return FAULT_OLD_MEMBER;
     case ERR_ID_REUSED:
         return FAULT_ID_REUSED;
     case ERR_IDS_FULL:
         return FAULT_IDS_FULL;
-    case ERR_IDS_UNSUPPORTED:
-        return FAULT_IDS_UNSUPPORTED;
     case ERR_SKEWED:
         return FAULT_SKEWED;
     default:
@@ -73,7 +69,6 @@ void answer_release(struct answer *a)
 
 void answer_fail(struct answer *a, enum fault fault, const char *detail)
 {
-    if (fault == FAULT_OLD_MEMBER) detail = err_text(ERR_OLD_MEMBER);
     REQUIRE(fault > FAULT_NONE && fault < FAULT_COUNT);
     struct buffer *body = &a->body;
     struct bytes text = bytes_of_text(detail ? detail : faults[fault].title);

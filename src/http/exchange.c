@@ -23,20 +23,10 @@ bool exchange_is_loaded(struct exchange *x)
     return false;
 }
 
-bool exchange_may_use_ids(struct exchange *x)
-{
-    return !status_refuses_ids(x->service) || exchange_is_loaded(x);
-}
-
 bool exchange_check_key(struct exchange *x)
 {
     if (x->request->key.state == KEY_ABSENT || x->service->ignores_id_header) return true;
-    const bool is_valid = x->request->key.state == KEY_VALID, is_strict = x->service->is_id_header_strict;
-    if ((is_valid || is_strict) && !exchange_may_use_ids(x)) return false;
-    /* Older members ignore the header, and their clients must keep working through a rolling upgrade. Decide this once,
-     * because the upgrade can end between the validation of a batch and its writes. */
-    x->requires_key = is_strict && !status_refuses_ids(x->service);
-    if (is_valid || !x->requires_key) return true;
+    if (x->request->key.state == KEY_VALID || !x->service->is_id_header_strict) return true;
     answer_fail(x->answer, FAULT_INVALID, "Idempotency-Key must be one id of 1 to 255 bytes, bare or in double quotes");
     return false;
 }
@@ -44,7 +34,7 @@ bool exchange_check_key(struct exchange *x)
 struct increment_id exchange_header_id(const struct exchange *x)
 {
     if (x->request->key.state == KEY_ABSENT) return (struct increment_id){ .use = ID_NONE };
-    return (struct increment_id){ x->request->key.id, x->requires_key ? ID_REQUIRED : ID_OPTIONAL };
+    return (struct increment_id){ x->request->key.id, x->service->is_id_header_strict ? ID_REQUIRED : ID_OPTIONAL };
 }
 
 bool exchange_succeeded(struct exchange *x, enum err err)

@@ -37,7 +37,6 @@ struct exchange {
     struct ack_option *ack;
     handler *finish;        /* set by exchange_block: the answer comes later */
     bool preconditions_met; /* a batch has tested them for all its counters, in its atomic section */
-    bool requires_key;      /* set by exchange_check_key: the increment must not count without the header's id */
     bool needs_data;        /* set by the router: the request depends on existing values */
     bool is_fresh;          /* set by the router: the request takes the read barrier */
     bool is_deferred;       /* set by exchange_is_loaded: the handler runs again later */
@@ -64,10 +63,8 @@ void ack_begin(struct exchange *x);
 void exchange_block(struct exchange *x, enum err started, handler *finish);
 /* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
 bool exchange_is_loaded(struct exchange *x);
-/* Call before an increment that may have an id. The first checks the header; the second waits until a new node knows
- * whether its members support ids. False: the exchange was answered or deferred. */
+/* Call before an increment that may have an id. False: the header is invalid, and the exchange was answered. */
 bool exchange_check_key(struct exchange *x);
-bool exchange_may_use_ids(struct exchange *x);
 struct increment_id exchange_header_id(const struct exchange *x);
 /* Answers with the error, if there is one. */
 bool exchange_succeeded(struct exchange *x, enum err err);

@@ -18,7 +18,6 @@
     X(RANGE, 409, "out-of-range", "The value would overflow")                                                          \
     X(WRONG_TYPE, 409, "wrong-type", "The key holds another type: a hash instead of a counter, or the reverse")        \
     X(CONFLICT, 409, "conflict", "The request conflicts with the state of the cluster")                                \
-    X(IDS_UNSUPPORTED, 409, "conflict", "A member does not support ids")                                               \
     X(NO_DATA, 409, "no-data-directory", "The node has no data directory")                                             \
     X(LENGTH, 411, "length-required", "A body is required")                                                            \
     X(PRECONDITION, 412, "precondition-failed", "The condition in If-Match or If-None-Match is false")                 \
@@ -35,7 +34,6 @@
     X(LOADING, 503, "loading", "The node is loading its data")                                                         \
     X(BACKUP, 503, "no-backup-now", "Backup is temporarily unavailable")                                               \
     X(FENCED, 503, "fenced", "The node is changing its replica ID; retry, or use another node")                        \
-    X(OLD_MEMBER, 503, "old-member", "Hashes and databases above 0 cannot be used yet")                                \
     X(SKEWED, 503, "clock-skewed",                                                                                     \
       "Cannot set a TTL: the node's clock is skewed or has not yet been checked against its peers")                    \
     X(VERSION, 505, "version-not-supported", "Unsupported HTTP version")                                               \

@@ -11,7 +11,7 @@ struct idempotency_key {
     enum { KEY_ABSENT, KEY_VALID, KEY_INVALID } state;
 };
 
-/* The header's id is optional unless --idempotency-key is strict and all members support ids. An increment that cannot
+/* The header's id is optional unless --idempotency-key is strict. An increment that cannot
  * use an optional id still counts. */
 struct increment_id {
     struct request_id value;

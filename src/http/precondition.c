@@ -31,7 +31,7 @@ static enum err apply_with_id(struct exchange *x, struct key key, const struct c
         return command_apply_once(x->context, key, change, id->use == ID_REQUIRED ? &id->value : NULL, ret_changed);
     if (uses_id(x, change, id)) {
         const enum err err = command_apply_once(x->context, key, change, &id->value, ret_changed);
-        if (err != ERR_IDS_UNSUPPORTED && err != ERR_IDS_FULL) return err;
+        if (err != ERR_IDS_FULL) return err;
     }
     id->use = ID_NONE;
     x->answer->ignored_key = true;

@@ -209,7 +209,6 @@ static void session_execute(struct http_session *s, struct feeding *f)
         s->answer.consistency = consistency_name(!s->context.barrier.fell_back);
     }
     if (handle && x.is_admin) audit(s);
-    x.needs_data |= x.context->db > 0 && status_refuses_scoped(x.service);
     if (handle && (!x.needs_data || exchange_is_loaded(&x))) handle(&x);
     if (x.is_deferred) {
         session_defer(s, f);

@@ -147,7 +147,6 @@ static bool setting_exists(struct keyspace *k, struct setting *one, struct reade
 static enum err setting_begin(struct keyspace *k, struct setting *one, struct reader_view by)
 {
     struct shard *s = one->shard;
-    if (!keyspace_allows_scoped(k) && name_is_scoped(one->item->name)) return ERR_OLD_MEMBER;
     enum err err = ERR_OK;
     if (one->number == 0) err = shard_create_empty(k, s, one->hash, one->item->name, &one->number, &one->retired);
     if (err == ERR_OK) err = shard_begin_own(k, s, one->number, by, &one->own);

@@ -129,16 +129,6 @@ bool keyspace_is_dirty(const struct keyspace *k)
     return atomic_load_explicit(&k->dirty, memory_order_relaxed);
 }
 
-void keyspace_allow_scoped(struct keyspace *k, bool is_allowed)
-{
-    if (keyspace_allows_scoped(k) != is_allowed) atomic_store(&k->refuses_scoped, !is_allowed);
-}
-
-bool keyspace_refuses_scoped(const struct keyspace *k)
-{
-    return !keyspace_allows_scoped(k);
-}
-
 void keyspace_defer_renewals(struct keyspace *k, bool defers)
 {
     atomic_store(&k->defers_renewals, defers);
@@ -169,7 +159,6 @@ static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, ui
                         struct seen *ret_seen)
 {
     if (number == 0 && !name_is_well_formed(name)) return ERR_INVALID;
-    if (number == 0 && name_is_scoped(name) && !keyspace_allows_scoped(k)) return ERR_OLD_MEMBER;
     if (shard_index(k, s)->count == 0) return ERR_OK;
     shard_see_key(k, s, number, hash, name, ret_seen);
     return ret_seen->is_hash ? ERR_WRONG_TYPE : ERR_OK;

@@ -53,7 +53,7 @@ struct seen {
  * delta of 0.
  * ERR_RANGE: the value shown would leave 64 bits; nothing changes, ret_seen holds the value as it is.
  * ERR_FULL, ERR_FENCED, ERR_CLOSED: writes are refused. ERR_NOMEM. ERR_INVALID: not a stored name.
- * ERR_WRONG_TYPE: the key is a hash. ERR_OLD_MEMBER: see keyspace_allow_scoped. */
+ * ERR_WRONG_TYPE: the key is a hash. */
 MUST_USE enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta,
                                struct seen *ret_seen);
 void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen);
@@ -73,9 +73,6 @@ uint64_t keyspace_bytes_limit(const struct keyspace *k);
 /* From now on writes end with this error, and none is under way; ERR_OK takes them again. */
 void keyspace_refuse_writes(struct keyspace *k, enum err reason);
 MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
-/* While scoped names are not allowed, clients' writes to them fail with ERR_OLD_MEMBER. */
-void keyspace_allow_scoped(struct keyspace *k, bool is_allowed);
-bool keyspace_refuses_scoped(const struct keyspace *k);
 /* While set, only a client's use of a hash renews its fields: a restarted node's TTL counters may be out of date.
  * Run keyspace_follow_all after clearing it. */
 void keyspace_defer_renewals(struct keyspace *k, bool defers);

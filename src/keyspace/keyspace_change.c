@@ -246,7 +246,6 @@ static enum err shard_change(struct changing *ch, struct open_hash *room)
         return ERR_OK;
     }
     enum err err = keyspace_may_write(ch->k);
-    if (err == ERR_OK && !keyspace_allows_scoped(ch->k) && name_is_scoped(ch->name)) err = ERR_OLD_MEMBER;
     if (err == ERR_OK) err = change_decide(ch);
     const bool makes = ch->change->kind == CHANGE_ADD || ch->change->kind == CHANGE_SET;
     if (err == ERR_OK && changed->done && makes && !changed->before.exists && held_is_full(ch->k)) err = ERR_NOMEM;

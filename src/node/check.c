@@ -76,7 +76,6 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
     if (l->member >= n->members.members_count) return "an established link has a member";
     const struct member *member = &n->members.members[l->member];
     if (member->link != l->id) return "a member has one established link";
-    if (n->format >= FORMAT_2 && member->reads_format < FORMAT_2) return "format.h (3): no link to an older release";
     if (l->sweep_own_to > replicas_known(n->replicas, n->own)->durable)
         return "node.h (3): a full sync sends only synced entries";
     return NULL;

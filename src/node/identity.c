@@ -64,7 +64,6 @@ static enum err recover_members(struct node *n, struct bytes record)
         err = membership_merge(&n->members, item.node, said, 0, &member, &news);
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         struct member *m = &n->members.members[member];
-        m->reads_format = id128_equal(&m->replica, &format_3_marker) ? FORMAT_3 : FORMAT_1;
         outage_recover(m, &item.replica);
         m->replica = item.replica;
     }

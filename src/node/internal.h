@@ -90,7 +90,6 @@ struct node {
     bool trails_changed;                    /* a boot began or is firm: what resets saw may read otherwise, */
     uint64_t steps_at_ms;                   /* ... which is looked at from then on */
     bool identity_changed, members_changed; /* to be written to the journal */
-    uint64_t peer_features;                 /* of every HELLO received */
     enum format_version format;             /* of the data directory */
     struct orders orders;
     struct acks acks;

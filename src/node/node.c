@@ -68,9 +68,8 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
                                          .hash_seed = options->hash_seed,
                                          .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keyspace, &n->keyspace);
-    n->format = FORMAT_1;
+    n->format = FORMAT_BASE;
     if (err == ERR_OK) n->receipts = keyspace_receipts(n->keyspace);
-    if (err == ERR_OK) keyspace_allow_scoped(n->keyspace, false);
     for (uint32_t i = 0; err == ERR_OK && i < options->seeds_count; i++) {
         struct bytes seed = bytes_of_text(options->seeds[i]);
         if (!bytes_equal(seed, bytes_of_text(n->name))) err = membership_contact(&n->members, seed, CONTACT_SEED, 0);
@@ -122,7 +121,6 @@ static void begin_append(struct node *n)
 {
     struct commit *next = commit_prepare(n);
     if (!next) return;
-    if (keyspace_has_scoped(n->keyspace)) format_upgrade(n, FORMAT_2);
     if (!n->failed) tidy_commit_taken(n, next);
     if (!n->failed) commit_emit(n, next);
 }
@@ -152,8 +150,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->commits.gate = 1;
     begin_append(n);
     initial_sync_start(n);
-    keyspace_defer_renewals(n->keyspace, n->format >= FORMAT_2 && !membership_is_alone(&n->members));
-    format_update_gate(n);
+    keyspace_defer_renewals(n->keyspace, !membership_is_alone(&n->members));
     roster_tick(n);
     skew_judge(n);
     n->actions = NULL;
@@ -282,8 +279,7 @@ static void judge_readiness(struct node *n)
     if (n->ready || n->commits.synced < 1 || !(alone || n->caught_up || waited)) return;
     n->ready = true;
     keyspace_defer_renewals(n->keyspace, false);
-    if (n->format >= FORMAT_2) deadlines_follow(n);
-    format_update_gate(n);
+    deadlines_follow(n);
     n->view_version++;
 }
 
@@ -402,7 +398,6 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     judge_stop(n);
     if (timed || n->members.version != n->member_wake_version) {
         n->member_wake_version = n->members.version;
-        format_update_gate(n);
         n->member_wake_ms = membership_wake_at_ms(&n->members, n->now_ms);
     }
 }

@@ -4,8 +4,6 @@
 #include "node/internal.h"
 #include "node/journal.h"
 
-const struct id128 format_3_marker = { "reads format 3" };
-
 static void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record)
 {
     struct shared *bytes = buffer_end(body) == ERR_OK ? shared_copy(buffer_view(body)) : NULL;
@@ -68,8 +66,6 @@ static void write_members(const struct node *n, struct buffer *out)
         const struct member *m = &n->members.members[i];
         struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_counts(m) };
         if (m->absence.is_absent) member_put(out, &item);
-        item.replica = format_3_marker;
-        if (m->reads_format >= FORMAT_3) member_put(out, &item);
         item.replica = m->replica;
         member_put(out, &item);
     }

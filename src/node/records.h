@@ -10,10 +10,6 @@ struct node;
 
 #define IDENTITY_RECORDS_MAX 5u
 
-/* A member that reads format version 3 is listed twice in a members record, first with this replica ID. Older releases
- * overwrite the first item with the second. */
-extern const struct id128 format_3_marker;
-
 void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector);
 struct record records_pledges(struct node *n, uint64_t append);
 struct record records_trail(struct node *n); /* of the own replica, up to the seq given last */

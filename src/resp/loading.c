@@ -4,13 +4,11 @@
 #include "resp/commands/counter.h"
 #include "resp/transaction.h"
 
-/* An id also has to wait while the node does not know whether its members support ids. */
-static bool has_condition(const struct resp_session *s, const struct request *q)
+static bool has_condition(const struct request *q)
 {
     for (uint32_t i = 2; i < q->argc; i++) {
         const struct bytes arg = request_arg(q, i);
         if (arg_is(arg, "lbound") || arg_is(arg, "ubound") || arg_is(arg, "enx")) return true;
-        if (arg_is(arg, "id") && status_refuses_ids(s->service)) return true;
     }
     return false;
 }
@@ -27,8 +25,7 @@ static bool may_set_ttl(struct resp_session *s, const struct request *q)
 
 bool loading_forbids(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (command_creates_scoped(c, s->context.db) && status_refuses_scoped(s->service)) return true;
-    if (c->traits & TRAIT_INCREMENTS) return c->arity < 0 && has_condition(s, q);
+    if (c->traits & TRAIT_INCREMENTS) return c->arity < 0 && has_condition(q);
     if (c->traits & TRAIT_SETS_TTL && !(c->flags & COMMAND_DENYOOM)) return !may_set_ttl(s, q); /* not SETEX */
     return command_scope(c) != SCOPE_NONE;
 }

@@ -128,10 +128,4 @@ uint32_t command_categories(const struct command *c);
 void command_full_name(const struct command *parent, const struct command *c,
                        char ret_name[COMMAND_FULL_NAME_BYTES_MAX]);
 
-/* Whether it can create a hash field or a key outside database 0 (status_refuses_scoped). */
-static inline bool command_creates_scoped(const struct command *c, uint32_t db)
-{
-    return c->flags & COMMAND_DENYOOM && (db > 0 || c->categories & CATEGORY_HASH);
-}
-
 #endif

@@ -321,8 +321,6 @@ static enum err preflight(void *context, struct write_limits limits)
             err = ERR_SKEWED;
         else if (limits.refuses_new_keys && request_would_create(s, &q))
             err = ERR_NOMEM;
-        else if (limits.refuses_scoped && command_creates_scoped(q.command, s->context.db))
-            err = ERR_OLD_MEMBER;
         follow_select(s, &q);
     }
     s->context.db = db;

@@ -36,7 +36,7 @@ static const char *const templates[NOTICE_COUNT] = {
                         "this data directory was also cloned or restored"),
     [NOTICE_RECONCILED] = "resynced with %n: removed counts that were deleted or had expired in the meantime",
     [NOTICE_FORMAT_UPGRADED] =
-        "moved to format version %u: 0.2.0 and older can no longer read this data or join this cluster",
+        "moved to format version %u: older releases can no longer read this data or join this cluster",
     [NOTICE_EXCUSED] = "member %n is excused: expired and deleted counters are freed without it until it returns",
     [NOTICE_AWAITED] = "member %n is no longer excused",
     [NOTICE_ROTATED] = "continuing under the new replica ID %d",

@@ -108,14 +108,11 @@ def test_programs(cluster, client):
 
 
 @pytest.fixture
-def mixed(cluster):
-    """A 0.2.0 node and a current one, which refuse ids with different errors."""
-    old = cluster.new()
-    old.program = build(commit_of(dict(listed_versions())["0.2.0"]))
-    nodes = [old.start(), cluster.new(peers=[old]).start()]
-    wait_mesh(nodes)
-    nodes[1].wait_ready()
-    return nodes
+def old(cluster):
+    """A 0.2.0 node, which refuses ids."""
+    node = cluster.new()
+    node.program = build(commit_of(dict(listed_versions())["0.2.0"]))
+    return node.start()
 
 
 def count_with_ids(cluster, client, nodes, meanwhile):
@@ -132,9 +129,9 @@ def count_with_ids(cluster, client, nodes, meanwhile):
 
 
 @pytest.mark.parametrize("client", ["ioredis", "node_redis", "go_redis"])
-def test_ids_in_programs(cluster, mixed, client, monkeypatch):
+def test_ids_in_programs(cluster, old, client, monkeypatch):
     monkeypatch.setenv("RECIPE_IDS", "1")
-    wait_counts(mixed, sum(count_with_ids(cluster, client, [node], lambda: None) for node in mixed), counter="recipe")
+    wait_counts([old], count_with_ids(cluster, client, [old], lambda: None), counter="recipe")
     nodes = cluster.start(2)
     for node in nodes:
         node.wait_ready()
@@ -157,10 +154,9 @@ def test_ids_in_node_js_with_a_frozen_node(cluster, client, monkeypatch):
     wait_counts(nodes, count_with_ids(cluster, client, nodes, freeze), 20, "recipe")
 
 
-def test_ids_in_redis_py(cluster, mixed):
-    for node in mixed:
-        redis_py().increment(node.redis(), "recipe", 2)
-    wait_counts(mixed, 4, counter="recipe")
+def test_ids_in_redis_py(cluster, old):
+    redis_py().increment(old.redis(), "recipe", 2)
+    assert old.count("recipe") == 2
     nodes = cluster.start(2)
     for node in nodes:
         node.wait_ready()
@@ -199,16 +195,14 @@ def test_ids_are_retried_while_a_node_leaves(cluster, client, monkeypatch):
     wait_counts([staying], total, 20, "recipe")
 
 
-def test_ids_in_the_cli(cluster, mixed):
-    for nodes in (mixed, mixed[::-1]):
-        assert incr(nodes, "--id", "x")[0] == 1
-        assert incr(nodes)[::2] == (0, "")
-    wait_counts(mixed, 2, counter="n")
+def test_ids_in_the_cli(cluster, old):
+    assert incr([old, old], "--id", "x")[0] == 1
+    assert incr([old, old]) == (0, "1\n", "")
     node = cluster.new().start()
     node.wait_ready()
     assert incr([node]) == (0, "1\n", "") and node.metric("quipu_ids") == 0
-    assert incr([node, mixed[0]]) == (0, "2\n", "") and node.metric("quipu_ids") == 1
-    assert incr([mixed[0], node], "--id", "x")[:2] == (0, "3\n")
+    assert incr([node, old]) == (0, "2\n", "") and node.metric("quipu_ids") == 1
+    assert incr([old, node], "--id", "x")[:2] == (0, "3\n")
 
 
 @pytest.fixture

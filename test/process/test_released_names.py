@@ -62,13 +62,20 @@ def public_names(node, paths):
     return {*cli_names(node.program), *redis_names(node), *http_names(node, paths)}
 
 
+def start_with_peer(cluster, program):
+    """Some metrics exist only per peer."""
+    peer = cluster.new(*Cluster.QUICK)
+    node = cluster.new(*Cluster.QUICK, peers=[peer])
+    peer.program = node.program = program
+    wait_mesh([peer.start(), node.start()])
+    node.wait_ready()
+    return node
+
+
 @pytest.mark.parametrize("version", dict(listed_versions()))
 def test_every_name_of_a_release_still_exists(cluster, version):
-    old = cluster.new(*Cluster.QUICK)
-    new = cluster.new(*Cluster.QUICK, peers=[old])
-    old.program, new.program = build(commit_of(dict(listed_versions())[version])), QUIPU
-    wait_mesh([old.start(), new.start()])  # some metrics exist only per peer
-    new.wait_ready()
+    old = start_with_peer(cluster, build(commit_of(dict(listed_versions())[version])))
+    new = start_with_peer(cluster, QUIPU)
     # 0.1.0 serves no OpenAPI document, so the paths come from the release's route table.
     router = old.program.parents[2] / "src" / "http" / "router.c"
     paths = re.findall(r'\{ "(/[^"]*)",', router.read_text())

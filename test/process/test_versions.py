@@ -1,18 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Versions side by side: each released one is built from its commit, forms a cluster with this one, and both start on
-the other's directories. docs/VERSIONS.md has the list and the promise."""
+"""The compatibility policy of docs/VERSIONS.md. Each release is built from its commit. The previous one forms a cluster
+with the current code; older ones are refused, but their data directories open."""
 import fcntl
 import io
 import re
 import shutil
-import struct
 import subprocess
 import tarfile
 from pathlib import Path
 from typing import Optional
 
 import pytest
-import redis
 
 from books import Books, count_each
 from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
@@ -22,7 +20,6 @@ from waiting import eventually
 VERSIONS = ROOT / "docs" / "VERSIONS.md"
 BUILT = ROOT / "build" / "versions"  # a folder for each commit, kept
 LLHTTP = ROOT / "build" / "llhttp"
-SEGMENT_VERSION = struct.Struct("<8xI")  # behind the magic, in every version
 
 
 def listed_versions() -> list[tuple[str, str]]:
@@ -106,16 +103,14 @@ def build_locked(commit: str) -> Path:
     return program
 
 
-@pytest.fixture(params=listed_versions(), ids=lambda version: version[0])
-def earlier(request) -> Path:
-    """The program of an earlier version."""
-    return build(commit_of(request.param[1]))
+def release(version: str) -> Path:
+    return build(commit_of(dict(listed_versions())[version]))
 
 
-def format_version(node: Node) -> int:
-    segment = sorted(node.data.glob("journal-*"))[-1]
-    with open(segment, "rb") as file:
-        return SEGMENT_VERSION.unpack(file.read(SEGMENT_VERSION.size))[0]
+@pytest.fixture
+def earlier() -> Path:
+    """The program of the previous release."""
+    return release(listed_versions()[-1][0])
 
 
 def run_on(programs: list[Path], nodes: list[Node]) -> None:
@@ -145,19 +140,6 @@ def kill_all(nodes: list[Node]) -> None:
         node.kill()
 
 
-def test_read_barrier_does_not_wait_for_a_release_without_it(cluster):
-    old = cluster.new()
-    new = [cluster.new("--consistency", "fresh", "--barrier-timeout-ms", 60000, peers=[old]) for _ in range(2)]
-    run_on([build(commit_of(dict(listed_versions())["0.2.0"])), QUIPU, QUIPU], [old, *new])
-    for node in new:
-        node.wait_ready()
-        assert node.http.post("/v1/counters/linked/increment?ack=2").status == 200
-    assert [new[i % 2].increment() for i in range(20)] == list(range(1, 21))
-    assert new[0].http.get("/count").headers["Quipu-Consistency"] == "local"
-    wait_counts([old], 20)
-    assert old.metric("quipu_peer_frames_bad_total") == 0
-
-
 def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster, earlier):
     old = cluster.new()
     run_on([earlier], [old])
@@ -173,12 +155,11 @@ def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster
 
 
 @pytest.mark.parametrize("returns_upgraded", [True, False])
-def test_a_forgotten_node_resyncs_with_the_other_version(cluster, returns_upgraded):
-    old = build(commit_of(dict(listed_versions())["0.2.0"]))
+def test_a_forgotten_node_resyncs_with_the_other_version(cluster, earlier, returns_upgraded):
     stays = cluster.new(*Cluster.QUICK)
     absent = cluster.new(*Cluster.QUICK, peers=[stays])
     nodes = [stays, absent]
-    run_on([old if returns_upgraded else QUIPU, old], nodes)
+    run_on([earlier if returns_upgraded else QUIPU, earlier], nodes)
     names = [f"many-{number}" for number in range(5000)]
     count_each(stays, ["live", *names])
     wait_digests(nodes)
@@ -188,12 +169,12 @@ def test_a_forgotten_node_resyncs_with_the_other_version(cluster, returns_upgrad
     memory = stays.metric("quipu_counters_memory_bytes")
     stays.redis().delete(*names)
     eventually(lambda: stays.metric("quipu_counters_memory_bytes") < memory / 2, 60, "the tombstones are collected")
-    absent.program = QUIPU if returns_upgraded else old
+    absent.program = QUIPU if returns_upgraded else earlier
     absent.start()
     eventually(lambda: absent.redis().dbsize() == 1, 30, "the deleted counters are removed")
     assert [node.count("live") for node in nodes] == [1, 1] and stays.redis().dbsize() == 1
     kill_all(nodes)
-    run_on([old, old], nodes)
+    run_on([earlier, earlier], nodes)
     assert [node.redis().dbsize() for node in nodes] == [1, 1]
 
 
@@ -206,19 +187,16 @@ def test_both_versions_form_a_cluster_and_open_each_others_directories(cluster, 
     count_on_all(books, nodes)
 
     # One at a time is killed and comes back as the other version, which is how a cluster is upgraded.
-    if format_version(nodes[0]) == format_version(nodes[1]):
-        for node in nodes:
-            node.kill()
-            node.program = QUIPU if node.program == earlier else earlier
-            node.start()
-            wait_mesh(nodes)
-            assert books.count(node, 5) == 5
-        books.settle(nodes)
-        kill_all(nodes)
-        run_on([QUIPU, earlier, QUIPU, earlier], nodes)
-        count_on_all(books, nodes)
-    else:
-        assert_earlier_refuses(nodes[1], earlier)
+    for node in nodes:
+        node.kill()
+        node.program = QUIPU if node.program == earlier else earlier
+        node.start()
+        wait_mesh(nodes)
+        assert books.count(node, 5) == 5
+    books.settle(nodes)
+    kill_all(nodes)
+    run_on([QUIPU, earlier, QUIPU, earlier], nodes)
+    count_on_all(books, nodes)
 
     kill_all(nodes)
     run_on([QUIPU] * 4, nodes)
@@ -260,14 +238,15 @@ def test_an_empty_node_of_one_version_is_filled_by_the_other(cluster, earlier):
         empty.stop()
 
 
-def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster, earlier):
+@pytest.mark.parametrize("version", dict(listed_versions()))
+def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster, earlier, version):
     node = cluster.new(*Cluster.QUICK)
-    for program in [earlier] * 10 + [QUIPU] * 2:
+    for program in [release(version)] * 10 + [QUIPU] * 2:
         node.program = program
         node.start().increment(1)
         node.kill()
     node.start()
-    assert len(set(re.findall(r"as replica (\w+)", node.log_text()))) == 2
+    assert len(set(re.findall(r"as replica (\w+)", node.log_text()))) >= 2
     peer = cluster.new(*Cluster.QUICK, peers=[node])
     peer.program = earlier
     peer.start().increment(100)
@@ -290,7 +269,7 @@ def test_scripts_do_not_disturb_an_earlier_version(cluster, earlier):
     assert not old.log_lines("no frame|malformed frame")
 
 
-def test_hashes_and_databases_wait_for_the_upgrade_and_then_lock_old_versions_out(cluster, earlier):
+def test_hashes_databases_and_ids_work_beside_the_previous_release(cluster, earlier):
     old = cluster.new(*Cluster.QUICK)
     new = cluster.new(*Cluster.QUICK, peers=[old])
     run_on([earlier, QUIPU], [old, new])
@@ -300,50 +279,27 @@ def test_hashes_and_databases_wait_for_the_upgrade_and_then_lock_old_versions_ou
         node.wait_ready()
         for name in names:
             node.redis().incr(name)
-    eventually(lambda: old.redis().mget(names) == new.redis().mget(names) == [b"2"] * len(names))
-    wait_digests([old, new])
     old.kill()
-    for db, command in ((0, "HINCRBY h f 1"), (1, "INCR a"), (1, "SET a 1"), (1, "MSET a 1")):
-        with pytest.raises(redis.ResponseError, match="a member runs 0.2.0 or older"):
-            new.redis(db=db).execute_command(*command.split())
-    assert "0.2.0" in new.http.post("/v1/counters/a/increment?db=1").json["detail"]
-
-    old.program = QUIPU
-    old.start()
-    wait_mesh([old, new])
     assert new.redis().hincrby("h", "f") == new.redis(db=1).incr("a") == 1
+    assert new.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 0]
+    old.start()
+    eventually(lambda: old.redis().mget(names) == new.redis().mget(names) == [b"2"] * len(names))
+    eventually(lambda: old.count() == 1)
     wait_digests([old, new])
-    assert sorted(old.redis().keys()) == sorted([*names, b"h"])
-
-    late = cluster.new(*Cluster.QUICK, peers=[new])
-    late.program = earlier
-    late.start()
-    eventually(lambda: late.log_lines("upgrade nodes that run 0.2.0 or older"), 10)
-    assert late.id not in new.members()
-    for node in (old, new):
-        node.kill()
-        files = read_directory(node.data)
-        node.program = earlier
-        assert node.start(wait=False).wait_end() == 1
-        assert "newer version" in node.log_tail() and read_directory(node.data) == files
+    assert sorted(old.redis().keys()) == sorted([*names, b"h", b"default"])
+    assert old.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 1]
 
 
-def test_ids_wait_for_the_upgrade(cluster, earlier):
-    old = cluster.new(*Cluster.QUICK)
-    new = cluster.new(*Cluster.QUICK, peers=[old])
-    run_on([earlier, QUIPU], [old, new])
-    new.wait_ready()
-    with pytest.raises(redis.ResponseError, match="a member does not support ids"):
-        new.redis().execute_command("INCREX", "default", "ID", "x")
-    assert new.http.post("/v1/increments", [{"name": "default"}, {"name": "default", "id": "x"}]).status == 409
-    for path, body in (("/v1/counters/n/increment", {}), ("/increment", {"counter": "n"}),
-                       ("/v1/increments", [{"name": "n"}])):
-        for key in ("x", '"malformed'):
-            assert new.http.post(path, body, Idempotency_Key=key).headers["Quipu-Idempotency"] == "ignored"
-    eventually(lambda: old.count("n") == 6)
-    old.stop()
+@pytest.mark.parametrize("version", [version for version, _ in listed_versions()[:-1]])
+def test_older_releases_are_refused_but_their_directories_open(cluster, version):
+    new = cluster.new(*Cluster.QUICK).start()
+    old = cluster.new(*Cluster.QUICK, peers=[new])
+    old.program = release(version)
+    old.start().increment(7)
+    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.3.0 cannot join"), 10)
+    assert old.id not in new.members()
+    old.kill()
     old.program = QUIPU
     old.start()
-    eventually(lambda: new.http.post("/v1/increments", [{"name": "default", "id": "x"}]).status == 200, 10)
-    eventually(lambda: old.count() == 1)
-    assert old.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 1]
+    wait_counts([old, new], 7)
+    assert_earlier_refuses(old, release(version))

@@ -189,9 +189,6 @@ static bool batch_check(struct exchange *x, json_t *items)
         if (item_read_with_id(x, items, at, &wish)) {
             if (!exchange_permits(x, bytes_of(wish.name.ptr, wish.name.len))) return false;
             if (has_condition(&wish) && !exchange_is_loaded(x)) return false;
-            if (wish.id.use == ID_REQUIRED && !exchange_may_use_ids(x)) return false;
-            if (wish.id.use == ID_REQUIRED && status_refuses_ids(x->service))
-                return exchange_succeeded(x, ERR_IDS_UNSUPPORTED);
             continue;
         }
         char detail[sizeof wish.wrong + 64];

@@ -124,7 +124,6 @@ static enum err admit_write(struct open_hash *o, const struct field_write *write
 {
     const enum err err = keyspace_may_write(o->k);
     if (err != ERR_OK) return err;
-    if (!keyspace_allows_scoped(o->k)) return ERR_OLD_MEMBER;
     if (sets_ttl && keyspace_deadlines_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
     o->is_writing = true;
     return write->kind != CHANGE_DELETE && held_is_full(o->k) && creates_field(o, fields, count) ? ERR_NOMEM : ERR_OK;
@@ -255,7 +254,6 @@ static enum err copy_key(const struct key_copy *copy, struct open_hash *from, st
     if (copy->from.db == copy->to.db && bytes_equal(copy->from.name, copy->to.name)) return ERR_OK;
     enum err err = keyspace_may_write(to->k);
     if (err != ERR_OK) return err;
-    if (copy->to.db > 0 && !keyspace_allows_scoped(to->k)) return ERR_OLD_MEMBER;
     if (!copy->moves && (source.is_hash || !target.exists) && held_is_full(to->k)) return ERR_NOMEM;
     from->is_writing = to->is_writing = true;
     err = source.is_hash ? copy_hash(from, to, source.expires_ms, commit)

@@ -25,7 +25,7 @@ static void see(const struct open_hash *o, uint32_t number, struct seen *ret_see
 static enum err may_maintain(const struct open_hash *o)
 {
     if (o->is_writing) return ERR_OK;
-    return keyspace_allows_scoped(o->k) ? keyspace_writes_refused(o->k) : ERR_OLD_MEMBER;
+    return keyspace_writes_refused(o->k);
 }
 
 /* Judges the shares as if none had lapsed, until they are judged again. False if none has. */

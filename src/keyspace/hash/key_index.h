@@ -40,11 +40,6 @@ struct key_index {
     uint32_t keys[DATABASES], volatile_keys[DATABASES];
 };
 
-static inline bool keyspace_allows_scoped(const struct keyspace *k)
-{
-    return !atomic_load_explicit(&k->refuses_scoped, memory_order_relaxed);
-}
-
 static inline struct key_index *shard_index(const struct keyspace *k, const struct shard *s)
 {
     return &k->indexes[s - k->shards];

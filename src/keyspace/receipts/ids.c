@@ -56,7 +56,6 @@ static enum err reserve(struct keyspace *k, const struct shard *s, struct counte
     struct receipts *r = k->receipts;
     spinlock_take(&r->lock);
     enum err err = look_up(r, s, name, request);
-    if (err == ERR_OK && keyspace_refuses_ids(k)) err = ERR_IDS_UNSUPPORTED;
     if (err == ERR_OK && !receipts_make_room(r, keyspace_clock_ms(k))) err = ERR_IDS_FULL;
     if (err == ERR_OK) err = receipts_add_pending(r, name, request, ret_ref);
     spinlock_give(&r->lock);
@@ -119,9 +118,4 @@ void keyspace_limit_ids(struct keyspace *k, uint32_t window_ms, uint64_t bytes_m
     r->window_ms = window_ms;
     r->stats.bytes_max = bytes_max;
     spinlock_give(&r->lock);
-}
-
-bool keyspace_refuses_ids(const struct keyspace *k)
-{
-    return !atomic_load_explicit(&k->receipts->is_supported, memory_order_relaxed);
 }

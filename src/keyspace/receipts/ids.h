@@ -24,8 +24,7 @@ struct request_id request_id_of(struct bytes id);
 struct request_id request_id_derive(struct request_id id, uint64_t number);
 
 /* keyspace_change for a CHANGE_ADD without `saturate`. If the id has been used on this counter, nothing changes and
- * ret_changed->is_replay is set. Fails as keyspace_change does, or with ERR_ID_REUSED, ERR_IDS_FULL or
- * ERR_IDS_UNSUPPORTED. */
+ * ret_changed->is_replay is set. Fails as keyspace_change does, or with ERR_ID_REUSED or ERR_IDS_FULL. */
 MUST_USE enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
                                     struct request_id id, struct changed *ret_changed);
 /* Whether keyspace_add_once would find that the id has been used on this counter, with any amount. */
@@ -38,7 +37,5 @@ struct id_stats {
 };
 struct id_stats keyspace_id_stats(const struct keyspace *k);
 void keyspace_limit_ids(struct keyspace *k, uint32_t window_ms, uint64_t bytes_max);
-/* Whether new ids fail with ERR_IDS_UNSUPPORTED. */
-bool keyspace_refuses_ids(const struct keyspace *k);
 
 #endif

@@ -91,7 +91,6 @@ struct suspect {
 struct receipts {
     struct spinlock lock;
     atomic_uint pending;
-    atomic_bool is_supported; /* every member reads receipts */
     uint32_t window_ms;
     uint64_t secret;
     uint64_t horizon_ms;

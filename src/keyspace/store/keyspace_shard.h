@@ -102,7 +102,7 @@ struct keyspace {
     _Atomic(int64_t) clock_offset_us;
     _Atomic(uint64_t) clock_later_ms, clock_told_us;
     atomic_bool deadlines_refused;
-    atomic_bool refuses_scoped, has_scoped, defers_renewals;
+    atomic_bool has_scoped, defers_renewals;
     uint8_t apart[LINE_BYTES];
     /* These change with every commit, unlike what is above. */
     atomic_bool dirty;        /* some dirty list may not be empty */

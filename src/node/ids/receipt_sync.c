@@ -67,7 +67,6 @@ enum err receipt_sync_recover(struct node *n, struct bytes record)
     struct batch_extent extent;
     const enum err err = receipt_batch_merge(n->keyspace, record, 0, &extent);
     if (err == ERR_OK && extent.log) extent.log->journaled = extent.log->end;
-    if (n->format < FORMAT_3) n->format = FORMAT_3; /* corruption may have destroyed the identity record */
     return err;
 }
 
@@ -89,7 +88,6 @@ void receipt_sync_journal(struct node *n, struct buffer *records)
         }
     }
     buffer_release(&batch);
-    if (r->logs_count > 0) format_upgrade(n, FORMAT_3);
 }
 
 bool receipt_sync_needs_append(const struct node *n)
@@ -226,7 +224,6 @@ void receipt_sync_receive(struct node *n, struct peer_link *l, struct bytes body
     const uint8_t message = reader_u8(&in);
     enum err err = ERR_CORRUPT;
     if (format_link_reads(l, FORMAT_3) && message <= RECEIPTS_REPORT) {
-        format_upgrade(n, FORMAT_3);
         err = message == RECEIPTS_REPORT ? receive_report(n->receipts, &l->receipts, &in)
                                          : receive_batch(n, &l->receipts, reader_bytes(&in, reader_left(&in)));
     }

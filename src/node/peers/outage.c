@@ -120,11 +120,10 @@ static void excuse_overdue(struct node *n)
         for (uint32_t k = 0; k < l->outage.overdue_count; k++)
             n->members.members[l->outage.overdue[k]].absence.reports++;
     }
-    const bool can_reconcile = format_available(n, FORMAT_3);
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         struct absence *a = &m->absence;
-        a->is_excused = can_reconcile && a->is_overdue && a->reports >= peers;
+        a->is_excused = a->is_overdue && a->reports >= peers;
         a->reports = 0;
         if (a->is_excused || !a->is_overdue || !has_new_peer) show(n, m);
     }
@@ -166,20 +165,15 @@ void outage_send(struct node *n, struct peer_link *l)
         if (!m->absence.is_overdue) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
-        buffer_u8(&body, (uint8_t)m->reads_format);
+        buffer_u8(&body, FORMAT_BASE); /* what the member reads; only release 0.3.0 uses it */
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
     l->outage.version_sent = n->outage.version;
 }
 
-static void merge_report(struct node *n, struct member *m, uint64_t contact_ms, uint8_t format)
+static void merge_report(struct node *n, struct member *m, uint64_t contact_ms)
 {
     struct absence *a = &m->absence;
-    /* A node that joins during an outage cannot ask the member itself. */
-    if (!m->ever_heard && m->reads_format < FORMAT_3 && format >= FORMAT_3) {
-        m->reads_format = FORMAT_3;
-        n->members_changed = true;
-    }
     if (contact_ms <= a->contact_ms) return;
     a->contact_ms = contact_ms;
     n->members_changed |= a->is_absent;
@@ -201,13 +195,13 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
     for (uint32_t items = 1; reader_left(&r) > 0; items++) {
         const uint32_t member = membership_find(&n->members, reader_string(&r, ADDRESS_BYTES_MAX));
         const uint64_t contact_ms = reader_u64(&r);
-        const uint8_t format = reader_u8(&r);
+        (void)reader_u8(&r); /* see outage_send */
         if (r.failed || items > MEMBERS_MAX || report->overdue_count == n->members.members_count) {
             link_broken(n, l, "malformed list of overdue members");
             return;
         }
         if (member == MEMBER_NOBODY) continue;
         overdue[report->overdue_count++] = member;
-        merge_report(n, &n->members.members[member], contact_ms, format);
+        merge_report(n, &n->members.members[member], contact_ms);
     }
 }

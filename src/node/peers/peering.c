@@ -97,7 +97,7 @@ static enum objection hello_objection(const struct node *n, const struct hello *
     if (!bytes_equal(hello->cluster, bytes_of_text(n->cluster))) return OBJECTION_CLUSTER;
     if (hello->version != PROTOCOL_VERSION) return OBJECTION_VERSION;
     if (hello->features & ~format_features(FORMAT_LATEST)) return OBJECTION_FEATURES;
-    if (n->format >= FORMAT_2 && !hello->reads_scoped) return OBJECTION_FORMAT;
+    if (!hello->reads_scoped) return OBJECTION_FORMAT;
     if (hello->nonce == n->nonce && same_name) return OBJECTION_SELF;
     if (same_name) return OBJECTION_NAME;
     if (id128_equal(&hello->replica, replicas_id(n->replicas, n->own))) return OBJECTION_COPY;
@@ -182,7 +182,6 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     if (contact) contact->member = member;
     l->member = member;
     l->nonce = hello->nonce;
-    format_hello_received(n, l, hello);
     if (!l->dialled) send_hello(n, l);
     struct peer_link *old = link_find(n, n->members.members[member].link);
     if (old && old != l) {

@@ -36,7 +36,6 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
         if (err != ERR_OK) return err;
         if (left - reader_left(&reader.rest) > PEER_ENTRY_BYTES_MAX) return ERR_CORRUPT;
     }
-    if (err == ERR_STALE && reader.has_scoped) format_upgrade(n, FORMAT_2);
     return err == ERR_STALE ? replicas_intern(n->replicas, &item->head.replica, &item->replica) : err;
 }
 

@@ -20,7 +20,7 @@ static bool may_retire(const struct node *n)
 {
     if (n->members.members_count == 0 && !membership_is_alone(&n->members))
         return false; /* its peers are unreachable */
-    return finalize_knows_all_owners(n) && format_available(n, FORMAT_3) && reconcile_may_remove(n);
+    return finalize_knows_all_owners(n) && reconcile_may_remove(n);
 }
 
 /* Returns whether a replica without an owner has entries. */

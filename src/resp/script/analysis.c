@@ -163,7 +163,6 @@ static void check_api_use(struct analyzer *a, struct lexer *l)
         return;
     }
     if (c->traits & (TRAIT_SETS_TTL | TRAIT_TTL_OPTION)) a->result.may_set_ttl = true;
-    if (command_creates_scoped(c, 0)) a->result.creates_fields = true;
     if (!take_key_arguments(a, l, c)) a->result.is_confined = false;
 }
 

@@ -16,7 +16,6 @@
 
 struct script_analysis {
     bool is_confined, may_set_ttl;
-    bool creates_fields; /* judged by literal command names only */
 };
 
 /* The result is meaningful for source that compiles. Allocates nothing. */

@@ -19,7 +19,6 @@ static enum err preflight(void *context, struct write_limits limits)
     const struct first_write *write = context;
     const struct script_run *run = write->run;
     if (limits.refuses_ttls && run->analysis.may_set_ttl) return ERR_SKEWED;
-    if (limits.refuses_scoped && run->analysis.creates_fields) return ERR_OLD_MEMBER;
     if (!limits.refuses_new_keys || run->shebang.allow_oom) return ERR_OK;
     if (!(write->request->command->flags & COMMAND_DENYOOM)) return ERR_OK;
     const bool creates =

@@ -22,11 +22,6 @@ static struct audit_channel {
                               "out_of_memory",
                               "write refused: out of memory; raise --max-memory or delete counters",
                               { .place = "refused writes" } },
-    [AUDIT_OLD_MEMBER] = { LOG_WARN,
-                           "old_member",
-                           "write refused: the first hash or key outside database 0 needs every member "
-                           "connected and newer than 0.2.0; see quipu status",
-                           { .place = "refused hash and database writes" } },
     [AUDIT_SCRIPT_ABORTED] = { LOG_WARN,
                                "script_aborted",
                                "script aborted by a limit or SCRIPT KILL",

@@ -113,7 +113,8 @@ static inline struct hello peer_hello(const char *name, uint8_t number)
                            .cluster = bytes_of_text(LONE_CLUSTER),
                            .node = bytes_of_text(name),
                            .replica = peer_id(number),
-                           .nonce = 0x2000u + number };
+                           .nonce = 0x2000u + number,
+                           .reads_scoped = true };
 }
 
 static inline enum err lone_say_hello(struct lone *w, const struct lone_link *l, const struct hello *hello)

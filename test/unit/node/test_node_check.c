@@ -106,7 +106,6 @@ static void test_corrupt_links_are_caught(void **state)
     EXPECT_CAUGHT(n, l->dialled, true, "odd ids");
     EXPECT_CAUGHT(n, l->member, MEMBER_NOBODY, "has a member");
     EXPECT_CAUGHT(n, n->members.members[l->member].link, 0, "one established link");
-    EXPECT_CAUGHT(n, n->format, FORMAT_2, "older release");
     EXPECT_CAUGHT(n, l->sweep_own_to, n->own_seq + 1, "full sync");
     l->stage = LINK_CLOSING;
     EXPECT_CAUGHT(n, l->serving_count, 1, "only established links");

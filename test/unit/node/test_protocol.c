@@ -143,6 +143,9 @@ static void test_who_may_not_talk_hears_why(void **state)
     hello = peer_hello("bad:1", 3);
     hello.features = 1u << 7;
     expect_refusal(&hello, "it requires features that this version lacks; upgrade this node", false);
+    hello = peer_hello("bad:1", 3);
+    hello.reads_scoped = false;
+    expect_refusal(&hello, "releases before 0.3.0 cannot join this cluster; upgrade the older node", false);
     hello = peer_hello(LONE_NAME, 3);
     expect_refusal(&hello, "another process uses the same node ID; give each node its own --node-id", true);
 }
