@@ -172,7 +172,7 @@ def test_import_takes_what_list_prints(cluster, tmp_path):
     names = [b"plain", b"a\\b", b"\xff\x1b tab\t", "zähler".encode(), b"\\x41"] + [b"n%d" % n for n in range(2500)]
     first.redis().mset({name: number - 3 for number, name in enumerate(names)})
     (tmp_path / "counters").write_text(out("list", node=first))
-    assert out("import", tmp_path / "counters", node=second) == f"{len(names) - 1} were added\n"  # one is 0
+    assert out("import", tmp_path / "counters", node=second).startswith(f"{len(names) - 1} were added\nskipped 1: ")
     first.redis().delete(names[3])
     assert first.digest() == second.digest()
     run = quipu("import", node=second, stdin=open(tmp_path / "counters", "rb"))

@@ -120,7 +120,7 @@ def test_http(cluster):
 def test_cli(cluster):
     node = cluster.new("--data-dir", "none").start()
     for words, output in (("incr --hash h f 2", "2\n"), ("set --hash h g 5", "5\n"), ("get --hash h f", "2\n"),
-                          ("import", "1 were added\n"), ("hashes", "h\t2\n"), ("list", "c\t4\n"), ("drain c", "4\n"),
+                          ("import", "1 was added\n"), ("hashes", "h\t2\n"), ("list", "c\t4\n"), ("drain c", "4\n"),
                           ("del --hash h f", ""), ("list --hash h", "g\t5\n"), ("del-hash h", ""), ("hashes", "")):
         assert quipu(node, *words.split(), "--db", 9, stdin="c\t4\n") == output, words
         assert node.redis().dbsize() == 0

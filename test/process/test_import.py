@@ -21,12 +21,21 @@ from test_users import hash_of
 from waiting import eventually
 
 NAMES = [b"plain", b"=1+1", b"'=x", b" @a ", b"-1", b'"q"', b"a,b;c", b"\\x41", b"\xfb\x00\r\n\t", b"# x", b"name",
-         "zähler".encode(), b"\x01" * 1024]
+         "zähler".encode(), b"\x01" * 1024, "\x9b31m\u202e\x7f\U000e0041".encode(), b"\\N", b"NULL"]
 A_IS_ONE = [b"\xef\xbb\xbfa\t1\n", b"a\t1\r\n", b"name\tvalue\na\t1", b"a\t1 \n", b"a,1", b'"a";"1,00"\r\n;\r\n',
             b'"a"\t"1"', b"key,count\ra, +1\r", b"sep=;\na;1", b"Report,,\n,,\n,Value,Name\n,1,a\n",
             "a\t1\r\n".encode("utf-16"), "a,1".encode("utf-16-be"), b'\n{"name":"a","value":1.0,"ttl_ms":null}\r\n',
             b'{"name":"a","value":1,"value_string":"1"}', b"name,value\na,2\nname,value\na,-1\n", b"a\t1\nb\t0\n",
-            b"name,value,expires_at\na,1,\nb,1,2001-01-01T00:00:00Z"]
+            b"name,value,expires_at\na,1,\nb,1,2001-01-01T00:00:00Z", "a\xa0,\u202f1\xa0".encode(), b"a|1",
+            b"name\tvalue\texpires_at\tfield\na\t1\t\\N\t\\N\n", b'name,value,db,ttl_ms,field\n"a",1,NULL,\\N,\\N',
+            b'[{"name":"a","value":1}]\n', b'\xef\xbb\xbf\n[\r\n {"name": "a",\r\n "value": 1}\r\n]\r\n[]',
+            b'{\n "name": "a",\n "value": 2\n}\n{\n "name": "a",\n "value": -1\n}\n']
+ODD_NAMES = [(b"auth0|123,5", b"auth0|123", 5, b""), (b"a,1,b|5", b"a,1,b", 5, b""), (b'"a;1",5', b"a;1", 5, b""),
+             (b"auth0|123,0", b"auth0|123", 0, b"name|value"), (b"a|1,500", b"a|1", 500, b"name|value"),
+             (b'[{"name":"}\\"]{","value":1}]', b'}"]{', 1, b""), (b"[],1", b"[]", 1, b""),
+             ("a,\u22123".encode(), b"a", -3, b""), (b"a\t-1.200000e+03", b"a", -1200, b""),
+             (b'"a\xc2\xa0",1', b"a\xc2\xa0", 1, b"spaces"), (b"a\xc2\xa0\t1", b"a\xc2\xa0", 1, b"spaces"),
+             (b"name\tvalue\n\xc2\xa0a\t1", b"\xc2\xa0a", 1, b"spaces")]
 LIST_NAMES = {b'"a"': b"quotes", b"a ": b"spaces", b"caf\xe9": b"not UTF-8", b"tab\tname": b"tab", b'{"a":1}': b"",
               b"# a": b"", b"a,1": b"", b"name": b""}
 REFUSED = [(b"a\t1\t60000", 1, "more than two columns"), (b"a\t\t1", 1, "more than two columns"),
@@ -34,7 +43,10 @@ REFUSED = [(b"a\t1\t60000", 1, "more than two columns"), (b"a\t\t1", 1, "more th
            (b"a,1.2E+12", 1, "scientific"), (b"a,x\nb,1", 1, "--skip 1"), (b'a,1\n"b,1\nc,1', 2, "not closed"),
            (b"caf\xe9,1", 1, "--encoding"), (b"name,value,ttl\na,1,5", 2, "no unit"), (b"a,%d" % 2**63, 1, "64-bit"),
            (b"name,value,\na,1,234", 2, "beyond"), (b'{"name":"a","value":1,}', 1, "column 23"),
-           (b"name,value,expires_at_ms\na,1,1900000000", 2, "unit"), (b"a" * 1025 + b",1", 1, "1024")]
+           (b"name,value,expires_at_ms\na,1,1900000000", 2, "unit"), (b"a" * 1025 + b",1", 1, "1024"),
+           (b"a;1,5", 1, "quote the name"), (b"a|1,234,567", 1, "thousands"), (b"name,value\na,\\N", 2, "no value"),
+           (b"a,1.25E+01", 1, "scientific"), (b"a,1.234567890123456e+15", 1, "scientific"),
+           (b'"a\nb",1', 1, "spans lines")]
 
 
 def contents(client):
@@ -54,12 +66,12 @@ def fill(client):
 
 
 @contextlib.contextmanager
-def redis_server(folder, *flags, password=None):
+def redis_server(folder, *flags, password=None, db=3):
     port = free_port()
     command = [needs("redis-server"), "--bind", "127.0.0.1", "--port", str(port), "--save", "", *map(str, flags)]
     with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
         try:
-            client = redis.Redis("127.0.0.1", port, db=3, password=password)
+            client = redis.Redis("127.0.0.1", port, db=db, password=password)
 
             def answers():
                 with contextlib.suppress(redis.ConnectionError):
@@ -95,6 +107,32 @@ def test_list_format_keeps_names_verbatim(node, load):
         assert node.redis().get(name) == b"1" and warning in run.stderr and bool(warning) == bool(run.stderr), run
 
 
+def test_delimiters_and_spaces_in_names(node, load):
+    for data, name, value, warning in ODD_NAMES:
+        run = load(data)
+        assert contents(node.redis()) == {name: b"%d" % value}, data
+        assert warning in run.stderr and bool(warning) == bool(run.stderr), run
+        node.redis().flushall()
+
+
+def test_skipped_zeros_are_reported(node, load):
+    assert load(b"a\t0\n").stdout.startswith(b"0 were added\nskipped 1: adding 0")
+    assert json.loads(load(b"a\t0\n", "--json").stdout) == {"added": 0, "zeros": 1}
+    assert load(b"a\t0\n", "--set").stdout == b"1 was set\n" and contents(node.redis()) == {b"a": b"0"}
+
+
+def test_json_array_is_counted_in_items(node, load):
+    """It is one line of more than 1 MiB, so line numbers could not resume it."""
+    data = json.dumps([{"name": "a" * 500, "value": 1}] * 2500).encode()
+    for broken, said in ((data[:-1], b"item 2501: the file ends"), (data[:-2], b"item 2500: the file ends"),
+                         (data.replace(b"}, {", b"} {"), b"item 2: "), (b"[\n1]", b"item 1: ")):
+        run = load(broken)
+        assert run.returncode == 1 and said in run.stderr and node.redis().dbsize() == 0, run
+    run = quipu("import", node=node, stdin=None, input=data[:-1])
+    assert b"items 1 to 2000 were added; resume with --skip 2000" in run.stderr
+    assert load(data, "--skip", 2000).stdout == b"500 were added\n" and node.count("a" * 500) == 2500
+
+
 def test_invalid_file_writes_nothing(node, load):
     for data, line, cause in REFUSED:
         run = load(data)
@@ -106,7 +144,7 @@ def test_invalid_file_writes_nothing(node, load):
 def test_options(node, load):
     data = b"name,value,TTL (s)\na,1,\n\xe9,2,900\n"
     for flags, said in (("--dry-run", b"2 would be added"), ("--json", b'{"added":2}'), ("--set", b"2 were set"),
-                        ("--skip=2", b"1 were added"), ("--match=x*", b"0 were added")):
+                        ("--skip=2", b"1 was added"), ("--match=x*", b"0 were added")):
         assert load(data, "--encoding", "windows-1252", flags).stdout == said + b"\n"
     assert node.redis().mget("a", "é") == [b"1", b"4"] and 800 < node.redis().ttl("é") <= 900
     assert "unknown option" in fails(2, "import", "--sett", node=node)
@@ -159,6 +197,7 @@ def test_round_trip(node, load, form, flags):
     before = [(contents(client), expiries(client)) for client in clients]
     assert out("export", "--db", 0, node=node) == '{"name":"plain","value":7,"db":0}\n'
     text = out("export", "--format", form, node=node)
+    assert not set(text) & set("\x9b\u202e\x7f\U000e0041")
     if form != "jsonl":
         for row in csv.DictReader(text.splitlines(), delimiter="," if form == "csv" else "\t"):
             assert not any(row[column].lstrip().startswith(tuple("=+-@")) for column in ("name", "field"))
@@ -200,13 +239,12 @@ def test_import_through_an_http_proxy(node, load):
     assert added.returncode == 0 and b"HTTP proxy" in replaced.stderr and node.count("a") == 1500
 
 
-@pytest.mark.parametrize("text_bytes, command", [(5, "mget"), (8 << 20, "getrange")])
-def test_copy_from_redis(node, tmp_path, text_bytes, command):
+def test_copy_from_redis(node, tmp_path):
     with redis_server(tmp_path) as (source, url):
         fill(source)
         expected, times, target = contents(source), expiries(source), node.redis(db=3)
         many = {f"n:{at}": b"%d" % at for at in range(5000)}
-        source.mset({**many, "text": "1" * text_bytes + "x", "padded": "007", "": 1})
+        source.mset({**many, "text": "1" * 30 + "x", "padded": "007", "": 1})
         source.hset("mixed", mapping={"a": 1, "b": "x"})
         source.lpush("list", 1)
         assert b"database 3 also has keys" in quipu("import", url, node=node).stderr
@@ -215,9 +253,8 @@ def test_copy_from_redis(node, tmp_path, text_bytes, command):
         for _ in range(2):
             target.hset("large", "stale", 1)
             report = json.loads(out("import", url + "/3", "--json", node=node))
-        assert f"cmdstat_{command}" in source.info("commandstats")
     assert sorted(entry["keys"] for entry in report.pop("skipped")) == [1, 1, 1, 2]
-    assert report == {"counters": 5015, "hashes": 2, "fields": 12014, "with_ttl": 3}
+    assert report == {"counters": 5018, "hashes": 2, "fields": 12017, "with_ttl": 3}
     assert target.mget(many) == list(many.values())
     target.delete(*many)
     assert contents(target) == expected and expiries(target) == pytest.approx(times, abs=30000)

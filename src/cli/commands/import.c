@@ -27,7 +27,7 @@ struct import {
     uint64_t limit; /* bytes to read: the second pass stops where the first did */
     bool is_validated, writes, needs_resp;
     uint32_t databases; /* a bit for each that the file names */
-    uint64_t rows, expired;
+    uint64_t rows, expired, zeros;
     struct input input;
     struct loader loader;
 };
@@ -35,7 +35,7 @@ struct import {
 static void warn(void *context, uint64_t line, const char *text)
 {
     const struct import *m = context;
-    output_complain(m->out, "warning: %s, line %" PRIu64 ": %s", m->name, line, text);
+    output_complain(m->out, "warning: %s, %s %" PRIu64 ": %s", m->name, row_unit(m->input.has_items), line, text);
 }
 
 static bool take_row(void *context, const struct row *parsed)
@@ -43,7 +43,10 @@ static bool take_row(void *context, const struct row *parsed)
     struct import *m = context;
     struct row row = *parsed;
     if (m->arguments.match && !glob_match_exactly(bytes_of_text(m->arguments.match), row.name)) return true;
-    if (m->input.is_list && row.value == 0 && !m->arguments.sets) return true; /* as in release 0.2.0 */
+    if (m->input.is_list && row.value == 0 && !m->arguments.sets) { /* as in release 0.2.0 */
+        m->zeros++;
+        return true;
+    }
     if (row.has_db) m->databases |= 1U << row.db;
     if (m->options->has_db && (m->databases & (m->databases - 1)))
         return input_fail(&m->input,
@@ -92,14 +95,14 @@ static bool read_pass(struct import *m)
                                .context = m,
                                .format = m->arguments.format,
                                .skip = m->arguments.skip };
-    m->rows = m->expired = 0;
+    m->rows = m->expired = m->zeros = 0;
     row_reader_init(&reader, &m->input, m->arguments.encoding);
     const bool ok = feed(m, &reader);
     row_reader_release(&reader);
     output_progress(NULL);
     if (m->input.error[0])
-        output_complain(m->out, "%s, line %" PRIu64 ": %s%s", m->name, m->input.line, m->input.error,
-                        m->writes ? "" : " (nothing was imported)");
+        output_complain(m->out, "%s, %s %" PRIu64 ": %s%s", m->name, row_unit(m->input.has_items), m->input.line,
+                        m->input.error, m->writes ? "" : " (nothing was imported)");
     return ok;
 }
 
@@ -130,9 +133,13 @@ static void report(const struct import *m)
     if (m->out->json) {
         buffer_printf(text, "{\"%s\":%" PRIu64, action, m->rows);
         if (m->expired > 0) buffer_printf(text, ",\"expired\":%" PRIu64, m->expired);
+        if (m->zeros > 0) buffer_printf(text, ",\"zeros\":%" PRIu64, m->zeros);
         buffer_text(text, m->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
     } else {
-        buffer_printf(text, "%" PRIu64 " %s %s\n", m->rows, m->arguments.is_dry_run ? "would be" : "were", action);
+        const char *verb = m->arguments.is_dry_run ? "would be" : m->rows == 1 ? "was" : "were";
+        buffer_printf(text, "%" PRIu64 " %s %s\n", m->rows, verb, action);
+        if (m->zeros > 0)
+            buffer_printf(text, "skipped %" PRIu64 ": adding 0 creates no counter; --set does\n", m->zeros);
         if (m->expired > 0) buffer_printf(text, "skipped %" PRIu64 ": already expired\n", m->expired);
     }
 }

@@ -4,6 +4,9 @@
 #include <ctype.h>
 #include <time.h>
 
+#define SPACE_BYTES_MAX 3
+#define MINUS_SIGN "\xe2\x88\x92"
+#define EXPONENT_MAX 14 /* a double holds 15 digits */
 #define YEAR_10000_MS INT64_C(253402300800000)
 
 static bool is_one_of(uint8_t byte, const char *set)
@@ -11,10 +14,28 @@ static bool is_one_of(uint8_t byte, const char *set)
     return byte != '\0' && strchr(set, byte);
 }
 
+/* Whether these bytes are exactly one space character. */
+static bool is_space(const uint8_t *at, size_t len)
+{
+    if (len == 1) return isspace(at[0]);
+    if (len == 2) return at[0] == 0xc2 && at[1] == 0xa0;
+    if (at[0] == 0xe2 && at[1] == 0x80)
+        return (at[2] >= 0x80 && at[2] <= 0x8b) || at[2] == 0xaf; /* U+2000 to 200B, 202F */
+    return at[0] == 0xe3 && at[1] == 0x80 && at[2] == 0x80;       /* U+3000 */
+}
+
 struct bytes cell_trim(struct bytes text)
 {
-    while (text.len > 0 && isspace(text.ptr[0])) text = bytes_of(text.ptr + 1, text.len - 1);
-    while (text.len > 0 && isspace(text.ptr[text.len - 1])) text.len--;
+    for (size_t len = 1; len <= SPACE_BYTES_MAX && len <= text.len; len++) {
+        if (!is_space(text.ptr, len)) continue;
+        text = bytes_of(text.ptr + len, text.len - len);
+        len = 0;
+    }
+    for (size_t len = 1; len <= SPACE_BYTES_MAX && len <= text.len; len++) {
+        if (!is_space(text.ptr + text.len - len, len)) continue;
+        text.len -= len;
+        len = 0;
+    }
     return text;
 }
 
@@ -23,9 +44,17 @@ bool cell_starts_with(struct bytes text, const char *prefix)
     return text.len >= strlen(prefix) && bytes_equal(bytes_of(text.ptr, strlen(prefix)), bytes_of_text(prefix));
 }
 
+static struct bytes without_sign(struct bytes text)
+{
+    const size_t len =
+        cell_starts_with(text, MINUS_SIGN) ? strlen(MINUS_SIGN) : text.len > 0 && is_one_of(text.ptr[0], "+-");
+    return len > 0 ? bytes_of(text.ptr + len, text.len - len) : text;
+}
+
 bool cell_is_numeric(struct bytes text)
 {
     bool has_digit = false;
+    text = without_sign(cell_trim(text));
     for (size_t i = 0; i < text.len; i++) {
         if (isdigit(text.ptr[i]))
             has_digit = true;
@@ -50,12 +79,33 @@ static bool is_zero_fraction(struct bytes text)
     return text.len > 1 && text.len != 4 && is_one_of(text.ptr[0], ".,");
 }
 
+/* Scientific notation that shows every digit of an integer, such as 1.200E+03. */
+static bool read_scientific(struct bytes text, int64_t *ret_magnitude)
+{
+    size_t end = 2; /* of the mantissa */
+    while (end < text.len && isdigit(text.ptr[end])) end++;
+    if (text.len != end + strlen("E+03") || !isdigit(text.ptr[0]) || !is_one_of(text.ptr[1], ".,")) return false;
+    const uint8_t *tail = text.ptr + end;
+    if (!is_one_of(tail[0], "eE") || tail[1] != '+' || !isdigit(tail[2]) || !isdigit(tail[3])) return false;
+    const size_t exponent = (size_t)(tail[2] - '0') * 10 + (size_t)(tail[3] - '0');
+    if (exponent > EXPONENT_MAX || 2 + exponent > end) return false;
+    int64_t magnitude = text.ptr[0] - '0';
+    for (size_t i = 2; i < end; i++) {
+        if (i < 2 + exponent)
+            magnitude = magnitude * 10 + (text.ptr[i] - '0');
+        else if (text.ptr[i] != '0')
+            return false;
+    }
+    *ret_magnitude = magnitude;
+    return true;
+}
+
 const char *cell_read_integer(struct bytes text, int64_t *ret_value)
 {
     text = cell_trim(text);
     if (text.len == 0) return "is empty; write an integer";
-    const bool is_negative = text.ptr[0] == '-';
-    const size_t first = is_negative || text.ptr[0] == '+';
+    const bool is_negative = text.ptr[0] == '-' || cell_starts_with(text, MINUS_SIGN);
+    const size_t first = text.len - without_sign(text).len;
     int128 magnitude = 0;
     size_t at = first;
     for (; at < text.len && isdigit(text.ptr[at]); at++) {
@@ -64,6 +114,10 @@ const char *cell_read_integer(struct bytes text, int64_t *ret_value)
     }
     if (at > first && (at == text.len || is_zero_fraction(bytes_of(text.ptr + at, text.len - at)))) {
         *ret_value = (int64_t)(is_negative ? -magnitude : magnitude);
+        return NULL;
+    }
+    if (read_scientific(without_sign(text), ret_value)) {
+        if (is_negative) *ret_value = -*ret_value;
         return NULL;
     }
     if (!cell_is_numeric(text)) return "is not an integer";

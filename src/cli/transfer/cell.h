@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 
+/* Also removes the no-break and other Unicode spaces that come with text copied from web pages. */
 struct bytes cell_trim(struct bytes text);
 bool cell_starts_with(struct bytes text, const char *prefix);
 /* Whether the text is meant as a number, even if cell_read_integer rejects it. */

@@ -197,7 +197,7 @@ static bool read_expiry(struct input *in, enum column column, struct bytes text,
 bool columns_emit(struct input *in, const struct bytes cells[COLUMNS_COUNT])
 {
     uint8_t room[2][NAME_BYTES_MAX];
-    struct row row = { .line = in->line };
+    struct row row = { .line = in->line, .is_item = in->has_items };
     if (!read_names(in, cells, room, &row) || !read_value(in, cells, &row)) return false;
     if (!read_type(in, cells[COLUMN_TYPE], &row) || !read_db(in, cells[COLUMN_DB], &row)) return false;
     for (enum column column = COLUMN_EXPIRES_AT; column < COLUMNS_COUNT; column++)

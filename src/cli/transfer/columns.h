@@ -24,7 +24,16 @@ enum column {
     COLUMNS_COUNT
 };
 
-enum input_warning { WARN_COLUMN, WARN_QUOTES, WARN_SPACES, WARN_TAB, WARN_NOT_UTF8, WARN_TOTAL };
+enum input_warning {
+    WARN_COLUMN,
+    WARN_QUOTES,
+    WARN_SPACES,
+    WARN_TAB,
+    WARN_NOT_UTF8,
+    WARN_TOTAL,
+    WARN_DELIMITER,
+    WARN_NULL
+};
 
 #define INPUT_ERROR_BYTES 512
 #define INPUT_SHOWN_BYTES 72
@@ -37,7 +46,8 @@ struct input {
     enum file_format format; /* FILE_DETECT is replaced once the format is known */
     uint64_t skip;           /* this many lines produce no rows; a header among them still applies */
 
-    bool is_list; /* the format of `quipu list`: TSV without a header or quoting */
+    bool is_list;   /* the format of `quipu list`: TSV without a header or quoting */
+    bool has_items; /* see json_items.h */
     uint64_t line;
     unsigned warned;
     uint64_t rows;

@@ -4,6 +4,7 @@
 #include "cli/transfer/cell.h"
 #include "os/text.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 
 #define TITLE_LINES_MAX 100
@@ -72,8 +73,8 @@ static bool has_quoted_cell(struct bytes line, uint8_t delimiter)
 static enum err split(struct delimited *d, struct bytes line)
 {
     if (d->open_line == 0) {
-        const bool is_strict = has_quoted_cell(line, csv_get_delim(&d->csv));
-        REQUIRE(csv_set_opts(&d->csv, is_strict ? CSV_REPALL_NL | CSV_STRICT : CSV_REPALL_NL) == 0);
+        d->has_quotes = has_quoted_cell(line, csv_get_delim(&d->csv));
+        REQUIRE(csv_set_opts(&d->csv, d->has_quotes ? CSV_REPALL_NL | CSV_STRICT : CSV_REPALL_NL) == 0);
         buffer_clear(&d->text);
         buffer_clear(&d->ends);
         d->open_line = d->in->line;
@@ -157,6 +158,40 @@ static bool read_list_line(struct input *in, struct bytes line)
     return columns_emit(in, cells);
 }
 
+/* libcsv drops only ASCII spaces, and does not tell which cells were quoted. Export writes other spaces unquoted in
+ * TSV, so a name loses them only in a CSV row without quotes. */
+static struct bytes trim_name(const struct delimited *d, const char *what, struct bytes cell)
+{
+    const struct bytes trimmed = cell_trim(cell);
+    if (trimmed.len == cell.len) return cell;
+    if (!d->has_quotes && d->in->format == FILE_CSV) return trimmed;
+    const size_t end = (size_t)(trimmed.ptr - cell.ptr) + trimmed.len;
+    if ((trimmed.ptr > cell.ptr && !isascii(cell.ptr[0])) || (end < cell.len && !isascii(cell.ptr[cell.len - 1])))
+        input_warn(d->in, WARN_SPACES, what, cell, "includes outer spaces, such as a no-break space");
+    return cell;
+}
+
+/* SQL dumps write an absent value as \N or NULL. A name may be either, and so may a field. */
+static void clean_cells(const struct delimited *d, struct bytes cells[COLUMNS_COUNT])
+{
+    const struct bytes null_escape = bytes_of_text("\\N"), empty = bytes_of_text("");
+    for (enum column column = COLUMN_NAME_BASE64; column < COLUMNS_COUNT; column++) {
+        if (cells[column].len == 0 || column == COLUMN_FIELD) continue;
+        const bool is_base64 = column == COLUMN_NAME_BASE64 || column == COLUMN_FIELD_BASE64;
+        cells[column] = cell_trim(cells[column]);
+        if (bytes_equal(cells[column], null_escape) || (!is_base64 && bytes_equal_folded(cells[column], "null")))
+            cells[column] = empty;
+    }
+    struct bytes *field = &cells[COLUMN_FIELD];
+    const bool is_null = bytes_equal(*field, null_escape), may_be_null = bytes_equal(*field, bytes_of_text("NULL"));
+    if (cells[COLUMN_TYPE].len == 0 && may_be_null)
+        input_warn(d->in, WARN_NULL, "the field", *field, "is read as a hash field; for a counter, leave it empty");
+    else if ((is_null || may_be_null) && !bytes_equal_folded(cells[COLUMN_TYPE], "hash"))
+        *field = empty;
+    cells[COLUMN_NAME] = trim_name(d, "the name", cells[COLUMN_NAME]);
+    *field = trim_name(d, "the field", *field);
+}
+
 static bool read_cells(struct delimited *d)
 {
     struct bytes cells[COLUMNS_COUNT] = { 0 };
@@ -174,6 +209,7 @@ static bool read_cells(struct delimited *d)
                             d->has_header ? "is beyond the header's columns; quote cells that contain the delimiter"
                                           : "makes more than two columns; " ADD_HEADER);
     }
+    clean_cells(d, cells);
     return columns_emit(d->in, cells);
 }
 
@@ -204,7 +240,10 @@ static void choose(struct delimited *d, uint8_t delimiter)
 
 static bool fail_title(struct delimited *d)
 {
+    const char *quote = strrchr(d->title, '"');
     d->in->line = d->title_line;
+    if (quote == d->title && !strstr(d->title, "..."))
+        return input_fail(d->in, "a quote is not closed on the first line; if the name spans lines, " ADD_HEADER);
     return input_fail(d->in,
                       "\"%s\" is neither a header with the columns name and value, nor a name and an integer separated "
                       "by a tab, comma or semicolon; correct it, or omit it with --skip %" PRIu64,
@@ -221,26 +260,60 @@ static bool start_without_header(struct delimited *d, uint8_t delimiter, struct 
     return d->columns.failed ? input_fail(d->in, "%s", err_text(ERR_NOMEM)) : read_row(d, line);
 }
 
-/* The semicolon is tried before the comma, so that a;1,5 is a fraction and not the name "a;1". */
+/* A first row without quotes, such as a;1,5 or a|1,500, may split in two ways. */
+static bool start_with_row(struct delimited *d, uint8_t delimiter, struct bytes line)
+{
+    int64_t number;
+    const struct bytes name = cell_at(d, 0), value = cell_at(d, 1);
+    const bool is_plain = !d->has_quotes && d->in->line > d->in->skip && d->title_line == 0 && cell_count(d) == 2;
+    const uint8_t *bar = is_plain && delimiter == ',' ? memrchr(name.ptr, '|', name.len) : NULL;
+    if (is_plain && delimiter == ';' && memchr(value.ptr, ',', value.len) && cell_read_integer(value, &number))
+        return input_reject(
+            d->in, "the value", value,
+            "has a fraction or thousands separators; if the semicolon belongs to the name, quote the name");
+    if (bar && (value.len == 3 || value.ptr[0] == '0') &&
+        cell_is_numeric(bytes_of(bar + 1, (size_t)(name.ptr + name.len - bar - 1))))
+        input_warn(d->in, WARN_DELIMITER, "the name", name,
+                   "includes a bar; if bars separate the columns, add the header name|value");
+    return start_without_header(d, delimiter, line);
+}
+
+static enum err try_split(struct delimited *d, uint8_t delimiter, struct bytes line)
+{
+    restart(d, delimiter);
+    const enum err err = split(d, line);
+    d->open_line = 0;
+    return err;
+}
+
+/* The semicolon is tried before the comma, so that a;1,5 is a fraction and not the name "a;1". The bar comes last,
+ * because names such as auth0|123 are common. It is still chosen if the comma gives more than two cells. */
 static bool detect(struct delimited *d, struct bytes line)
 {
     struct input *in = d->in;
     struct bytes name, value;
+    bool fits_comma = false;
     if (in->format != FILE_CSV && split_list_line(line, &name, &value) && cell_is_numeric(value)) {
         in->is_list = in->line > in->skip;
         return start_without_header(d, '\t', line);
     }
-    for (const char *next = in->format == FILE_TSV ? "\t" : "\t;|,"; *next; next++) {
-        restart(d, (uint8_t)*next);
-        const enum err err = split(d, line);
-        d->open_line = 0;
+    for (const char *next = in->format == FILE_TSV ? "\t" : "\t;,|"; *next; next++) {
+        const enum err err = try_split(d, (uint8_t)*next, line);
         if (err == ERR_NOMEM) return input_fail(in, "%s", err_text(err));
         if (err != ERR_OK) continue;
         if (d->text.len == 0) return true;
-        if (cell_is_numeric(cell_at(d, 1))) return start_without_header(d, (uint8_t)*next, line);
-        if (!is_header(d)) continue;
-        choose(d, (uint8_t)*next);
-        return read_header(d);
+        if (cell_is_numeric(cell_at(d, 1))) {
+            if (*next != ',' || d->text.len == cell_at(d, 0).len + cell_at(d, 1).len)
+                return start_with_row(d, (uint8_t)*next, line);
+            fits_comma = true;
+        } else if (is_header(d)) {
+            choose(d, (uint8_t)*next);
+            return read_header(d);
+        }
+    }
+    if (fits_comma) {
+        restart(d, ',');
+        return start_without_header(d, ',', line);
     }
     const bool is_excel_hint = cell_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
     if (in->line <= in->skip || is_excel_hint) return true;

@@ -18,6 +18,7 @@ struct delimited {
     struct csv_parser csv;
     uint8_t delimiter; /* 0: not known yet */
     bool has_header;
+    bool has_quotes;          /* in the current row */
     struct buffer columns;    /* an enum column per byte */
     struct buffer text, ends; /* the cells of the current row, and a size_t for the end of each */
     uint64_t open_line;       /* where the current row began, if it is incomplete; else 0 */

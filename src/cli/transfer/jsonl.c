@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #define EXACT_DOUBLE_MAX 9007199254740991.0
-#define ONE_PER_LINE "write one object per line (jq -c '.[]' converts an array)"
+#define ONE_PER_LINE "write one object per line, or an array of objects"
 
 struct members {
     struct bytes cells[COLUMNS_COUNT];
@@ -79,8 +79,10 @@ bool jsonl_read_line(struct input *in, struct bytes line)
             if (!add_member(in, &m, &object.fields[i])) return false;
         return columns_emit(in, m.cells);
     }
-    if (!utf8_is_valid(line)) return input_fail(in, "the line is not UTF-8; name the encoding with --encoding");
+    if (!utf8_is_valid(line))
+        return input_fail(in, "the %s is not UTF-8; name the encoding with --encoding", row_unit(in->has_items));
     json_t *root = json_loadb((const char *)line.ptr, line.len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
+    if (!root && in->has_items) return input_fail(in, "invalid JSON: %s", error.text);
     if (!root) {
         const bool is_cut = json_error_code(&error) == json_error_premature_end_of_input;
         return input_fail(in, "invalid JSON at column %d: %s%s", error.column, error.text,

@@ -32,11 +32,12 @@ static void report_refusal(struct loader *l)
     if (!first) return;
     text_show(first->name, name, sizeof name);
     if (first == last) {
-        if (first->line > 0) snprintf(place, sizeof place, "line %" PRIu64 ": ", first->line);
+        if (first->line > 0) snprintf(place, sizeof place, "%s %" PRIu64 ": ", row_unit(l->has_items), first->line);
         output_complain(l->out, "%s%s was not %s: %s", place, name, past_tense(l), l->refusal.reason);
     } else {
         if (first->line > 0)
-            snprintf(place, sizeof place, "lines %" PRIu64 " to %" PRIu64 ": ", first->line, last->line);
+            snprintf(place, sizeof place, "%ss %" PRIu64 " to %" PRIu64 ": ", row_unit(l->has_items), first->line,
+                     last->line);
         output_complain(l->out, "%s%s and %td more were not %s: %s", place, name, last - first, past_tense(l),
                         l->refusal.reason);
     }
@@ -132,7 +133,7 @@ static bool read_results(struct loader *l)
     const uint64_t first = l->sent.rows[0].line, last = l->sent.rows[l->sent.count - 1].line;
     output_complain(l->out, "%s", l->node.failure.text);
     if (last > 0)
-        output_complain(l->out, UNSURE ": lines %" PRIu64 " to %" PRIu64 "%s", first, last,
+        output_complain(l->out, UNSURE ": %ss %" PRIu64 " to %" PRIu64 "%s", row_unit(l->has_items), first, last,
                         l->sets ? "" : "; check their counters before you resume, or some may be added twice");
     return false;
 }
@@ -270,6 +271,7 @@ bool loader_add(struct loader *l, const struct row *row)
     if (batch->count > 0 && batch->rows[0].db != row->db && !send_batch(l)) return false;
     struct row *copy = &batch->rows[batch->count++];
     *copy = *row;
+    l->has_items = row->is_item;
     copy->name = keep(batch, row->name);
     copy->field = keep(batch, row->field);
     const size_t bytes_max = l->uses_http ? HTTP_NAME_BYTES : BATCH_NAME_BYTES;
@@ -281,14 +283,25 @@ bool loader_flush(struct loader *l)
     return send_batch(l) && complete_sent(l);
 }
 
+static void report_resumption(const struct loader *l)
+{
+    const char *unit = row_unit(l->has_items);
+    const uint64_t last = l->acknowledged_line;
+    char done[96];
+    if (l->refused > 0)
+        snprintf(done, sizeof done, "all other %ss up to %s %" PRIu64 " were", unit, unit, last);
+    else if (last == 1)
+        snprintf(done, sizeof done, "%s 1 was", unit);
+    else
+        snprintf(done, sizeof done, "%ss 1 to %" PRIu64 " were", unit, last);
+    output_complain(l->out, "%s %s; resume with --skip %" PRIu64, done, past_tense(l), last);
+}
+
 bool loader_close(struct loader *l, bool is_complete)
 {
     is_complete = is_complete && send_batch(l);
     is_complete = complete_sent(l) && is_complete;
-    if (!is_complete && l->acknowledged_line > 0)
-        output_complain(l->out, "%s %" PRIu64 " were %s; resume after them with --skip %" PRIu64,
-                        l->refused > 0 ? "all other lines up to line" : "lines 1 to", l->acknowledged_line,
-                        past_tense(l), l->acknowledged_line);
+    if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
     pipeline_close(&l->node);
     mem_free(l->filling.rows);
     mem_free(l->sent.rows);

@@ -28,6 +28,7 @@ struct loader {
 
     struct pipeline node;
     bool uses_http, failed;
+    bool has_items; /* as the rows say */
     uint32_t db;
     struct row_batch filling, sent;
     uint64_t acknowledged_line, refused;

@@ -5,6 +5,7 @@ cli_sources += files(
   'columns.c',
   'delimited.c',
   'import_redis.c',
+  'json_items.c',
   'jsonl.c',
   'loader.c',
   'pipeline.c',

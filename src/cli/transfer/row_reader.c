@@ -77,14 +77,35 @@ static const char *detect_dump(struct bytes line)
     return NULL;
 }
 
+/* Concatenated files have byte order marks on later lines too. */
+static struct bytes without_bom(struct bytes line)
+{
+    return cell_starts_with(line, UTF8_BOM) ? bytes_of(line.ptr + 3, line.len - 3) : line;
+}
+
+/* Only the first line that is not blank decides. It may be longer than a row, and then has arrived only in part. */
+static bool starts_items(struct row_reader *r, struct bytes line)
+{
+    if (r->has_content) return false;
+    line = without_bom(bytes_of(line.ptr, line.len < LINE_BYTES_MAX ? line.len : LINE_BYTES_MAX));
+    r->has_content = cell_trim(line).len > 0;
+    return (r->in->format == FILE_DETECT || r->in->format == FILE_JSONL) && json_items_detect(line);
+}
+
+static bool read_items(struct row_reader *r, struct bytes text)
+{
+    const bool ok = json_items_feed(&r->items, r->in, text);
+    buffer_clear(&r->text);
+    return ok;
+}
+
 static bool read_line(struct row_reader *r, struct bytes line)
 {
     struct input *in = next_line(r);
     const char *advice = in->line == 1 ? detect_dump(line) : NULL;
     if (advice) return input_fail(in, "%s", advice);
     if (line.len > LINE_BYTES_MAX) return input_fail(in, "the line is longer than 1 MiB; write one row per line");
-    /* Concatenated files have byte order marks on later lines too. */
-    if (cell_starts_with(line, UTF8_BOM)) line = bytes_of(line.ptr + 3, line.len - 3);
+    line = without_bom(line);
     if (in->format == FILE_DETECT && r->table.title_line == 0 && jsonl_detect(line)) in->format = FILE_JSONL;
     return in->format == FILE_JSONL ? jsonl_read_line(in, line) : delimited_read_line(&r->table, line);
 }
@@ -93,6 +114,7 @@ static bool read_lines(struct row_reader *r, bool is_end)
 {
     size_t at = 0;
     if (r->text.len == 0) return true;
+    if (r->in->has_items) return read_items(r, buffer_view(&r->text));
     if (!r->line_end) {
         const bool is_full = r->text.len > LINE_BYTES_MAX;
         const bool has_line_feed = memchr(r->text.ptr, '\n', is_full ? LINE_BYTES_MAX + 1 : r->text.len);
@@ -103,6 +125,12 @@ static bool read_lines(struct row_reader *r, bool is_end)
         const uint8_t *line = r->text.ptr + at, *end = memchr(line, r->line_end, r->text.len - at);
         const size_t len = end ? (size_t)(end - line) : r->text.len - at;
         if (!end && !is_end && len <= LINE_BYTES_MAX) break;
+        if (starts_items(r, bytes_of(line, len))) {
+            r->in->format = FILE_JSONL;
+            r->in->has_items = true;
+            r->in->line = 0;
+            return read_items(r, without_bom(bytes_of(line, r->text.len - at)));
+        }
         if (!read_line(r, bytes_of(line, len))) return false;
         at += len + (end != NULL);
     }
@@ -122,6 +150,7 @@ void row_reader_release(struct row_reader *r)
     buffer_release(&r->raw);
     buffer_release(&r->text);
     delimited_release(&r->table);
+    json_items_release(&r->items);
 }
 
 bool row_reader_feed(struct row_reader *r, struct bytes chunk)
@@ -135,5 +164,5 @@ bool row_reader_feed(struct row_reader *r, struct bytes chunk)
     if (r->text.failed) return input_fail(r->in, "%s", err_text(ERR_NOMEM));
     if (!read_lines(r, is_end && is_valid)) return false;
     if (!is_valid) return input_fail(next_line(r), "the text is not valid %s; save the file as UTF-8", r->encoding);
-    return !is_end || delimited_finish(&r->table);
+    return !is_end || (r->in->has_items ? json_items_finish(&r->items, r->in) : delimited_finish(&r->table));
 }

@@ -5,17 +5,19 @@
 #define QUIPU_CLI_TRANSFER_ROW_READER_H
 
 #include "cli/transfer/delimited.h"
+#include "cli/transfer/json_items.h"
 
 #include <iconv.h>
 
 struct row_reader {
     struct input *in;
     const char *encoding; /* NULL: no conversion */
-    bool has_started, converts;
+    bool has_started, has_content, converts;
     iconv_t converter;
     uint8_t line_end;        /* 0: not known yet */
     struct buffer raw, text; /* unprocessed input, before and after conversion */
     struct delimited table;
+    struct json_items items;
 };
 
 /* `encoding` is a name that iconv knows, or NULL. A byte order mark overrides it. */

@@ -5,20 +5,45 @@
 #include "http/json.h"
 #include "os/text.h"
 
-#include <ctype.h>
+/* Valid UTF-8, with \u escapes for the characters that `quipu list` does not print either. */
+static void write_json_text(struct buffer *out, struct bytes text)
+{
+    buffer_u8(out, '"');
+    for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
+        uint32_t point = text.ptr[0];
+        if (point == '"' || point == '\\') buffer_u8(out, '\\');
+        if ((len = text_shown_bytes(text)) > 0) {
+            buffer_bytes(out, bytes_of(text.ptr, len));
+            continue;
+        }
+        len = point < 0x80 ? 1 : point < 0xe0 ? 2 : point < 0xf0 ? 3 : 4;
+        if (len > 1) point &= 0x7fU >> len;
+        for (size_t i = 1; i < len; i++) point = point << 6 | (text.ptr[i] & 0x3fU);
+        if (point > 0xffff) /* a surrogate pair */
+            buffer_printf(out, "\\u%04x\\u%04x", 0xd800 + ((point - 0x10000) >> 10), 0xdc00 + (point & 0x3ff));
+        else
+            buffer_printf(out, "\\u%04x", point);
+    }
+    buffer_u8(out, '"');
+}
+
+static void write_json_member(struct buffer *out, const char *key, struct bytes text)
+{
+    buffer_text(out, key);
+    if (utf8_is_valid(text)) {
+        buffer_text(out, "\":");
+        write_json_text(out, text);
+    } else {
+        buffer_text(out, "_base64\":\"");
+        base64_write(out, text);
+        buffer_u8(out, '"');
+    }
+}
 
 static void write_json(struct buffer *out, const struct row *row)
 {
-    buffer_u8(out, '{');
-    json_write_name(out, row->name);
-    if (row->is_field && utf8_is_valid(row->field)) {
-        buffer_text(out, ",\"field\":");
-        json_write_text(out, row->field);
-    } else if (row->is_field) {
-        buffer_text(out, ",\"field_base64\":\"");
-        base64_write(out, row->field);
-        buffer_u8(out, '"');
-    }
+    write_json_member(out, "{\"name", row->name);
+    if (row->is_field) write_json_member(out, ",\"field", row->field);
     buffer_text(out, ",\"value\":");
     buffer_decimal(out, row->value);
     buffer_text(out, ",\"db\":");
@@ -65,11 +90,15 @@ static void write_csv_base64(struct buffer *out, struct bytes bytes)
     buffer_release(&encoded);
 }
 
+/* The zero-width joiners are part of ordinary Persian words and of emoji. */
 static bool is_binary(struct bytes text)
 {
-    for (size_t i = 0; i < text.len; i++)
-        if (iscntrl(text.ptr[i])) return true;
-    return !utf8_is_valid(text);
+    for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
+        const bool is_joiner = cell_starts_with(text, "\u200c") || cell_starts_with(text, "\u200d");
+        len = is_joiner ? strlen("\u200c") : text_shown_bytes(text);
+        if (len == 0) return true;
+    }
+    return false;
 }
 
 static void write_cells(struct buffer *out, const struct row *row, uint8_t delimiter,

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* json_items: splits JSON whose rows are not lines: an array of objects, or objects that span lines. It only finds
+ * where each object ends, so that a file of any size needs little memory; jsonl.h parses the object.
+ *
+ * One line may hold many rows, so in->line counts the objects instead. */
+#ifndef QUIPU_CLI_TRANSFER_JSON_ITEMS_H
+#define QUIPU_CLI_TRANSFER_JSON_ITEMS_H
+
+#include "cli/transfer/columns.h"
+
+enum items_place { ITEMS_OUTSIDE, ITEMS_AFTER_BRACKET, ITEMS_AFTER_OBJECT, ITEMS_AFTER_COMMA };
+enum items_token { ITEMS_IN_STRUCTURE, ITEMS_IN_STRING, ITEMS_IN_ESCAPE };
+
+/* Zero-initialized, it is at the start of a file. */
+struct json_items {
+    enum items_place place; /* in the array */
+    enum items_token token; /* in the object */
+    size_t depth;           /* open braces */
+    struct buffer object;
+};
+
+/* Whether a file that starts with this line is such JSON. */
+bool json_items_detect(struct bytes line);
+MUST_USE bool json_items_feed(struct json_items *j, struct input *in, struct bytes text);
+MUST_USE bool json_items_finish(const struct json_items *j, struct input *in);
+void json_items_release(struct json_items *j);
+
+#endif
