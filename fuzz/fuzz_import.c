@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The input is read as a file, as a Redis URL, and as a name and field to export. Parsing must not depend on chunk
- * boundaries, and every row must survive export and import in each format. */
+/* The input is read as a file, as a Redis URL, as a cluster's reply, and as a name and field to export. Parsing must
+ * not depend on chunk boundaries, and every row must survive export and import in each format. */
+#include "cli/transfer/cell.h"
 #include "cli/transfer/redis_url.h"
 #include "cli/transfer/row_reader.h"
 #include "cli/transfer/row_writer.h"
+#include "cli/transfer/shard_map.h"
 #include "fuzz/harness.h"
+#include "os/text.h"
 
 static bool record(void *context, const struct row *row)
 {
@@ -40,12 +43,22 @@ static bool parse(struct bytes text, size_t step, row_consumer *consume, struct 
     return ok;
 }
 
+static void check_printable(struct bytes text)
+{
+    for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
+        len = text.ptr[0] == '\t' || text.ptr[0] == '\n' ? 1 : text_shown_bytes(text);
+        if (cell_starts_with(text, "\u200c") || cell_starts_with(text, "\u200d")) len = strlen("\u200c");
+        REQUIRE(len > 0);
+    }
+}
+
 static bool round_trip(void *context, const struct row *row)
 {
     for (enum file_format format = FILE_JSONL; format <= FILE_TSV; format++) {
         struct buffer text = { 0 }, expected = { 0 }, found = { 0 };
         row_write_header(&text, format);
         row_write(&text, format, row);
+        check_printable(buffer_view(&text));
         REQUIRE(record(&expected, row) && parse(buffer_view(&text), text.len, record, &found));
         REQUIRE(bytes_equal(buffer_view(&expected), buffer_view(&found)));
         buffer_release(&text);
@@ -53,6 +66,35 @@ static bool round_trip(void *context, const struct row *row)
         buffer_release(&found);
     }
     return record(context, row);
+}
+
+/* hiredis allocates an array as soon as it has read its length. */
+static bool has_long_number(struct bytes input)
+{
+    for (size_t i = 0, digits = 0; i < input.len; i++) {
+        digits = input.ptr[i] >= '0' && input.ptr[i] <= '9' ? digits + 1 : 0;
+        if (digits > 5) return true;
+    }
+    return false;
+}
+
+static void read_shard_map(struct bytes input)
+{
+    static const struct endpoint asked = { .text = "[::1]:6379", .host = "::1", .port = 6379 };
+    static struct shard_map map;
+    redisReader *reader = redisReaderCreate();
+    void *reply = NULL;
+    REQUIRE(reader);
+    const char *reason = shard_map_read_redirect(&map, input, &asked);
+    REQUIRE(map.count == (reason ? 0 : 1));
+    if (!has_long_number(input) && redisReaderFeed(reader, (const char *)input.ptr, input.len) == REDIS_OK &&
+        redisReaderGetReply(reader, &reply) == REDIS_OK && reply)
+        (void)shard_map_read_slots(&map, reply, &asked); /* the map must be sound either way */
+    for (size_t i = 0; i < map.count; i++) REQUIRE(map.primaries[i].port > 0 && map.primaries[i].host[0]);
+    for (uint32_t slot = 0; map.count > 0 && slot < ROUTING_SLOTS; slot++) REQUIRE(map.owners[slot] <= map.count);
+    freeReplyObject(reply);
+    redisReaderFree(reader);
+    shard_map_release(&map);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -64,6 +106,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     REQUIRE(bytes_equal(buffer_view(&whole), buffer_view(&chunked)));
     if (size > 0 && size <= NAME_BYTES_MAX)
         round_trip(&whole, &(struct row){ .name = input, .field = bytes_of(data, size / 2), .is_field = true });
+    read_shard_map(input);
     buffer_bytes(&text, input);
     buffer_u8(&text, '\0');
     REQUIRE(redis_url_parse((const char *)text.ptr, &url) || url.server.port > 0);

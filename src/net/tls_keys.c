@@ -106,9 +106,12 @@ enum err tls_keys_read(const struct tls_files *files, struct tls_keys **ret_keys
     if (err == ERR_OK && files->cert[0]) err = add_pair(keys, files, ret_error);
     if (err == ERR_OK && files->ca[0]) err = add_authorities(keys, files, ret_error);
     if (err == ERR_OK && !files->ca[0] && files->believes_system &&
-        gnutls_certificate_set_x509_system_trust(keys->credentials) <= 0)
-        err = fail(ret_error, ERR_NOT_FOUND, "TLS CA certificates", "in the system trust store",
-                   "none found; use --tls-ca");
+        gnutls_certificate_set_x509_system_trust(keys->credentials) <= 0) {
+        (void)snprintf(ret_error, TLS_KEYS_ERROR_BYTES,
+                       "the system trust store has no CA certificates; install the package ca-certificates, or use %s",
+                       files->ca_option ? files->ca_option : "--tls-ca");
+        err = ERR_NOT_FOUND;
+    }
     if (err == ERR_OK)
         *ret_keys = keys;
     else

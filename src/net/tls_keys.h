@@ -16,7 +16,8 @@ struct tls_files {
     const char *cert; /* with what leads from it to its authority */
     const char *key;
     const char *ca;
-    bool believes_system; /* where ca is empty: the authorities that this machine believes */
+    bool believes_system;  /* where ca is empty: the authorities that this machine believes */
+    const char *ca_option; /* the option that sets ca, for messages; NULL: --tls-ca */
 };
 
 struct tls_keys;

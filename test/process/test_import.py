@@ -273,7 +273,7 @@ def test_passwords_and_tls(cluster, tmp_path):
         secure = f"rediss://default:p%40ss@127.0.0.1:{port}/3"
         assert "requires a password" in fails(1, "import", url, *login)
         assert "WRONGPASS" in fails(1, "import", url, *login, environment={"REDISCLI_AUTH": "wrong"})
-        assert "TLS handshake" in fails(1, "import", secure, *login)
+        assert "--source-tls-ca" in fails(1, "import", secure, *login)
         assert "write rediss://" in fails(1, "import", secure.replace("rediss", "redis"), *login)
         assert "copied 3000 " in out("import", secure, "--source-tls-ca", authority.ca, *login)
         from_file = ["import", url + "/3", "--source-password-file", tmp_path / "source", *login]

@@ -6,6 +6,8 @@
 #include "cli/verbs.h"
 #include "os/clock.h"
 
+#include <inttypes.h>
+
 #define FLUSH_BYTES (64u << 10)
 
 struct exporter {
@@ -47,19 +49,20 @@ int verb_export(const struct options *o, struct output *out)
                          .context = &e,
                          .match = arguments.match,
                          .reads_absolute = true,
+                         .is_quipu = true,
                          .progress = { .what = "scanned", .unit = "keys", .began_ms = clock_ms() } };
     bool selected[DATABASES] = { 0 };
-    int64_t keys;
     selected[o->db] = true;
     bool ok = scanner_open(&s, &(struct pipeline_target){ .server = &o->node, .caller = &o->caller }) &&
               (o->has_db || find_databases(&s, selected));
-    for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(&s, db, &keys);
+    for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_count(&s, db);
     if (ok) row_write_header(&out->text, e.format);
     for (uint32_t db = 0; ok && db < DATABASES; db++) ok = !selected[db] || scanner_run(&s, db);
     scanner_close(&s, out);
     for (size_t i = 0; i < s.skipped_count; i++) {
         if (strcmp(s.skipped[i].reason, SKIP_GONE) == 0) continue;
-        output_complain(out, "keys were omitted: %s, such as \"%s\"", s.skipped[i].reason, s.skipped[i].example);
+        output_complain(out, "omitted %" PRIu64 ": %s, such as \"%s\"", s.skipped[i].keys, s.skipped[i].reason,
+                        s.skipped[i].example);
         ok = false;
     }
     return ok ? EXIT_OK : EXIT_FAILED;

@@ -4,7 +4,7 @@
 #include "cli/transfer/redis_url.h"
 
 enum { FOR_EXPORT = 1, FOR_FILE = 2, FOR_REDIS = 4 };
-enum { MATCH, FORMAT, ENCODING, SKIP, PASSWORD_FILE, TLS_CA, SET, DRY_RUN, OPTIONS_COUNT };
+enum { MATCH, FORMAT, ENCODING, SKIP, PASSWORD_FILE, TLS_CA, SINGLE_SHARD, SET, DRY_RUN, OPTIONS_COUNT };
 
 static const struct {
     const char *name;
@@ -17,6 +17,7 @@ static const struct {
     [SKIP] = { "--skip", true, FOR_FILE },
     [PASSWORD_FILE] = { "--source-password-file", true, FOR_REDIS },
     [TLS_CA] = { "--source-tls-ca", true, FOR_REDIS },
+    [SINGLE_SHARD] = { "--single-shard", false, FOR_REDIS },
     [SET] = { "--set", false, FOR_FILE | FOR_REDIS },
     [DRY_RUN] = { "--dry-run", false, FOR_FILE | FOR_REDIS },
 };
@@ -59,6 +60,7 @@ static bool convert(const struct output *out, const char *const *values, struct 
     a->encoding = values[ENCODING];
     a->password_file = values[PASSWORD_FILE];
     a->tls_ca = values[TLS_CA];
+    a->is_single_shard = values[SINGLE_SHARD] != NULL;
     a->sets = values[SET] != NULL;
     a->is_dry_run = values[DRY_RUN] != NULL;
     return true;

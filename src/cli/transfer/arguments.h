@@ -14,6 +14,7 @@
     "  --format FORMAT   jsonl, csv or tsv (default: detect); only tsv has the escapes \\\\ and \\xHH\n"               \
     "  --encoding NAME   the file's encoding if not UTF-8 or UTF-16, such as windows-1252\n"                           \
     "  --skip N          omit the rows in the first N lines, to resume an import\n"                                    \
+    "  --single-shard    of a Redis Cluster, copy only the primary in the URL\n"                                       \
     "  --source-password-file FILE  password for Redis (default: from the URL, or REDISCLI_AUTH)\n"                    \
     "  --source-tls-ca FILE  CA certificates for a rediss:// URL (default: the system's)\n"
 #define EXPORT_OPTIONS                                                                                                 \
@@ -25,7 +26,7 @@ struct transfer_arguments {
     const char *source, *match, *encoding, *password_file, *tls_ca;
     enum file_format format;
     uint64_t skip;
-    bool sets, is_dry_run, is_redis;
+    bool sets, is_dry_run, is_redis, is_single_shard;
 };
 
 /* False after a message. */

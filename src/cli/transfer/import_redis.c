@@ -5,6 +5,8 @@
 #include "access/password.h"
 #include "cli/login.h"
 #include "cli/transfer/loader.h"
+#include "cli/transfer/redis_cluster.h"
+#include "cli/transfer/redis_status.h"
 #include "cli/transfer/redis_url.h"
 #include "cli/transfer/scanner.h"
 #include "cli/verbs.h"
@@ -14,12 +16,13 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #define PASSWORD_FILE_BYTES_MAX (64u << 10)
-#define SMALL_KEY_BYTES 1024
 #define FLUSH_PERIOD_MS 250
+#define SINGLE_SHARD_ADVICE "to copy one primary at a time, pass --single-shard"
 
 struct migration {
     const struct transfer_arguments *arguments;
@@ -30,7 +33,32 @@ struct migration {
     uint64_t flushed_ms;
     struct scanner scanner;
     struct loader loader;
+    struct redis_cluster cluster; /* no primaries: only the URL's server is read */
+    struct buffer warnings;       /* JSON strings, separated by commas */
 };
+
+/* Each text is reported once. */
+static void warn(struct migration *m, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void warn(struct migration *m, const char *format, ...)
+{
+    char text[512];
+    struct buffer quoted = { 0 };
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    json_write_text(&quoted, bytes_of_text(text));
+    m->warnings.failed |= quoted.failed;
+    if (m->warnings.failed || m->warnings.len == 0 ||
+        !memmem(m->warnings.ptr, m->warnings.len, quoted.ptr, quoted.len)) {
+        output_complain(m->out, "warning: %s", text);
+        if (m->warnings.len > 0) buffer_u8(&m->warnings, ',');
+        buffer_bytes(&m->warnings, buffer_view(&quoted));
+    }
+    buffer_release(&quoted);
+}
+
+/* Connecting */
 
 static bool read_password(struct migration *m)
 {
@@ -53,62 +81,139 @@ static bool read_password(struct migration *m)
     return !is_utf16;
 }
 
-static bool connect_source(struct migration *m)
+static bool read_credentials(struct migration *m)
 {
     char error[TLS_KEYS_ERROR_BYTES];
     const char *ca = m->arguments->tls_ca;
-    const struct tls_files files = { .cert = "", .key = "", .ca = ca ? ca : "", .believes_system = true };
+    const struct tls_files files = {
+        .cert = "", .key = "", .ca = ca ? ca : "", .believes_system = true, .ca_option = "--source-tls-ca"
+    };
     if ((m->url.uses_tls || ca) && tls_keys_read(&files, &m->caller.tls, error) != ERR_OK) {
         output_complain(m->out, "%s", error);
         return false;
     }
-    if (!read_password(m)) return false;
+    return read_password(m);
+}
+
+static struct pipeline_target target_of(const struct migration *m, const struct endpoint *server)
+{
     const char *hint = m->arguments->password_file ? "the file in --source-password-file is empty"
                                                    : "pass --source-password-file FILE or set REDISCLI_AUTH";
-    const struct pipeline_target target = { .server = &m->url.server,
-                                            .caller = &m->caller,
-                                            .user = buffer_view(&m->url.user),
-                                            .password = buffer_view(&m->url.password),
-                                            .login_hint = hint };
+    return (struct pipeline_target){ .server = server,
+                                     .caller = &m->caller,
+                                     .user = buffer_view(&m->url.user),
+                                     .password = buffer_view(&m->url.password),
+                                     .login_hint = hint };
+}
+
+static void add_advice(struct pipeline *p, const char *advice)
+{
+    const size_t len = strlen(p->failure.text);
+    snprintf(p->failure.text + len, sizeof p->failure.text - len, "; %s", advice);
+}
+
+static bool open_server(struct migration *m, const struct endpoint *server)
+{
+    const struct pipeline_target target = target_of(m, server);
+    struct pipeline *p = &m->scanner.pages;
+    scanner_close(&m->scanner, m->out);
     if (scanner_open(&m->scanner, &target)) return true;
-    if (m->scanner.pages.needs_http && !m->caller.tls) {
-        struct failure *failure = &m->scanner.pages.failure;
-        const size_t len = strlen(failure->text);
-        snprintf(failure->text + len, sizeof failure->text - len, "; if the server requires TLS, write rediss://");
-    }
+    if (server != &m->url.server)
+        add_advice(p, "it is a primary of the Redis Cluster; " SINGLE_SHARD_ADVICE);
+    else if (p->needs_http && !m->caller.tls)
+        add_advice(p, "if the server requires TLS, write rediss://");
+    else if (strstr(p->failure.text, "TLS handshake") && strstr(p->failure.text, "issuer") && !m->arguments->tls_ca)
+        add_advice(p, "for a private CA, use --source-tls-ca");
     return false;
 }
 
-static void warn_of_other_databases(const struct migration *m, const char *info)
+/* Finds the servers to read. */
+static bool find_servers(struct migration *m)
 {
-    for (const char *at = info; (at = strstr(at, "\ndb")); at++) {
+    const struct pipeline_target seed = target_of(m, &m->url.server);
+    struct pipeline *p = &m->scanner.pages;
+    struct redis_status status = { 0 };
+    const bool ok = open_server(m, seed.server) && redis_status_read(&status, p);
+    redis_status_release(&status);
+    m->scanner.is_quipu = status.is_quipu;
+    if (!ok || !status.is_cluster || m->arguments->is_single_shard) return ok;
+    redis_cluster_init(&m->cluster, m->arguments->match);
+    if (!redis_cluster_discover(&m->cluster, p, &seed)) {
+        add_advice(p, SINGLE_SHARD_ADVICE);
+        return false;
+    }
+    /* The announced address may be unreachable from here, as with a container's published port. */
+    if (m->cluster.map.count == 1 && status.role == ROLE_PRIMARY) m->cluster.map.primaries[0] = m->url.server;
+    return true;
+}
+
+static size_t server_count(const struct migration *m)
+{
+    return m->cluster.map.count > 0 ? m->cluster.map.count : 1;
+}
+
+static bool open_server_at(struct migration *m, size_t at)
+{
+    return open_server(m, m->cluster.map.count > 0 ? &m->cluster.map.primaries[at] : &m->url.server);
+}
+
+/* Checking */
+
+static void warn_of_other_databases(struct migration *m, const struct redis_status *status)
+{
+    if (m->url.has_db) return;
+    if (!status->info && !status->is_cluster)
+        warn(m, "the user may not run INFO, so other databases may also have keys; to copy one, end the URL with /N");
+    for (const char *at = status->info ? status->info->str : ""; (at = strstr(at, "\ndb")); at++) {
         char *end;
         const unsigned long db = strtoul(at + strlen("\ndb"), &end, 10);
-        if (db > 0 && *end == ':')
-            output_complain(m->out, "warning: database %lu also has keys; to copy them, end the URL with /%lu", db, db);
+        if (db > 0 && *end == ':') warn(m, "database %lu also has keys; to copy them, end the URL with /%lu", db, db);
     }
 }
 
-/* MGET is faster, but fails across cluster slots and would make Redis buffer a whole page of large cached values.
- * Restricted users may not run INFO; they get the cautious method. */
-static bool inspect_source(struct migration *m)
+static bool check_role(struct migration *m, struct pipeline *p, enum redis_role role)
 {
-    static const char used_memory[] = "\nused_memory:";
-    int64_t keys = 0;
-    if (!scanner_count(&m->scanner, m->url.db, &keys)) return false;
-    pipeline_command(&m->scanner.pages, "INFO", 0);
-    redisReply *reply = pipeline_read(&m->scanner.pages);
-    if (!reply) return false;
-    const char *info = reply->type == REDIS_REPLY_STRING ? reply->str : "", *memory = strstr(info, used_memory);
-    const bool is_cluster = strstr(info, "\ncluster_enabled:1"), is_quipu = strstr(info, "\nquipu_version:");
-    const bool is_small = memory && strtoll(memory + strlen(used_memory), NULL, 10) / SMALL_KEY_BYTES < keys;
-    m->scanner.reads_singly = !is_quipu && (is_cluster || !is_small);
-    if (is_cluster && !is_quipu)
-        output_complain(m->out, "warning: this is one shard of a Redis Cluster; import from each primary");
-    if (!m->url.has_db) warn_of_other_databases(m, info);
-    freeReplyObject(reply);
+    if (role == ROLE_REPLICA_LINK_DOWN)
+        return pipeline_fail(p,
+                             "%s is a replica whose link to its primary is down, so its data may be old or missing; "
+                             "import from the primary, or promote the replica with REPLICAOF NO ONE",
+                             p->server);
+    if (role == ROLE_REPLICA_LINK_UP) warn(m, "%s is a replica and may lag behind its primary", p->server);
+    if (role == ROLE_REPLICA_LINK_UNKNOWN)
+        warn(m,
+             "%s is a replica, and its link to its primary cannot be checked, so its data may be old or missing; "
+             "import from the primary, or allow the user INFO",
+             p->server);
+    if (role == ROLE_UNKNOWN)
+        warn(m, "%s refuses INFO and HELLO, so it may be a replica or one shard of a Redis Cluster", p->server);
     return true;
 }
+
+/* Whether the open server has all of its data. This runs before anything is written, and after the server's scan. */
+static bool check_server(struct migration *m, size_t at)
+{
+    struct pipeline *p = &m->scanner.details; /* the connection that was used last */
+    struct redis_status status;
+    const bool ok = redis_status_read(&status, p) && check_role(m, p, status.role);
+    if (ok) warn_of_other_databases(m, &status);
+    redis_status_release(&status);
+    if (!ok || m->cluster.map.count == 0) return ok;
+    const enum slots_check slots = redis_cluster_check(&m->cluster, p, at);
+    if (slots == SLOTS_NOT_CHECKED)
+        warn(m, "the user may not read every key, so a resharding during the import would go unnoticed; "
+                "pass --match 'PREFIX*' with a prefix that it may read");
+    return slots != SLOTS_FAILED;
+}
+
+static bool inspect_source(struct migration *m)
+{
+    bool ok = read_credentials(m) && find_servers(m);
+    for (size_t at = 0; ok && at < server_count(m); at++)
+        ok = open_server_at(m, at) && check_server(m, at) && scanner_count(&m->scanner, m->url.db);
+    return ok;
+}
+
+/* Copying */
 
 static bool copy_row(void *context, const struct row *row)
 {
@@ -127,8 +232,22 @@ static bool flush_if_due(void *context)
     return loader_flush(&m->loader);
 }
 
-static void report_json(const struct scanner *s, bool is_dry_run, struct buffer *text)
+static bool copy_servers(struct migration *m)
 {
+    bool ok = true;
+    for (size_t at = 0; ok && at < server_count(m); at++)
+        ok = open_server_at(m, at) && scanner_run(&m->scanner, m->url.db) && check_server(m, at) &&
+             loader_flush(&m->loader);
+    if (m->scanner.may_lack_field_ttls)
+        warn(m, "the source refused HPTTL, so hash fields with their own TTL may have been copied without it");
+    return ok;
+}
+
+/* Reporting */
+
+static void report_json(const struct migration *m, struct buffer *text)
+{
+    const struct scanner *s = &m->scanner;
     buffer_printf(text,
                   "{\"counters\":%" PRIu64 ",\"hashes\":%" PRIu64 ",\"fields\":%" PRIu64 ",\"with_ttl\":%" PRIu64
                   ",\"skipped\":[",
@@ -140,29 +259,48 @@ static void report_json(const struct scanner *s, bool is_dry_run, struct buffer 
         json_write_text(text, bytes_of_text(s->skipped[i].example));
         buffer_u8(text, '}');
     }
-    buffer_text(text, is_dry_run ? "],\"dry_run\":true}\n" : "]}\n");
+    buffer_u8(text, ']');
+    if (m->cluster.map.count > 0) buffer_printf(text, ",\"primaries\":%zu", m->cluster.map.count);
+    if (s->field_ttls.keys > 0) {
+        buffer_printf(text, ",\"field_ttls_dropped\":{\"keys\":%" PRIu64 ",\"example\":", s->field_ttls.keys);
+        json_write_text(text, bytes_of_text(s->field_ttls.example));
+        buffer_u8(text, '}');
+    }
+    text->failed |= m->warnings.failed;
+    if (m->warnings.len > 0) buffer_printf(text, ",\"warnings\":[%.*s]", (int)m->warnings.len, m->warnings.ptr);
+    buffer_text(text, m->arguments->is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
 }
 
-static void report_text(const struct scanner *s, bool is_dry_run, struct buffer *text)
+static void report_text(const struct migration *m, struct buffer *text)
 {
+    const struct scanner *s = &m->scanner;
+    const bool is_dry_run = m->arguments->is_dry_run;
     buffer_printf(text, "%s %" PRIu64 " (counters: %" PRIu64 ", hashes: %" PRIu64 ", with a TTL: %" PRIu64 ")\n",
                   is_dry_run ? "would copy" : "copied", s->counters + s->hashes, s->counters, s->hashes, s->with_ttl);
     for (size_t i = 0; i < s->skipped_count; i++)
         buffer_printf(text, "%s %" PRIu64 ": %s, such as \"%s\"\n", is_dry_run ? "would skip" : "skipped",
                       s->skipped[i].keys, s->skipped[i].reason, s->skipped[i].example);
+    if (s->field_ttls.keys > 0)
+        buffer_printf(text, "%s the TTLs of single fields in %" PRIu64 " %s, such as \"%s\"\n",
+                      is_dry_run ? "would drop" : "dropped", s->field_ttls.keys,
+                      s->field_ttls.keys == 1 ? "hash" : "hashes", s->field_ttls.example);
+    if (m->cluster.map.count > 1)
+        buffer_printf(text, "read all %zu primaries of the Redis Cluster\n", m->cluster.map.count);
 }
 
 static bool migrate(struct migration *m)
 {
     const bool is_dry_run = m->arguments->is_dry_run;
-    const bool starts = connect_source(m) && inspect_source(m) &&
-                        (is_dry_run || (loader_open(&m->loader) && loader_require_resp(&m->loader)));
+    const bool starts =
+        inspect_source(m) && (is_dry_run || (loader_open(&m->loader) && loader_require_resp(&m->loader)));
     interruptions_note();
-    bool ok = starts && scanner_run(&m->scanner, m->url.db);
+    bool ok = starts && copy_servers(m);
     scanner_close(&m->scanner, m->out);
     ok = loader_close(&m->loader, ok);
     tls_keys_drop(m->caller.tls);
-    if (ok) (m->out->json ? report_json : report_text)(&m->scanner, is_dry_run, &m->out->text);
+    if (ok) (m->out->json ? report_json : report_text)(m, &m->out->text);
+    redis_cluster_release(&m->cluster);
+    buffer_release(&m->warnings);
     if (!ok && starts && !is_dry_run) output_complain(m->out, "the copy is incomplete; it is safe to run it again");
     if (!ok) interruptions_obey();
     return ok;

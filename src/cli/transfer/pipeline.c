@@ -92,6 +92,25 @@ bool redis_reply_is_error(const redisReply *reply, const char *code)
     return reply && reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, code, strlen(code)) == 0;
 }
 
+bool redis_reply_is_strings(const redisReply *reply)
+{
+    if (!reply || reply->type != REDIS_REPLY_ARRAY) return false;
+    for (size_t i = 0; i < reply->elements; i++)
+        if (reply->element[i]->type != REDIS_REPLY_STRING) return false;
+    return true;
+}
+
+bool redis_reply_is_page(const redisReply *reply)
+{
+    return reply && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2 &&
+           reply->element[0]->type == REDIS_REPLY_STRING && redis_reply_is_strings(reply->element[1]);
+}
+
+bool redis_reply_is_last_page(const redisReply *page)
+{
+    return strcmp(page->element[0]->str, "0") == 0;
+}
+
 bool pipeline_reject(struct pipeline *p, const char *command, const redisReply *reply)
 {
     p->is_loading = redis_reply_is_error(reply, "LOADING");

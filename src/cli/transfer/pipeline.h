@@ -10,6 +10,8 @@
 
 #include <hiredis/hiredis.h>
 
+#define REDIS_INTEGER_BYTES_MAX 20
+
 struct pipeline_target {
     const struct endpoint *server;
     const struct caller *caller; /* TLS, and the credentials for a node */
@@ -53,6 +55,10 @@ MUST_USE bool pipeline_select(struct pipeline *p, uint32_t db);
 MUST_USE bool pipeline_keep_alive(struct pipeline *p);
 
 bool redis_reply_is_error(const redisReply *reply, const char *code);
+bool redis_reply_is_strings(const redisReply *reply);
+/* The reply to SCAN or HSCAN: a cursor, and an array of strings. */
+bool redis_reply_is_page(const redisReply *reply);
+bool redis_reply_is_last_page(const redisReply *page);
 static inline struct bytes redis_reply_bytes(const redisReply *reply)
 {
     return bytes_of(reply->str, reply->len);

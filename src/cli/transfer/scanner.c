@@ -6,8 +6,6 @@
 #include "os/text.h"
 
 #define PAGE_KEYS 1000
-#define FIRST_PAGE_FIELDS 100 /* requested for all hashes of a page at once */
-#define INTEGER_BYTES_MAX 20
 #define TTL_NONE (-1)
 
 enum key_state { KEY_UNKNOWN, KEY_INTEGER, KEY_TEXT, KEY_HASH, KEY_DONE };
@@ -16,7 +14,6 @@ struct scanned_key {
     struct bytes name;
     enum key_state state;
     int64_t value, expiry;
-    redisReply *fields; /* the current page of a hash */
 };
 
 struct key_page {
@@ -26,16 +23,21 @@ struct key_page {
     bool is_last;
 };
 
-static void skip(struct scanner *s, struct scanned_key *key, const char *reason)
+static void count_skipped(struct scanner *s, struct bytes name, const char *reason)
 {
     size_t at = 0;
     while (at < s->skipped_count && strcmp(s->skipped[at].reason, reason) != 0 && at < SKIP_REASONS_MAX - 1) at++;
     struct skipped *entry = &s->skipped[at];
-    key->state = KEY_DONE;
     if (entry->keys++ > 0) return;
     s->skipped_count++;
     snprintf(entry->reason, sizeof entry->reason, "%s", at < SKIP_REASONS_MAX - 1 ? reason : "other reasons");
-    text_show(key->name, entry->example, sizeof entry->example);
+    text_show(name, entry->example, sizeof entry->example);
+}
+
+static void skip(struct scanner *s, struct scanned_key *key, const char *reason)
+{
+    key->state = KEY_DONE;
+    count_skipped(s, key->name, reason);
 }
 
 static struct row row_of(struct scanner *s, const struct scanned_key *key)
@@ -52,84 +54,35 @@ static const char *expiry_command(const struct scanner *s)
     return s->reads_absolute ? "PEXPIRETIME" : "PTTL";
 }
 
-/* Cursors */
-
-/* SCAN, or HSCAN of `hash`. */
-static void queue_scan(struct pipeline *p, const struct scanned_key *hash, struct bytes cursor, int64_t count)
-{
-    pipeline_command(p, hash ? "HSCAN" : "SCAN", hash ? 4 : 3);
-    if (hash) pipeline_bytes(p, hash->name);
-    pipeline_bytes(p, cursor);
-    pipeline_bytes(p, bytes_of_text("COUNT"));
-    pipeline_integer(p, count);
-}
-
-static bool is_scan_reply(const redisReply *reply)
-{
-    if (!reply || reply->type != REDIS_REPLY_ARRAY || reply->elements != 2) return false;
-    const redisReply *items = reply->element[1];
-    if (reply->element[0]->type != REDIS_REPLY_STRING || items->type != REDIS_REPLY_ARRAY) return false;
-    for (size_t i = 0; i < items->elements; i++)
-        if (items->element[i]->type != REDIS_REPLY_STRING) return false;
-    return true;
-}
-
-static bool ends_scan(const redisReply *reply)
-{
-    return strcmp(reply->element[0]->str, "0") == 0;
-}
-
 /* Hashes */
 
-/* Returns the reason for skipping the hash, or NULL. */
-static const char *store_fields(const redisReply *items, struct buffer *fields)
+/* Quipu has no TTLs for fields. If all fields have one, the hash ends with the last, as it does in Redis. */
+static int64_t expiry_of(const struct scanned_hash *hash)
 {
-    for (size_t i = 0; i + 1 < items->elements; i += 2) {
-        int64_t value;
-        if (items->element[i]->len > NAME_BYTES_MAX) return "hash with a field name over 1024 bytes";
-        if (bytes_to_int64(redis_reply_bytes(items->element[i + 1]), &value) != ERR_OK)
-            return "hash with a value that is not a 64-bit integer";
-        buffer_string(fields, redis_reply_bytes(items->element[i]));
-        buffer_u64(fields, (uint64_t)value);
-    }
-    return NULL;
+    if (hash->expiring < hash->count) return hash->expiry;
+    return hash->expiry == TTL_NONE || hash->longest_ttl_ms < hash->expiry ? hash->longest_ttl_ms : hash->expiry;
 }
 
-static bool collect_fields(struct scanner *s, struct scanned_key *key, struct buffer *fields)
+static bool emit_hash(void *context, const struct scanned_hash *hash)
 {
-    const char *reason = SKIP_GONE;
-    while (!redis_reply_is_error(key->fields, "WRONGTYPE")) {
-        if (!is_scan_reply(key->fields)) return pipeline_reject(&s->details, "HSCAN", key->fields);
-        reason = store_fields(key->fields->element[1], fields);
-        if (fields->failed) return pipeline_fail(&s->details, "%s", err_text(ERR_NOMEM));
-        if (reason || ends_scan(key->fields)) break;
-        queue_scan(&s->details, key, redis_reply_bytes(key->fields->element[0]), PAGE_KEYS);
-        freeReplyObject(key->fields);
-        key->fields = pipeline_read(&s->details);
-        reason = SKIP_GONE;
+    struct scanner *s = context;
+    struct reader r;
+    if (hash->state == HASH_SKIPPED) {
+        count_skipped(s, hash->name, hash->skip_reason);
+        return true;
     }
-    if (reason || fields->len == 0) skip(s, key, reason ? reason : SKIP_GONE);
+    struct row row = row_of(s, &(struct scanned_key){ .name = hash->name, .expiry = expiry_of(hash) });
+    row.is_field = row.starts_hash = true;
+    s->hashes++;
+    if (hash->expiring > 0 && s->field_ttls.keys++ == 0)
+        text_show(hash->name, s->field_ttls.example, sizeof s->field_ttls.example);
+    for (reader_init(&r, buffer_view(&hash->fields)); reader_left(&r) > 0; row.starts_hash = false) {
+        row.field = reader_string(&r, NAME_BYTES_MAX);
+        row.value = (int64_t)reader_u64(&r);
+        s->fields++;
+        if (!s->consume(s->context, &row)) return false;
+    }
     return true;
-}
-
-static bool emit_hash(struct scanner *s, struct scanned_key *key)
-{
-    struct buffer fields = { 0 };
-    bool ok = collect_fields(s, key, &fields);
-    if (ok && key->state == KEY_HASH) {
-        struct reader r;
-        struct row row = row_of(s, key);
-        row.is_field = row.starts_hash = true;
-        s->hashes++;
-        for (reader_init(&r, buffer_view(&fields)); ok && reader_left(&r) > 0; row.starts_hash = false) {
-            row.field = reader_string(&r, NAME_BYTES_MAX);
-            row.value = (int64_t)reader_u64(&r);
-            s->fields++;
-            ok = s->consume(s->context, &row);
-        }
-    }
-    buffer_release(&fields);
-    return ok;
 }
 
 static bool read_type(struct scanner *s, struct scanned_key *key)
@@ -157,27 +110,43 @@ static bool emit_hashes(struct scanner *s, struct key_page *page)
     }
     for (key = page->keys; key < end; key++)
         if (key->state == KEY_UNKNOWN && !read_type(s, key)) return false;
+    struct scanned_hash *hashes = mem_alloc_zero(page->count, sizeof *hashes);
+    size_t count = 0;
+    if (!hashes) return pipeline_fail(&s->details, "%s", err_text(ERR_NOMEM));
     for (key = page->keys; key < end; key++)
-        if (key->state == KEY_HASH) queue_scan(&s->details, key, bytes_of_text("0"), FIRST_PAGE_FIELDS);
-    for (key = page->keys; key < end; key++)
-        if (key->state == KEY_HASH) key->fields = pipeline_read(&s->details);
-    for (key = page->keys; key < end; key++)
-        if (key->state == KEY_HASH && !emit_hash(s, key)) return false;
-    return true;
+        if (key->state == KEY_HASH) hashes[count++] = (struct scanned_hash){ .name = key->name, .expiry = key->expiry };
+    struct hash_reader reader = { .server = &s->details,
+                                  .consume = emit_hash,
+                                  .context = s,
+                                  .is_quipu = s->is_quipu,
+                                  .field_ttls = s->server_field_ttls };
+    const bool ok = hash_reader_run(&reader, hashes, count);
+    s->server_field_ttls = reader.field_ttls;
+    s->may_lack_field_ttls |= reader.field_ttls == FIELD_TTLS_REFUSED;
+    mem_free(hashes);
+    return ok;
 }
 
 /* Pages */
 
+static void queue_scan(struct pipeline *p, struct bytes cursor)
+{
+    pipeline_command(p, "SCAN", 3);
+    pipeline_bytes(p, cursor);
+    pipeline_bytes(p, bytes_of_text("COUNT"));
+    pipeline_integer(p, PAGE_KEYS);
+}
+
 static void queue_reads(struct scanner *s, const struct key_page *page)
 {
     struct pipeline *p = &s->pages;
-    if (!s->reads_singly && page->count > 0) pipeline_command(p, "MGET", page->count);
+    if (s->is_quipu && page->count > 0) pipeline_command(p, "MGET", page->count);
     for (size_t i = 0; i < page->count; i++) {
-        if (s->reads_singly) pipeline_command(p, "GETRANGE", 3);
+        if (!s->is_quipu) pipeline_command(p, "GETRANGE", 3);
         pipeline_bytes(p, page->keys[i].name);
-        if (!s->reads_singly) continue;
+        if (s->is_quipu) continue;
         pipeline_integer(p, 0);
-        pipeline_integer(p, INTEGER_BYTES_MAX); /* inclusive, so a truncated value is never an integer */
+        pipeline_integer(p, REDIS_INTEGER_BYTES_MAX); /* inclusive, so a truncated value is never an integer */
     }
     for (size_t i = 0; i < page->count; i++) {
         pipeline_command(p, expiry_command(s), 1);
@@ -190,7 +159,7 @@ static void queue_reads(struct scanner *s, const struct key_page *page)
 static bool request_page(struct scanner *s, struct key_page *page)
 {
     page->reply = pipeline_read(&s->pages);
-    if (!is_scan_reply(page->reply)) return pipeline_reject(&s->pages, "SCAN", page->reply);
+    if (!redis_reply_is_page(page->reply)) return pipeline_reject(&s->pages, "SCAN", page->reply);
     const redisReply *names = page->reply->element[1];
     page->keys = mem_alloc_zero(names->elements, sizeof *page->keys);
     if (!page->keys) return pipeline_fail(&s->pages, "%s", err_text(ERR_NOMEM));
@@ -203,8 +172,8 @@ static bool request_page(struct scanner *s, struct key_page *page)
             page->keys[page->count++] = key;
     }
     progress_add(&s->progress, names->elements);
-    page->is_last = ends_scan(page->reply);
-    if (!page->is_last) queue_scan(&s->pages, NULL, redis_reply_bytes(page->reply->element[0]), PAGE_KEYS);
+    page->is_last = redis_reply_is_last_page(page->reply);
+    if (!page->is_last) queue_scan(&s->pages, redis_reply_bytes(page->reply->element[0]));
     queue_reads(s, page);
     return pipeline_flush(&s->pages);
 }
@@ -219,7 +188,7 @@ static void store_value(struct scanner *s, struct scanned_key *key, const redisR
 
 static bool read_values(struct scanner *s, struct key_page *page)
 {
-    if (s->reads_singly) {
+    if (!s->is_quipu) {
         for (size_t i = 0; i < page->count; i++) {
             redisReply *reply = pipeline_read(&s->pages);
             if (reply) store_value(s, &page->keys[i], reply);
@@ -253,7 +222,6 @@ static bool emit_page(struct scanner *s, struct key_page *page)
 
 static void release_page(struct key_page *page)
 {
-    for (size_t i = 0; i < page->count; i++) freeReplyObject(page->keys[i].fields);
     freeReplyObject(page->reply);
     mem_free(page->keys);
 }
@@ -269,23 +237,37 @@ static bool select_db(struct scanner *s, uint32_t db)
 
 bool scanner_open(struct scanner *s, const struct pipeline_target *target)
 {
+    s->db = 0;
+    s->server_field_ttls = FIELD_TTLS_ASKED;
     return pipeline_open(&s->pages, target) && pipeline_open(&s->details, target);
 }
 
-bool scanner_count(struct scanner *s, uint32_t db, int64_t *ret_keys)
+bool scanner_count(struct scanner *s, uint32_t db)
 {
+    int64_t keys;
     if (!select_db(s, db)) return false;
     pipeline_command(&s->pages, "DBSIZE", 0);
-    if (!pipeline_expect_integer(&s->pages, "DBSIZE", ret_keys)) return false;
-    s->progress.total += (uint64_t)*ret_keys;
+    if (!pipeline_expect_integer(&s->pages, "DBSIZE", &keys)) return false;
+    s->progress.total += (uint64_t)keys;
     return true;
+}
+
+/* Otherwise the scan would make every key look recently used to Redis's eviction. Redis before 7.2 refuses this. */
+static bool preserve_access_times(struct pipeline *p)
+{
+    pipeline_command(p, "CLIENT", 2);
+    pipeline_bytes(p, bytes_of_text("NO-TOUCH"));
+    pipeline_bytes(p, bytes_of_text("ON"));
+    freeReplyObject(pipeline_read(p));
+    return !p->failed;
 }
 
 bool scanner_run(struct scanner *s, uint32_t db)
 {
     struct key_page page = { 0 };
-    bool ok = select_db(s, db);
-    queue_scan(&s->pages, NULL, bytes_of_text("0"), PAGE_KEYS);
+    bool ok =
+        select_db(s, db) && (s->is_quipu || (preserve_access_times(&s->pages) && preserve_access_times(&s->details)));
+    queue_scan(&s->pages, bytes_of_text("0"));
     while (ok && !page.is_last) {
         struct key_page next = { 0 };
         ok =

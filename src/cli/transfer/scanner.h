@@ -2,16 +2,16 @@
 /* scanner: reads the integers and the hashes of integers in a database of Redis or a node, with read-only commands.
  *
  * One connection requests each page of keys, values and TTLs while the previous page is processed. A second connection
- * asks the follow-up questions about keys that are not strings. A hash is held in memory until all of it is valid. */
+ * asks the follow-up questions about keys that are not strings. Redis is asked only for the start of each string, so
+ * that it never has to buffer a large value. */
 #ifndef QUIPU_CLI_TRANSFER_SCANNER_H
 #define QUIPU_CLI_TRANSFER_SCANNER_H
 
 #include "cli/commands/saving.h"
-#include "cli/transfer/pipeline.h"
+#include "cli/transfer/hash_reader.h"
 #include "cli/transfer/row.h"
 
 #define SKIP_REASONS_MAX 24
-#define SKIP_GONE "expired or changed type during the scan"
 
 struct skipped {
     char reason[64], example[72];
@@ -24,7 +24,7 @@ struct scanner {
     void *context;
     const char *match;   /* a glob pattern, or NULL */
     bool reads_absolute; /* rows get expires_at_ms instead of ttl_ms */
-    bool reads_singly;   /* one bounded read per key instead of MGET */
+    bool is_quipu;       /* all values are integers, so they are read in bulk */
     struct progress progress;
 
     struct pipeline pages, details;
@@ -32,11 +32,15 @@ struct scanner {
     uint64_t counters, hashes, fields, with_ttl;
     struct skipped skipped[SKIP_REASONS_MAX];
     size_t skipped_count;
+    struct skipped field_ttls; /* the hashes that were copied without the TTLs of their fields; no reason */
+    enum field_ttls server_field_ttls;
+    bool may_lack_field_ttls; /* a server refused to tell them */
 };
 
+/* After scanner_close, another server can be opened; the counts add up. */
 MUST_USE bool scanner_open(struct scanner *s, const struct pipeline_target *target);
 /* Adds the keys of a database to the total of the progress display. */
-MUST_USE bool scanner_count(struct scanner *s, uint32_t db, int64_t *ret_keys);
+MUST_USE bool scanner_count(struct scanner *s, uint32_t db);
 MUST_USE bool scanner_run(struct scanner *s, uint32_t db);
 /* Reports why a call failed, unless the consumer stopped the scan. */
 void scanner_close(struct scanner *s, const struct output *out);

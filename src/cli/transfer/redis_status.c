@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/redis_status.h"
+
+static void read_info(struct redis_status *status, const char *info)
+{
+    status->is_quipu = strstr(info, "\nquipu_version:");
+    status->is_cluster = !status->is_quipu && strstr(info, "\ncluster_enabled:1");
+    if (status->is_quipu || !strstr(info, "\nrole:slave"))
+        status->role = ROLE_PRIMARY;
+    else if (strstr(info, "\nmaster_link_status:up"))
+        status->role = ROLE_REPLICA_LINK_UP;
+    else
+        status->role = strstr(info, "\nmaster_link_status:") ? ROLE_REPLICA_LINK_DOWN : ROLE_REPLICA_LINK_UNKNOWN;
+}
+
+static bool is_text(const redisReply *reply, const char *text)
+{
+    return reply->type == REDIS_REPLY_STRING && strcmp(reply->str, text) == 0;
+}
+
+static void read_hello(struct redis_status *status, const redisReply *hello)
+{
+    for (size_t i = 0; hello->type == REDIS_REPLY_ARRAY && i + 1 < hello->elements; i += 2) {
+        const redisReply *name = hello->element[i], *value = hello->element[i + 1];
+        if (is_text(name, "mode")) status->is_cluster = is_text(value, "cluster");
+        if (is_text(name, "role")) status->role = is_text(value, "master") ? ROLE_PRIMARY : ROLE_REPLICA_LINK_UNKNOWN;
+    }
+}
+
+bool redis_status_read(struct redis_status *status, struct pipeline *p)
+{
+    *status = (struct redis_status){ .role = ROLE_UNKNOWN };
+    pipeline_command(p, "INFO", 0);
+    redisReply *reply = pipeline_read(p);
+    if (reply && reply->type == REDIS_REPLY_STRING) {
+        status->info = reply;
+        read_info(status, reply->str);
+        return true;
+    }
+    freeReplyObject(reply);
+    pipeline_command(p, "HELLO", 1);
+    pipeline_integer(p, 2);
+    reply = pipeline_read(p);
+    if (reply) read_hello(status, reply);
+    freeReplyObject(reply);
+    return !p->failed;
+}
+
+void redis_status_release(struct redis_status *status)
+{
+    freeReplyObject(status->info);
+    status->info = NULL;
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* redis_status: what kind of server a source is. INFO tells all of it, but the usual ACL rules for a migration forbid
+ * INFO. HELLO needs no permission, and tells the mode and the role. */
+#ifndef QUIPU_CLI_TRANSFER_REDIS_STATUS_H
+#define QUIPU_CLI_TRANSFER_REDIS_STATUS_H
+
+#include "cli/transfer/pipeline.h"
+
+enum redis_role {
+    ROLE_UNKNOWN, /* nor is the mode known */
+    ROLE_PRIMARY,
+    ROLE_REPLICA_LINK_UP,
+    ROLE_REPLICA_LINK_DOWN,
+    ROLE_REPLICA_LINK_UNKNOWN,
+};
+
+struct redis_status {
+    enum redis_role role;
+    bool is_cluster, is_quipu;
+    redisReply *info; /* NULL if the server refused INFO */
+};
+
+/* No reply may be outstanding. Call redis_status_release also after false. */
+MUST_USE bool redis_status_read(struct redis_status *status, struct pipeline *p);
+void redis_status_release(struct redis_status *status);
+
+#endif
