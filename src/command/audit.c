@@ -27,8 +27,7 @@ void command_audit_login_failure(const struct command_context *c, const struct u
 
 void command_audit_refusal(const struct command_context *c, enum err err)
 {
-    if (err == ERR_IDS_FULL) stats_add(c->service->stats, STAT_ids_refused, 1);
-    if (err != ERR_NOMEM) return;
-    stats_add(c->service->stats, STAT_memory_refusals, 1);
-    emit(c, AUDIT_OUT_OF_MEMORY, c->user, bytes_of(NULL, 0));
+    if (err != ERR_NOMEM && err != ERR_IDS_FULL) return;
+    stats_add(c->service->stats, err == ERR_NOMEM ? STAT_memory_refusals : STAT_ids_refused, 1);
+    emit(c, err == ERR_NOMEM ? AUDIT_OUT_OF_MEMORY : AUDIT_IDS_FULL, c->user, bytes_of(NULL, 0));
 }

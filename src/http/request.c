@@ -14,6 +14,11 @@ static enum fault request_refuse(struct request *r, enum fault fault, const char
     return fault;
 }
 
+static enum fault refuse_large_body(struct request *r)
+{
+    return request_refuse(r, FAULT_BODY_LARGE, "a body has a fixed limit of 1 MiB");
+}
+
 static enum fault take_host(struct request *r, struct bytes value)
 {
     if (r->hosts++ > 0) return request_refuse(r, FAULT_MALFORMED, "duplicate Host header");
@@ -236,7 +241,7 @@ static enum fault check_head(struct request *r)
     if (r->is_chunked && r->old_version) {
         return request_refuse(r, FAULT_MALFORMED, "Transfer-Encoding in HTTP/1.0");
     }
-    if (r->length > BODY_BYTES_MAX) return FAULT_BODY_LARGE;
+    if (r->length > BODY_BYTES_MAX) return refuse_large_body(r);
     if (r->old_version) r->expects_continue = false; /* RFC 9110, 10.1.1 */
     return FAULT_NONE;
 }
@@ -286,7 +291,7 @@ static int on_body(llhttp_t *parser, const char *at, size_t len)
 static int on_chunk(llhttp_t *parser)
 {
     struct request *r = request_of(parser);
-    if (parser->content_length > BODY_BYTES_MAX - r->body_store.len) return stop_if(r, FAULT_BODY_LARGE);
+    if (parser->content_length > BODY_BYTES_MAX - r->body_store.len) return stop_if(r, refuse_large_body(r));
     r->last_chunk = parser->content_length == 0;
     return r->last_chunk ? HPE_PAUSED : 0;
 }

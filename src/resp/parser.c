@@ -11,6 +11,11 @@
 #define INLINE_TEXT_KEPT 4096u
 #define DIGITS_MAX 18u /* any such number fits int64_t, and is beyond every limit */
 
+/* Clients may match the part before the colon. */
+#define ARGUMENT_TOO_LONG "invalid bulk length: " ARGUMENT_LIMIT_TEXT
+#define TOO_MANY_ARGUMENTS "invalid multibulk length: a command has a fixed limit of 1,048,576 arguments"
+#define COMMAND_TOO_LONG "too big request: a command has a fixed limit of 128 MiB"
+
 static const char expected_dollar[] = "expected '$', got '";
 
 void parser_release(struct parser *p)
@@ -138,8 +143,9 @@ static enum parsed parse_arguments(struct parser *p, struct bytes input)
             if (*at != '$') return parser_expected(p, *at);
             enum err err = line_number(at + 1, end, &bulk, &len);
             if (err == ERR_PARTIAL) break;
-            if (err || len < 0 || len > ARGUMENT_BYTES_MAX) return parser_break(p, "invalid bulk length");
-            if ((size_t)(bulk - input.ptr) + (size_t)len > COMMAND_BYTES_MAX) return parser_break(p, "too big request");
+            if (err || len < 0) return parser_break(p, "invalid bulk length");
+            if (len > ARGUMENT_BYTES_MAX) return parser_break(p, ARGUMENT_TOO_LONG);
+            if ((size_t)(bulk - input.ptr) + (size_t)len > COMMAND_BYTES_MAX) return parser_break(p, COMMAND_TOO_LONG);
             at = bulk;
             p->bulk_len = (uint32_t)len;
             p->in_bulk = true;
@@ -166,7 +172,8 @@ static enum parsed parse_array(struct parser *p, struct bytes input, struct pars
         const uint8_t *behind;
         enum err err = line_number(input.ptr + 1, input.ptr + input.len, &behind, &argc);
         if (err == ERR_PARTIAL) return PARSED_PARTIAL;
-        if (err || argc > ARGUMENTS_MAX) return parser_break(p, "invalid multibulk length");
+        if (err) return parser_break(p, "invalid multibulk length");
+        if (argc > ARGUMENTS_MAX) return parser_break(p, TOO_MANY_ARGUMENTS);
         p->at = (size_t)(behind - input.ptr);
         if (argc <= 0) return parser_done(p, PARSED_NOTHING, input.ptr, p->at, ret_command);
         p->left = (uint32_t)argc;

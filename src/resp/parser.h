@@ -18,6 +18,7 @@
 
 #define LINE_BYTES_MAX (64u * 1024)
 #define ARGUMENT_BYTES_MAX (1024u * 1024)
+#define ARGUMENT_LIMIT_TEXT "an argument has a fixed limit of 1 MiB (proto-max-bulk-len)"
 #define ARGUMENTS_MAX (1024u * 1024)
 /* Of an array from who has not logged in. */
 #define STRANGER_ARGUMENT_BYTES_MAX (16u * 1024)

@@ -77,7 +77,8 @@ def test_too_many_arguments(node, canary):
     names = [f"n:{number}" for number in range(1048575)]
     assert client.ask("DEL", *names) == b":0\r\n"
     client.socket.sendall(b"*1048577\r\n$4\r\nMSET\r\n$1\r\na\r\n$1\r\n1\r\n")
-    assert read_reply(client.stream) == b"-ERR Protocol error: invalid multibulk length\r\n"
+    assert read_reply(client.stream) == (b"-ERR Protocol error: invalid multibulk length: "
+                                         b"a command has a fixed limit of 1,048,576 arguments\r\n")
     assert client.stream.read() == b""
     client.close()
     assert node.redis().exists("a") == 0

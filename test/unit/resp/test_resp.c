@@ -18,14 +18,16 @@ static const struct conversation framing[] = {
     { "no dollar", SAYS("*3\r\n$3\r\nSET\r\n$1\r\nx\r\nfooz\r\n"), BROKEN("expected '$', got 'f'") },
     { "line end for a dollar", SAYS("*1\r\n\r\n"), BROKEN("expected '$', got ' '") },
     { "negative length", SAYS("*1\r\n$-10\r\n"), BROKEN("invalid bulk length") },
-    { "too long an argument", SAYS("*2\r\n$4\r\nECHO\r\n$1048577\r\n"), BROKEN("invalid bulk length") },
+    { "too long an argument", SAYS("*2\r\n$4\r\nECHO\r\n$1048577\r\n"),
+      BROKEN("invalid bulk length: an argument has a fixed limit of 1 MiB (proto-max-bulk-len)") },
     { "length that is no number", SAYS("*1\r\n$4x\r\nPING\r\n"), BROKEN("invalid bulk length") },
     { "length with a plus", SAYS("*1\r\n$+4\r\nPING\r\n"), BROKEN("invalid bulk length") },
     { "length with a zero in front", SAYS("*1\r\n$04\r\nPING\r\n"), BROKEN("invalid bulk length") },
     { "no length", SAYS("*1\r\n$\r\nPING\r\n"), BROKEN("invalid bulk length") },
     { "length of 20 digits", SAYS("*1\r\n$18446744073709551620\r\nPING\r\n"), BROKEN("invalid bulk length") },
     { "count of 20 digits", SAYS("*18446744073709551617\r\n$4\r\nPING\r\n"), BROKEN("invalid multibulk length") },
-    { "too many arguments", SAYS("*1048577\r\n"), BROKEN("invalid multibulk length") },
+    { "too many arguments", SAYS("*1048577\r\n"),
+      BROKEN("invalid multibulk length: a command has a fixed limit of 1,048,576 arguments") },
     { "count that is no number", SAYS("*a\r\n"), BROKEN("invalid multibulk length") },
     { "no count", SAYS("*\r\n"), BROKEN("invalid multibulk length") },
     { "minus zero", SAYS("*-0\r\n"), BROKEN("invalid multibulk length") },
@@ -350,7 +352,9 @@ static void test_a_command_longer_than_all_names_is_refused_before_it_is_there(v
     struct session_result result;
     resp_session_feed(t->s, buffer_view(&input), &t->o.out, &result);
     assert_true(result.close);
-    assert_true(bytes_equal(buffer_view(&t->o.out), bytes_of_text("-ERR Protocol error: too big request\r\n")));
+    assert_true(
+        bytes_equal(buffer_view(&t->o.out),
+                    bytes_of_text("-ERR Protocol error: too big request: a command has a fixed limit of 128 MiB\r\n")));
     buffer_release(&input);
     talk_free(t);
 }
