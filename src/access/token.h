@@ -4,6 +4,7 @@
 #ifndef QUIPU_ACCESS_TOKEN_H
 #define QUIPU_ACCESS_TOKEN_H
 
+#include "access/rules.h"
 #include "base/bytes.h"
 
 /* Splits at the last dot. False: the text is not a token. */
@@ -15,6 +16,15 @@ static inline bool token_split(struct bytes token, struct bytes *ret_name, struc
     *ret_name = bytes_of(token.ptr, start - 1);
     *ret_password = bytes_of(token.ptr + start, token.len - start);
     return true;
+}
+
+/* Whether a login's password may be a token. The login must name the token's user or, as Redis clients do when they
+ * have only a password, the default user. It may still be an ordinary password that contains a dot. */
+static inline bool token_in_login(struct bytes name, struct bytes password, struct bytes *ret_name,
+                                  struct bytes *ret_password)
+{
+    return token_split(password, ret_name, ret_password) &&
+           (bytes_equal(name, *ret_name) || bytes_equal(name, bytes_of_text(user_anybody.name)));
 }
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/context.h"
 
+#include "access/token.h"
 #include "command/audit.h"
 
 void command_set_user(struct command_context *c, const struct user *user)
@@ -21,7 +22,10 @@ static void on_login(void *context, enum err err, const struct user *user)
 enum err command_log_in(struct command_context *c, const struct access *access, struct bytes name,
                         struct bytes password)
 {
-    c->claimed = users_find(access->users, name);
+    struct bytes token_name, token_password;
+    const bool may_be_token = token_in_login(name, password, &token_name, &token_password);
+    c->claimed = may_be_token ? users_find(access->users, token_name) : NULL;
+    if (!c->claimed) c->claimed = users_find(access->users, name);
     blocked_prepare(&c->blocked);
     void *handle = access->log_in(c->service->worker, name, password, on_login, c);
     return blocked_on(&c->blocked, handle, access->log_in_cancel);

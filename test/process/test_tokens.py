@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from cluster import QUIPU, clean_environment, free_port
+from raw_resp import Raw
 from waiting import eventually
 
 
@@ -47,6 +48,26 @@ def test_token_has_its_users_rights_until_it_is_revoked(guarded):
     users.write_text(users.read_text().splitlines()[0])
     os.kill(node.pid, signal.SIGHUP)
     eventually(lambda: increment(node, token)[0] == 401)
+
+
+def test_token_is_a_redis_password(guarded):
+    node, _, token = guarded
+    for login in (("AUTH", token), ("AUTH", "web.eu", token), ("HELLO", 3, "AUTH", "default", token)):
+        assert Raw(node.host, node.port).ask_all([login, ("ACL", "WHOAMI")])[1] == b"$6\r\nweb.eu\r\n"
+    for wrong in ([token + "0"], ["root", token], [token.replace("web.eu", "root")]):
+        assert Raw(node.host, node.port).ask("AUTH", *wrong).startswith(b"-WRONGPASS")
+    assert node.redis(password=token).config_get("databases") == {"databases": "16"}
+    assert eventually(lambda: node.log_lines("login failed.*web.eu"))
+    assert token.rpartition(".")[2] not in node.log_text()
+
+
+def test_password_that_looks_like_a_token_still_works(cluster):
+    hashed = subprocess.check_output([QUIPU, "hash-password"], input="web.long-secret-word\n", text=True).strip()
+    users = cluster.folder / "users"
+    users.write_text(f"default reader * {hashed}\nweb writer * {hashed}\n")
+    node = cluster.new("--users-file", users).start()
+    for name, expected in 2 * [(None, "default"), ("web", "web")]:  # the second time, from the cache
+        assert node.redis(username=name, password="web.long-secret-word").acl_whoami() == expected
 
 
 def test_refused_token_leaves_the_users_file_unchanged(tmp_path):

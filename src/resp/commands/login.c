@@ -43,6 +43,13 @@ static bool is_login(const struct request *q)
     return index < q->argc;
 }
 
+/* StackExchange.Redis asks for the number of databases when it connects, and without an answer assumes a cluster. */
+bool login_permits_command(const struct resp_session *s, const struct request *q, const struct command *c)
+{
+    const bool asks_databases = c->handler == config_get && q->argc == 3 && arg_is(request_arg(q, 2), "databases");
+    return command_authorize(&s->context, asks_databases ? RIGHT_READ : (enum right)c->right);
+}
+
 bool login_permits_keys(const struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (s->context.is_unrestricted) return true;
@@ -63,7 +70,7 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
     } else if (transaction_length(s) >= 0 && is_login(q)) {
         /* What was kept would have to be permitted anew; and what is kept is not wiped. */
         reply_error(&s->reply, "ERR Command not allowed inside a transaction");
-    } else if (!command_authorize(&s->context, (enum right)c->right)) {
+    } else if (!login_permits_command(s, q, c)) {
         command_full_name(parent, c, name);
         reply_errorf(&s->reply, "NOPERM this user has no permissions to run the '%s' command", name);
     } else if (!login_permits_keys(s, q, c)) {

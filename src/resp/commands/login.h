@@ -15,4 +15,7 @@ bool login_permits(struct resp_session *s, const struct request *q, const struct
 /* Whether the user's prefixes cover the request's keys. Writes no reply. */
 bool login_permits_keys(const struct resp_session *s, const struct request *q, const struct command *c);
 
+/* Whether the user's role allows the command with these arguments. It writes no reply. */
+bool login_permits_command(const struct resp_session *s, const struct request *q, const struct command *c);
+
 #endif

@@ -4,6 +4,7 @@
 #include "server/worker/logins.h"
 
 #include "access/password.h"
+#include "access/token.h"
 #include "base/alloc.h"
 #include "os/loop.h"
 
@@ -105,10 +106,22 @@ static void set_result(struct login *login, enum err err, const struct user *use
     atomic_store_explicit(&login->err, (unsigned)err, memory_order_release);
 }
 
+typedef const struct user *password_check(const struct users *users, struct bytes name, struct bytes password);
+
+/* The token comes first, so that the result does not depend on which passwords are cached. */
+static const struct user *identify(const struct logins *all, password_check *check, struct bytes name,
+                                   struct bytes password)
+{
+    struct bytes token_name, token_password;
+    const bool may_be_token = token_in_login(name, password, &token_name, &token_password);
+    const struct user *user = may_be_token ? check(all->users, token_name, token_password) : NULL;
+    return user ? user : check(all->users, name, password);
+}
+
 /* False: it is to be verified, and waits for that; somebody else may have it by now. */
 static bool recall(struct logins *all, struct login *login, struct bytes name, struct bytes password)
 {
-    const struct user *user = users_recall(all->users, name, password);
+    const struct user *user = identify(all, users_recall, name, password);
     if (user) {
         set_result(login, ERR_OK, user);
         return true;
@@ -125,7 +138,7 @@ static bool recall(struct logins *all, struct login *login, struct bytes name, s
 static void verify(struct logins *all, struct login *login, struct bytes name, struct bytes password)
 {
     const uint64_t began_ns = uv_hrtime();
-    const struct user *user = users_log_in(all->users, name, password);
+    const struct user *user = identify(all, users_log_in, name, password);
     const uint64_t us = (uv_hrtime() - began_ns) / 1000;
     uv_mutex_lock(&all->lock);
     all->verifying--;

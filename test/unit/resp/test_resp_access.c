@@ -155,8 +155,10 @@ static void test_limits_before_the_login(void **state)
         { "*11\r\n", "-ERR Protocol error: unauthenticated multibulk length\r\n" },
         { "*2\r\n$4\r\nECHO\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length\r\n" },
         { "*10\r\n$16384\r\n", "" },
-        { "*1048577\r\n", "-ERR Protocol error: invalid multibulk length\r\n" },
-        { "*1\r\n$1048577\r\n", "-ERR Protocol error: invalid bulk length\r\n" },
+        { "*1048577\r\n",
+          "-ERR Protocol error: invalid multibulk length: a command has a fixed limit of 1,048,576 arguments\r\n" },
+        { "*1\r\n$1048577\r\n",
+          "-ERR Protocol error: invalid bulk length: an argument has a fixed limit of 1 MiB (proto-max-bulk-len)\r\n" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct talk *t = talk_with_users("");
@@ -292,6 +294,8 @@ static void test_any_of_several_names_can_be_refused(void **state)
                   NOPERM_KEY "+OK\r\n" NOPERM_KEY);
     assert_answer(t, "OBJECT ENCODING x\r\nMEMORY USAGE x\r\nWATCH user:1 x\r\n", NOPERM_KEY NOPERM_KEY NOPERM_KEY);
     assert_answer(t, "CONFIG GET save\r\nRANDOMKEY\r\n", NOPERM("config|get") NOPERM("randomkey"));
+    assert_answer(t, "CONFIG GET Databases\r\nCONFIG GET databases save\r\nCONFIG GET databases*\r\n",
+                  "*2\r\n$9\r\ndatabases\r\n$2\r\n16\r\n" NOPERM("config|get") NOPERM("config|get"));
     talk_end(t);
 }
 
