@@ -159,7 +159,7 @@ void client_info(struct resp_session *s, const struct request *q)
 
 /* --- All of them --- */
 
-/* Which clients a command is about; what is 0, NULL or empty says nothing. */
+/* Which clients a command is about; a field that is 0 or NULL matches all. */
 struct who {
     uint64_t id;
     struct bytes address, local, user;
@@ -184,8 +184,8 @@ static bool is_meant(const struct who *who, struct client *c)
 {
     if (c == who->but || (who->id > 0 && c->peer->id != who->id)) return false;
     if (who->ids && !is_among(who->ids, c->peer->id)) return false;
-    if (who->address.len > 0 && !bytes_equal(who->address, bytes_of_text(c->peer->address))) return false;
-    if (who->local.len > 0 && !bytes_equal(who->local, bytes_of_text(c->peer->local))) return false;
+    if (who->address.ptr && !bytes_equal(who->address, bytes_of_text(c->peer->address))) return false;
+    if (who->local.ptr && !bytes_equal(who->local, bytes_of_text(c->peer->local))) return false;
     if (who->user.len > 0 && !bytes_equal(who->user, bytes_of_text(name_of_user(c)))) return false;
     return who->type == TYPE_ANY || who->type == (is_listener(c) ? TYPE_PUBSUB : TYPE_NORMAL);
 }
