@@ -3,6 +3,7 @@
 import subprocess
 
 import pytest
+import redis
 
 from cluster import QUIPU
 from raw_resp import Raw
@@ -68,6 +69,30 @@ def test_unsupported_requests_are_counted_and_logged_without_values(node):
     assert 0 < len(node.log_lines("unsupported command.*ZADD")) < 100
     assert 0 < len(node.log_lines("not an integer.*SET page")) < 100
     assert node.log_lines("not an integer.*MSET b") and not node.log_lines("command=.*secret")
+
+
+def test_lua_names_that_only_redis_has_are_counted_and_logged(node):
+    client = node.redis()
+    for name in ("cmsgpack.pack", "struct.pack", "os.clock", "load", "cjson.encode_max_depth", "string.dump",
+                 "mistyped", "cjson.load", "('')[1]"):
+        assert client.eval(f"return (pcall(function() {name}(1) end))", 0) is None
+    assert node.metric("quipu_unsupported_commands_total") == 6
+    assert node.stop() == 0
+    assert node.log_lines("unsupported.*Lua cmsgpack") and node.log_lines("unsupported.*Lua cjson.encode_max_depth")
+
+
+def test_oversized_argument_names_the_limit(node):
+    with pytest.raises(redis.ResponseError, match=r"invalid bulk length.*1 MiB \(proto-max-bulk-len\)"):
+        node.redis().hset("h", "f" * (2 << 20), 1)
+    assert "limit of 1 MiB" in node.http.post("/v1/increments", Content_Length=str(2 << 20)).json["detail"]
+
+
+def test_client_kill_with_an_empty_address_matches_nobody(node):
+    admin, other = Raw(node.host, node.port), Raw(node.host, node.port)
+    assert other.ask("PING") == b"+PONG\r\n"
+    assert admin.ask_all([("CLIENT", "KILL", *words) for words in ([""], ["ADDR", ""], ["LADDR", ""])]) == [
+        b"-ERR No such client\r\n", b":0\r\n", b":0\r\n"]
+    assert other.ask("PING") == b"+PONG\r\n"
 
 
 def test_maxmemory_applies_to_http_until_the_restart(node):

@@ -84,6 +84,25 @@ def test_limits_and_sandbox(cluster):
     assert draws[0] == draws[2] and draws[1] != draws[3]
 
 
+@pytest.mark.parametrize("live_mib", [0, 40])
+@pytest.mark.parametrize("loop", ["{}", "coroutine.wrap(function() {} end)()"], ids=["main", "coroutine"])
+def test_garbage_does_not_count_toward_the_memory_limit(cluster, live_mib, loop):
+    """Other compiled scripts lengthen the collector's cycle, and each concatenation leaves up to 2 MB of garbage."""
+    node = cluster.new("--script-timeout-ms", 60000).start()
+    client = Raw(node.host, node.port)
+    client.ask_all(("EVAL", f"return {number}", 0) for number in range(12000))
+    source = f"""local live, s, mib = {{}}, '', ('x'):rep(2^20)
+        for i = 1, {live_mib} do live[i] = i .. mib end
+        {loop.format("for i = 1, #ARGV do s = s .. ARGV[i] end")} return #s"""
+    assert client.ask("EVAL", source, 0, *["x" * 10000] * 200) == b":2000000\r\n"
+
+
+def test_double_reaches_a_resp3_script(cluster):
+    client = cluster.new().start().redis()
+    source = "redis.setresp(3) return type(redis.call('quipu.cluster').map.members[1].map.rtt_ms.double)"
+    assert client.execute_command("EVAL_RO", source, 0) == b"number"
+
+
 def test_heartbeats_continue_during_a_runaway_pattern(cluster):
     node, peer = cluster.start(2, "--script-timeout-ms", 2000, "--heartbeat-ms", 100, "--peer-timeout-ms", 1500)
     busy = Raw(node.host, node.port)

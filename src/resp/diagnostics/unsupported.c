@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/diagnostics/unsupported.h"
 
+#include <stdio.h>
+
 #define LOGGED_NAME_BYTES_MAX 24u
 
 /* Other text may be a password that was pasted at a prompt. */
@@ -20,6 +22,18 @@ void report_unsupported_command(const struct resp_session *s, struct bytes name)
     if (!looks_like_command(name)) name = bytes_of_text("(redacted)");
     stats_add(s->service->stats, STAT_unsupported_commands, 1);
     command_audit(&s->context, AUDIT_UNSUPPORTED_COMMAND, &name, 1);
+}
+
+void report_unsupported_lua(const struct resp_session *s, const char *library, const char *name)
+{
+    char text[AUDIT_COMMAND_BYTES_MAX];
+    if (strcmp(library, "_G") == 0)
+        snprintf(text, sizeof text, "Lua %s", name);
+    else
+        snprintf(text, sizeof text, "Lua %s.%s", library, name);
+    const struct bytes word = bytes_of_text(text);
+    stats_add(s->service->stats, STAT_unsupported_commands, 1);
+    command_audit(&s->context, AUDIT_UNSUPPORTED_COMMAND, &word, 1);
 }
 
 void report_non_integer(const struct resp_session *s, const struct request *q, struct bytes key)

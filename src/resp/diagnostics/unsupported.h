@@ -7,6 +7,7 @@
 #include "resp/handler.h"
 
 void report_unsupported_command(const struct resp_session *s, struct bytes name);
+void report_unsupported_lua(const struct resp_session *s, const char *library, const char *name);
 void report_non_integer(const struct resp_session *s, const struct request *q, struct bytes key) __attribute__((cold));
 
 #endif

@@ -57,7 +57,8 @@ static const char *read_request(lua_State *lua, struct script_run *run, struct r
             return "Lua redis lib command arguments must be strings or integers";
         if (text->failed || text->len > VM_BYTES_MAX) vm_abort(VM_OUT_OF_MEMORY);
         spans[i] = (struct span){ (uint32_t)at, (uint32_t)(text->len - at) };
-        if (spans[i].len > ARGUMENT_BYTES_MAX) return "Lua redis lib command argument is too long";
+        if (spans[i].len > ARGUMENT_BYTES_MAX)
+            return "Lua redis lib command argument is too long: " ARGUMENT_LIMIT_TEXT;
     }
     *ret_request = (struct request){ .base = text->ptr, .argc = (uint32_t)argc };
     request_prepare(run->session, ret_request, spans);
@@ -79,8 +80,9 @@ static bool call_command(lua_State *lua)
         return false;
     }
     if (run->reply.failed) vm_abort(VM_OUT_OF_MEMORY);
-    convert_to_lua(lua, buffer_view(&run->reply));
-    return run->reply.ptr[0] != '-';
+    if (convert_to_lua(lua, buffer_view(&run->reply))) return run->reply.ptr[0] != '-';
+    return_error(lua, "the command ran, but its reply cannot be converted to a Lua value");
+    return false;
 }
 
 static int api_call(lua_State *lua)
@@ -102,8 +104,8 @@ static int api_acl_check_cmd(lua_State *lua)
     const char *error = read_request(lua, run, &q);
     const struct command *c = error ? NULL : script_resolve(&q);
     const bool is_valid = c && command_takes(c, q.argc);
-    lua_pushboolean(lua, is_valid && command_authorize(&run->session->context, (enum right)c->right) &&
-                             login_permits_keys(run->session, &q, c));
+    lua_pushboolean(lua,
+                    is_valid && login_permits_command(run->session, &q, c) && login_permits_keys(run->session, &q, c));
     vm_allow_aborts();
     return is_valid ? 1 : raise_error(lua, error ? error : "Invalid command passed to redis.acl_check_cmd()");
 }

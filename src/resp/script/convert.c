@@ -3,6 +3,7 @@
 
 #include "resp/script/sandbox.h"
 
+#include <limits.h>
 #include <stdio.h>
 
 #define SLOTS_PER_LEVEL 6 /* of the Lua stack */
@@ -11,63 +12,111 @@
 
 /* --- RESP to Lua --- */
 
-static const uint8_t *push_reply(lua_State *lua, const uint8_t *at);
+/* These return false if the reply has no Lua value, and may then leave anything on the stack. */
+static bool push_reply(lua_State *lua, struct reader *r);
 
-static const uint8_t *push_aggregate(lua_State *lua, uint8_t type, int count, const uint8_t *at)
+static bool push_aggregate(lua_State *lua, uint8_t type, int64_t count, struct reader *r)
 {
-    REQUIRE(lua_checkstack(lua, SLOTS_PER_LEVEL));
-    lua_createtable(lua, type == '*' ? count : 0, 0);
+    if ((uint64_t)count > reader_left(r) || count >= INT_MAX || !lua_checkstack(lua, SLOTS_PER_LEVEL)) return false;
+    lua_createtable(lua, type == '*' ? (int)count : 0, 0);
     for (int i = 1; i <= count; i++) {
-        if (type == '*') lua_pushinteger(lua, i);
-        at = push_reply(lua, at);
-        if (type == '%') at = push_reply(lua, at);
-        if (type == '~') lua_pushboolean(lua, true);
+        if (type == '*')
+            lua_pushinteger(lua, i);
+        else if (!push_reply(lua, r) || lua_isnil(lua, -1))
+            return false;
+        if (type == '~')
+            lua_pushboolean(lua, true);
+        else if (!push_reply(lua, r))
+            return false;
         lua_rawset(lua, -3);
     }
     if (type != '*') stack_box(lua, type == '%' ? "map" : "set");
-    return at;
+    return true;
 }
 
-static void push_verbatim(lua_State *lua, struct bytes text)
+static bool push_string(lua_State *lua, uint8_t type, int64_t len, struct reader *r)
 {
-    stack_push_bytes(lua, bytes_of(text.ptr, FORMAT_BYTES));
+    const uint8_t *text = reader_take(r, (size_t)len);
+    if (!text || !reader_take(r, 2)) return false;
+    if (type == '$') {
+        stack_push_bytes(lua, bytes_of(text, (size_t)len));
+        return true;
+    }
+    if (len <= FORMAT_BYTES) return false;
+    stack_push_bytes(lua, bytes_of(text, FORMAT_BYTES));
     stack_box(lua, "format");
-    stack_push_bytes(lua, bytes_of(text.ptr + FORMAT_BYTES + 1, text.len - FORMAT_BYTES - 1));
+    stack_push_bytes(lua, bytes_of(text + FORMAT_BYTES + 1, (size_t)len - FORMAT_BYTES - 1));
     lua_setfield(lua, -2, "string");
     stack_box(lua, "verbatim_string");
+    return true;
 }
 
-/* Returns the end of the value. */
-static const uint8_t *push_reply(lua_State *lua, const uint8_t *at)
+/* The types whose first line is an integer. */
+static bool push_counted(lua_State *lua, uint8_t type, struct bytes line, struct reader *r)
 {
-    const uint8_t type = *at++;
-    struct bytes line = bytes_of(at, 0);
-    while (at[line.len] != '\r') line.len++;
-    at += line.len + 2;
-    int64_t number = 0;
-    if (type == '+' || type == '-') {
-        stack_push_bytes(lua, line);
-        stack_box(lua, type == '+' ? "ok" : "err");
-    } else if (bytes_to_int64(line, &number) != ERR_OK) {
-        REQUIRE(type == '_');
-        lua_pushnil(lua);
-    } else if (type == ':') {
+    int64_t number;
+    if (bytes_to_int64(line, &number) != ERR_OK) return false;
+    if (type == ':')
         lua_pushnumber(lua, (lua_Number)number);
-    } else if (number < 0) {
+    else if (number < 0)
         lua_pushboolean(lua, false);
-    } else if (type == '$' || type == '=') {
-        (type == '$' ? stack_push_bytes : push_verbatim)(lua, bytes_of(at, (size_t)number));
-        at += number + 2;
-    } else {
-        REQUIRE(type == '*' || type == '%' || type == '~');
-        at = push_aggregate(lua, type, (int)number, at);
-    }
-    return at;
+    else
+        return type == '$' || type == '=' ? push_string(lua, type, number, r) : push_aggregate(lua, type, number, r);
+    return true;
 }
 
-void convert_to_lua(lua_State *lua, struct bytes reply)
+static bool push_double(lua_State *lua, struct bytes line)
 {
-    REQUIRE(reply.len > 0 && push_reply(lua, reply.ptr) == reply.ptr + reply.len);
+    stack_push_bytes(lua, line);
+    if (!lua_isnumber(lua, -1)) return false;
+    lua_pushnumber(lua, lua_tonumber(lua, -1));
+    lua_remove(lua, -2);
+    stack_box(lua, "double");
+    return true;
+}
+
+static bool push_reply(lua_State *lua, struct reader *r)
+{
+    const uint8_t type = reader_u8(r);
+    const size_t left = reader_left(r);
+    struct bytes line = bytes_of(r->ptr, 0);
+    while (line.len < left && line.ptr[line.len] != '\r') line.len++;
+    if (!reader_take(r, line.len + 2)) return false;
+    switch (type) {
+    case '+':
+    case '-':
+    case '(':
+        stack_push_bytes(lua, line);
+        stack_box(lua, type == '+' ? "ok" : type == '-' ? "err" : "big_number");
+        return true;
+    case '_':
+        lua_pushnil(lua);
+        return true;
+    case '#':
+        lua_pushboolean(lua, bytes_equal(line, bytes_of_text("t")));
+        return true;
+    case ',':
+        return push_double(lua, line);
+    case ':':
+    case '$':
+    case '=':
+    case '*':
+    case '%':
+    case '~':
+        return push_counted(lua, type, line, r);
+    default:
+        return false;
+    }
+}
+
+bool convert_to_lua(lua_State *lua, struct bytes reply)
+{
+    const int top = lua_gettop(lua);
+    struct reader r;
+    reader_init(&r, reply);
+    if (push_reply(lua, &r) && reader_end(&r) == ERR_OK) return true;
+    lua_settop(lua, top);
+    return false;
 }
 
 /* --- Lua to RESP. Each function writes the value on top of the stack; put_value cleans the stack up. --- */

@@ -10,8 +10,8 @@
 #define SCRIPT_REPLY_DEPTH_MAX 128u
 #define SCRIPT_REPLY_BYTES_MAX (64u << 20)
 
-/* Pushes the value of one complete reply that a command handler wrote. */
-void convert_to_lua(lua_State *lua, struct bytes reply);
+/* Pushes the value of the one reply that a command handler wrote. False, with nothing pushed, for anything else. */
+MUST_USE bool convert_to_lua(lua_State *lua, struct bytes reply);
 /* Pops a value and writes it; aborts the run beyond the limits. script_version is that of redis.setresp. */
 void convert_to_reply(lua_State *lua, struct reply *reply, uint8_t script_version);
 

@@ -47,7 +47,7 @@ static const char *refusal(const struct script_run *run, const struct request *q
     if (!c) return "ERR Unknown Redis command called from script";
     if (!command_takes(c, q->argc)) return "ERR Wrong number of args calling Redis command from script";
     if (c->flags & COMMAND_NOSCRIPT) return "ERR This Redis command is not allowed from script";
-    if (!command_authorize(&s->context, (enum right)c->right))
+    if (!login_permits_command(s, q, c))
         return "ERR The user executing the script can't run this command or subcommand";
     if (!login_permits_keys(s, q, c))
         return "ERR The user executing the script can't access at least one of the keys mentioned in the command "

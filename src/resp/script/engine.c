@@ -7,6 +7,7 @@
 #include "resp/locking.h"
 #include "resp/script/convert.h"
 #include "resp/script/guards.h"
+#include "resp/script/missing.h"
 #include "resp/script/run.h"
 #include "resp/script/sandbox.h"
 #include "resp/shared.h"
@@ -68,6 +69,7 @@ static void setup_state(lua_State *lua, void *context)
     sandbox_open(lua);
     guards_install(lua, &e->run.random);
     script_api_install(lua, &e->run);
+    missing_install(lua, &e->run);
     sandbox_seal(lua);
     e->globals = luaL_ref(lua, LUA_REGISTRYINDEX);
     lua_pushlightuserdata(lua, &e->run);

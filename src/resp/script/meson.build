@@ -7,6 +7,7 @@ resp_sources += files(
   'dispatch.c',
   'engine.c',
   'guards.c',
+  'missing.c',
   'sandbox.c',
   'source.c',
   'vm.c',

@@ -65,11 +65,6 @@ static int refuse_assignment(lua_State *lua)
     return luaL_error(lua, read_only);
 }
 
-static int refuse_missing_global(lua_State *lua)
-{
-    return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'", luaL_checkstring(lua, 2));
-}
-
 /* Replaces the table on top by a proxy. */
 static void make_proxy(lua_State *lua)
 {
@@ -149,9 +144,6 @@ void sandbox_seal(lua_State *lua)
     }
     seal_string_metatable(lua);
     lua_pushvalue(lua, LUA_GLOBALSINDEX);
-    lua_pushcfunction(lua, refuse_missing_global);
-    stack_box(lua, "__index");
-    lua_setmetatable(lua, -2);
     lua_getglobal(lua, "_G");
     lua_replace(lua, LUA_GLOBALSINDEX);
 }

@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #define RESERVE_BYTES (64u << 10)
+#define COLLECT_STEP_BYTES_MIN (2u << 20)
+#define STEP_WHOLE_CYCLE 0 /* for LUA_GCSETSTEPMUL */
 #define TICK_MS 20
 #define TICK_SIGNAL SIGVTALRM
 
@@ -29,6 +31,7 @@ struct vm {
     void *context;
     struct allocation allocations; /* the head of a ring */
     size_t bytes;
+    size_t bytes_low; /* the minimum since the run began or a collection was last requested */
     void *reserve;    /* freed when malloc fails, so that cjson can finish and release its own buffer */
     timer_t timer;    /* always armed, which saves two system calls per run; an idle thread gets no ticks */
     pthread_t thread; /* the one that the timer measures and signals */
@@ -124,6 +127,19 @@ static void *resize(struct vm *vm, void *memory, size_t size)
     return resized;
 }
 
+/* Lua 5.1 does a fixed amount of collection per allocation, however large, and has no emergency collection. So whenever
+ * half of the remaining room is used up, this makes the collector finish a whole cycle at its next safe point, and at
+ * every step for the rest of the run. Both calls only set a field, which is safe inside the allocator. */
+static void pace_collector(struct vm *vm)
+{
+    if (vm->bytes < vm->bytes_low) vm->bytes_low = vm->bytes;
+    const size_t growth = vm->bytes - vm->bytes_low;
+    if (growth < COLLECT_STEP_BYTES_MIN || vm->bytes + growth < VM_BYTES_MAX) return;
+    vm->bytes_low = vm->bytes;
+    lua_gc(vm->lua, LUA_GCSETSTEPMUL, STEP_WHOLE_CYCLE);
+    lua_gc(vm->lua, LUA_GCRESTART, 0);
+}
+
 static void *allocate(void *context, void *memory, size_t old_size, size_t size)
 {
     struct vm *vm = context;
@@ -145,6 +161,7 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
         vm->bytes += sizeof *a + size;
         if (vm->bytes > VM_BYTES_MAX) vm->outcome = VM_OUT_OF_MEMORY;
     }
+    pace_collector(vm);
     vm_allow_aborts();
     return a ? a + 1 : NULL;
 }
@@ -220,6 +237,7 @@ enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_Stat
     REQUIRE(!running);
     const volatile bool has_timer = move_timer_here(vm);
     vm->ticks_left = ticks_in(timeout_ms);
+    vm->bytes_low = vm->bytes;
     vm->deferrals = 0;
     vm->outcome = VM_OK;
     atomic_store_explicit(&vm->activity, VM_READING, memory_order_relaxed);
@@ -233,6 +251,7 @@ enum vm_outcome vm_run(struct vm *vm, uint32_t timeout_ms, void (*body)(lua_Stat
             vm->setup(vm->lua, vm->context);
             vm_allow_aborts();
         }
+        lua_gc(vm->lua, LUA_GCSETSTEPMUL, LUAI_GCMUL);
         lua_settop(vm->lua, 0);
         body(vm->lua, vm->context);
         running = NULL;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A worker and the standby thread take turns on one Lua state. */
+/* The Lua state, which a worker and the standby thread take turns on, and the conversion of replies for it. */
 #include "test/unit/testing.h"
 
+#include "resp/script/convert.h"
 #include "resp/script/vm.h"
 
 #include <pthread.h>
@@ -39,8 +40,49 @@ static void test_the_time_limit_follows_the_thread(void **state)
     vm_free(vm);
 }
 
+static void test_every_resp3_type_has_a_lua_value(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        { ",1.5\r\n", "return v.double == 1.5" },
+        { ",-inf\r\n", "return v.double == -1/0" },
+        { "*2\r\n#t\r\n#f\r\n", "return v[1] == true and v[2] == false" },
+        { "(12345678901234567890\r\n", "return v.big_number == '12345678901234567890'" },
+        { "%1\r\n+a\r\n_\r\n", "return v.map ~= nil" },
+        { "~1\r\n$1\r\na\r\n", "return v.set.a" },
+        { "=5\r\ntxt:a\r\n", "return v.verbatim_string.string == 'a'" },
+    };
+    lua_State *lua = luaL_newstate();
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const size_t len = strlen(cases[i][0]);
+        for (size_t cut = 0; cut < len; cut++) assert_false(convert_to_lua(lua, bytes_of(cases[i][0], cut)));
+        assert_true(convert_to_lua(lua, bytes_of(cases[i][0], len)));
+        lua_setglobal(lua, "v");
+        assert_int_equal(luaL_dostring(lua, cases[i][1]), 0);
+        assert_true(lua_toboolean(lua, -1));
+        lua_pop(lua, 1);
+    }
+    lua_close(lua);
+}
+
+static void test_other_replies_are_refused(void **state)
+{
+    (void)state;
+    static const char *const replies[] = { ">1\r\n:1\r\n", ":1\r\n:2\r\n", ":x\r\n",         ",x\r\n",
+                                           "=1\r\na\r\n",  "~1\r\n_\r\n",  "*4294967297\r\n" };
+    lua_State *lua = luaL_newstate();
+    for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++)
+        assert_false(convert_to_lua(lua, bytes_of_text(replies[i])));
+    assert_int_equal(lua_gettop(lua), 0);
+    lua_close(lua);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = { cmocka_unit_test(test_the_time_limit_follows_the_thread) };
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_the_time_limit_follows_the_thread),
+        cmocka_unit_test(test_every_resp3_type_has_a_lua_value),
+        cmocka_unit_test(test_other_replies_are_refused),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
