@@ -198,6 +198,9 @@ enum err json_read_object(json_t *value, struct json_object *ret_object)
         if (json_is_integer(member)) {
             field.kind = JSON_KIND_INTEGER;
             field.integer = json_integer_value(member);
+        } else if (json_is_real(member)) {
+            field.kind = JSON_KIND_REAL;
+            field.real = json_real_value(member);
         } else if (json_is_string(member)) {
             field.kind = JSON_KIND_TEXT;
             field.text = bytes_of(json_string_value(member), json_string_length(member));

@@ -18,13 +18,14 @@
 #define JSON_ITEMS_MAX 10000u /* objects and arrays in one body, besides the outermost */
 #define JSON_FIELDS_MAX 12u   /* more than any object of ours has */
 
-enum json_kind { JSON_KIND_INTEGER, JSON_KIND_TEXT, JSON_KIND_TRUTH, JSON_KIND_OTHER };
+enum json_kind { JSON_KIND_INTEGER, JSON_KIND_TEXT, JSON_KIND_TRUTH, JSON_KIND_REAL, JSON_KIND_OTHER };
 
 struct json_field {
     struct bytes key;
     enum json_kind kind;
     int64_t integer; /* of a truth: 1 is true */
     struct bytes text;
+    double real; /* a number with a fraction or an exponent */
 };
 
 struct json_object {

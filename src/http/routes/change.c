@@ -5,6 +5,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#define EXACT_REAL_MAX 9007199254740991.0 /* 2^53 - 1 */
+
 static const struct {
     enum member member;
     const char *name;
@@ -90,6 +92,21 @@ static bool set_member(struct wish *w, enum member member, const struct json_fie
     return true;
 }
 
+static bool is_inexact_real(const struct json_field *field)
+{
+    return field->kind == JSON_KIND_REAL && (field->real < -EXACT_REAL_MAX || field->real > EXACT_REAL_MAX);
+}
+
+/* JavaScript can send an integer above 2^53 only as a string, and other languages write a whole float as 1.0. */
+static bool convert_to_integer(const struct json_field *field, int64_t *ret_integer)
+{
+    if (field->kind == JSON_KIND_TEXT) return bytes_to_int64(field->text, ret_integer) == ERR_OK;
+    if (field->kind != JSON_KIND_REAL || is_inexact_real(field)) return false;
+    if (field->real != (double)(int64_t)field->real) return false;
+    *ret_integer = (int64_t)field->real;
+    return true;
+}
+
 static bool read_field(struct wish *w, const struct json_field *field, uint32_t allowed)
 {
     static const char *const wanted[] = {
@@ -100,11 +117,12 @@ static bool read_field(struct wish *w, const struct json_field *field, uint32_t 
            !(allowed & members[at].member && bytes_equal(field->key, bytes_of_text(members[at].name))))
         at++;
     if (at == MEMBERS_COUNT) return fail_unknown(w, field->key, allowed);
-    /* JavaScript clients can send an integer above 2^53 only as a string. */
-    struct json_field quoted = { .kind = JSON_KIND_INTEGER };
-    if (field->kind == JSON_KIND_TEXT && members[at].kind == JSON_KIND_INTEGER &&
-        bytes_to_int64(field->text, &quoted.integer) == ERR_OK)
-        field = &quoted;
+    struct json_field converted = { .kind = JSON_KIND_INTEGER };
+    if (members[at].kind == JSON_KIND_INTEGER) {
+        if (is_inexact_real(field))
+            return fail(w, "%s must be written without a point or an exponent from 2^53 on", members[at].name);
+        if (convert_to_integer(field, &converted.integer)) field = &converted;
+    }
     if (field->kind != members[at].kind) return fail(w, "%s must be %s", members[at].name, wanted[members[at].kind]);
     if (!set_member(w, members[at].member, field)) return false;
     w->given |= members[at].member;

@@ -303,7 +303,8 @@ static void test_batch_with_one_bad_item_applies_nothing(void **state)
         { "{\"name\":5}", "name must be a string" },
         { "{\"name\":\"a\",\"name_base64\":\"YQ==\"}", "name and name_base64 are mutually exclusive" },
         { "{\"name_base64\":\"YQ=\"}", "name_base64 must be padded base64" },
-        { "{\"name\":\"a\",\"delta\":1.0}", "delta must be an integer" },
+        { "{\"name\":\"a\",\"delta\":1.5}", "delta must be an integer" },
+        { "{\"name\":\"a\",\"delta\":1e18}", "delta must be written without a point or an exponent from 2^53 on" },
         { "{\"name\":\"a\",\"x\":1}",
           "unknown field \\\"x\\\"; allowed: name, name_base64, delta, lower, upper, saturate, ttl_ms, only_new, id" },
     };
