@@ -37,6 +37,13 @@ struct increment_id exchange_header_id(const struct exchange *x)
     return (struct increment_id){ x->request->key.id, x->service->is_id_header_strict ? ID_REQUIRED : ID_OPTIONAL };
 }
 
+void exchange_ignore_key(struct exchange *x)
+{
+    if (x->request->key.state == KEY_ABSENT) return;
+    x->answer->ignored_key = true;
+    stats_add(x->service->stats, STAT_ids_ignored, 1);
+}
+
 bool exchange_succeeded(struct exchange *x, enum err err)
 {
     if (err != ERR_OK) answer_fail(x->answer, fault_of_err(err), NULL);

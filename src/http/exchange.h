@@ -66,6 +66,8 @@ bool exchange_is_loaded(struct exchange *x);
 /* Call before an increment that may have an id. False: the header is invalid, and the exchange was answered. */
 bool exchange_check_key(struct exchange *x);
 struct increment_id exchange_header_id(const struct exchange *x);
+/* Call after applying a write that a retry would repeat. If it had an Idempotency-Key, reports that as ignored. */
+void exchange_ignore_key(struct exchange *x);
 /* Answers with the error, if there is one. */
 bool exchange_succeeded(struct exchange *x, enum err err);
 

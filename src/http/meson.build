@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 http_sources = files(
   'answer.c',
+  'batch_ids.c',
   'credentials.c',
   'exchange.c',
   'grammar.c',

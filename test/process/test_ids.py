@@ -110,6 +110,27 @@ def test_http_batch(node):
     assert node.count("n") == 3
 
 
+def test_reordered_batch_is_a_replay(node):
+    items = [{"name": "a"}, {"name": "a", "id": "x"}, {"name_base64": "AP8=", "delta": 2}, {"name": "a"}, {"name": "b"}]
+    for batch, replayed in ((items, False), (items[::-1], True), (items[1:] + items[:1], True)):
+        results = node.http.post("/v1/increments", batch, Idempotency_Key="k").json["results"]
+        assert [result["replayed"] for result in results] == [replayed] * len(items)
+    assert node.redis().mget("a", b"\0\xff", "b") == [b"3", b"2", b"1"]
+
+
+@pytest.mark.parametrize("mode", ["strict", "lenient"])
+def test_writes_without_ids_report_the_header_as_ignored(cluster, mode):
+    node = cluster.new("--idempotency-key", mode).start()
+    node.increment(7, "n")
+    for path, field, values in (("/v1/hashes/h/fields/f/increment", "value", (1, 2)),
+                                ("/v1/counters/n/drain", "drained", (7, 0))):
+        for value in values:
+            reply = node.http.post(path, Idempotency_Key="k")
+            assert (reply.json[field], reply.headers["Quipu-Idempotency"]) == (value, "ignored")
+        assert "Quipu-Idempotency" not in node.http.post(path).headers
+    assert node.metric("quipu_ids_ignored_total") == 4
+
+
 @pytest.mark.parametrize("db", [0, 1])
 def test_conditional_batch_is_replayed(node, db):
     def post(items, key):
@@ -165,8 +186,9 @@ def test_memory_limit_refuses_new_ids_only(cluster, mode, status):
     for key in "abc":
         assert unchecked.post("/v1/increments", [{"name": "n"}] * 9000, Idempotency_Key=key).status == 200
     r = node.redis()
-    with pytest.raises(redis.ResponseError, match="no room for more ids"):
+    with pytest.raises(redis.ResponseError, match="no room for more ids: --id-memory"):
         add(r, "x")
+    assert 0 < len(eventually(lambda: node.log_lines("id refused.*--id-memory"))) < 100
     assert node.http.post("/v1/counters/n/increment", Idempotency_Key="x").status == status
     assert node.http.post("/v1/increments", [{"name": "n"}], Idempotency_Key="a").json["results"][0]["replayed"]
     assert r.incr("n") == (node.metric("quipu_ids") if mode == "strict" else 27001) + 1

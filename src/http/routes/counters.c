@@ -3,6 +3,7 @@
 #include "http/routes/change.h"
 
 #include "command/atomic.h"
+#include "http/batch_ids.h"
 #include "http/precondition.h"
 
 #include <stdio.h>
@@ -94,6 +95,7 @@ void route_drain(struct exchange *x)
         refuse(x, fault);
         return;
     }
+    exchange_ignore_key(x);
     struct buffer *body = &x->answer->body;
     buffer_u8(body, '{');
     json_write_name(body, bytes_of(name.ptr, name.len));
@@ -160,6 +162,12 @@ void route_increment(struct exchange *x)
 
 /* Many */
 
+struct batch {
+    struct exchange *exchange;
+    json_t *items;
+    struct batch_ids ids; /* only with a valid Idempotency-Key */
+};
+
 static bool item_read(json_t *item, struct wish *ret_wish)
 {
     struct json_object object;
@@ -168,26 +176,40 @@ static bool item_read(json_t *item, struct wish *ret_wish)
     return false;
 }
 
-/* The header gives each item without an id one that depends on its position. */
-static bool item_read_with_id(const struct exchange *x, json_t *items, size_t at, struct wish *ret_wish)
+static bool derives_id(const struct exchange *x, const struct wish *wish)
 {
+    return x->request->key.state == KEY_VALID && !(wish->given & MEMBER_ID);
+}
+
+/* Reads an item that batch_check has accepted. */
+static void batch_read_item(const struct batch *batch, size_t at, struct wish *ret_wish)
+{
+    const struct exchange *x = batch->exchange;
     struct increment_id id = exchange_header_id(x);
-    if (!item_read(json_array_get(items, at), ret_wish)) return false;
-    if (x->request->key.state == KEY_VALID) id.value = request_id_derive(id.value, at);
-    return wish_default_id(ret_wish, id);
+    REQUIRE(item_read(json_array_get(batch->items, at), ret_wish));
+    if (derives_id(x, ret_wish))
+        id.value = batch_ids_get(&batch->ids, x, at, bytes_of(ret_wish->name.ptr, ret_wish->name.len));
+    REQUIRE(wish_default_id(ret_wish, id));
 }
 
 /* Everything is looked at before anything is done. False: answered. */
-static bool batch_check(struct exchange *x, json_t *items)
+static bool batch_check(struct batch *batch)
 {
+    struct exchange *x = batch->exchange;
+    json_t *items = batch->items;
     if (!json_is_array(items)) {
         answer_fail(x->answer, FAULT_INVALID, "the body must be a JSON array");
         return false;
     }
+    if (x->request->key.state == KEY_VALID &&
+        !exchange_succeeded(x, batch_ids_init(&batch->ids, x->service, json_array_size(items))))
+        return false;
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct wish wish;
-        if (item_read_with_id(x, items, at, &wish)) {
-            if (!exchange_permits(x, bytes_of(wish.name.ptr, wish.name.len))) return false;
+        if (item_read(json_array_get(items, at), &wish) && wish_default_id(&wish, exchange_header_id(x))) {
+            const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
+            if (!exchange_permits(x, name)) return false;
+            if (derives_id(x, &wish) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
             if (has_condition(&wish) && !exchange_is_loaded(x)) return false;
             continue;
         }
@@ -201,10 +223,11 @@ static bool batch_check(struct exchange *x, json_t *items)
     return refused == ERR_OK;
 }
 
-static void batch_item(struct exchange *x, json_t *items, size_t at)
+static void batch_item(const struct batch *batch, size_t at)
 {
+    struct exchange *x = batch->exchange;
     struct wish wish;
-    REQUIRE(item_read_with_id(x, items, at, &wish)); /* it was checked */
+    batch_read_item(batch, at, &wish);
     const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
     enum fault fault = increment(x, &wish, name);
     if (fault == FAULT_NONE) return;
@@ -216,21 +239,16 @@ static void batch_item(struct exchange *x, json_t *items, size_t at)
     buffer_u8(body, '}');
 }
 
-static void batch_apply(struct exchange *x, json_t *items)
+static void batch_apply(const struct batch *batch)
 {
-    struct buffer *body = &x->answer->body;
+    struct buffer *body = &batch->exchange->answer->body;
     buffer_text(body, "{\"results\":[");
-    for (size_t at = 0; at < json_array_size(items); at++) {
+    for (size_t at = 0; at < json_array_size(batch->items); at++) {
         if (at > 0) buffer_u8(body, ',');
-        batch_item(x, items, at);
+        batch_item(batch, at);
     }
     buffer_text(body, "]}");
 }
-
-struct batch {
-    struct exchange *exchange;
-    json_t *items;
-};
 
 static enum err batch_preflight(void *context, struct write_limits limits)
 {
@@ -246,12 +264,13 @@ static enum err batch_preflight(void *context, struct write_limits limits)
 }
 
 /* False: the exchange was answered. */
-static bool batch_meets_preconditions(struct exchange *x, json_t *items)
+static bool batch_meets_preconditions(const struct batch *batch)
 {
-    for (size_t at = 0; at < json_array_size(items); at++) {
+    struct exchange *x = batch->exchange;
+    for (size_t at = 0; at < json_array_size(batch->items); at++) {
         struct wish wish;
         struct seen seen;
-        REQUIRE(item_read_with_id(x, items, at, &wish));
+        batch_read_item(batch, at, &wish);
         const struct key key = command_lock_key(x->context, bytes_of(wish.name.ptr, wish.name.len));
         if (!exchange_succeeded(x, command_get(x->context, key, &seen))) return false;
         if (precondition_holds(x->request, seen.exists)) continue;
@@ -266,12 +285,12 @@ static bool batch_meets_preconditions(struct exchange *x, json_t *items)
 }
 
 /* The preconditions must hold for every counter before the first is changed. */
-static void batch_apply_conditionally(struct exchange *x, json_t *items)
+static void batch_apply_conditionally(struct batch *batch)
 {
-    struct batch batch = { x, items };
-    if (!exchange_succeeded(x, command_atomic_begin(x->context, LOCKS_ALL, batch_preflight, &batch))) return;
-    x->preconditions_met = batch_meets_preconditions(x, items);
-    if (x->preconditions_met) batch_apply(x, items);
+    struct exchange *x = batch->exchange;
+    if (!exchange_succeeded(x, command_atomic_begin(x->context, LOCKS_ALL, batch_preflight, batch))) return;
+    x->preconditions_met = batch_meets_preconditions(batch);
+    if (x->preconditions_met) batch_apply(batch);
     command_atomic_end(x->context);
 }
 
@@ -285,11 +304,13 @@ void route_increments(struct exchange *x)
         answer_fail(x->answer, fault_of_err(err), json_locate_error(x->request->body, detail, room));
         return;
     }
-    if (exchange_check_key(x) && batch_check(x, items)) {
+    struct batch batch = { .exchange = x, .items = items };
+    if (exchange_check_key(x) && batch_check(&batch)) {
         if (request_is_conditional(x->request))
-            batch_apply_conditionally(x, items);
+            batch_apply_conditionally(&batch);
         else
-            batch_apply(x, items);
+            batch_apply(&batch);
     }
+    batch_ids_release(&batch.ids);
     json_decref(items);
 }

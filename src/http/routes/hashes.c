@@ -79,7 +79,9 @@ static void change_field(struct exchange *x, uint32_t members)
     const struct change change = wish_change(&wish);
     t.field.value = change.amount;
     const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = wish.only_new };
-    if (target_write(x, &t, write)) answer_field(x, &t);
+    if (!target_write(x, &t, write)) return;
+    if (change.kind == CHANGE_ADD) exchange_ignore_key(x);
+    answer_field(x, &t);
 }
 
 void route_field_set(struct exchange *x)
