@@ -45,6 +45,11 @@ bool line_is_one_word(const struct line *line)
     return true;
 }
 
+bool lines_start_foreign_comment(struct bytes text)
+{
+    return starts_with(text, ";") || starts_with(text, "//");
+}
+
 bool lines_are_utf16(struct bytes text)
 {
     return (starts_with(text, "\xff\xfe") || starts_with(text, "\xfe\xff")) && memchr(text.ptr, 0, text.len);

@@ -11,6 +11,7 @@
 
 #define LINES_UTF16_ERROR "the file is encoded as UTF-16; save it as UTF-8"
 #define LINES_CR_ERROR "the file has CR-only line endings and is read as one line; save it with LF or CRLF"
+#define LINES_COMMENT_ERROR "comments start with #, not with ; or //"
 
 enum line_kind { LINE_BLANK, LINE_COMMENT, LINE_VALUE };
 
@@ -26,6 +27,8 @@ struct line {
 bool lines_next(struct bytes *rest, struct line *ret_line);
 /* Whether the line's text contains no blank. */
 bool line_is_one_word(const struct line *line);
+/* Whether the text starts with a semicolon or two slashes, like a comment in other file formats. */
+bool lines_start_foreign_comment(struct bytes text);
 bool lines_are_utf16(struct bytes text);
 /* Whether the text has several lines that only CR separates. lines_next returns them as one, like release 0.2.0. */
 bool lines_are_cr_only(struct bytes text);

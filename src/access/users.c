@@ -64,6 +64,14 @@ static void field_join_list(struct bytes *line)
     memset(text + to, ' ', from - to);
 }
 
+/* Removes one pair of quotes that encloses the whole text. */
+static struct bytes unquoted(struct bytes text)
+{
+    if (text.len < 2 || (text.ptr[0] != '"' && text.ptr[0] != '\'')) return text;
+    const bool is_enclosed = memchr(text.ptr + 1, text.ptr[0], text.len - 1) == text.ptr + text.len - 1;
+    return is_enclosed ? bytes_of(text.ptr + 1, text.len - 2) : text;
+}
+
 /* These return what is wrong, or NULL. */
 
 static const char *read_name(const struct users *u, struct bytes field, struct user *user)
@@ -103,13 +111,14 @@ static const char *check_prefix(struct bytes prefix)
 static const char *read_prefixes(struct bytes field, struct account *account)
 {
     struct user *user = &account->user;
+    field = unquoted(field);
     user->has_all_names = bytes_equal(field, bytes_of_text("*"));
     if (user->has_all_names) return NULL;
     if (user->role == ROLE_ADMIN) return "an admin cannot be limited to prefixes; use *";
     user->prefixes = account->prefixes;
     for (size_t from = 0, at = 0; at <= field.len; at++) {
         if (at < field.len && field.ptr[at] != ',') continue;
-        const struct bytes prefix = bytes_of(field.ptr + from, at - from);
+        const struct bytes prefix = unquoted(bytes_of(field.ptr + from, at - from));
         const char *wrong = check_prefix(prefix);
         if (wrong) return wrong;
         if (user->prefixes_count == USER_PREFIXES_MAX) return "there are more than 64 prefixes";
@@ -126,6 +135,7 @@ static const char *read_line(const struct users *u, struct account *account)
         if (i == 2) field_join_list(&line);
         fields[i] = field_take(&line);
     }
+    if (lines_start_foreign_comment(fields[4])) return LINES_COMMENT_ERROR;
     if (fields[3].len == 0) return "there are fewer than four fields: name, role, prefixes or *, hash";
     if (fields[4].len > 0 && fields[4].ptr[0] != '#')
         return "there are more than four fields: name, role, prefixes or *, hash";
@@ -138,6 +148,33 @@ static const char *read_line(const struct users *u, struct account *account)
     return wrong;
 }
 
+static bool contains(struct bytes text, const char *part)
+{
+    const size_t len = strlen(part);
+    for (size_t at = 0; at + len <= text.len; at++) {
+        if (memcmp(text.ptr + at, part, len) == 0) return true;
+    }
+    return false;
+}
+
+/* Returns a warning if the user is valid but probably not what was meant, or else NULL. */
+static const char *warning_for(const struct user *user)
+{
+    if (lines_start_foreign_comment(bytes_of_text(user->name))) return "this line defines a user; " LINES_COMMENT_ERROR;
+    if (strchr("\"'", user->name[0])) return "the quotes are part of the name";
+    for (uint32_t i = 0; i < user->prefixes_count; i++) {
+        const struct bytes prefix = user->prefixes[i];
+        if (contains(prefix, ";") || contains(prefix, ":|"))
+            return "a prefix contains ; or |, but only commas separate prefixes";
+        if (strchr("\"'`", prefix.ptr[0]) || contains(prefix, "[\"") || contains(prefix, "\u201c") ||
+            contains(prefix, "\u2018"))
+            return "a prefix contains quotes; only a pair of straight quotes around it is removed";
+        if (contains(prefix, "\u00a0") || contains(prefix, "\u200b"))
+            return "a prefix contains a no-break or zero-width space";
+    }
+    return NULL;
+}
+
 /* Users */
 
 static enum err add_account(struct users *u, struct bytes line, const char **ret_reason)
@@ -147,6 +184,7 @@ static enum err add_account(struct users *u, struct bytes line, const char **ret
     memcpy(account->line, line.ptr, line.len);
     *ret_reason = memchr(line.ptr, 0, line.len) ? "the line contains a NUL byte" : read_line(u, account);
     if (*ret_reason) {
+        if (lines_start_foreign_comment(line)) *ret_reason = LINES_COMMENT_ERROR;
         mem_free(account);
         return ERR_INVALID;
     }
@@ -164,10 +202,15 @@ static enum err add_accounts(struct users *u, struct bytes text, struct users_co
     if (complaint->reason) return ERR_INVALID;
     u->list = mem_alloc_zero(count, sizeof(struct account *));
     enum err err = u->list ? ERR_OK : ERR_NOMEM;
+    struct users_complaint warning = { 0 };
     while (err == ERR_OK && lines_next(&text, &line)) {
         complaint->line++;
-        if (line.kind == LINE_VALUE) err = add_account(u, line.text, &complaint->reason);
+        if (line.kind != LINE_VALUE) continue;
+        err = add_account(u, line.text, &complaint->reason);
+        if (err == ERR_OK && !warning.reason)
+            warning = (struct users_complaint){ complaint->line, warning_for(&u->list[u->count - 1]->user) };
     }
+    if (err == ERR_OK) *complaint = warning;
     return err;
 }
 

@@ -10,7 +10,7 @@
  * role    reader, writer or admin; rules.h says what each may do.
  * names   prefixes: the user works with the counters whose names begin with one of them, and the others are not there
  *         for him. A star alone is all names, and what an admin has. A prefix has no blank, comma, star or control
- *         character.
+ *         character. The list, or each prefix, may be quoted.
  * hash    of the password, by yescrypt: `quipu hash-password` or `mkpasswd -m yescrypt`.
  *
  * Blanks and tabs stand between the fields. A # at the start of a line or after the hash begins a comment.
@@ -57,7 +57,8 @@ struct users_complaint {
     const char *reason;
 };
 
-/* ERR_INVALID with the complaint; ERR_NOMEM. Nothing of text is needed any more. */
+/* ERR_INVALID with the complaint; ERR_NOMEM. After ERR_OK, a complaint that has a reason is a warning about the first
+ * doubtful line. Nothing of text is needed any more. */
 MUST_USE enum err users_parse(struct bytes text, struct users **ret_users, struct users_complaint *ret_complaint);
 void users_free(struct users *u); /* NULL is fine */
 

@@ -19,13 +19,27 @@ static struct bytes without_comment(struct bytes text)
     return spelling_trim(text);
 }
 
+/* Whether an unquoted value has a comment or terminator of another format: "a ; b", "a; b", "a;" or "a // b". */
+static bool has_foreign_comment(struct bytes value)
+{
+    for (size_t i = 0; i < value.len; i++) {
+        const bool starts_word = i == 0 || isblank(value.ptr[i - 1]);
+        const bool ends_word = i + 1 == value.len || isblank(value.ptr[i + 1]);
+        if (value.ptr[i] == ';' && (starts_word || ends_word)) return true;
+        if (i > 0 && starts_word && lines_start_foreign_comment(after(value, i))) return true;
+    }
+    return false;
+}
+
 /* These two return the error, or NULL. */
 static const char *read_value(struct config_reader *r, struct bytes text)
 {
     r->value = without_comment(text);
     text = spelling_trim(text);
     if (text.len >= 3 && memcmp(text.ptr, "\xe2\x80", 2) == 0) return "use straight quotes, not typographic ones";
-    if (text.len == 0 || (text.ptr[0] != '"' && text.ptr[0] != '\'')) return NULL;
+    if (text.len == 0 || (text.ptr[0] != '"' && text.ptr[0] != '\''))
+        return has_foreign_comment(r->value) ? LINES_COMMENT_ERROR "; remove that part, or quote the value to keep it"
+                                             : NULL;
     const uint8_t *end = memchr(text.ptr + 1, text.ptr[0], text.len - 1);
     if (!end) return "the closing quote is missing";
     r->value = bytes_of(text.ptr + 1, (size_t)(end - text.ptr) - 1);
@@ -37,6 +51,7 @@ static const char *read_line(struct config_reader *r, struct bytes text)
     if (memchr(text.ptr, 0, text.len)) return "the line contains a NUL byte; save the file as UTF-8";
     if (memmem(text.ptr, text.len, "\xc2\xa0", 2)) return "the line contains a no-break space; use a plain space";
     if (text.ptr[0] == '[') return "the file has no sections; remove this line";
+    if (lines_start_foreign_comment(text)) return LINES_COMMENT_ERROR;
     size_t len = 0;
     while (len < text.len && !strchr(" \t=:", text.ptr[len])) len++;
     r->name = bytes_of(text.ptr, len);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* config_file: the syntax of the file that --config names. A line is "name value", "name = value" or "name: value",
  * so the style of redis.conf and of an environment file both work. A value may be quoted. A # begins a comment at the
- * start of a line or after a blank. */
+ * start of a line or after a blank. Comments in other styles are refused, since they would become part of a value. */
 #ifndef QUIPU_CONFIG_CONFIG_FILE_H
 #define QUIPU_CONFIG_CONFIG_FILE_H
 

@@ -82,6 +82,8 @@ enum err users_file_read(const struct settings *settings, struct users **ret_use
     if (err != ERR_OK) return err;
     err = users_parse(buffer_view(&text), ret_users, &wrong);
     secret_release(&text);
+    if (err == ERR_OK && wrong.reason)
+        log_line(LOG_WARN, "users file %s, line %" PRIu32 ": %s", path, wrong.line, wrong.reason);
     if (err == ERR_INVALID && wrong.line > 0)
         (void)snprintf(ret_error, USERS_FILE_ERROR_BYTES, "users file %s, line %" PRIu32 ": %s", path, wrong.line,
                        wrong.reason);

@@ -53,6 +53,9 @@ static const struct {
     { "ann", 1, "fewer than four" },
     { "\n\nann writer " ANNS_HASH, 3, "fewer than four" },
     { "ann writer * " ANNS_HASH " count", 1, "more than four" },
+    { "; the users of the shop", 1, "comments start with #" },
+    { "ann writer * " ANNS_HASH " // shop", 1, "comments start with #" },
+    { "ann writer \"\" " ANNS_HASH, 1, "empty" },
     { "a:b writer * " ANNS_HASH, 1, "without a colon" },
     { "ann Writer * " ANNS_HASH, 1, "reader, writer, admin" },
     { "ann root * " ANNS_HASH, 1, "reader, writer, admin" },
@@ -88,6 +91,51 @@ static void test_what_is_wrong_is_said_with_its_line(void **state)
         expect_wrong(bytes_of_text(wrong_files[i].text), wrong_files[i].line, wrong_files[i].reason);
     expect_wrong(bytes_of("ann\0 writer", 11), 1, "NUL");
     expect_wrong(bytes_of("\xff\xfe#\0", 4), 0, "UTF-16");
+}
+
+static void test_quotes_around_prefixes_are_removed(void **state)
+{
+    (void)state;
+    static const char *const lists[] = { "\"user:,page:\"", "'user:, page:'", "\"user:\",\"page:\"", "'user:', page:" };
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
+        char line[256];
+        snprintf(line, sizeof line, "ann writer %s " ANNS_HASH, lists[i]);
+        struct users *users = parse(bytes_of_text(line));
+        const struct user *ann = find(users, "ann");
+        assert_int_equal(ann->prefixes_count, 2);
+        assert_true(bytes_equal(ann->prefixes[0], bytes_of_text("user:")));
+        assert_true(bytes_equal(ann->prefixes[1], bytes_of_text("page:")));
+        users_free(users);
+    }
+}
+
+static void test_likely_mistakes_get_a_warning(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        { "ann writer user:;page:", "only commas" },
+        { "ann writer user:|page:", "only commas" },
+        { "ann writer \"user:,page:", "quotes" },
+        { "ann writer [\"user:\"]", "quotes" },
+        { "ann writer \u201cuser:\u201d", "quotes" },
+        { "ann writer user:,\u00a0page:", "no-break" },
+        { "\"ann\" writer *", "quotes" },
+        { ";ann writer *", "defines a user" },
+        { "ann writer auth0|,{a}:,[b]", NULL },
+        { "ann admin \"*\"", NULL },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char text[512];
+        struct users *users = NULL;
+        struct users_complaint warning;
+        snprintf(text, sizeof text, "# users\n%s " ANNS_HASH "\nrob reader * " ANNS_HASH, cases[i][0]);
+        assert_ok(users_parse(bytes_of_text(text), &users, &warning));
+        if (cases[i][1])
+            assert_true(warning.line == 2 && warning.reason && strstr(warning.reason, cases[i][1]));
+        else
+            assert_null(warning.reason);
+        users_free(users);
+    }
 }
 
 #define ANN "ann writer user:,page: " ANNS_HASH
@@ -316,6 +364,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_user_a_line),
         cmocka_unit_test(test_what_is_wrong_is_said_with_its_line),
+        cmocka_unit_test(test_quotes_around_prefixes_are_removed),
+        cmocka_unit_test(test_likely_mistakes_get_a_warning),
         cmocka_unit_test(test_reload_revokes_only_changed_users),
         cmocka_unit_test(test_limits_of_a_line),
         cmocka_unit_test(test_without_memory_there_are_no_users),
