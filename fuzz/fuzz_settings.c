@@ -95,6 +95,22 @@ static void check_meant(const char *variable)
     REQUIRE(!meant || (strcmp(meant, variable) != 0 && !settings_meant(meant)));
 }
 
+/* The same input has no changes. Without the variables or flags, the result may be an error. */
+static void check_rereading(const struct settings *s, char **environment)
+{
+    struct buffer names = { 0 };
+    struct client_settings client;
+    char error[SETTINGS_ERROR_BYTES];
+    if (s->wish != SETTINGS_SERVE) return;
+    REQUIRE(settings_list_changed(s, environment, &names, error) == ERR_OK && names.len == 0);
+    if (settings_list_changed(s, NULL, &names, error) != ERR_OK) check_line(error);
+    buffer_release(&names);
+    if (settings_read_for_client(s->origin.config_file, &client, error) == ERR_OK)
+        check_endpoint(&client.node);
+    else
+        check_line(error);
+}
+
 /* Writes the config file, and returns the variable that names it. */
 static char *write_config(const uint8_t *data, size_t size)
 {
@@ -124,6 +140,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     REQUIRE(err == ERR_OK || err == ERR_INVALID);
     if (err == ERR_OK) {
         check_settings(&settings);
+        check_rereading(&settings, words.environment);
         settings_release(&settings);
     } else {
         check_line(error);

@@ -88,8 +88,8 @@ resp = static_library('resp', resp_sources, include_directories: root, c_args: a
 shell_args = ['-D_GNU_SOURCE', '-DQUIPU_VERSION="@0@"'.format(meson.project_version())]
 os = static_library('os', os_sources, include_directories: root, c_args: shell_args, dependencies: libuv,
   link_with: node)
-config = static_library('config', config_sources, include_directories: root, c_args: shell_args, dependencies: libuv,
-  link_with: [os, http, resp])
+config = static_library('config', config_sources, include_directories: root, c_args: shell_args,
+  dependencies: [libuv, xxhash], link_with: [os, http, resp])
 net = static_library('net', net_sources, include_directories: root, c_args: shell_args,
   dependencies: [libuv, llhttp, xxhash, gnutls], link_with: config)
 server = static_library('server', server_sources, include_directories: root, c_args: shell_args,

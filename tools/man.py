@@ -34,39 +34,54 @@ def said(program: str, *words: str) -> str:
 
 def roff(text: str) -> str:
     text = text.replace("\\", "\\e").replace("-", "\\-")
-    return re.sub(r"^([.'])", r"\\&\1", text)
+    return re.sub(r"^([.'])", r"\\&\1", text, flags=re.MULTILINE).replace("'", "\\(aq")
 
 
-def part(text: str, title: str) -> list[str]:
-    """The lines under a title that ends with a colon, up to an empty one."""
-    lines = text.splitlines()
-    start = next(number for number, line in enumerate(lines) if line.startswith(title) and line.endswith(":"))
-    return lines[start + 1:(lines + [""]).index("", start)]
+def sections(text: str) -> dict[str, list[str]]:
+    """The lines under each heading of a help text. src/cli/help.h describes the format."""
+    return {title: body.splitlines() for title, body in re.findall(r"^(\w[\w ]*):\n((?:  .*\n)+)", text, re.MULTILINE)}
 
 
-def entries(lines: list[str]) -> Iterator[str]:
-    """Each begins two spaces in; what belongs to it is behind two more, or on lines that begin further in."""
+def entries(lines: list[str]) -> list[tuple[str, str]]:
+    """Terms and their descriptions."""
+    found: list[tuple[str, str]] = []
     for line in lines:
-        if line.startswith("      "):
-            yield f".br\n{roff(line.strip())}"
+        if line.startswith("   "):
+            term, text = found.pop()
+            found.append((term, f"{text}\n{line.strip()}".strip()))
+        else:
+            term, _, text = line.strip().partition("  ")
+            found.append((term, text.strip()))
+    return found
+
+
+def tagged(items: list[tuple[str, str]]) -> Iterator[str]:
+    for term, text in items:
+        # A setting's variable and its allowed values each get a line.
+        body = re.sub(r"\A([A-Z_]+)\n", r"\1\n.br\n", roff(text)).replace("\nallowed:", "\n.br\nallowed:")
+        yield f".TP\n.B {roff(term)}\n{body}"
+
+
+def subcommand(text: str, shared: list[tuple[str, str]]) -> Iterator[str]:
+    usage, *paragraphs = text.split("\nexamples:\n")[0].strip().split("\n\n")
+    yield f".SS {roff(usage.removeprefix('usage: quipu '))}"
+    yield "\n.PP\n".join(map(roff, paragraphs))
+    for title, lines in sections(text).items():
+        if title == "examples":
+            yield "\n".join([".PP", ".nf", *map(roff, lines), ".fi"])
             continue
-        term, _, text = line.strip().partition("  ")
-        is_note = not text and not term.startswith("-")
-        yield f".PP\n{roff(term)}" if is_note else f".TP\n.B {roff(term)}\n{roff(text.strip())}"
+        if title.endswith("settings"):
+            yield f".SS serve: {title}"
+        yield from tagged([entry for entry in entries(lines) if entry not in shared])
 
 
 def page(program: str) -> str:
-    everything, serve = said(program, "help"), said(program, "help", "serve")
-    shared = set(part(everything, "options"))
-    verbs = part(everything, "verbs")
-    sections = [("SUBCOMMANDS", verbs), ("OPTIONS", part(everything, "options"))]
-    for verb in (line.split()[0] for line in verbs):
-        options = [] if verb == "serve" else part(said(program, "help", verb), "options")
-        if own := [line for line in options if line not in shared]:
-            sections.append((f"{verb.upper()} OPTIONS", own))
-    sections.append(("SERVE SETTINGS", part(serve, "settings")))
-    body = "".join(f".SH {title}\n" + "\n".join(entries(lines)) + "\n" for title, lines in sections)
-    return HEAD.format(version=said(program, "--version").strip()) + body + TAIL
+    overview = sections(said(program, "help"))
+    shared = entries(overview["options"] + overview["connection options"])
+    body = [".SH OPTIONS", *tagged(shared), ".SH SUBCOMMANDS"]
+    for name, _ in entries(overview["verbs"]):
+        body += subcommand(said(program, "help", name), shared)
+    return HEAD.format(version=said(program, "--version").strip()) + "\n".join(body) + "\n" + TAIL
 
 
 if __name__ == "__main__":

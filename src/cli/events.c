@@ -1,18 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/events.h"
 
+#include "cli/selection.h"
+
 #include <string.h>
 
 #define LINE_BYTES_MAX (16u << 10) /* a name in JSON has at most 6 KiB */
 
+/* Data without a name counts as selected, so that the caller reports it. */
+static bool is_selected(const struct events *e, const json_t *data)
+{
+    struct counter_shown shown;
+    if (!e->selection || !(counter_read(data, &shown) || hash_read(data, &shown))) return true;
+    return selection_matches(e->selection, shown.name);
+}
+
 static void take_data(struct events *e, const char *data, size_t len)
 {
+    const bool is_hash = strcmp(e->event, "hash") == 0;
     if (strcmp(e->event, "resync") == 0 && e->resync) e->resync(e->context);
-    e->skipped_hash |= strcmp(e->event, "hash") == 0;
-    if (strcmp(e->event, "value") != 0) return;
-    json_t *counter = json_loadb(data, len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
-    e->value(e->context, counter);
-    json_decref(counter);
+    if (is_hash ? e->skipped_hash : strcmp(e->event, "value") != 0) return;
+    json_t *key = json_loadb(data, len, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
+    if (is_hash)
+        e->skipped_hash = is_selected(e, key);
+    else if (is_selected(e, key))
+        e->value(e->context, key);
+    json_decref(key);
 }
 
 /* Copies what follows the field's name, if the line is that field and the text fits. */
@@ -47,15 +60,14 @@ bool events_take(struct events *e, struct bytes part)
     return true;
 }
 
-enum err events_path(const char *const *words, int count, struct buffer *ret_path)
+enum err events_path(const struct options *o, struct buffer *ret_path)
 {
-    buffer_text(ret_path, count > 0 ? "/v1/watch" : "/v1/watch?prefix=");
-    for (int i = 0; i < count; i++) {
-        const size_t len = strlen(words[i]);
-        const bool is_prefix = len > 0 && words[i][len - 1] == '*';
+    buffer_text(ret_path, "/v1/watch");
+    for (int i = 0; i < selection_count(o); i++) {
+        const struct selector s = selection_at(o, i);
         buffer_text(ret_path, i > 0 ? "&" : "?");
-        buffer_text(ret_path, is_prefix ? "prefix=" : "name=");
-        client_escape(ret_path, bytes_of(words[i], len - is_prefix));
+        buffer_text(ret_path, s.literal_kind == LITERAL_NAME && !s.pattern ? "name=" : "prefix=");
+        client_escape(ret_path, selector_prefix(&s));
     }
     buffer_u8(ret_path, '\0');
     return buffer_end(ret_path);

@@ -4,6 +4,7 @@
 #define QUIPU_CLI_EVENTS_H
 
 #include "cli/ask.h"
+#include "cli/options.h"
 
 #include <stdbool.h>
 
@@ -14,8 +15,9 @@ struct events {
     void (*value)(void *context, const json_t *counter); /* NULL: the data was no JSON */
     void (*resync)(void *context);                       /* some changes were missed; NULL: nobody cares */
     void *context;
-    char id[EVENT_ID_BYTES_MAX]; /* of the last event, for Last-Event-ID; empty: there was none */
-    bool skipped_hash;           /* an event was about a hash, and so had no value */
+    const struct options *selection; /* events about other names are dropped (selection.h); NULL: none are */
+    char id[EVENT_ID_BYTES_MAX];     /* of the last event, for Last-Event-ID; empty: there was none */
+    bool skipped_hash;               /* an event was about a hash, and so had no value */
     char event[16];
     struct buffer line; /* the one that is coming in; the caller's to release */
 };
@@ -23,8 +25,7 @@ struct events {
 /* False: that is not what a node sends. */
 MUST_USE bool events_take(struct events *e, struct bytes part);
 
-/* The path that asks for these; each word is a name, or a prefix with a star behind it, and none is the empty prefix.
- * ERR_NOMEM. */
-MUST_USE enum err events_path(const char *const *words, int count, struct buffer *ret_path);
+/* The path that asks for the selected names (selection.h). ERR_NOMEM. */
+MUST_USE enum err events_path(const struct options *o, struct buffer *ret_path);
 
 #endif

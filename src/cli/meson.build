@@ -2,13 +2,16 @@
 cli_sources = files(
   'ask.c',
   'client.c',
+  'connection.c',
   'events.c',
+  'help.c',
   'login.c',
   'nodes.c',
   'options.c',
   'output.c',
   'replies.c',
   'response.c',
+  'selection.c',
   'verbs.c',
 )
 main_source = files('main.c')

@@ -9,13 +9,20 @@
 
 #include <stdbool.h>
 
-#define OPTIONS_ERROR_BYTES 256
+#define OPTIONS_ERROR_BYTES 512
+
+/* As given on the command line, or NULL. connection.h resolves them. */
+struct connection_flags {
+    const char *node, *port, *config, *user, *password_file, *token_file, *tls_ca, *tls_cert, *tls_key;
+};
 
 struct options {
     const char *verb; /* NULL: none */
     bool help, version, json;
-    bool check;           /* status, verify and join: a warning is a failure */
-    struct endpoint node; /* only with a verb other than serve, and without help and version */
+    bool check;   /* status, verify and join: a warning is a failure */
+    bool replace; /* create-token */
+    struct connection_flags flags;
+    struct endpoint node; /* from here to tls_files: set by connection_resolve */
     const char *nodes;    /* the list that `node` is chosen from: see nodes.h */
     uint32_t nodes_count;
     uint16_t port;                    /* for hosts in the list that have none */
@@ -28,6 +35,8 @@ struct options {
     bool has_db;                      /* whether --db or a URL in --node names one */
     const char *hash;                 /* --hash: names are fields of this hash; or NULL */
     const char *id;                   /* --id: the idempotency key of incr; or NULL */
+    const char *ttl;                  /* --ttl of incr and set; or NULL */
+    const char *match;                /* --match, except of import and export; or NULL */
     int words_count;                  /* what follows the verb: of serve all words, else those that are no options */
     int literal_count;                /* how many of the words follow "--" */
     char **words;                     /* words[words_count] is NULL */
@@ -36,6 +45,9 @@ struct options {
 /* Moves the words of argv together in place. ERR_INVALID with one line in ret_error: exit status 2. */
 MUST_USE enum err options_parse(int argc, char **argv, struct options *ret_options,
                                 char ret_error[OPTIONS_ERROR_BYTES]);
+/* Writes the message. Always ERR_INVALID. */
+MUST_USE enum err options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /* Whether words[at] is an option that the subcommand parses itself. */
 bool options_is_option(const struct options *o, int at);
 

@@ -34,6 +34,12 @@ void output_complain(const struct output *out, const char *format, ...) __attrib
 /* A line that the next one replaces, on standard error if that is a terminal; NULL wipes it. */
 void output_progress(const char *text);
 
+/* The ending of a regular English noun after this number. */
+static inline const char *output_plural(uint64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
 /* Strangers' bytes, as they can be shown. */
 void output_shown(struct output *out, struct bytes text);
 void output_json(struct output *out, const json_t *value); /* and a line feed */

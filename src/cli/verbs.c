@@ -3,6 +3,8 @@
 
 #include "access/password.h"
 #include "cli/commands/bench.h"
+#include "cli/connection.h"
+#include "cli/help.h"
 #include "cli/login.h"
 #include "cli/transfer/arguments.h"
 #include "config/settings.h"
@@ -22,48 +24,110 @@
 static int verb_serve(const struct options *o, struct output *out);
 static int verb_help(const struct options *o, struct output *out);
 
-struct verb {
-    const char *name, *arguments, *help;
-    int (*run)(const struct options *o, struct output *out);
-    int words_min, words_max;
-};
+#define ON_NODE (CONNECTS | TAKES_JSON)
+#define ON_KEYS (ON_NODE | TAKES_DB)
+#define PATTERN_DETAILS                                                                                                \
+    "An argument with a * before other characters is a glob pattern; for any other pattern, use --match."
+#define LIST_DETAILS "PREFIX may end with *. " PATTERN_DETAILS
+#define WATCH_DETAILS "NAME* selects a prefix. " PATTERN_DETAILS
 
-static const struct verb verbs[] = {
-    { "serve", "[SETTING...]", "run a node", verb_serve, 0, INT_MAX },
-    { "get", "NAME...", "print the values of counters", verb_get, 1, INT_MAX },
-    { "incr", "NAME [N]", "add N (default: 1) and print the new value", verb_incr, 1, 2 },
-    { "set", "NAME N [TTL_MS]", "set a counter to N, optionally with a TTL in milliseconds", verb_set, 2, 3 },
-    { "del", "NAME...", "delete counters", verb_del, 1, INT_MAX },
-    { "drain", "NAME", "print and reset the amount that was counted on this node", verb_drain, 1, 1 },
-    { "list", "[PREFIX]", "list all counters, or those that start with PREFIX (also written PREFIX*)", verb_list, 0,
-      1 },
-    { "hashes", "[PREFIX]", "list hashes with their number of fields", verb_list, 0, 1 },
-    { "del-hash", "NAME...", "delete hashes with all their fields", verb_del, 1, INT_MAX },
-    { "watch", "[NAME...]", "print counters as they change; NAME* matches a prefix", verb_watch, 0, INT_MAX },
-    { "top", "[NAME...]", "show the fastest-changing counters; NAME* matches a prefix", verb_top, 0, INT_MAX },
-    { "import", "[FILE|URL]", "add the rows of a CSV, TSV or JSON Lines file, or copy from redis://HOST:PORT/DB",
-      verb_import, 0, INT_MAX },
-    { "export", "", "write the counters and hashes of all databases, or of --db, to standard output", verb_export, 0,
-      INT_MAX },
-    { "peers", "", "list the node's connected peers", verb_peers, 0, 0 },
-    { "join", "HOST:PORT", "connect the node to another node and its cluster", verb_join, 1, 1 },
-    { "leave", "", "hand the node's data to its peers, remove it from the cluster and stop it", verb_leave, 0, 0 },
-    { "forget", "NODE", "remove a member that is permanently down; its counts are kept", verb_forget, 1, 1 },
-    { "status", "", "show the members of the cluster as the node sees them", verb_status, 0, 0 },
-    { "verify", "", "compare the counters of all members; exit status 1 if they differ", verb_verify, 0, 0 },
-    { "bench", "[http|resp]", "measure increment throughput, latency and replication lag", verb_bench, 0, INT_MAX },
-    { "backup", "[FILE]", "write a backup of the node's data to FILE (default, or -: standard output)", verb_backup, 0,
-      1 },
-    { "restore", "FILE DIR", "create the data directory DIR from a backup; - is standard input", verb_restore, 2, 2 },
-    { "check", "DIR", "validate a stopped node's data directory; exit status 1 if it is corrupt", verb_check, 1, 1 },
-    { "hash-password", "", "hash a password from standard input for the users file", verb_hash_password, 0, 0 },
-    { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", "add a user to the users file and print its bearer token",
-      verb_create_token, 3, 4 },
-    { "help", "[SUBCOMMAND]", "show help for a subcommand", verb_help, 0, 1 },
+static const struct subcommand verbs[] = {
+    { "serve", "[SETTING...]", verb_serve, 0, INT_MAX, TAKES_SETTINGS, "run a node",
+      "A flag overrides its environment variable, which overrides the config file. If a flag is repeated, the last "
+      "is used. BYTES and MS accept units, as in 2gb, 512MiB, 30s and 7d. A switch accepts true and false.",
+      "  quipu serve --port 8001 --max-memory 2gb\n"
+      "  NODE_ID=localhost:8002 PEERS=localhost:8001 quipu serve\n"
+      "  quipu serve --config /etc/quipu/quipu.conf\n",
+      NULL },
+    { "get", "NAME...", verb_get, 1, INT_MAX, ON_KEYS | TAKES_HASH, "print the values of counters", NULL,
+      "  quipu get hits\n"
+      "  quipu get --hash views home about\n",
+      NULL },
+    { "incr", "NAME [N]", verb_incr, 1, 2, ON_KEYS | TAKES_HASH | TAKES_ID | TAKES_TTL,
+      "add N (default: 1) to a counter and print the new value", NULL,
+      "  quipu incr hits\n"
+      "  quipu incr logins:ann 1 --ttl 60s\n"
+      "  quipu incr usage:acme 250 --id order-17\n",
+      NULL },
+    { "set", "NAME N [TTL]", verb_set, 2, 3, ON_KEYS | TAKES_HASH | TAKES_TTL, "set a counter, optionally with a TTL",
+      "TTL is a duration such as 60s or 7d, or a number of milliseconds.",
+      "  quipu set stock 100\n"
+      "  quipu set quota:ann 5 60s\n",
+      NULL },
+    { "del", "NAME...", verb_del, 1, INT_MAX, ON_KEYS | TAKES_HASH, "delete counters", NULL, "  quipu del hits stock\n",
+      NULL },
+    { "drain", "NAME", verb_drain, 1, 1, ON_KEYS | NEEDS_ONE_NODE,
+      "print and reset the amount that was counted on this node", NULL, "  quipu drain usage:acme --node 10.0.0.1\n",
+      NULL },
+    { "list", "[PREFIX|PATTERN]", verb_list, 0, 1, ON_KEYS | TAKES_HASH | TAKES_MATCH,
+      "list all counters, or those with a prefix or pattern", LIST_DETAILS,
+      "  quipu list usage:\n"
+      "  quipu list '*:acme'\n"
+      "  quipu list --match 'user:[0-9]'\n",
+      NULL },
+    { "hashes", "[PREFIX|PATTERN]", verb_list, 0, 1, ON_KEYS | TAKES_MATCH, "list hashes with their number of fields",
+      LIST_DETAILS, "  quipu hashes 'views:*:2026'\n", NULL },
+    { "del-hash", "NAME...", verb_del, 1, INT_MAX, ON_KEYS, "delete hashes with all their fields", NULL,
+      "  quipu del-hash views\n", NULL },
+    { "watch", "[NAME|PATTERN...]", verb_watch, 0, INT_MAX, ON_KEYS | TAKES_MATCH, "print counters as they change",
+      WATCH_DETAILS, "  quipu watch hits 'user:*' '*:acme'\n", NULL },
+    { "top", "[NAME|PATTERN...]", verb_top, 0, INT_MAX, ON_KEYS | TAKES_MATCH, "show the fastest-changing counters",
+      WATCH_DETAILS,
+      "  quipu top\n"
+      "  quipu top 'usage:*:acme'\n",
+      NULL },
+    { "import", "[FILE|URL]", verb_import, 0, INT_MAX, ON_KEYS,
+      "load a CSV, TSV or JSON Lines file, or copy from Redis",
+      "The rows of a file, or of standard input, are added to the counters. A URL has the form "
+      "redis://HOST:PORT/DB, or rediss:// for TLS.",
+      "  quipu import counters.csv\n"
+      "  quipu import redis://10.0.0.9:6379 --match 'usage:*' --dry-run\n",
+      IMPORT_OPTIONS },
+    { "export", "", verb_export, 0, INT_MAX, CONNECTS | TAKES_DB, "write counters and hashes to standard output",
+      "Without --db, all databases are exported.",
+      "  quipu export > counters.jsonl\n"
+      "  quipu export --format csv --match '*:acme'\n",
+      EXPORT_OPTIONS },
+    { "peers", "", verb_peers, 0, 0, ON_NODE, "list the node's connected peers", NULL,
+      "  quipu peers --node 10.0.0.1\n", NULL },
+    { "join", "HOST:PORT", verb_join, 1, 1, ON_NODE | NEEDS_ONE_NODE | TAKES_CHECK,
+      "connect the node to another node and its cluster", NULL, "  quipu join 10.0.0.1:8000 --node 10.0.0.4\n", NULL },
+    { "leave", "", verb_leave, 0, 0, ON_NODE | NEEDS_ONE_NODE, "hand over the node's data, leave the cluster and stop",
+      "A node that is started again rejoins. If a supervisor would restart it, as in a container, stop it there and"
+      " use forget instead.",
+      "  quipu leave --node 10.0.0.3\n", NULL },
+    { "forget", "NODE", verb_forget, 1, 1, ON_NODE, "remove a member that is permanently down; its counts are kept",
+      NULL, "  quipu forget 10.0.0.3:8000 --node 10.0.0.1\n", NULL },
+    { "status", "", verb_status, 0, 0, ON_NODE | TAKES_CHECK, "show the members of the cluster as the node sees them",
+      NULL,
+      "  quipu status --node 10.0.0.1,10.0.0.2 --token-file root.token\n"
+      "  quipu status --config /etc/quipu/quipu.conf --check\n",
+      NULL },
+    { "verify", "", verb_verify, 0, 0, ON_NODE | TAKES_CHECK, "compare the counters of all members",
+      "The exit status is 1 if they differ.", "  quipu verify --check\n", NULL },
+    { "bench", "[http|resp]", verb_bench, 0, INT_MAX, ON_NODE,
+      "measure increment throughput, latency and replication lag", NULL,
+      "  quipu bench resp --pipeline 16 --seconds 10\n", BENCH_OPTIONS },
+    { "backup", "[FILE]", verb_backup, 0, 1, ON_NODE, "write a backup of the node's data",
+      "Without FILE, or with -, the backup goes to standard output.", "  quipu backup counters.tar\n", NULL },
+    { "restore", "FILE DIR", verb_restore, 2, 2, TAKES_JSON, "create a data directory from a backup",
+      "If FILE is -, the backup is read from standard input.", "  quipu restore counters.tar /var/lib/quipu\n", NULL },
+    { "check", "DIR", verb_check, 1, 1, TAKES_JSON, "validate a stopped node's data directory",
+      "The exit status is 1 if it is corrupt.", "  quipu check /var/lib/quipu\n", NULL },
+    { "hash-password", "", verb_hash_password, 0, 0, 0, "hash a password from standard input for the users file", NULL,
+      "  quipu hash-password < password.txt\n", NULL },
+    { "create-token", "USERS_FILE NAME ROLE [PREFIXES]", verb_create_token, 2, 4, TAKES_JSON | TAKES_REPLACE,
+      "add a user to the users file and print its token",
+      "ROLE is reader, writer or admin. PREFIXES is a comma-separated list; the default is all keys. Copy the file "
+      "to every node and reload it.",
+      "  quipu create-token users web writer page:,user: > web.token\n"
+      "  quipu create-token --replace users web > new.token\n",
+      NULL },
+    { "help", "[SUBCOMMAND]", verb_help, 0, 1, 0, "show help for a subcommand", NULL, "  quipu help serve\n", NULL },
 };
 #define VERBS_COUNT (sizeof verbs / sizeof *verbs)
 
-static const struct verb *verb_find(const char *name)
+static const struct subcommand *verb_find(const char *name)
 {
     for (size_t i = 0; i < VERBS_COUNT; i++) {
         if (strcmp(name, verbs[i].name) == 0) return &verbs[i];
@@ -85,88 +149,29 @@ static int complain_verb(const struct output *out, const char *name)
 }
 
 /* The option that was given although the verb would ignore it, or NULL. */
-static const char *misplaced_option(const struct verb *verb, const struct options *o)
+static const char *misplaced_option(const struct subcommand *verb, const struct options *o)
 {
-    char word[32];
-    snprintf(word, sizeof word, " %s ", verb->name);
-    if (o->id && verb->run != verb_incr) return "--id";
-    if (strstr(" get incr set del list ", word)) return NULL;
-    if (o->hash) return "--hash";
-    return o->db > 0 && !strstr(" drain hashes del-hash watch top import export ", word) ? "--db" : NULL;
+    const unsigned lacks = ~verb->traits;
+    if (o->id && lacks & TAKES_ID) return "--id";
+    if (o->ttl && lacks & TAKES_TTL) return "--ttl";
+    if (o->match && lacks & TAKES_MATCH) return "--match";
+    if (o->check && lacks & TAKES_CHECK) return "--check";
+    if (o->replace && lacks & TAKES_REPLACE) return "--replace";
+    if (o->hash && lacks & TAKES_HASH) return "--hash";
+    return o->db > 0 && lacks & TAKES_DB ? "--db" : NULL;
 }
 
 /* Help */
 
-static void help_options(struct output *out)
-{
-    buffer_text(&out->text,
-                "  --node HOST:PORT  node to connect to, as an address or URL; of a list, the first ready one "
-                "(default: NODE_ID, or localhost:8000)\n"
-                "  --port PORT       port for a host that is given without one (default: 8000)\n"
-                "  --user NAME       user to log in as; prompts without --password-file (QUIPU_USER)\n"
-                "  --password-file FILE  read the password from this file (QUIPU_PASSWORD_FILE)\n"
-                "  --token-file FILE  log in with the token in this file (QUIPU_TOKEN_FILE)\n"
-                "  --tls             use TLS and verify the node's certificate and host name (QUIPU_TLS=1)\n"
-                "  --tls-ca FILE     trust these CA certificates instead of the system's (QUIPU_TLS_CA)\n"
-                "  --tls-cert FILE, --tls-key FILE  client certificate and key (QUIPU_TLS_CERT, QUIPU_TLS_KEY)\n"
-                "  --db N            database number, 0 to 15 (default: 0)\n"
-                "  --hash NAME       get, incr, set, del and list work on the fields of this hash\n"
-                "  --json            print JSON\n"
-                "  --                end of options\n"
-                "  -h, --help        show this help\n"
-                "  -V, --version     print the version\n");
-}
-
-/* Installed shell completions, also those of older releases, look for the heading "verbs:". */
-static void help_all(struct output *out)
-{
-    buffer_text(&out->text, "usage: quipu SUBCOMMAND [ARGUMENT...] [OPTION...]\n\n"
-                            "  quipu serve              run a node on localhost:8000\n"
-                            "  quipu incr hits 5        add 5 to a counter\n"
-                            "  quipu get hits           print its value\n\n"
-                            "verbs:\n");
-    for (size_t i = 0; i < VERBS_COUNT; i++) {
-        char usage[64];
-        snprintf(usage, sizeof usage, "%s %s", verbs[i].name, verbs[i].arguments);
-        buffer_printf(&out->text, "  %-19s  %s\n", usage, verbs[i].help);
-    }
-    buffer_text(&out->text, "\noptions:\n");
-    help_options(out);
-    buffer_text(&out->text, "\nexit status: 0 (success), 1 (failure), 2 (usage error)\n");
-}
-
-static void help_one(struct output *out, const struct verb *verb)
-{
-    buffer_printf(&out->text, "usage: quipu %s%s%s\n\n%s\n", verb->name, verb->arguments[0] ? " " : "", verb->arguments,
-                  verb->help);
-    if (verb->run == verb_serve) {
-        buffer_text(&out->text,
-                    "\nsettings (a flag overrides its environment variable; if a flag is repeated, the last is used):\n"
-                    "  BYTES and MS accept units, as in 2gb, 512MiB, 30s and 7d; a switch accepts true and false\n");
-        settings_help(&out->text);
-    } else {
-        buffer_text(&out->text, "\noptions:\n");
-        if (verb->run == verb_incr)
-            buffer_text(&out->text,
-                        "  --id ID           count once if repeated with this id; on failure, try the other nodes\n");
-        if (verb->run == verb_bench) buffer_text(&out->text, BENCH_OPTIONS);
-        if (verb->run == verb_import) buffer_text(&out->text, IMPORT_OPTIONS);
-        if (verb->run == verb_export) buffer_text(&out->text, EXPORT_OPTIONS);
-        if (verb->run == verb_status || verb->run == verb_verify || verb->run == verb_join)
-            buffer_text(&out->text, "  --check           exit status 1 on any warning, such as an unreachable node\n");
-        help_options(out);
-    }
-}
-
 static int verb_help(const struct options *o, struct output *out)
 {
     if (o->words_count == 0) {
-        help_all(out);
+        help_overview(&out->text, verbs, VERBS_COUNT);
         return EXIT_OK;
     }
-    const struct verb *verb = verb_find(o->words[0]);
+    const struct subcommand *verb = verb_find(o->words[0]);
     if (!verb) return complain_verb(out, o->words[0]);
-    help_one(out, verb);
+    help_subcommand(&out->text, verb);
     return EXIT_OK;
 }
 
@@ -209,7 +214,7 @@ static int verb_serve(const struct options *o, struct output *out)
     }
     int status = EXIT_OK;
     if (settings.wish == SETTINGS_HELP)
-        help_one(out, verb_find("serve"));
+        help_subcommand(&out->text, verb_find("serve"));
     else if (settings.wish == SETTINGS_VERSION)
         show_version(out);
     else
@@ -218,18 +223,37 @@ static int verb_serve(const struct options *o, struct output *out)
     return status;
 }
 
-static int complain_words(const struct output *out, const struct verb *verb, bool few)
+/* False after a message. */
+static bool check_usage(const struct subcommand *verb, const struct options *o, const struct output *out)
 {
-    output_complain(out, "%s; usage: quipu %s%s%s", few ? "missing argument" : "too many arguments", verb->name,
-                    verb->arguments[0] ? " " : "", verb->arguments);
-    return EXIT_USAGE;
+    const char *misplaced = misplaced_option(verb, o);
+    const bool has_few = o->words_count < verb->words_min;
+    if (misplaced)
+        output_complain(out, "%s does not apply to %s", misplaced, verb->name);
+    else if (o->nodes_count > 1 && verb->traits & NEEDS_ONE_NODE)
+        output_complain(out, "%s acts on one particular node; give --node a single address", verb->name);
+    else if (o->match && o->words_count > 0)
+        output_complain(out, "give either --match or arguments, not both");
+    else if (has_few || o->words_count > verb->words_max)
+        output_complain(out, "%s; usage: quipu %s%s%s", has_few ? "missing argument" : "too many arguments", verb->name,
+                        verb->arguments[0] ? " " : "", verb->arguments);
+    else
+        return true;
+    return false;
 }
 
-/* Of a verb that asks a node. */
-static int run_as_user(const struct verb *verb, const struct options *o, struct output *out)
+static int run_connected(const struct subcommand *verb, const struct options *o, struct output *out)
 {
     struct options known = *o;
+    struct client_settings config;
     struct buffer secret = { 0 };
+    char error[OPTIONS_ERROR_BYTES];
+    const enum err err = connection_resolve(&known, &config, error);
+    if (err != ERR_OK) {
+        output_complain(out, "%s", error);
+        return err == ERR_INVALID ? EXIT_USAGE : EXIT_FAILED;
+    }
+    if (!check_usage(verb, &known, out)) return EXIT_USAGE;
     const int status = login_read(out, &known, &secret) ? verb->run(&known, out) : EXIT_FAILED;
     login_forget(&known, &secret);
     return status;
@@ -237,7 +261,7 @@ static int run_as_user(const struct verb *verb, const struct options *o, struct 
 
 static int run(const struct options *o, struct output *out)
 {
-    const struct verb *verb = o->verb ? verb_find(o->verb) : NULL;
+    const struct subcommand *verb = o->verb ? verb_find(o->verb) : NULL;
     if (o->version) {
         show_version(out);
         return EXIT_OK;
@@ -247,7 +271,7 @@ static int run(const struct options *o, struct output *out)
         return EXIT_USAGE;
     }
     if (!o->verb) {
-        help_all(out);
+        help_overview(&out->text, verbs, VERBS_COUNT);
         return EXIT_OK;
     }
     if (!verb) {
@@ -255,23 +279,11 @@ static int run(const struct options *o, struct output *out)
         return complain_verb(out, o->verb);
     }
     if (o->help && verb->run != verb_help) {
-        help_one(out, verb);
+        help_subcommand(&out->text, verb);
         return EXIT_OK;
     }
-    if (misplaced_option(verb, o)) {
-        output_complain(out, "%s does not apply to %s", misplaced_option(verb, o), verb->name);
-        return EXIT_USAGE;
-    }
-    if (o->nodes_count > 1 && (verb->run == verb_leave || verb->run == verb_drain || verb->run == verb_join)) {
-        output_complain(out, "%s acts on one particular node; give --node a single address", verb->name);
-        return EXIT_USAGE;
-    }
-    if (o->words_count < verb->words_min) return complain_words(out, verb, true);
-    if (o->words_count > verb->words_max) return complain_words(out, verb, false);
-    const bool has_node = verb->run != verb_serve && verb->run != verb_restore && verb->run != verb_check;
-    const bool asks =
-        has_node && verb->run != verb_help && verb->run != verb_hash_password && verb->run != verb_create_token;
-    return asks ? run_as_user(verb, o, out) : verb->run(o, out);
+    if (verb->traits & CONNECTS) return run_connected(verb, o, out);
+    return check_usage(verb, o, out) ? verb->run(o, out) : EXIT_USAGE;
 }
 
 int verbs_run(int argc, char **argv)

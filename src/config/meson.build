@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 config_sources = files(
   'config_file.c',
+  'help_text.c',
   'settings.c',
+  'settings_help.c',
   'settings_rows.c',
   'settings_sources.c',
   'spelling.c',

@@ -9,6 +9,8 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
 
 /* --port replaces the port of an address from a weaker source. */
 static enum err apply_port(struct settings *s, const struct words *w, enum row_id id)
@@ -138,6 +140,16 @@ static enum err settings_check(const struct settings *s, const struct words *w)
     return err;
 }
 
+static struct settings_origin origin_of(const struct words *w, int argc, char **argv)
+{
+    struct settings_origin origin = { .argc = argc, .argv = argv, .config_file = w->items[ROW_CONFIG].value };
+    for (size_t i = 0; i < ROW_COUNT; i++) {
+        const char *value = w->items[i].value;
+        if (value) origin.value_hashes[i] = XXH3_64bits(value, strlen(value));
+    }
+    return origin;
+}
+
 enum err settings_parse(int argc, char **argv, char **environment, struct settings *ret_settings,
                         char ret_error[SETTINGS_ERROR_BYTES])
 {
@@ -149,6 +161,7 @@ enum err settings_parse(int argc, char **argv, char **environment, struct settin
         err = settings_apply(&s, &words);
         settings_complete(&s, &words);
         if (err == ERR_OK) err = settings_check(&s, &words);
+        s.origin = origin_of(&words, argc, argv);
     }
     buffer_release(&words.file);
     if (err == ERR_OK) {
@@ -170,6 +183,41 @@ void settings_release(struct settings *s)
     s->peers_count = 0;
 }
 
+enum err settings_list_changed(const struct settings *s, char **environment, struct buffer *names,
+                               char ret_error[SETTINGS_ERROR_BYTES])
+{
+    struct settings fresh;
+    const enum err err = settings_parse(s->origin.argc, s->origin.argv, environment, &fresh, ret_error);
+    if (err != ERR_OK) return err;
+    for (size_t i = 0; i < ROW_COUNT; i++) {
+        if (fresh.origin.value_hashes[i] == s->origin.value_hashes[i]) continue;
+        buffer_printf(names, "%s%s", names->len > 0 ? ", " : "", settings_rows[i].flag + strlen("--"));
+    }
+    settings_release(&fresh);
+    if (names->failed) snprintf(ret_error, SETTINGS_ERROR_BYTES, "%s", err_text(ERR_NOMEM));
+    return buffer_end(names);
+}
+
+enum err settings_read_for_client(const char *config_file, struct client_settings *ret_client,
+                                  char ret_error[SETTINGS_ERROR_BYTES])
+{
+    char flag[] = "--config", *argv[] = { flag, (char *)(uintptr_t)config_file };
+    struct words words = { .wish = SETTINGS_SERVE, .ret_error = ret_error };
+    struct settings s = { 0 };
+    snprintf(ret_error, SETTINGS_ERROR_BYTES, "%s", err_text(ERR_NOMEM)); /* other errors replace it */
+    enum err err = words_collect(&words, 2, argv, NULL);
+    if (err == ERR_OK) err = settings_apply(&s, &words);
+    if (err == ERR_OK) {
+        const bool has_only_listen =
+            words.items[ROW_NODE_ID].source == SOURCE_DEFAULT && endpoint_is_loopback(&s.listen);
+        *ret_client = (struct client_settings){ .node = has_only_listen ? s.listen : s.node, .has_tls = s.tls_cert[0] };
+        memcpy(ret_client->tls_ca, s.tls_ca, sizeof s.tls_ca);
+    }
+    buffer_release(&words.file);
+    settings_release(&s);
+    return err;
+}
+
 void settings_warn_overridden(const struct settings *s)
 {
     _Static_assert(ROW_COUNT <= 64, "one bit per row");
@@ -179,19 +227,5 @@ void settings_warn_overridden(const struct settings *s)
         if (!is_list || !(s->overridden >> i & 1)) continue; /* overriding a single value is usually intended */
         log_line(LOG_WARN, "%s was given more than once and only the last is used; separate values with commas",
                  row->flag);
-    }
-}
-
-void settings_help(struct buffer *out)
-{
-    for (size_t i = 0; i < ROW_COUNT; i++) {
-        const struct row *row = &settings_rows[i];
-        char flag[48];
-        snprintf(flag, sizeof flag, "%s%s%s", row->flag, row->value_name ? " " : "",
-                 row->value_name ? row->value_name : "");
-        buffer_printf(out, "  %-28s %s\n      %s", flag, row->variable, row->help);
-        if (row->fallback && row->fallback[0] != '\0') buffer_printf(out, " (default: %s)", row->fallback);
-        buffer_printf(out, "\n      allowed: %s", row->allowed);
-        buffer_text(out, "\n");
     }
 }

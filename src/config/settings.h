@@ -24,6 +24,14 @@ enum discover { DISCOVER_OFF, DISCOVER_LOOPBACK, DISCOVER_LAN };
 /* What the command line asked for. */
 enum settings_wish { SETTINGS_SERVE, SETTINGS_HELP, SETTINGS_VERSION };
 
+/* What settings_list_changed needs to parse the settings again and compare them. */
+struct settings_origin {
+    int argc;
+    char **argv;
+    const char *config_file; /* NULL: none; points into argv or the environment */
+    uint64_t value_hashes[64];
+};
+
 struct settings {
     enum settings_wish wish; /* anything but SERVE: the rest is not filled in */
     struct endpoint node;    /* node.text is the node id */
@@ -67,6 +75,7 @@ struct settings {
     enum log_format log_format;
     enum log_level log_level;
     uint64_t overridden; /* a bit for each flag that was repeated with another value */
+    struct settings_origin origin;
 };
 
 /* argv holds what follows the word `serve`; environment ends with NULL, as environ does. ERR_INVALID with one line in
@@ -75,6 +84,22 @@ struct settings {
 MUST_USE enum err settings_parse(int argc, char **argv, char **environment, struct settings *ret_settings,
                                  char ret_error[SETTINGS_ERROR_BYTES]);
 void settings_release(struct settings *s);
+
+/* Parses the same flags and the current config file, and appends the names of the settings that a restart would change,
+ * separated by commas. The argv of settings_parse must still exist. Errors as for settings_parse. */
+MUST_USE enum err settings_list_changed(const struct settings *s, char **environment, struct buffer *names,
+                                        char ret_error[SETTINGS_ERROR_BYTES]);
+
+/* How a client reaches the node that a config file describes. */
+struct client_settings {
+    struct endpoint node;
+    bool has_tls;
+    char tls_ca[DATA_DIR_BYTES_MAX]; /* empty: none */
+};
+/* Does not check that the settings fit together, since the node may get others from flags and variables. Errors as for
+ * settings_parse. */
+MUST_USE enum err settings_read_for_client(const char *config_file, struct client_settings *ret_client,
+                                           char ret_error[SETTINGS_ERROR_BYTES]);
 
 /* Of a variable, NAME=value, that is no setting and looks like one: the one that was probably meant. Else NULL. */
 const char *settings_meant(const char *variable);

@@ -11,7 +11,7 @@
 
 #define WORKERS_MAX 64
 
-/* In the order of parsing: the list of peers leaves out the node itself. */
+/* In the order of the help's groups, and of parsing: the list of peers leaves out the node itself. */
 enum row_id {
     ROW_CONFIG,
     ROW_PORT,
@@ -30,15 +30,15 @@ enum row_id {
     ROW_IDEMPOTENCY_KEY,
     ROW_RECLAIM,
     ROW_OUTAGE_GRACE,
-    ROW_FORGET_AFTER,
     ROW_RETIRE_DELETED_AFTER,
-    ROW_INITIAL_SYNC,
     ROW_SCRIPTS,
     ROW_SCRIPT_TIMEOUT,
-    ROW_CLUSTER,
     ROW_CLUSTER_MODE,
     ROW_SLOT_MAP,
     ROW_SENTINEL,
+    ROW_CLUSTER,
+    ROW_INITIAL_SYNC,
+    ROW_FORGET_AFTER,
     ROW_DISCOVER,
     ROW_DISCOVER_PORT,
     ROW_HEARTBEAT,

@@ -172,7 +172,7 @@ static const char *bare(const char *variable)
 
 const char *settings_meant(const char *variable)
 {
-    static const char *const of_clients[] = { "USER", "PASSWORD_FILE", "TOKEN_FILE", "TLS" };
+    static const char *const of_clients[] = { "NODE", "USER", "PASSWORD_FILE", "TOKEN_FILE", "TLS" };
     const char *names[ROW_COUNT];
     char name[VALUE_SHOWN_BYTES];
     const size_t len = strcspn(variable, "=");

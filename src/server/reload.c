@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* Reading a pipe or terminal a second time could block the main thread forever. */
 static bool is_rereadable(const char *path, char ret_error[USERS_FILE_ERROR_BYTES])
@@ -54,6 +55,21 @@ static void reload_certificates(struct tls_door *tls)
                   log_text("detail", error));
 }
 
+static void report_changed_settings(const struct settings *settings)
+{
+    _Static_assert(USERS_FILE_ERROR_BYTES >= SETTINGS_ERROR_BYTES, "one buffer takes both errors");
+    char error[USERS_FILE_ERROR_BYTES];
+    struct buffer names = { 0 };
+    const char *path = settings->origin.config_file;
+    if (!is_rereadable(path, error) || settings_list_changed(settings, environ, &names, error) != ERR_OK)
+        log_event(LOG_ERROR, "SIGHUP: cannot check the config file for changes: {detail}", log_kind("reload_failed"),
+                  log_text("detail", error));
+    else if (names.len > 0)
+        log_event(LOG_WARN, "SIGHUP: restart the node to apply the settings that changed in {path}: {settings}",
+                  log_kind("restart_needed"), log_text("path", path), log_bytes("settings", buffer_view(&names)));
+    buffer_release(&names);
+}
+
 bool reload_has_files(const struct guards *guards)
 {
     return guards->users || guards->secrets || guards->tls;
@@ -65,6 +81,7 @@ bool reload_files(const struct settings *settings, const struct guards *guards)
         log_line(
             LOG_WARN,
             "SIGHUP: nothing to reload: the node has no users, secrets or certificates; restart it to change settings");
+    if (settings->origin.config_file) report_changed_settings(settings);
     if (guards->tls) reload_certificates(guards->tls);
     if (guards->secrets) reload_secrets(settings, guards->secrets);
     return guards->users && reload_users(settings, guards->users);

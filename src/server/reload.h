@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* reload: what SIGHUP does. Each file is reloaded independently; after an error its previous contents stay in force. */
+/* reload: what SIGHUP does. Each file is reloaded independently; after an error its previous contents stay in force.
+ * The config file is only compared with the running settings. */
 #ifndef QUIPU_SERVER_RELOAD_H
 #define QUIPU_SERVER_RELOAD_H
 

@@ -320,7 +320,7 @@ def test_backup_to_a_file_and_to_a_pipe(cluster, archive):
     again = quipu("backup", "-", node=node, cwd=cluster.folder).stdout
     assert contents(again) == contents(piped.stdout), "as restore has it"
     told = done("restore", "-", cluster.folder / "new", input=piped.stdout)
-    assert "1 counters" in told and f"--data-dir {cluster.folder / 'new'}" in told and cluster.name in told
+    assert "1 counter;" in told and f"--data-dir {cluster.folder / 'new'}" in told and cluster.name in told
     assert json.loads(done("restore", "--json", archive, cluster.folder / "newer"))["counters"] == 1
     assert "not a regular file" in refused("backup", "/dev/null", node=node)
     assert "No such file" in refused("backup", cluster.folder / "no" / "x", node=node)
@@ -335,7 +335,7 @@ def test_backup_through_a_link_goes_where_it_leads(cluster, archive):
     assert "dangling symbolic link" in refused("backup", link, node=node)
     archive.write_text("of yesterday")
     done("backup", link, node=node)
-    assert link.is_symlink() and "1 counters" in done("restore", archive, cluster.folder / "restored")
+    assert link.is_symlink() and "1 counter;" in done("restore", archive, cluster.folder / "restored")
 
 
 def test_file_size_limit(cluster, archive):

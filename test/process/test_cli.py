@@ -280,7 +280,7 @@ def test_bench_says_what_it_saw_of_a_node_that_went(node):
     (["get", ""], "0 bytes"), (["get", "n" * 1025], "1025"), (["get", "a", "--node", "non sense"], "non sense"),
     (["get", "a", "--node"], "--node"), (["get", "a", "--colour"], "--colour"), (["join", "nonsense"], "nonsense"),
     (["peers", "x"], "many"), (["help", "nonsense"], "nonsense"),
-    (["\x1b[31m"], "\\x1b"), (["set", "a"], "missing"), (["set", "a", "1", "x"], "TTL_MS"),
+    (["\x1b[31m"], "\\x1b"), (["set", "a"], "missing"), (["set", "a", "1", "x"], "TTL: "),
     (["del", "a", ""], "0 bytes"), (["drain"], "missing"), (["list", "a", "b"], "many"), (["list", "n" * 1025], "1025"),
 ])
 def test_usage_is_status_2_and_one_line(words, hint):

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from cluster import QUIPU, Cluster, wait_mesh
+from cluster import QUIPU, Cluster, clean_environment, wait_mesh
 from http_client import Http
 from raw_resp import Raw
 from test_versions import build, commit_of, listed_versions
@@ -24,11 +24,32 @@ def cli_names(program):
     listing = help_text(program).split("\nverbs:\n")[1].split("\n\n")[0]
     for subcommand in re.findall(r"^  (\S+)", listing, re.MULTILINE):
         yield "subcommand", subcommand
-        for usage, rest in re.findall(r"^  (-.*?)(  .*|)$", help_text(program, subcommand), re.MULTILINE):
+        unwrapped = re.sub(r"\n   +", "  ", help_text(program, subcommand))
+        for usage, rest in re.findall(r"^  (-.*?)(  .*|)$", unwrapped, re.MULTILINE):
             for flag in re.findall(r"(?<!\S)--?[A-Za-z][\w-]*", usage):
                 yield "flag", f"{subcommand} {flag}"
             for variable in re.findall(r"\b(?:QUIPU_\w+|NODE_ID|PEERS)\b", usage + rest):
                 yield "variable", f"{subcommand} {variable}"
+
+
+def unlisted_names(old, new, missing):
+    """Releases up to 0.3.0 list all client options for every subcommand. One that a subcommand no longer lists must be
+    parsed as before. Its variable must still be in the overview."""
+    def result(program, subcommand, flag):
+        value = {"--json": [], "--tls": [], "--node": ["localhost:1"]}.get(flag, ["1"])
+        pair = ["--tls-cert", "c", "--tls-key", "k"] if flag in ("--tls-cert", "--tls-key") else []
+        # The surplus arguments end the command after the options are checked.
+        run = subprocess.run([program, subcommand, flag, *value, *pair, "--password-file" if flag == "--user" else "a",
+                              *"aaaaaa"], capture_output=True, text=True, check=False, env=clean_environment(),
+                             stdin=subprocess.DEVNULL)
+        return run.returncode, "does not apply" in run.stderr, "unknown" in run.stderr
+
+    for kind, name in missing:
+        subcommand, _, word = name.partition(" ")
+        if kind == "flag" and word in help_text(old) and result(old, subcommand, word) == result(new, subcommand, word):
+            yield kind, name
+        if kind == "variable" and "--node" not in help_text(new, subcommand) and word in help_text(new):
+            yield kind, name
 
 
 def redis_names(node):
@@ -83,4 +104,5 @@ def test_every_name_of_a_release_still_exists(cluster, version):
     released = public_names(old, paths)
     assert set(KNOWN.items()) <= released
     assert {name.split()[1] for kind, name in released if kind == "route"} == set(paths)
-    assert sorted(released - public_names(new, paths)) == []
+    missing = released - public_names(new, paths)
+    assert sorted(missing - set(unlisted_names(old.program, new.program, missing))) == []

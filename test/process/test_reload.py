@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""SIGHUP reloads users and peer secrets."""
+"""SIGHUP reloads users and peer secrets, and reports changes of the config file."""
 import base64
 import os
 import signal
@@ -71,6 +71,28 @@ def test_a_bad_file_leaves_the_old_users_in_force(cluster, users):
     reload(node, "old users are kept.*not a regular file")
     assert client.ask("INCR", "user:1") == b":1\r\n"
     assert resp_connection(node, "eve").ask("INCR", "user:1") == b":2\r\n"
+
+
+def test_changed_settings_are_named(cluster, users):
+    config = cluster.folder / "conf"
+    config.write_text(f"users-file {users}\nmax-memory 1gb\nworkers 3\nscripts off\n")
+    node = cluster.new("--config", config).start()
+    reload(node, "users reloaded")
+    assert node.log_lines("restart") == []
+    config.write_text(f"# a flag overrides workers\nworkers 4\nmax-memory = 2gb\nusers-file {users}\nsentinel a\n")
+    reload(node, "restart the node .*conf: max-memory, scripts, sentinel$")
+    config.write_text("max-memory lots\n")
+    reload(node, "cannot check the config file.*line 1: max-memory")
+    config.unlink()
+    os.mkfifo(config)
+    reload(node, "cannot check the config file.*not a regular file")
+    eventually(lambda: len(node.log_lines("users reloaded")) == 4, 10)
+
+
+def test_doubtful_prefixes_are_logged(cluster, users):
+    users.write_text(f"# users\napp writer user:;page: {hash_of('sesame')}\n")
+    node = cluster.new("--users-file", users).start()
+    assert [line.level for line in node.log_lines("line 2: .*only commas separate prefixes")] == ["warn"]
 
 
 def test_rotating_the_secret_drops_the_peer_that_keeps_the_old_one(cluster, tmp_path):

@@ -3,8 +3,10 @@
 import http.client
 import os
 import pty
+import re
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -79,6 +81,35 @@ def test_refused_token_leaves_the_users_file_unchanged(tmp_path):
         run = quipu("create-token", users, *words)
         assert run.returncode != 0 and cause in run.stderr and run.stdout == ""
     assert users.read_text() == before
+
+
+def test_replaced_token_keeps_its_rights(guarded):
+    node, users, old = guarded
+    before = users.read_text().replace("web.eu writer page:", "  web.eu\twriter  a:, page:").rstrip() + " # shop\r\n"
+    users.write_bytes(before.encode())
+    users.chmod(0o604)
+    new = quipu("create-token", "--replace", users, "web.eu").stdout.strip()
+    assert re.sub(r"\$y\S+ #", "", users.read_bytes().decode()) == re.sub(r"\$y\S+ #", "", before)
+    assert users.stat().st_mode & 0o777 == 0o604
+    os.kill(node.pid, signal.SIGHUP)
+    eventually(lambda: increment(node, old)[0] == 401)
+    assert (increment(node, new)[0], increment(node, new, "other")[0]) == (200, 403)
+    for words, fields in ((["reader"], "\treader  a:, page: $y"), (["writer", "b:"], "\twriter  b: $y")):
+        assert quipu("create-token", users, "web.eu", *words, "--replace").returncode == 0
+        assert fields in users.read_text()
+    before = users.read_text()
+    for words, cause in ((["web.us", "writer"], "no user web.us"), (["web.eu", "admin"], "prefixes")):
+        run = quipu("create-token", "--replace", users, *words)
+        assert run.returncode == 1 and cause in run.stderr and run.stdout == "" and users.read_text() == before
+
+
+def test_concurrent_changes_of_the_users_file_are_all_kept(tmp_path):
+    users = tmp_path / "users"
+    quipu("create-token", users, "a", "reader")
+    commands = [words for number in range(4) for words in (["--replace", "a"], [f"b{number}", "reader"])]
+    with ThreadPoolExecutor(len(commands)) as pool:
+        assert {run.returncode for run in pool.map(lambda words: quipu("create-token", users, *words), commands)} == {0}
+    assert sorted(line.split()[0] for line in users.read_text().splitlines()) == ["a", "b0", "b1", "b2", "b3"]
 
 
 def test_user_is_prompted_for_the_password_only_on_a_terminal(guarded):

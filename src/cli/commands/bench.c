@@ -222,10 +222,11 @@ static void show_table(struct bench *b)
     const struct load_result *r = &b->result;
     struct sheet latency;
     buffer_printf(&b->out->text,
-                  "%" PRIu64 " increments in %.1f s: %.0f per second, %s, %u connections, pipeline %u, %" PRIu64
-                  " counters\n",
+                  "%" PRIu64 " increments in %.1f s: %.0f per second\n%s, %u connection%s, pipeline %u, %" PRIu64
+                  " counter%s\n",
                   r->counted, (double)r->took_us / 1e6, a_second(r), b->load.protocol == LOAD_HTTP ? "HTTP" : "RESP",
-                  b->load.connections, b->load.pipeline, b->load.counters);
+                  b->load.connections, output_plural(b->load.connections), b->load.pipeline, b->load.counters,
+                  output_plural(b->load.counters));
     sheet_init(&latency, titles, sizeof titles / sizeof *titles);
     for (size_t i = 0; i < sizeof shares / sizeof *shares; i++) {
         sheet_cell(&latency, bytes_of_text(shares[i].name), COLOUR_NONE);

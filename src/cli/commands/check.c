@@ -22,14 +22,15 @@ static void put_contents(struct output *out, const char *directory, const struct
 {
     const struct journal_report *report = &contents->journal;
     output_shown(out, bytes_of_text(directory));
-    buffer_printf(&out->text, ": %" PRIu64 " counters in %" PRIu64 " records of %" PRIu64 " bytes; cluster ",
-                  contents->counters, report->records, report->bytes);
+    buffer_printf(&out->text, ": %" PRIu64 " counter%s in %" PRIu64 " record%s of %" PRIu64 " bytes; cluster ",
+                  contents->counters, output_plural(contents->counters), report->records,
+                  output_plural(report->records), report->bytes);
     output_shown(out, bytes_of_text(contents->cluster[0] ? contents->cluster : "unknown"));
     buffer_text(&out->text, "\n");
     if (report->torn_bytes > 0)
         buffer_printf(&out->text,
-                      "the journal ends with an incomplete write of %" PRIu64 " bytes; this is normal after a crash\n",
-                      report->torn_bytes);
+                      "the journal ends with an incomplete write of %" PRIu64 " byte%s; this is normal after a crash\n",
+                      report->torn_bytes, output_plural(report->torn_bytes));
 }
 
 void contents_put_holes(struct output *out, const struct journal_report *report)
@@ -40,7 +41,8 @@ void contents_put_holes(struct output *out, const struct journal_report *report)
         buffer_printf(&out->text, "%s\n", text);
     }
     if (report->holes > JOURNAL_HOLES_MAX)
-        buffer_printf(&out->text, "damaged: %" PRIu64 " more corrupt ranges\n", report->holes - JOURNAL_HOLES_MAX);
+        buffer_printf(&out->text, "damaged: %" PRIu64 " more corrupt range%s\n", report->holes - JOURNAL_HOLES_MAX,
+                      output_plural(report->holes - JOURNAL_HOLES_MAX));
 }
 
 void contents_put_json(struct output *out, const struct contents *contents)

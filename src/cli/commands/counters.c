@@ -4,6 +4,7 @@
 #include "cli/ask.h"
 #include "cli/nodes.h"
 #include "cli/verbs.h"
+#include "config/spelling.h"
 #include "os/entropy.h"
 #include "os/text.h"
 
@@ -11,6 +12,11 @@
 #include <string.h>
 
 #define NAME_SHOWN_BYTES 256 /* in a message */
+
+struct ttl {
+    bool is_given;
+    int64_t ms;
+};
 
 /* False after a message. */
 static bool name_is_valid(const struct output *out, const char *name)
@@ -126,6 +132,35 @@ static bool read_number(const struct output *out, const char *called, const char
     return false;
 }
 
+/* Reads --ttl, or else `word`; either may be NULL. The option needs a unit, because Redis's TTLs are in seconds and the
+ * argument's in milliseconds. False after a message. */
+static bool read_ttl(const struct options *o, const struct output *out, const char *word, struct ttl *ret_ttl)
+{
+    const char *text = o->ttl ? o->ttl : word;
+    char shown[72];
+    *ret_ttl = (struct ttl){ .is_given = text != NULL };
+    if (!text) return true;
+    text_show(bytes_of_text(text), shown, sizeof shown);
+    if (o->ttl && word)
+        output_complain(out, "give either --ttl or the TTL argument, not both");
+    else if (o->ttl && bytes_to_int64(bytes_of_text(text), &ret_ttl->ms) == ERR_OK)
+        output_complain(out, "--ttl: \"%s\" needs a unit, as in 60s or 500ms", shown);
+    else if (spelling_duration(bytes_of_text(text), &ret_ttl->ms) != ERR_OK)
+        output_complain(out, "%s: \"%s\" is invalid; allowed: a duration such as 500ms, 60s or 7d",
+                        o->ttl ? "--ttl" : "TTL", shown);
+    else
+        return true;
+    return false;
+}
+
+/* Takes over the object and returns it with the TTL. NULL without memory, or if the object is NULL. */
+static json_t *with_ttl(json_t *object, struct ttl ttl)
+{
+    if (!ttl.is_given || json_object_set_new(object, "ttl_ms", json_integer(ttl.ms)) == 0) return object;
+    json_decref(object);
+    return NULL;
+}
+
 /* Sends a change of the first word's counter and shows a member of the answer. body: NULL without memory. */
 static int change_one(const struct options *o, struct output *out, const struct question *change, const char *rest,
                       const char *member)
@@ -175,9 +210,9 @@ static int show_batch_result(const struct options *o, struct output *out, const 
     return EXIT_OK;
 }
 
-static int incr_without_id(const struct options *o, struct output *out, int64_t delta)
+static int incr_without_id(const struct options *o, struct output *out, int64_t delta, struct ttl ttl)
 {
-    json_t *body = json_pack("{s:I}", "delta", (json_int_t)delta);
+    json_t *body = with_ttl(json_pack("{s:I}", "delta", (json_int_t)delta), ttl);
     const struct question q = { .method = "POST",
                                 .body = body,
                                 .unsure_text = "the increment may or may not have been applied" };
@@ -188,12 +223,12 @@ static int incr_without_id(const struct options *o, struct output *out, int64_t 
 
 /* Sends a batch of one: 0.2.0 refuses its "id", but would ignore an Idempotency-Key header and count each retry.
  * A generated id is dropped only if the first attempt is refused, since nothing can have been applied then. */
-static int incr_with_id(const struct options *o, struct output *out, int64_t delta, const char *id)
+static int incr_with_id(const struct options *o, struct output *out, int64_t delta, struct ttl ttl, const char *id)
 {
     json_error_t error;
-    json_t *body =
-        json_pack_ex(&error, 0, "[{s:s,s:I,s:s}]", "name", o->words[0], "delta", (json_int_t)delta, "id", id);
-    if (!body && !o->id) return incr_without_id(o, out, delta);
+    json_t *item = json_pack_ex(&error, 0, "{s:s,s:I,s:s}", "name", o->words[0], "delta", (json_int_t)delta, "id", id);
+    if (!item && !o->id) return incr_without_id(o, out, delta, ttl);
+    json_t *body = item ? json_pack_ex(&error, 0, "[o]", with_ttl(item, ttl)) : NULL;
     if (!body) {
         output_complain(out, "--id: cannot encode the name and the id: %s", error.text);
         return EXIT_FAILED;
@@ -219,7 +254,7 @@ static int incr_with_id(const struct options *o, struct output *out, int64_t del
         response = ask(out, &q, &missing);
     }
     json_decref(body);
-    if (!response) return refused ? incr_without_id(o, out, delta) : EXIT_FAILED;
+    if (!response) return refused ? incr_without_id(o, out, delta, ttl) : EXIT_FAILED;
     const int status = show_batch_result(o, out, &node, json_array_get(json_object_get(response, "results"), 0));
     json_decref(response);
     return status;
@@ -228,7 +263,8 @@ static int incr_with_id(const struct options *o, struct output *out, int64_t del
 int verb_incr(const struct options *o, struct output *out)
 {
     int64_t delta = 1;
-    if (!name_is_valid(out, o->words[0])) return EXIT_USAGE;
+    struct ttl ttl;
+    if (!name_is_valid(out, o->words[0]) || !read_ttl(o, out, NULL, &ttl)) return EXIT_USAGE;
     if (o->words_count > 1 && !read_number(out, "N", o->words[1], &delta)) return EXIT_USAGE;
     if (o->id && o->hash) {
         output_complain(out, "--id cannot be combined with --hash");
@@ -238,22 +274,21 @@ int verb_incr(const struct options *o, struct output *out)
         output_complain(out, "--id is %zu bytes long; allowed: 1 to %d", strlen(o->id), ID_BYTES_MAX);
         return EXIT_FAILED;
     }
-    if (o->id) return incr_with_id(o, out, delta, o->id);
+    if (o->id) return incr_with_id(o, out, delta, ttl, o->id);
     /* The first id rules out a downgrade, so none is generated unless there is another node to try. */
-    if (o->nodes_count == 1 || o->hash) return incr_without_id(o, out, delta);
+    if (o->nodes_count == 1 || o->hash) return incr_without_id(o, out, delta, ttl);
     char id[33];
     snprintf(id, sizeof id, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
-    return incr_with_id(o, out, delta, id);
+    return incr_with_id(o, out, delta, ttl, id);
 }
 
 int verb_set(const struct options *o, struct output *out)
 {
-    int64_t value = 0, ttl_ms = 0;
-    const bool is_mortal = o->words_count > 2;
+    int64_t value = 0;
+    struct ttl ttl;
     if (!name_is_valid(out, o->words[0]) || !read_number(out, "N", o->words[1], &value)) return EXIT_USAGE;
-    if (is_mortal && !read_number(out, "TTL_MS", o->words[2], &ttl_ms)) return EXIT_USAGE;
-    json_t *body = is_mortal ? json_pack("{s:I,s:I}", "value", (json_int_t)value, "ttl_ms", (json_int_t)ttl_ms)
-                             : json_pack("{s:I}", "value", (json_int_t)value);
+    if (!read_ttl(o, out, o->words[2], &ttl)) return EXIT_USAGE;
+    json_t *body = with_ttl(json_pack("{s:I}", "value", (json_int_t)value), ttl);
     const struct question q = { .method = "PUT",
                                 .body = body,
                                 .unsure_text = "the value may or may not have been set" };

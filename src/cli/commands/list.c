@@ -2,6 +2,7 @@
 /* list, hashes: all counters, fields or hashes, page by page; each page is written before the next is asked for. */
 #include "cli/ask.h"
 #include "cli/events.h"
+#include "cli/selection.h"
 #include "cli/verbs.h"
 
 #include <inttypes.h>
@@ -13,7 +14,7 @@
 struct list {
     const struct options *options;
     struct output *out;
-    struct bytes prefix;
+    struct selector selector;
     bool lists_hashes;
     char cursor[CURSOR_BYTES_MAX]; /* empty: from the beginning */
     uint64_t count;
@@ -28,7 +29,7 @@ static json_t *ask_page(const struct list *l, bool *ret_missing)
     json_t *page = NULL;
     buffer_text(&path, o->hash || l->lists_hashes ? "/v1/hashes" : "/v1/counters");
     buffer_text(&path, o->hash ? "/" : "?limit=1000&prefix=");
-    client_escape(&path, o->hash ? bytes_of_text(o->hash) : l->prefix);
+    client_escape(&path, o->hash ? bytes_of_text(o->hash) : selector_prefix(&l->selector));
     if (o->hash) buffer_text(&path, "?limit=160"); /* the longest fields still fit RESPONSE_BODY_BYTES_MAX */
     if (l->cursor[0] != '\0') buffer_text(&path, "&cursor=");
     client_escape(&path, bytes_of_text(l->cursor));
@@ -52,9 +53,7 @@ static bool put_counter(struct list *l, struct sheet *sheet, const json_t *count
 {
     struct counter_shown shown;
     if (!(l->lists_hashes ? hash_read : counter_read)(counter, &shown)) return false;
-    const bool has_prefix =
-        shown.name.len >= l->prefix.len && bytes_equal(bytes_of(shown.name.ptr, l->prefix.len), l->prefix);
-    if (l->options->hash && !has_prefix) return true; /* the node sends all fields */
+    if (!selector_matches(&l->selector, shown.name)) return true;
     l->count++;
     if (l->options->json) {
         output_json(l->out, counter);
@@ -85,9 +84,10 @@ static bool put_page(struct list *l, const json_t *page)
     struct sheet sheet;
     sheet_init(&sheet, titles, 2);
     bool is_sound = true;
+    const uint64_t count_before = l->count;
     for (size_t i = 0; i < json_array_size(counters) && is_sound; i++)
         is_sound = put_counter(l, &sheet, json_array_get(counters, i));
-    if (is_sound && !l->options->json && json_array_size(counters) > 0)
+    if (is_sound && !l->options->json && l->count > count_before)
         sheet_end(&sheet, l->out);
     else
         sheet_release(&sheet);
@@ -102,14 +102,24 @@ static void show_progress(const struct list *l)
     output_progress(text);
 }
 
-/* The counters are complete by now, so a failure here is reported but does not change the exit status. */
-static void warn_of_hashes(const struct options *o, struct output *out, struct bytes prefix)
+static bool has_selected_hash(const struct list *l, const json_t *page)
 {
-    struct list l = { .options = o, .out = out, .prefix = prefix, .lists_hashes = true };
+    const json_t *hashes = json_object_get(page, "hashes");
+    struct counter_shown shown;
+    for (size_t i = 0; i < json_array_size(hashes); i++) {
+        if (hash_read(json_array_get(hashes, i), &shown) && selector_matches(&l->selector, shown.name)) return true;
+    }
+    return false;
+}
+
+/* The counters are complete by now, so a failure here is reported but does not change the exit status. */
+static void warn_of_hashes(const struct options *o, struct output *out, struct selector selector)
+{
+    struct list l = { .options = o, .out = out, .selector = selector, .lists_hashes = true };
     for (bool has_more = true; has_more;) {
         bool is_old_node = false; /* 0.2.0 has neither hashes nor their route */
         json_t *page = ask_page(&l, &is_old_node);
-        const bool has_hash = json_array_size(json_object_get(page, "hashes")) > 0;
+        const bool has_hash = has_selected_hash(&l, page);
         if (has_hash) output_complain(out, SKIPPED_HASH_TEXT);
         has_more = page && !has_hash && take_cursor(&l, page) && l.cursor[0] != '\0';
         json_decref(page);
@@ -120,10 +130,11 @@ int verb_list(const struct options *o, struct output *out)
 {
     struct list l = { .options = o, .out = out, .lists_hashes = strcmp(o->verb, "hashes") == 0, .began_s = time(NULL) };
     int status = EXIT_OK;
-    l.prefix = bytes_of_text(o->words_count > 0 ? o->words[0] : "");
-    if (l.prefix.len > 0 && l.prefix.ptr[l.prefix.len - 1] == '*') l.prefix.len--; /* as in watch and top */
-    if (l.prefix.len > NAME_BYTES_MAX) {
-        output_complain(out, "the prefix is %zu bytes long; allowed: up to %u", l.prefix.len, (unsigned)NAME_BYTES_MAX);
+    l.selector = selection_at(o, 0);
+    if (l.selector.literal_kind == LITERAL_NAME) l.selector.literal_kind = LITERAL_PREFIX;
+    const size_t prefix_len = selector_prefix(&l.selector).len;
+    if (prefix_len > NAME_BYTES_MAX) {
+        output_complain(out, "the prefix is %zu bytes long; allowed: up to %u", prefix_len, (unsigned)NAME_BYTES_MAX);
         return EXIT_USAGE;
     }
     do {
@@ -137,6 +148,8 @@ int verb_list(const struct options *o, struct output *out)
         if (!output_flush(out)) status = EXIT_FAILED;
         if (status == EXIT_OK && l.cursor[0] != '\0') show_progress(&l);
     } while (status == EXIT_OK && l.cursor[0] != '\0');
-    if (status == EXIT_OK && !o->hash && !l.lists_hashes) warn_of_hashes(o, out, l.prefix);
+    if (status == EXIT_OK && !o->hash && !l.lists_hashes) warn_of_hashes(o, out, l.selector);
+    if (status == EXIT_OK && l.count == 0 && !l.selector.pattern && o->words_count > 0 && strpbrk(o->words[0], "?["))
+        output_complain(out, "no name has this prefix; to use ? or [ ] as wildcards, add --match before the pattern");
     return status;
 }

@@ -222,8 +222,8 @@ static void leave_as_it_was(const char *path, bool was_there, bool was_locked)
 static void put_outcome(const struct restoring *r, struct output *out, const struct contents *contents)
 {
     output_shown(out, bytes_of_text(r->directory));
-    buffer_printf(&out->text, ": %" PRIu64 " counters; start the node with: quipu serve --data-dir ",
-                  contents->counters);
+    buffer_printf(&out->text, ": %" PRIu64 " counter%s; start the node with: quipu serve --data-dir ",
+                  contents->counters, output_plural(contents->counters));
     output_shown(out, bytes_of_text(r->directory));
     if (contents->cluster[0] && strcmp(contents->cluster, "quipu") != 0) {
         buffer_text(&out->text, " --cluster ");

@@ -105,8 +105,9 @@ static void put_members(struct top *t)
         up += state && strcmp(state, "alive") == 0;
     }
     output_shown(t->out, bytes_of_text(t->o->node.text));
-    buffer_printf(&t->out->text, ": %" PRIu32 " of %zu members are up; %" PRIu32 " counters have changed\n%s\n", up,
-                  json_array_size(members), t->count, t->events.skipped_hash ? SKIPPED_HASH_TEXT : "");
+    buffer_printf(&t->out->text, ": %" PRIu32 " of %zu member%s up; %" PRIu32 " counter%s changed\n%s\n", up,
+                  json_array_size(members), output_plural(json_array_size(members)), t->count, output_plural(t->count),
+                  t->events.skipped_hash ? SKIPPED_HASH_TEXT : "");
     json_decref(cluster);
 }
 
@@ -187,9 +188,9 @@ static bool take_silence(void *context, uint32_t waited_s)
 
 int verb_top(const struct options *o, struct output *out)
 {
-    struct top t = { .o = o, .out = out, .events = { .value = take_counter }, .places = json_object() };
+    struct top t = { .o = o, .out = out, .events = { .value = take_counter, .selection = o }, .places = json_object() };
     struct buffer path = { 0 };
-    bool is_well = t.places && events_path((const char *const *)o->words, o->words_count, &path) == ERR_OK;
+    bool is_well = t.places && events_path(o, &path) == ERR_OK;
     t.events.context = &t;
     t.shown_ms = clock_ms();
     if (is_well) {

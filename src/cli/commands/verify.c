@@ -147,12 +147,15 @@ static int show_verdict(struct verify *v)
     }
     sheet_end(&v->sheet, v->out);
     struct buffer *text = &v->out->text;
-    if (equal)
+    if (equal && v->asked == 1)
+        buffer_text(text, "equal: the node is the only member\n");
+    else if (equal)
         buffer_printf(text, "equal: %" PRIu32 " members show the same\n", v->asked);
     else if (v->different > 0)
         buffer_text(text, "not equal (writes under way make a difference for a moment)\n");
     else
-        buffer_printf(text, "not known: %" PRIu32 " of %" PRIu32 " members answered\n", v->answered, v->asked);
+        buffer_printf(text, "not known: %" PRIu32 " of %" PRIu32 " member%s answered\n", v->answered, v->asked,
+                      output_plural(v->asked));
     return equal ? EXIT_OK : EXIT_FAILED;
 }
 

@@ -53,10 +53,12 @@ static bool take_part(void *context, struct bytes part)
 int verb_watch(const struct options *o, struct output *out)
 {
     struct timespec pause = { .tv_sec = RETRY_S };
-    struct watch w = { .options = o, .out = out, .events = { .value = put_counter, .resync = complain_missed } };
+    struct watch w = { .options = o,
+                       .out = out,
+                       .events = { .value = put_counter, .resync = complain_missed, .selection = o } };
     struct buffer path = { 0 };
     w.events.context = &w;
-    if (events_path((const char *const *)o->words, o->words_count, &path) != ERR_OK) {
+    if (events_path(o, &path) != ERR_OK) {
         output_complain(out, "%s", err_text(ERR_NOMEM));
         buffer_release(&path);
         return EXIT_FAILED;

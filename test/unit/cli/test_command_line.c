@@ -4,6 +4,7 @@
 #include "test/unit/testing.h"
 
 #include "cli/client.h"
+#include "cli/connection.h"
 #include "cli/events.h"
 #include "cli/options.h"
 #include "cli/output.h"
@@ -16,6 +17,7 @@
 
 struct parsed {
     struct options options;
+    struct client_settings config;
     enum err err;
     char error[OPTIONS_ERROR_BYTES];
     char line[256]; /* holds the words */
@@ -36,6 +38,9 @@ static void parse(struct parsed *p, const char *line)
         at = space ? space + 1 : NULL;
     }
     p->err = options_parse(count, p->words, &p->options, p->error);
+    const struct options *o = &p->options;
+    if (p->err == ERR_OK && o->verb && !o->help && !o->version)
+        p->err = connection_resolve(&p->options, &p->config, p->error);
 }
 
 static void expect_words(const struct parsed *p, const char *expected)
@@ -303,6 +308,8 @@ static void test_running_out_of_memory_shows_in_the_output(void **state)
 
 int main(void)
 {
+    /* Keeps the tests independent of an installed config file. */
+    if (setenv("QUIPU_CONFIG", "/dev/null", 1) != 0) return 1;
     if (!freopen("/dev/null", "r", stdin)) return 1; /* on a terminal, --user would prompt */
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_options_may_stand_anywhere),

@@ -2,6 +2,7 @@
 #include "test/unit/testing.h"
 
 #include "config/settings.h"
+#include "config/settings_rows.h"
 #include "os/text.h"
 
 #include <inttypes.h>
@@ -483,6 +484,11 @@ static void test_help_lists_every_flag_variable_and_default(void **state)
     settings_help(&help);
     buffer_u8(&help, '\0');
     assert_ok(buffer_end(&help));
+    size_t len = 0; /* joins the wrapped lines */
+    for (size_t i = 0; i < help.len; i++) {
+        const uint8_t c = help.ptr[i] == '\n' ? ' ' : help.ptr[i];
+        if (c != ' ' || len == 0 || help.ptr[len - 1] != ' ') help.ptr[len++] = c;
+    }
     for (size_t i = 0; i < ROWS; i++) {
         assert_non_null(strstr((const char *)help.ptr, rows[i].flag));
         assert_non_null(strstr((const char *)help.ptr, rows[i].variable));
@@ -570,6 +576,9 @@ static void test_config_file_is_read_in_each_style_and_has_the_lowest_precedence
                                          "cluster x\n--cluster : a#b c\n" };
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) expect(config(files[i]), "", "--cluster", "a#b c");
     expect(config("insecure\nnode_id a\nlisten :9\npeers =\n"), "", "--listen", "0.0.0.0:9");
+    expect(config("cluster 'prod ; live'"), "", "--cluster", "prod ; live");
+    expect(config("cluster a;b # c ; d"), "", "--cluster", "a;b");
+    expect(config("data-dir //a//b"), "", "--data-dir", "//a//b");
     expect(config("workers 3"), "QUIPU_WORKERS=4", "--workers", "4");
     config("workers 3");
     expect("--workers|5", "QUIPU_CONFIG=/dev/stdin", "--workers", "5");
@@ -583,8 +592,57 @@ static void test_config_file_errors_name_the_line(void **state)
     refuse(config("workers # 1"), "", "/dev/stdin, line 1: workers: a value is missing; allowed: 1 to 64");
     refuse(config("cluster \"a"), "", "/dev/stdin, line 1: the closing quote is missing");
     refuse(config("cluster 'a' b"), "", "/dev/stdin, line 1: text follows the closing quote");
+    static const char *const comments[] = { "cluster prod ; live", "cluster prod ;live", "cluster prod; live",
+                                            "cluster=prod;", "cluster prod // live" };
+    for (size_t i = 0; i < sizeof comments / sizeof *comments; i++)
+        refuse(config(comments[i]), "",
+               "/dev/stdin, line 1: comments start with #, not with ; or //; remove that part, or quote the value to "
+               "keep it");
+    refuse(config("; cluster prod"), "", "/dev/stdin, line 1: comments start with #, not with ; or //");
     refuse(config("config x"), "", "/dev/stdin, line 1: a config file cannot name another one");
     refuse("--config|/nonexistent/x", "", "config file /nonexistent/x: No such file or directory");
+}
+
+/* A digest of all parsed values, or 0 if they are refused. The config file lets each TLS setting stand alone. */
+static uint64_t parsed_digest(const char *flag, const char *variable)
+{
+    struct settings s;
+    char flags[256], error[SETTINGS_ERROR_BYTES];
+    snprintf(flags, sizeof flags, "%s%s%s", config("tls-cert c\ntls-key k\ntls-ca a\n"), flag[0] ? "|" : "", flag);
+    if (parse(flags, variable, &s, error) != ERR_OK) return 0;
+    uint64_t digest = 1;
+    for (const char *at = show(&s, "--peers"); *at; at++) digest = digest * 31 + (uint8_t)*at;
+    settings_release(&s);
+    memset(&s.origin, 0, sizeof s.origin);
+    for (size_t i = 0; i < sizeof s; i++) digest = digest * 31 + ((const uint8_t *)&s)[i];
+    return digest;
+}
+
+/* Fails if the two differ. Returns whether the value changes a setting. */
+static bool compare_flag_and_variable(const struct row *row, const char *value)
+{
+    char flag[128], variable[128];
+    snprintf(flag, sizeof flag, "%s=%s", row->flag, value);
+    snprintf(variable, sizeof variable, "%s=%s", row->variable, value);
+    const uint64_t digest = parsed_digest(flag, "");
+    if (parsed_digest("", variable) != digest) fail_msg("%s differs from %s", variable, flag);
+    return digest != 0 && digest != parsed_digest("", "");
+}
+
+/* Covers every row of the table, including future ones. */
+static void test_every_variable_acts_like_its_flag(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < ROW_COUNT; i++) {
+        const struct row *row = &settings_rows[i];
+        if (i == ROW_CONFIG) continue; /* tested with the config file */
+        char values[256];
+        bool has_effect = false;
+        snprintf(values, sizeof values, "3, 4, 2000, 9000, 1gb, 2gb, 127.0.0.2:9, http://a, %s", row->allowed);
+        for (char *rest = values, *value; (value = strsep(&rest, ", "));)
+            has_effect |= value[0] != '\0' && compare_flag_and_variable(row, value);
+        if (!has_effect) fail_msg("no sample value changes %s", row->flag);
+    }
 }
 
 /* Addresses */
@@ -662,6 +720,7 @@ int main(void)
         cmocka_unit_test(test_port_follows_the_precedence_of_its_source),
         cmocka_unit_test(test_config_file_is_read_in_each_style_and_has_the_lowest_precedence),
         cmocka_unit_test(test_config_file_errors_name_the_line),
+        cmocka_unit_test(test_every_variable_acts_like_its_flag),
         cmocka_unit_test(test_address_is_read_strictly),
         cmocka_unit_test(test_only_what_is_loopback_for_sure_counts_as_loopback),
     };

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* subcommand: a row of the table in verbs.c, which drives dispatch, the checks of arguments, and the help. */
+#ifndef QUIPU_CLI_SUBCOMMAND_H
+#define QUIPU_CLI_SUBCOMMAND_H
+
+#include "cli/options.h"
+#include "cli/output.h"
+
+enum subcommand_trait {
+    CONNECTS = 1 << 0,       /* takes the connection options */
+    NEEDS_ONE_NODE = 1 << 1, /* refuses a list of nodes */
+    TAKES_JSON = 1 << 2,
+    TAKES_DB = 1 << 3,
+    TAKES_HASH = 1 << 4,
+    TAKES_ID = 1 << 5,
+    TAKES_TTL = 1 << 6,
+    TAKES_MATCH = 1 << 7,
+    TAKES_CHECK = 1 << 8,
+    TAKES_REPLACE = 1 << 9,
+    TAKES_SETTINGS = 1 << 10,
+};
+
+struct subcommand {
+    const char *name, *arguments;
+    int (*run)(const struct options *o, struct output *out);
+    int words_min, words_max;
+    unsigned traits;
+    const char *summary;     /* one line of the overview */
+    const char *details;     /* or NULL */
+    const char *examples;    /* lines, already indented */
+    const char *own_options; /* lines of "  OPTION  description" for options that it parses itself; or NULL */
+};
+
+#endif
