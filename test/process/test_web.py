@@ -8,8 +8,10 @@ from browser import Browser
 from cluster import ROOT, Cluster, clean_environment, wait_counts
 from npm_clients import MODULES, NODE_JS
 from power import PoweredNode
+from test_cli_options import NAMES, PATTERNS
 from test_tokens import quipu
 from test_users import hash_of
+from waiting import eventually
 
 MAX = 2 ** 63 - 1
 HOSTILE = "<img src=x onerror=document.title='hit'>"
@@ -175,13 +177,30 @@ def test_ten_thousand_counters_are_paged_and_searched(cluster, browser):
     browser.press("Back")
     assert listed(browser)[:2] == ["user:9999", "user:9998"]
     choose(browser, "#order", "Name")
-    browser.fill("Filter by prefix", "user:777")
+    browser.fill("Filter by prefix or pattern", "user:777")
     browser.sees("7,779", row("user:7779"))
     assert listed(browser) == ["user:777", *(f"user:777{digit}" for digit in range(10))]
     node.increment(1, "user:7779")
     browser.sees("7,780", row("user:7779"))
-    browser.fill("Filter by prefix", "nobody")
+    browser.fill("Filter by prefix or pattern", "nobody")
     browser.sees('No counters match the prefix "nobody"')
+
+
+def test_filter_matches_like_keys(cluster, browser):
+    node = cluster.new().start()
+    client = node.redis()
+    client.mset(dict.fromkeys(NAMES, 1))
+    browser.open(node)
+    for pattern in [*PATTERNS, "*:acme"]:
+        browser.fill("Filter by prefix or pattern", pattern)
+        eventually(lambda: set(listed(browser)) == {name.decode() for name in client.keys(pattern)}, 15, pattern)
+    client.mset({"new:beta": 1, "new:acme": 7})
+    browser.sees("7", row("new:acme"))
+    assert "new:beta" not in listed(browser)
+    browser.fill("Filter by prefix or pattern", "ip:[:")
+    browser.sees("1", row("ip:[::1]"))
+    browser.fill("Filter by prefix or pattern", "beta")
+    browser.sees("type *beta*")
 
 
 def test_full_disk_is_said(cluster, browser):

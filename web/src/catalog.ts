@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-/* catalog: a live, bounded copy of the keys under one prefix.
+/* catalog: a live, bounded copy of the keys that a filter selects.
  *
  * The node has no sorted index, so the page lists some keys and watches the whole prefix: a busy key appears even if
  * the listing did not reach it. If changes arrive too fast, it watches only the visible keys for a while. */
+import type { Filter } from './filter';
 import { Key } from './key';
 import { escaped } from './names';
 import { Stream, type Entry } from './stream';
 import { Failure, ask, inDatabase } from './wire';
 
 const LISTED_MAX = 10_000; // of each type
-const UNFILTERED_REQUESTS_MAX = 100; // a search by prefix runs to the end
+const UNFILTERED_REQUESTS_MAX = 100; // a search runs to the end
 const KEYS_MAX = 30_000;
 const EVENTS_PER_TICK_MAX = 20_000;
 const THROTTLE_MS = 4000;
@@ -33,7 +34,7 @@ export class Catalog {
   private throttledUntil = 0;
   private events = 0;
 
-  constructor(readonly prefix: string, private readonly onListed: () => void) {}
+  constructor(readonly filter: Filter, private readonly onListed: () => void) {}
 
   /** Call about once a second. Starts or resumes the watch, and updates the rates. */
   tick(): void {
@@ -76,7 +77,7 @@ export class Catalog {
 
   private watchPrefix(onStart?: () => void): void {
     this.throttledUntil = 0;
-    this.watch(`prefix=${escaped({ name: this.prefix })}`, onStart);
+    this.watch(`prefix=${escaped({ name: this.filter.prefix })}`, onStart);
   }
 
   private throttle(): void {
@@ -97,25 +98,29 @@ export class Catalog {
   private receive(entry: Entry): void {
     // An unknown key is new only if the catalog is complete; otherwise its first value is a baseline.
     const isComplete = !this.isLoading && !this.isPartial && !this.hasMissedChanges && !this.error;
-    const key = this.keys.get(escaped(entry)) ?? this.insert(isComplete ? { ...entry, exists: false } : entry);
-    key.change(entry);
+    if (this.filter.matches(entry)) {
+      const key = this.keys.get(escaped(entry)) ?? this.insert(isComplete ? { ...entry, exists: false } : entry);
+      key.change(entry);
+    }
     if (++this.events === EVENTS_PER_TICK_MAX) this.throttle();
   }
 
   /** Returns whether it reached the end. Events that arrived since the listing began take precedence. */
   private async listKind(kind: Kind, listing: number): Promise<boolean> {
-    const path = `v1/${kind}?prefix=${escaped({ name: this.prefix })}&limit=1000`;
+    const path = `v1/${kind}?prefix=${escaped({ name: this.filter.prefix })}&limit=1000`;
+    const requestsMax = this.filter.text ? Infinity : UNFILTERED_REQUESTS_MAX;
     let [cursor, count] = ['', 0];
-    for (let requests = 0; count < LISTED_MAX && (this.prefix || requests < UNFILTERED_REQUESTS_MAX); requests++) {
+    for (let requests = 0; count < LISTED_MAX && requests < requestsMax; requests++) {
       const page = await ask<Record<Kind, Entry[]> & { cursor?: string }>(inDatabase(`${path}&cursor=${cursor}`));
       if (listing !== this.listing) return false;
-      for (const entry of page[kind]) {
+      const entries = page[kind].filter((entry) => this.filter.matches(entry));
+      for (const entry of entries) {
         const key = this.keys.get(escaped(entry)) ?? this.insert(entry);
         if (key.reportedAt < this.listedAt) key.replace(entry);
       }
       if (!page.cursor) return true;
       cursor = page.cursor;
-      count += page[kind].length;
+      count += entries.length;
     }
     return false;
   }

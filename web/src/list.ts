@@ -2,6 +2,7 @@
 /* list: the table of counters and hashes, with its filter, sort order and pages. */
 import { Catalog } from './catalog';
 import { arrange, at, setText, tell } from './dom';
+import { Filter } from './filter';
 import type { Key } from './key';
 import { byName, shown } from './names';
 import { grouped } from './numbers';
@@ -26,7 +27,7 @@ const database = at<HTMLSelectElement>('database');
 const order = at<HTMLSelectElement>('order');
 const body = at('list').querySelector('tbody') as Element;
 
-let catalog = new Catalog('', showListing);
+let catalog = new Catalog(new Filter(''), showListing);
 let rows = new Map<Key, Row>();
 let first = 0; // index of the page's first key
 
@@ -46,7 +47,9 @@ function emptyText(): string {
   if (catalog.error) return `Cannot list the counters: ${catalog.error}.`;
   if (rows.size > 0) return '';
   if (catalog.isLoading) return 'Searching …';
-  if (catalog.prefix) return `No counters match the prefix "${shown({ name: catalog.prefix })}".`;
+  const text = shown({ name: catalog.filter.text });
+  if (catalog.filter.isPattern) return `No counters match the pattern "${text}".`;
+  if (text) return `No counters match the prefix "${text}". To search anywhere in the name, type *${text}*`;
   if (database.value !== '0') return `Database ${database.value} is empty.`;
   return `No counters yet. Create one here, or run: quipu incr visits --node ${at('node').textContent}`;
 }
@@ -72,7 +75,7 @@ function render(holdsOrder = isInUse()): void {
   const held = holdsOrder ? catalog.visible.filter((key) => catalog.keys.get(key.id) === key) : [];
   showRows([...new Set([...held, ...keys.slice(first, first + PAGE)])].slice(0, PAGE));
   const isPartial = catalog.isPartial || catalog.hasMissedChanges;
-  showPrefixes(catalog.prefix, keys, isPartial, (prefix) => {
+  showPrefixes(catalog.filter, keys, isPartial, (prefix) => {
     filter.value = prefix;
     search();
   });
@@ -101,7 +104,7 @@ export function stopWatching(): void {
 function search(): void {
   catalog.stop();
   selectDatabase(database.value);
-  catalog = new Catalog(filter.value, showListing);
+  catalog = new Catalog(new Filter(filter.value), showListing);
   first = 0;
   refreshList();
 }

@@ -7,7 +7,7 @@ export interface Named {
   name_base64?: string; // where it is not UTF-8
 }
 
-function bytesOf(named: Named): Uint8Array {
+export function bytesOf(named: Named): Uint8Array {
   if (named.name !== undefined) return new TextEncoder().encode(named.name);
   return Uint8Array.from(atob(named.name_base64 ?? ''), (letter) => letter.charCodeAt(0));
 }
