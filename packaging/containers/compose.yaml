@@ -1,5 +1,8 @@
 # Three nodes for development, on localhost:8000 to 8002, without authentication:
 #   docker compose -f packaging/containers/compose.yaml up
+# To remove a node, stop it first; after `quipu leave` it would be restarted and rejoin. Then delete it from this file.
+#   docker compose -f packaging/containers/compose.yaml stop quipu3
+#   docker compose -f packaging/containers/compose.yaml exec quipu1 quipu forget quipu3:8000
 name: quipu
 
 x-node: &node

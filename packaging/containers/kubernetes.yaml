@@ -1,5 +1,8 @@
 # Three nodes; clients connect to quipu:8000. Set the image below, and create the secret first:
 #   kubectl create secret generic quipu --from-file=users --from-file=peers.secret
+# To remove a node, scale down first; after `quipu leave` it would be restarted and rejoin. Then take it out of PEERS.
+#   kubectl scale statefulset quipu --replicas 2 && kubectl wait --for=delete pod/quipu-2 --timeout 60s
+#   kubectl exec -i quipu-0 -- quipu forget quipu-2.quipu-peers.NAMESPACE.svc:8000 --token-file /dev/stdin < root.token
 apiVersion: v1
 kind: Service
 metadata: {name: quipu}

@@ -95,6 +95,10 @@ def test_compose_file(engine):
     count_through_replacement(engine, [([name], service["environment"]) for name, service in services.items()])
     for service in services.values():
         assert engine.run(QUIPU, *service["healthcheck"]["test"][2:], variables=service["environment"]).returncode == 0
+    engine.stop("quipu3")  # the file's instructions for scaling down
+    forget = re.search(r"exec quipu1 quipu (.*)", (FILES / "compose.yaml").read_text())[1].split()
+    for words in (forget, ["status", "--check"]):
+        eventually(lambda: engine.run(QUIPU, *words, variables=services["quipu1"]["environment"]).returncode == 0, 20)
 
 
 def test_stateful_set(engine, tmp_path):

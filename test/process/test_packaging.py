@@ -49,6 +49,12 @@ def test_package_declares_every_library_that_dev_installs():
     assert {name for name in installed if name.endswith("-dev")} - set(declared) == {"libc6-dev"}
 
 
+def test_package_and_image_bring_a_trust_store():
+    assert re.search(r"^Recommends:.* ca-certificates", (PACKAGING / "debian" / "control").read_text(), re.MULTILINE)
+    final_stage = (PACKAGING / "containers" / "Containerfile").read_text().rsplit("FROM ", 1)[1]
+    assert re.search(r"apt-get install .* ca-certificates", final_stage)
+
+
 @pytest.mark.parametrize("action, calls", [("remove", "stop quipu.service\n"), ("upgrade", "")])
 def test_removing_the_package_stops_the_service(tmp_path, action, calls):
     if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
