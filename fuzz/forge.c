@@ -252,8 +252,18 @@ static void forge_barrier(struct random *r, struct buffer *out)
 
 static void forge_status(struct random *r, struct buffer *out)
 {
-    member_status_write(out, &(struct member_status){
-                                 one_in(r, 2), one_in(r, 2), (uint32_t)random_below(r, 4) - 1, { "1.0", 1, 2, 3 } });
+    struct member_status status = { one_in(r, 2),
+                                    one_in(r, 2),
+                                    (uint32_t)random_below(r, 4) - 1,
+                                    { "1.0", 1, 2, 3, { random_below(r, 3) } },
+                                    random_below(r, 2) };
+    struct buffer replacements = { 0 };
+    while (one_in(r, 2)) {
+        buffer_string(&replacements, forge_address(r));
+        buffer_u64(&replacements, random_below(r, 4));
+    }
+    member_status_write(out, &status, buffer_view(&replacements));
+    buffer_release(&replacements);
 }
 
 static void forge_checkpoint(struct random *r, struct buffer *out)

@@ -546,10 +546,12 @@ static void draw_all(struct run *r)
     draw_world(r);
     faults_draw(r);
     forces_draw(r);
-    if (r->options.shape)
+    if (r->options.shape) {
         r->options.shape(r);
-    else
-        commands_draw(r);
+        return;
+    }
+    commands_draw(r);
+    if (r->options.seed % 2 == 0) r->sim->options.forget_after_ms = r->every_ms[FAULT_FORGET];
 }
 
 bool run_has_deadlines(uint64_t seed, uint32_t nodes)

@@ -37,14 +37,16 @@ struct sim_options {
     uint32_t backoff_ms_max;                 /* [SIM_BACKOFF_MS_MAX] */
     uint32_t heartbeat_ms;                   /* a peer is thought dead after six [SIM_HEARTBEAT_MS] */
     uint32_t grace_ms;                       /* until an absent member is excused [never] */
+    uint32_t forget_after_ms;                /* [never] */
     uint32_t retention_ms;                   /* of deleted entries without an owner [nothing is retired] */
     uint32_t segment_bytes;                  /* of the journal [64 Ki] */
-    bool grow_only;   /* increments are positive, so what a node has shown must not become less, but for power cuts */
-    bool no_seeds;    /* nodes know nobody; else each knows the first ones */
-    uint32_t seeds;   /* how many of them [1, at most 3] */
-    bool unchecked;   /* the oracle looks away but at rest: for thousands of nodes */
-    bool no_waits;    /* else one client in sixteen waits for other nodes' disks, as with WAIT */
-    bool barriers;    /* one client in eight requests a read barrier */
+    bool grow_only; /* increments are positive, so what a node has shown must not become less, but for power cuts */
+    bool no_seeds;  /* nodes know nobody; else each knows the first ones */
+    uint32_t seeds; /* how many of them [1, at most 3] */
+    bool seeds_are_newest; /* a node knows the one before it instead, as when machines are replaced */
+    bool unchecked;        /* the oracle looks away but at rest: for thousands of nodes */
+    bool no_waits;         /* else one client in sixteen waits for other nodes' disks, as with WAIT */
+    bool barriers;         /* one client in eight requests a read barrier */
     bool catches_up;  /* somebody was struck off, and may come back with what others let go of: until all agree, reads
                        * are not looked at */
     bool tidies;      /* what resets leave behind goes */

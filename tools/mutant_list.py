@@ -694,6 +694,34 @@ MUTANTS = (
         "    struct contact *c = contact_find(m, bytes_of_text(who->name));\n    if (c) c->gone = true;\n"
         "    who->state = MEMBER_DOWN;\n    who->asking = false;\n    who->asked_ms"),
     Mutant(
+        "replaced_without_witnesses",
+        "nodes that join a minority replace nobody",
+        "src/cluster/quorum.c",
+        " || !has_heard_majority_since(m, newcomer->added_ms)",
+        " || !has_heard_majority_since(m, 0)",
+        scenario="SIM-65b"),
+    Mutant(
+        "replacements_not_shared",
+        "a new node learns which members were replaced",
+        "src/cluster/quorum.c",
+        "m->members[lost].successor = successor;",
+        "continue;",
+        scenario="SIM-65"),
+    Mutant(
+        "half_is_a_majority",
+        "half of the members forget nobody",
+        "src/cluster/quorum.c",
+        "+ breaks_tie > voters",
+        "+ breaks_tie >= voters",
+        scenario="SIM-65b"),
+    Mutant(
+        "removal_timer_runs_in_minority",
+        "the time without a majority does not count",
+        "src/node/peers/removal.c",
+        "n->readiness.has_majority && ",
+        "",
+        scenario="SIM-65c"),
+    Mutant(
         "members_are_not_kept",
         "known members are on disk, so that a cluster that starts as a whole finds itself",
         "src/node/commit.c",

@@ -171,6 +171,20 @@ static void check_wait(struct sim *s, uint32_t node, uint32_t peer, uint64_t wai
                     (unsigned long long)most);
 }
 
+void oracle_forgets(struct sim *s, uint32_t node, const char *member)
+{
+    const struct ledger *l = &sim_machine(s, node)->ledger;
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        const uint32_t own = sim_machine(s, i)->ledger.own;
+        if (strcmp(sim_machine(s, i)->name, member) != 0 || own == 0) continue;
+        for (uint32_t k = 1; k < s->registry.lines_count; k++) {
+            struct line *line = &s->registry.lines[k];
+            if (line->first != s->registry.lines[own].first) continue;
+            line->is_unheard |= k >= l->lines_cap || l->claimed[k] < line->count;
+        }
+    }
+}
+
 static void note_left(struct sim *s, uint32_t node, uint32_t peer)
 {
     struct machine *m = sim_machine(s, peer);
@@ -234,6 +248,8 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
     if (verdict && silent && !s->judges_early) check_verdict(s, node, peer, notice);
     if (notice->kind == NOTICE_RETRY) check_wait(s, node, peer, notice->number);
     if (notice->kind == NOTICE_PEER_UP) o->up = true;
+    if (notice->kind == NOTICE_PEER_LEFT && strcmp(notice->detail, "--forget-after-ms") == 0)
+        oracle_forgets(s, node, notice->node);
     if (notice->kind == NOTICE_PEER_LEFT) note_left(s, node, peer);
     if (notice->kind == NOTICE_MEMBER_NEW) check_return(s, node, peer);
     if (verdict) o->up = false;

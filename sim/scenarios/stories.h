@@ -121,4 +121,10 @@ void story_heal_is_cheap(uint64_t seed, struct tally *tally);
 void story_all_peers_refuse(uint64_t seed, struct tally *tally);
 void story_limits_meet(uint64_t seed, struct tally *tally);
 
+/* stories_removal.c */
+void story_rolling_replacement(uint64_t seed, struct tally *tally);
+void story_minority_forgets_nobody(uint64_t seed, struct tally *tally);
+void story_reachable_member_is_kept(uint64_t seed, struct tally *tally);
+void story_random_removals(uint64_t seed, struct tally *tally);
+
 #endif

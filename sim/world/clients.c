@@ -421,16 +421,7 @@ static void order(struct sim *s, uint32_t node, enum order_kind kind, const char
 
 void sim_forget(struct sim *s, uint32_t node, const char *member)
 {
-    const struct ledger *l = &sim_machine(s, node)->ledger;
-    for (uint32_t i = 0; i < s->options.nodes; i++) {
-        const uint32_t own = sim_machine(s, i)->ledger.own;
-        if (strcmp(sim_machine(s, i)->name, member) != 0 || own == 0) continue;
-        for (uint32_t k = 1; k < s->registry.lines_count; k++) {
-            struct line *line = &s->registry.lines[k];
-            if (line->first != s->registry.lines[own].first) continue;
-            line->is_unheard |= k >= l->lines_cap || l->claimed[k] < line->count;
-        }
-    }
+    oracle_forgets(s, node, member);
     order(s, node, ORDER_FORGET, member);
 }
 

@@ -31,7 +31,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
     const char *seeds[3];
     uint32_t count = s->options.seeds ? s->options.seeds : 1;
     for (uint32_t i = 0; i < count && i < 3; i++) {
-        snprintf(names[i], sizeof names[i], "n%u:1", i);
+        snprintf(names[i], sizeof names[i], "n%u:1", s->options.seeds_are_newest && node > 0 ? node - 1 : i);
         seeds[i] = names[i];
     }
     struct node_options options = { .name = m->name,
@@ -44,6 +44,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .backoff_ms_max = s->options.backoff_ms_max,
                                     .durability_sync = !s->options.async,
                                     .grace_ms = s->options.grace_ms,
+                                    .forget_after_ms = s->options.forget_after_ms,
                                     .retention_ms = s->options.retention_ms,
                                     .is_diskless = m->is_diskless,
                                     .tidies = s->options.tidies,

@@ -350,7 +350,10 @@ static void end_down(struct sim *s, const struct happening *h, const char *reaso
     oracle_link_ends(s, h->node, s->network.wires[h->wire].ends[!h->end].node, h->end == 0, lived_ms);
     e->link = 0;
     wire_give_back(s, h->wire);
-    node_event(s, h->node, EVENT_LINK_DOWN, link, bytes_of(NULL, 0), reason);
+    const enum link_failure failure = h->kind == HAPPEN_REFUSE ? LINK_FAILURE_NO_LISTENER : LINK_FAILURE_OTHER;
+    sim_event(
+        s, h->node,
+        &(struct event){ .kind = EVENT_LINK_DOWN, .as.link = { .link = link, .reason = reason, .failure = failure } });
 }
 
 void network_happen(struct sim *s, const struct happening *h)

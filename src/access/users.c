@@ -7,6 +7,9 @@
 #include "base/lock.h"
 #include "node/counters.h"
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 /* Of the password that was right last, by a quick hash: after a restart thousands of clients come back at once. */
 struct memory {
     struct spinlock lock;
@@ -282,6 +285,22 @@ uint32_t users_replace(struct users *u, struct users *fresh)
     mem_free(old);
     mem_free(fresh);
     return revoked;
+}
+
+uint64_t users_fingerprint(const struct users *u)
+{
+    struct spinlock *lock = (struct spinlock *)(uintptr_t)&u->lock;
+    uint64_t sum = 0;
+    spinlock_take(lock);
+    for (uint32_t i = 0; i < u->count; i++) {
+        const struct user *user = &u->list[i]->user;
+        uint64_t rights = 2 * (uint64_t)user->role + user->has_all_names;
+        for (uint32_t k = 0; k < user->prefixes_count; k++)
+            rights += XXH3_64bits(user->prefixes[k].ptr, user->prefixes[k].len);
+        sum += XXH3_64bits_withSeed(user->name, strlen(user->name), rights);
+    }
+    spinlock_give(lock);
+    return sum;
 }
 
 /* An unknown name gets the first account, so that checking its password takes as long as any other. */

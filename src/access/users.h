@@ -66,6 +66,10 @@ void users_free(struct users *u); /* NULL is fine */
  * revoked. One thread at a time. */
 uint32_t users_replace(struct users *u, struct users *fresh);
 
+/* Of the names, roles and prefixes, in any order. Password hashes are left out: equal passwords have different salts.
+ */
+uint64_t users_fingerprint(const struct users *u);
+
 /* NULL: there is none. */
 const struct user *users_find(const struct users *u, struct bytes name);
 /* The user if the password is right, else NULL. It takes tens of milliseconds and some megabytes, as much for a name

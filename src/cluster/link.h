@@ -18,10 +18,18 @@
 #define LINK_GREETING "QUIPU/1\n"
 #define LINK_GREETING_BYTES 8u
 
+#define LINK_PORT_DEFAULT "8000"
 #define LINK_ERROR_BYTES 160
 #define ADDRESS_BYTES_MAX 261 /* host name of 253, brackets or colon, port of 5, NUL */
 
 typedef uint64_t link_id;
+
+/* What the end of a dialled link says about the other side. */
+enum link_failure {
+    LINK_FAILURE_OTHER,
+    LINK_FAILURE_NO_LISTENER, /* the host refused the connection, so no node runs there */
+    LINK_FAILURE_REJECTED,    /* a node answered, but TLS or the peer secret failed */
+};
 
 /* Bytes that go to several links and the journal without being copied. */
 struct shared {

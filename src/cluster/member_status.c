@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cluster/member_status.h"
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #define FLAG_READY 1u
 #define FLAG_OUTRANKED 2u
 
-void member_status_write(struct buffer *out, const struct member_status *status)
+void member_status_write(struct buffer *out, const struct member_status *status, struct bytes replacements)
 {
     buffer_u8(out, (status->is_ready ? FLAG_READY : 0) | (status->is_outranked ? FLAG_OUTRANKED : 0));
     buffer_u32(out, status->rank);
@@ -12,9 +15,26 @@ void member_status_write(struct buffer *out, const struct member_status *status)
     buffer_varint(out, status->usage.memory_bytes);
     buffer_varint(out, status->usage.disk_bytes);
     buffer_varint(out, status->usage.disk_free_bytes);
+    buffer_u64(out, status->primary);
+    buffer_u8(out, SHARED_SETTING_COUNT);
+    for (uint32_t i = 0; i < SHARED_SETTING_COUNT; i++) buffer_varint(out, status->usage.settings[i]);
+    buffer_string(out, replacements);
 }
 
-enum err member_status_read(struct bytes body, struct member_status *ret_status)
+/* The fields that release 0.3.0 does not send. Returns the replacements. */
+static struct bytes read_extension(struct reader *r, struct member_status *status)
+{
+    if (reader_left(r) == 0) return bytes_of(NULL, 0);
+    status->primary = reader_u64(r);
+    const uint32_t count = reader_u8(r);
+    for (uint32_t i = 0; i < count; i++) {
+        const uint64_t fingerprint = reader_varint(r);
+        if (i < SHARED_SETTING_COUNT) status->usage.settings[i] = fingerprint;
+    }
+    return reader_string(r, reader_left(r));
+}
+
+enum err member_status_read(struct bytes body, struct member_status *ret_status, struct bytes *ret_replacements)
 {
     struct member_status status = { 0 };
     struct reader r;
@@ -27,6 +47,7 @@ enum err member_status_read(struct bytes body, struct member_status *ret_status)
     status.usage.memory_bytes = reader_varint(&r);
     status.usage.disk_bytes = reader_varint(&r);
     status.usage.disk_free_bytes = reader_varint(&r);
+    *ret_replacements = read_extension(&r, &status);
     if (r.failed) return ERR_CORRUPT;
     for (size_t i = 0; i < version.len; i++) {
         if (version.ptr[i] < ' ' || version.ptr[i] > '~') return ERR_CORRUPT;
@@ -34,4 +55,26 @@ enum err member_status_read(struct bytes body, struct member_status *ret_status)
     }
     *ret_status = status;
     return ERR_OK;
+}
+
+uint64_t member_name_hash(const char *name)
+{
+    return XXH3_64bits(name, strlen(name)) | 1;
+}
+
+uint32_t shared_settings_differing(const struct member_usage *a, const struct member_usage *b)
+{
+    uint32_t differing = 0;
+    for (uint32_t i = 0; i < SHARED_SETTING_COUNT; i++) {
+        if (a->settings[i] != 0 && b->settings[i] != 0 && a->settings[i] != b->settings[i]) differing |= 1u << i;
+    }
+    return differing;
+}
+
+const char *shared_setting_name(enum shared_setting setting)
+{
+#define X(name, text) [SHARED_##name] = text,
+    static const char *const names[] = { SHARED_SETTING_LIST(X) };
+#undef X
+    return names[setting];
 }

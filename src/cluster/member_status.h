@@ -7,11 +7,26 @@
 
 #define MEMBER_VERSION_BYTES 64u
 
+/* The settings that must be equal on all members, in their order in the frame. */
+#define SHARED_SETTING_LIST(X)                                                                                         \
+    X(CLUSTER_MODE, "cluster-mode")                                                                                    \
+    X(SLOT_MAP, "slot-map")                                                                                            \
+    X(SENTINEL, "sentinel")                                                                                            \
+    X(ID_WINDOW, "id-window-ms")                                                                                       \
+    X(ID_MEMORY, "id-memory")                                                                                          \
+    X(FORGET_AFTER, "forget-after-ms")                                                                                 \
+    X(USERS, "users-file")
+
+#define X(name, text) SHARED_##name,
+enum shared_setting { SHARED_SETTING_LIST(X) SHARED_SETTING_COUNT };
+#undef X
+
 /* Measured outside the core, which only passes it on. */
 struct member_usage {
-    char version[MEMBER_VERSION_BYTES];   /* printable ASCII, padded with NULs; empty: nothing was reported */
-    uint64_t memory_bytes;                /* resident */
-    uint64_t disk_bytes, disk_free_bytes; /* both 0 without a data directory */
+    char version[MEMBER_VERSION_BYTES];      /* printable ASCII, padded with NULs; empty: nothing was reported */
+    uint64_t memory_bytes;                   /* resident */
+    uint64_t disk_bytes, disk_free_bytes;    /* both 0 without a data directory */
+    uint64_t settings[SHARED_SETTING_COUNT]; /* fingerprints; 0: not reported */
 };
 
 struct member_status {
@@ -19,10 +34,19 @@ struct member_status {
     bool is_outranked; /* it knows of a member that precedes it as the primary */
     uint32_t rank;     /* 0: not caught up. Members that caught up earlier have lower ranks */
     struct member_usage usage;
+    uint64_t primary; /* name hash of its choice of primary; 0: it has none, or runs release 0.3.0 */
 };
 
-void member_status_write(struct buffer *out, const struct member_status *status);
-/* Ignores unknown flags and trailing bytes, which later versions may add. ERR_CORRUPT. */
-MUST_USE enum err member_status_read(struct bytes body, struct member_status *ret_status);
+/* replacements: see quorum.h. */
+void member_status_write(struct buffer *out, const struct member_status *status, struct bytes replacements);
+/* Ignores unknown flags, settings and trailing bytes, which later versions may add. ERR_CORRUPT. */
+MUST_USE enum err member_status_read(struct bytes body, struct member_status *ret_status,
+                                     struct bytes *ret_replacements);
+
+/* Never 0. */
+uint64_t member_name_hash(const char *name);
+/* A bit for each setting that both have reported, with different values. */
+uint32_t shared_settings_differing(const struct member_usage *a, const struct member_usage *b);
+const char *shared_setting_name(enum shared_setting setting);
 
 #endif

@@ -127,6 +127,33 @@ enum err membership_invite(struct membership *m, struct bytes address, uint64_t 
     return err;
 }
 
+enum err membership_resolved(struct membership *m, struct bytes address, uint64_t now_ms)
+{
+    const enum err err = membership_contact(m, address, CONTACT_STRANGER, now_ms);
+    if (err == ERR_OK) contact_find(m, address)->resolved_until_ms = now_ms + RESOLVED_KEPT_MS;
+    return err;
+}
+
+bool membership_awaits_first_peer(const struct membership *m)
+{
+    for (uint32_t i = 0; m->members_count == 0 && i < m->contacts_count; i++) {
+        if (contact_is_configured(&m->contacts[i]) && !m->contacts[i].reached_self) return true;
+    }
+    return false;
+}
+
+bool membership_is_refused(const struct membership *m)
+{
+    for (uint32_t i = 0; i < m->members_count; i++) {
+        if (m->members[i].ever_heard) return false;
+    }
+    for (uint32_t i = 0; i < m->contacts_count; i++) {
+        const struct contact *c = &m->contacts[i];
+        if (c->was_refused && (contact_is_configured(c) || (!c->gone && c->kind == CONTACT_MEMBER))) return true;
+    }
+    return false;
+}
+
 bool membership_is_somebody_away(const struct membership *m)
 {
     for (uint32_t i = 0; i < m->members_count; i++) {
@@ -158,6 +185,13 @@ bool membership_is_alone(const struct membership *m)
     return true;
 }
 
+/* Whatever explained its absence is out of date. */
+static void member_returned(struct member *who)
+{
+    who->successor = 0;
+    who->has_shut_down = who->has_no_listener = false;
+}
+
 static void member_changed(struct membership *m, uint32_t member)
 {
     m->members[member].told_as = ++m->told_as;
@@ -173,7 +207,8 @@ static enum err member_rise(struct membership *m, uint32_t member, uint64_t now_
     if (err != ERR_OK) return err;
     contact_find(m, name)->member = member;
     who->state = MEMBER_JOINING;
-    who->heard_ms = who->asked_ms = now_ms;
+    who->heard_ms = who->asked_ms = who->added_ms = now_ms;
+    member_returned(who);
     return ERR_OK;
 }
 
@@ -203,6 +238,7 @@ static enum err member_new(struct membership *m, struct bytes name, struct stand
     uint32_t member = m->members_count;
     m->members[member] = (struct member){ .state = MEMBER_LEFT, .epoch = said.epoch };
     name_set(m->members[member].name, name);
+    m->members[member].name_hash = member_name_hash(m->members[member].name);
     if (!said.left) err = member_rise(m, member, now_ms);
     if (err != ERR_OK) return err;
     m->members_count++;
@@ -308,7 +344,8 @@ uint64_t membership_dial_ended(struct membership *m, struct contact *c, uint64_t
     if (lived_ms >= HEALTHY_AFTER_MS) backoff_reset(&c->backoff);
     uint64_t delay = backoff_fail(&c->backoff, m->random);
     c->next_ms = now_ms + delay;
-    if (c->kind == CONTACT_STRANGER && c->member == MEMBER_NOBODY && c->backoff.failures >= STRANGER_ATTEMPTS_MAX) {
+    if (c->kind == CONTACT_STRANGER && c->member == MEMBER_NOBODY && c->backoff.failures >= STRANGER_ATTEMPTS_MAX &&
+        now_ms >= c->resolved_until_ms) {
         c->gone = true;
         return 0;
     }
@@ -323,8 +360,9 @@ bool membership_linked(struct membership *m, uint32_t member, link_id link, uint
     who->link = link;
     who->met = who->ever_heard = true;
     who->asking = false;
-    who->heard_ms = now_ms;
+    who->heard_ms = who->contact_ms = now_ms;
     who->state = MEMBER_ALIVE;
+    member_returned(who);
     if (risen) m->version++;
     return risen;
 }
@@ -344,7 +382,7 @@ uint64_t membership_unlinked(struct membership *m, uint32_t member, uint64_t now
 void membership_heard(struct membership *m, uint32_t member, uint64_t now_ms)
 {
     struct member *who = &m->members[member];
-    who->heard_ms = now_ms;
+    who->heard_ms = who->contact_ms = now_ms;
     who->asking = false;
 }
 
@@ -365,16 +403,24 @@ void member_track_lag(struct member *who, uint64_t own, uint64_t now_ms)
 void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms)
 {
     struct member *who = &m->members[member];
+    who->has_shut_down = true;
     who->state = MEMBER_DOWN;
     who->asking = false;
     who->asked_ms = now_ms;
     m->version++;
 }
 
+void membership_set_listening(struct membership *m, uint32_t member, bool may_listen)
+{
+    m->version += m->members[member].has_no_listener == may_listen;
+    m->members[member].has_no_listener = !may_listen;
+}
+
 void membership_vouch(struct membership *m, uint32_t member)
 {
     struct member *who = &m->members[member];
     if (who->asking) who->vouched = true;
+    who->removal = (struct removal_timer){ 0 };
 }
 
 void membership_forgive(struct membership *m, uint64_t now_ms)
@@ -427,6 +473,7 @@ enum verdict membership_judge(struct membership *m, uint32_t member, uint64_t no
     if (!who->vouched && now_ms < who->answer_by_ms) return VERDICT_NONE;
     who->asking = false;
     enum member_state state = who->vouched ? MEMBER_INDIRECT : MEMBER_DOWN;
+    if (who->vouched) member_returned(who);
     if (state == who->state) return VERDICT_NONE;
     who->state = state;
     m->version++;

@@ -36,7 +36,14 @@
 #define HEALTHY_AFTER_MS 10000u /* a link that lasted this long resets the waits */
 #define DOWN_ASK_AGAIN_MS 10000u
 #define STRANGER_ATTEMPTS_MAX 8u
-#define STRANGERS_MAX 256u /* addresses of nobody known; members and seeds have places and dials of their own */
+#define RESOLVED_KEPT_MS 60000u /* several DNS lookups */
+#define STRANGERS_MAX 256u      /* addresses of nobody known; members and seeds have places and dials of their own */
+
+/* For node/peers/removal.h. */
+struct removal_timer {
+    uint64_t began_ms;           /* 0: it is not running */
+    uint64_t asked_ms, asked_us; /* when the peers were asked to confirm; 0: not yet */
+};
 
 struct member {
     char name[ADDRESS_BYTES_MAX];
@@ -57,12 +64,20 @@ struct member {
     bool checked;                    /* what it has of this node's replica was compared with what is here */
     uint64_t pledged;                /* of this node's replica, as it says */
     struct absence absence;
+    uint64_t name_hash;            /* member_name_hash */
+    uint64_t added_ms, contact_ms; /* when it became a member, and when it last sent something; 0: before the start */
+    uint64_t successor;            /* name hash of the member that replaced it (quorum.h); 0: none */
+    bool has_shut_down;            /* it said goodbye, and has not been reachable since */
+    bool has_no_listener;          /* its host refused the last connection */
+    struct removal_timer removal;
+    uint32_t differing_settings; /* as last logged */
     struct member_status status; /* its last report; read it with readiness_of */
     link_id status_link;         /* that carried the report; 0: it is void */
 };
 
 struct membership {
     uint32_t peer_timeout_ms, ask_wait_ms, backoff_ms_min, backoff_ms_max;
+    uint64_t forget_after_ms; /* 0: off */
     struct random *random;
     struct member *members;
     struct contact *contacts;
@@ -82,6 +97,10 @@ static inline bool member_counts(const struct member *who)
 {
     return who->state != MEMBER_LEFT;
 }
+static inline bool member_is_reachable(const struct member *who)
+{
+    return who->state == MEMBER_INDIRECT || (who->state == MEMBER_ALIVE && who->link != 0);
+}
 static inline struct standing member_standing(const struct member *who)
 {
     return (struct standing){ who->epoch, !member_counts(who) };
@@ -90,6 +109,10 @@ bool membership_has_members(const struct membership *m);      /* others, that di
 bool membership_is_somebody_away(const struct membership *m); /* one of those, without a link */
 /* A configured peer that has not answered since the start, and is not the name of a present or former member. */
 bool membership_is_unreached(const struct membership *m, const struct contact *c);
+/* The node has configured peers other than itself, and has never had a member, not even before a restart. */
+bool membership_awaits_first_peer(const struct membership *m);
+/* The node has reached no peer since it started, and a member or configured peer refused its last attempt. */
+bool membership_is_refused(const struct membership *m);
 /* True if there is nobody to dial or to wait for. */
 bool membership_is_alone(const struct membership *m);
 
@@ -110,6 +133,8 @@ MUST_USE enum err membership_contact(struct membership *m, struct bytes address,
                                      uint64_t now_ms);
 /* The same for an address from `join` or discovery, which may belong to a separate cluster. */
 MUST_USE enum err membership_invite(struct membership *m, struct bytes address, uint64_t now_ms);
+/* The same for an address of a configured DNS name. */
+MUST_USE enum err membership_resolved(struct membership *m, struct bytes address, uint64_t now_ms);
 
 /* The next contact to dial now, or NULL; the caller dials it and calls membership_dialled. */
 struct contact *membership_due(struct membership *m, uint64_t now_ms);
@@ -129,6 +154,8 @@ void membership_heard(struct membership *m, uint32_t member, uint64_t now_ms);
 void member_track_lag(struct member *who, uint64_t own, uint64_t now_ms);
 /* It said that it stops. */
 void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms);
+/* The outcome of a failed attempt to dial it. */
+void membership_set_listening(struct membership *m, uint32_t member, bool may_listen);
 /* Somebody asked hears it. */
 void membership_vouch(struct membership *m, uint32_t member);
 /* This process stood still: nobody is judged by what was not heard meanwhile. */

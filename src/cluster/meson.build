@@ -7,6 +7,7 @@ cluster_sources = files(
   'member_status.c',
   'membership.c',
   'message.c',
+  'quorum.c',
   'recent.c',
   'sweep.c',
 )

@@ -47,6 +47,19 @@ enum err command_verify(struct command_context *c)
     return blocked_on(&c->blocked, ops->verify(c->service->worker, on_verified, &c->blocked), ops->verify_cancel);
 }
 
+static void on_clear(void *context)
+{
+    blocked_complete(context);
+}
+
+enum err command_await_clear(struct command_context *c, const atomic_bool *flag, uint32_t timeout_ms)
+{
+    const struct service_ops *ops = c->service->ops;
+    struct blocked *b = &c->blocked;
+    blocked_prepare(b);
+    return blocked_on(b, ops->await_clear(c->service->worker, flag, timeout_ms, on_clear, b), ops->await_clear_cancel);
+}
+
 void command_set_max_memory(struct command_context *c, uint64_t bytes)
 {
     keyspace_limit_bytes(c->service->keyspace, bytes);

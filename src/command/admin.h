@@ -12,6 +12,8 @@ MUST_USE enum err command_join(struct command_context *c, struct bytes address);
 MUST_USE enum err command_change_membership(struct command_context *c, enum order_kind kind, struct bytes member);
 /* Blocks until the digest of all counters is in blocked.result.verify. ERR_NOMEM. */
 MUST_USE enum err command_verify(struct command_context *c);
+/* Blocks until the flag is false, or the timeout has passed. ERR_NOMEM. */
+MUST_USE enum err command_await_clear(struct command_context *c, const atomic_bool *flag, uint32_t timeout_ms);
 void command_shutdown(struct command_context *c);
 /* Replaces --max-memory on this node until it restarts. 0: no limit. */
 void command_set_max_memory(struct command_context *c, uint64_t bytes);

@@ -18,6 +18,6 @@ bool command_await_loaded(struct command_context *c)
     const struct service_ops *ops = c->service->ops;
     if (now_ms(c) - c->loading_timeout_ms < LOADING_WAIT_MS) return false;
     blocked_prepare(&c->blocked);
-    void *handle = ops->await_loaded(c->service->worker, LOADING_WAIT_MS, on_wait_ended, c);
-    return blocked_on(&c->blocked, handle, ops->await_loaded_cancel) == ERR_OK;
+    void *handle = ops->await_clear(c->service->worker, c->service->is_loading, LOADING_WAIT_MS, on_wait_ended, c);
+    return blocked_on(&c->blocked, handle, ops->await_clear_cancel) == ERR_OK;
 }

@@ -75,9 +75,10 @@ struct service_ops {
     /* Waits until peers have writes on their disks, as order does; a cancelled one ends. */
     void *(*ack)(void *worker, const struct ack_wanted *wanted, ack_done *done, void *context);
     void (*ack_cancel)(void *handle);
-    /* Calls done as verify does, when the node is no longer loading or the timeout has passed. */
-    void *(*await_loaded)(void *worker, uint32_t timeout_ms, void (*done)(void *context), void *context);
-    void (*await_loaded_cancel)(void *handle);
+    /* Calls done as verify does, when the flag is false or the timeout has passed. */
+    void *(*await_clear)(void *worker, const atomic_bool *flag, uint32_t timeout_ms, void (*done)(void *context),
+                         void *context);
+    void (*await_clear_cancel)(void *handle);
     /* For long work in slices: calls turn on the caller's own loop again and again, and serves others in between, until
      * turns_end is called with the returned handle. NULL: no memory. */
     void *(*turns)(void *worker, void (*turn)(void *context), void *context);

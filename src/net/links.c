@@ -68,6 +68,7 @@ static void tell_down(struct tcp_link *k)
     k->is_down_told = true;
     struct event event = { .kind = EVENT_LINK_DOWN };
     event.as.link.reason = k->has_reason ? k->reason : NULL;
+    event.as.link.failure = k->failure;
     if (k->is_known)
         tcp_link_report(k, &event);
     else if (k->has_reason)

@@ -4,6 +4,7 @@
 #include "net/links_private.h"
 
 #include "base/alloc.h"
+#include "node/peers/refusal.h"
 #include "os/endpoint.h"
 #include "os/entropy.h"
 #include "os/loop.h"
@@ -20,6 +21,7 @@ static void give_up_address(struct tcp_link *k, int error)
     if (k->addresses_tried < k->addresses_count) {
         try_address(k);
     } else {
+        if (error == UV_ECONNREFUSED) k->failure = LINK_FAILURE_NO_LISTENER;
         tcp_link_end(k, loop_strerror(error));
     }
 }
@@ -138,12 +140,24 @@ void tcp_link_begin_proof(struct tcp_link *k)
     say_proof(k, &said);
 }
 
+void tcp_link_say_refusal(struct tcp_link *k)
+{
+    struct shared *frame = refusal_frame(SECRET_MISMATCH);
+    if (frame) (void)say_plain(k, bytes_of(frame->ptr, frame->len)); /* the link ends either way */
+    shared_drop(frame);
+}
+
 struct bytes tcp_link_prove(struct tcp_link *k, struct bytes said)
 {
+    const struct bytes first = said;
     struct buffer answer = { 0 };
     const enum err err = proof_take(&k->proof, &said, &answer);
     say_proof(k, &answer);
-    if (err == ERR_INVALID) tcp_link_end(k, "peer secret mismatch; check --peer-secret-file on both nodes");
+    if (err == ERR_INVALID) {
+        if (refusal_is_understood(first)) tcp_link_say_refusal(k);
+        k->failure = LINK_FAILURE_REJECTED;
+        tcp_link_end(k, SECRET_MISMATCH);
+    }
     if (err == ERR_OK && k->state == LINK_PROVING) come_up(k);
     return said;
 }

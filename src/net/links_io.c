@@ -167,6 +167,7 @@ void tcp_link_hear(struct tcp_link *k, struct bytes said)
     if (wants_secret(k, said)) {
         log_event(LOG_WARN, "link from {peer} refused: the peer uses a secret, but this node has no --peer-secret-file",
                   log_kind("link_refused"), log_text("peer", k->address));
+        tcp_link_say_refusal(k);
         tcp_link_end(k, "no secret");
         return;
     }
@@ -192,6 +193,7 @@ static void hear_coded(struct tcp_link *k, struct bytes coded)
         if (k->state == LINK_UP) tcp_link_write_start(k); /* answers of TLS itself */
     } else {
         (void)snprintf(reason, sizeof reason, "TLS: %s", tls_reason(k->tls));
+        k->failure = LINK_FAILURE_REJECTED;
         tcp_link_end(k, reason);
     }
     buffer_clear(plain);
@@ -203,6 +205,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     if (got == 0 || k->state == LINK_ENDED) return;
     if (got < 0) {
         if (tcp_link_retry_proof(k)) return;
+        if (k->state == LINK_PROVING && k->proof.step > 0) k->failure = LINK_FAILURE_REJECTED;
         bool was_asked = k->state == LINK_CLOSING;
         tcp_link_end(k, was_asked       ? NULL
                         : got == UV_EOF ? "closed by the peer; see its log for the reason"

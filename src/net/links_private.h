@@ -25,6 +25,7 @@
 #define LINK_CONNECT_MS 5000 /* for an address, before the next one is tried */
 #define LINK_CLOSE_MS 1000
 #define LINK_REASON_BYTES 128
+#define SECRET_MISMATCH "peer secret mismatch; check --peer-secret-file on both nodes"
 
 enum tcp_link_state { LINK_RESOLVING, LINK_CONNECTING, LINK_SECURING, LINK_PROVING, LINK_UP, LINK_CLOSING, LINK_ENDED };
 
@@ -64,6 +65,7 @@ struct tcp_link {
     uv_write_t write;
     size_t writing_bytes;
     uv_shutdown_t shutdown;
+    enum link_failure failure;
     bool has_reason;
     char reason[LINK_REASON_BYTES];
 };
@@ -92,6 +94,8 @@ MUST_USE enum err tcp_link_dial(struct tcp_link *k, const char *address);
 void tcp_link_go_on_securing(struct tcp_link *k);                   /* some more of the handshake has come */
 void tcp_link_begin_proof(struct tcp_link *k);                      /* is UP at once if none is asked for */
 struct bytes tcp_link_prove(struct tcp_link *k, struct bytes said); /* returns what comes behind the proof */
+/* Only one side has a secret. Tells the node that dialled, which could not tell a closed socket from an outage. */
+void tcp_link_say_refusal(struct tcp_link *k);
 /* The peer closed the socket. If it may have rejected the trimmed secret, dials again to offer the verbatim form
  * (access/secrets.h) and returns true. */
 bool tcp_link_retry_proof(struct tcp_link *k);

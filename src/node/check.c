@@ -76,6 +76,7 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
     if (l->member >= n->members.members_count) return "an established link has a member";
     const struct member *member = &n->members.members[l->member];
     if (member->link != l->id) return "a member has one established link";
+    if (member->successor != 0) return "quorum.h (3): a reachable member is not replaced";
     if (l->sweep_own_to > replicas_known(n->replicas, n->own)->durable)
         return "node.h (3): a full sync sends only synced entries";
     return NULL;

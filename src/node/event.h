@@ -52,10 +52,11 @@ struct event {
         } snapshot;
         struct {
             link_id link;
-            struct bytes bytes;  /* BYTES */
-            uint64_t sent;       /* SENT */
-            const char *reason;  /* DOWN: one line for the log, or NULL */
-            const char *address; /* UP, of a link that came in: where from */
+            struct bytes bytes;        /* BYTES */
+            uint64_t sent;             /* SENT */
+            const char *reason;        /* DOWN: one line for the log, or NULL */
+            enum link_failure failure; /* DOWN */
+            const char *address;       /* UP, of a link that came in: where from */
         } link;
         struct {
             const char *address;

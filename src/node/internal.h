@@ -162,7 +162,7 @@ uint64_t lanes_wake_at_ms(const struct node *n, const struct peer_link *l);
 /* peering.c */
 void link_up(struct node *n, link_id id, const char *address);
 void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes);
-void link_down(struct node *n, struct peer_link *l, const char *reason);
+void link_down(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure);
 
 static inline uint64_t view_version_of(const struct node *n)
 {

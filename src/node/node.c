@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/invariant.h"
 #include "node/internal.h"
+#include "node/peers/removal.h"
 #include "node/replication/apply.h"
 #include "node/replication/finalize.h"
 #include "node/replication/fork.h"
@@ -52,6 +53,7 @@ static void take_options(struct node *n, const struct node_options *o)
                                       .ask_wait_ms = ask_wait_ms,
                                       .backoff_ms_min = o->backoff_ms_min,
                                       .backoff_ms_max = o->backoff_ms_max,
+                                      .forget_after_ms = o->forget_after_ms,
                                       .random = &n->random };
     n->pause_ms_max = o->heartbeat_ms + 1000;
 }
@@ -176,8 +178,8 @@ static void take_seed(struct node *n, const char *address, bool from_discovery, 
     uint32_t member = membership_find(&n->members, seed);
     /* Discovery repeats itself; who is known is dialled at the pace of the waits. */
     if (from_discovery && member != MEMBER_NOBODY && n->members.members[member].met) return; /* met: since it left */
-    enum err err = from_dns ? membership_contact(&n->members, seed, CONTACT_STRANGER, n->now_ms)
-                            : membership_invite(&n->members, seed, n->now_ms);
+    enum err err =
+        from_dns ? membership_resolved(&n->members, seed, n->now_ms) : membership_invite(&n->members, seed, n->now_ms);
     if (err == ERR_NOMEM) n->failed = true;
 }
 
@@ -191,7 +193,7 @@ static void take_link_event(struct node *n, const struct event *event)
     struct peer_link *l = link_find(n, id);
     if (!l) return;
     if (event->kind == EVENT_LINK_BYTES) link_bytes(n, l, event->as.link.bytes);
-    if (event->kind == EVENT_LINK_DOWN) link_down(n, l, event->as.link.reason);
+    if (event->kind == EVENT_LINK_DOWN) link_down(n, l, event->as.link.reason, event->as.link.failure);
     if (event->kind == EVENT_LINK_SENT) {
         REQUIRE(event->as.link.sent <= l->outstanding);
         l->outstanding -= event->as.link.sent;
@@ -367,6 +369,7 @@ static uint64_t next_tick_ms(const struct node *n)
 static void follow_up(struct node *n, const struct event *event, bool timed)
 {
     if (timed) roster_tick(n);
+    if (timed) removal_step(n);
     if (timed || !n->ready) skew_judge(n);
     if (timed) commit_tick(n);
     if (timed) outage_step(n);

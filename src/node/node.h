@@ -33,6 +33,7 @@ struct node_options {
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
     uint32_t grace_ms;           /* until an absent member is excused (peers/outage.h); 0: never */
     uint64_t retention_ms;       /* of deleted entries without an owner (replication/retire.h); 0: none is retired */
+    uint64_t forget_after_ms;    /* until a member that is down is removed (peers/removal.h); 0: never */
     uint32_t barrier_timeout_ms; /* 0: the default */
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */

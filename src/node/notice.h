@@ -38,14 +38,15 @@
     X(ROTATED, INFO)      /* a running node takes a new replica id; detail: which */                                   \
     X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \
-    X(CLOCK_OFF, ERROR)     /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */   \
-    X(CLOCK_RIGHT, INFO)    /* ... and taken again */                                                                  \
-    X(MERGE_REFUSED, ERROR) /* detail: the remedy */                                                                   \
-    X(PEER_UNREACHED, WARN) /* node: a configured address; detail: the last error */                                   \
-    X(SYNC_PROGRESS, INFO)  /* number: percent */                                                                      \
-    X(SYNC_STALLED, WARN)   /* detail: why */                                                                          \
-    X(SYNC_DONE, INFO)      /* number: milliseconds that it took */                                                    \
-    X(CAUGHT_UP, INFO)      /* holds all that its peers had; number: milliseconds since it began */
+    X(CLOCK_OFF, ERROR)      /* deadlines are refused; number: by how many seconds; detail: "behind" or "ahead of" */  \
+    X(CLOCK_RIGHT, INFO)     /* ... and taken again */                                                                 \
+    X(MERGE_REFUSED, ERROR)  /* detail: the remedy */                                                                  \
+    X(PEER_UNREACHED, WARN)  /* node: a configured address; detail: the last error */                                  \
+    X(SETTING_DIFFERS, WARN) /* detail: its name */                                                                    \
+    X(SYNC_PROGRESS, INFO)   /* number: percent */                                                                     \
+    X(SYNC_STALLED, WARN)    /* detail: why */                                                                         \
+    X(SYNC_DONE, INFO)       /* number: milliseconds that it took */                                                   \
+    X(CAUGHT_UP, INFO)       /* holds all that its peers had; number: milliseconds since it began */
 
 #define X(name, level) NOTICE_##name,
 enum notice_kind { NOTICE_LIST(X) NOTICE_COUNT };

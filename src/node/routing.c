@@ -9,6 +9,7 @@ enum fitness { UNFIT, FIT_TO_READ, FIT_READY, FIT_CAUGHT_UP };
 
 static enum fitness fitness_of(const struct view *v, const struct view_member *m)
 {
+    if (v->awaits_first_peer) return UNFIT;
     if (m->status.is_ready) return m->status.rank > 0 ? FIT_CAUGHT_UP : FIT_READY;
     return m->is_self && v->ready ? FIT_TO_READ : UNFIT;
 }
@@ -42,9 +43,43 @@ void routing_prepare(struct view *v)
     }
 }
 
+struct votes {
+    uint32_t voters;
+    uint32_t present, agreeing; /* with a current report; ... that names no other primary */
+    uint32_t missing, lost;     /* without one, and possibly running; ... and judged to be down */
+};
+
+static struct votes count_votes(const struct view *v)
+{
+    const uint64_t primary = v->primary ? member_name_hash(v->primary->node) : 0;
+    struct votes votes = { 0 };
+    for (uint32_t i = 0; i < v->ring_count; i++) {
+        const struct view_member *m = v->ring[i];
+        if (m->is_replaced) continue;
+        votes.voters++;
+        if (m->is_self || m->has_report) {
+            votes.present++;
+            votes.agreeing += m->is_self || m->status.primary == 0 || m->status.primary == primary;
+        } else if (!m->is_stopped) {
+            votes.missing++;
+            votes.lost += m->state == MEMBER_DOWN;
+        }
+    }
+    return votes;
+}
+
 const struct view_member *routing_confirmed_primary(const struct view *v)
 {
-    return v->primary && (v->primary->is_self || !v->primary->status.is_outranked) ? v->primary : NULL;
+    if (!v->primary || (!v->primary->is_self && v->primary->status.is_outranked)) return NULL;
+    const struct votes votes = count_votes(v);
+    const bool majority_may_exist = 2 * votes.present > votes.voters || 2 * votes.missing > votes.voters;
+    return 2 * votes.agreeing > votes.voters || !majority_may_exist ? v->primary : NULL;
+}
+
+bool routing_is_isolated(const struct view *v)
+{
+    const struct votes votes = count_votes(v);
+    return 2 * votes.lost > votes.voters;
 }
 
 static struct bytes hashed_part(struct bytes key)

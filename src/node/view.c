@@ -55,6 +55,10 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     shown->last_heard_ms = now_ms > heard_ms ? now_ms - heard_ms : 0;
     if (!member_counts(m)) return; /* it lags behind nothing: nobody waits for it */
     shown->status = readiness_of(m);
+    shown->has_report = readiness_has_report(m);
+    shown->is_replaced = m->successor != 0;
+    shown->is_stopped = m->has_shut_down || m->has_no_listener;
+    shown->differing_settings = readiness_differing_settings(n, m);
     uint64_t own = replicas_known(n->replicas, n->own)->durable;
     shown->lag_entries = own > m->confirmed ? own - m->confirmed : 0;
     if (shown->lag_entries > 0 && m->lag_since_ms > 0 && now_ms > m->lag_since_ms)
@@ -69,7 +73,7 @@ static void show_self(const struct node *n, struct view_member *shown)
     memcpy(shown->node, n->name, sizeof shown->node);
     memcpy(shown->address, n->name, sizeof shown->address);
     shown->state = MEMBER_ALIVE;
-    shown->is_self = shown->ever_heard = true;
+    shown->is_self = shown->ever_heard = shown->has_report = true;
     shown->status = n->readiness.own;
     shown->replica = *replicas_id(n->replicas, n->own);
 }
@@ -138,6 +142,8 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     v->sync_state = n->initial_sync.state;
     v->sync_percent = initial_sync_percent(n);
     v->stopping = n->stopping;
+    v->awaits_first_peer = n->readiness.awaits_first_peer;
+    v->is_refused = n->readiness.is_refused;
     v->clock_ahead_ms = skew_ahead_ms(n);
     v->clock_is_off = n->skew.is_off;
     show_self(n, &v->members[0]);

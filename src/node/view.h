@@ -17,15 +17,19 @@ struct view_member {
     char node[ADDRESS_BYTES_MAX], address[ADDRESS_BYTES_MAX];
     enum member_state state;
     bool is_self;
-    bool is_candidate;      /* clients are routed to it: see node/routing.h */
-    bool is_excused;        /* garbage collection does not wait for it */
-    bool heard;             /* on the peer list: heard directly, its state is alive */
-    bool ever_heard;        /* by this process; if not, last_heard_ms counts from when the member became known */
-    struct id128 replica;   /* zero while unknown */
-    uint64_t rtt_us;        /* 0 while unknown */
-    uint64_t last_heard_ms; /* since then; 0 for the node itself */
-    uint64_t lag_entries;   /* own seqs that it has not confirmed on its disk */
-    uint64_t lag_ms;        /* for how long there have been such */
+    bool is_candidate;           /* clients are routed to it: see node/routing.h */
+    bool is_excused;             /* garbage collection does not wait for it */
+    bool is_replaced;            /* it does not count toward the majority: see cluster/quorum.h */
+    bool has_report;             /* it is reachable and `status` is current */
+    bool is_stopped;             /* it said goodbye or its port is closed, so it is not behind a partition */
+    uint32_t differing_settings; /* from this node's: a bit for each enum shared_setting */
+    bool heard;                  /* on the peer list: heard directly, its state is alive */
+    bool ever_heard;             /* by this process; if not, last_heard_ms counts from when the member became known */
+    struct id128 replica;        /* zero while unknown */
+    uint64_t rtt_us;             /* 0 while unknown */
+    uint64_t last_heard_ms;      /* since then; 0 for the node itself */
+    uint64_t lag_entries;        /* own seqs that it has not confirmed on its disk */
+    uint64_t lag_ms;             /* for how long there have been such */
     struct member_status status;
 };
 
@@ -61,6 +65,7 @@ struct view {
     struct id128 replica;
     bool ready; /* recovered, and has met a peer or waited long enough for one */
     bool stopping;
+    bool awaits_first_peer, is_refused; /* see cluster/membership.h */
     enum sync_state sync_state;
     uint32_t sync_percent;
     int64_t clock_ahead_ms;      /* of what most peers say; 0 when they do not agree on that */

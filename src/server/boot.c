@@ -82,6 +82,7 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .is_diskless = s->data_dir_none,
         .tidies = s->reclaims,
         .grace_ms = s->outage_grace_ms,
+        .forget_after_ms = s->forget_after_ms,
         .retention_ms = s->retire_deleted_after_ms,
         .serves_partial = s->serves_partial,
         .shards = shards_for(s->workers),

@@ -83,9 +83,23 @@ static void service_info(void *server, struct service_info *ret_info)
     ret_info->snapshot_bytes = journal.snapshot_bytes;
 }
 
+/* Never 0, which means "not reported". */
+static void fingerprint_settings(const struct server *server, uint64_t ret_settings[SHARED_SETTING_COUNT])
+{
+    const struct settings *s = server->settings;
+    ret_settings[SHARED_CLUSTER_MODE] = 1u + s->is_cluster_mode;
+    ret_settings[SHARED_SLOT_MAP] = 1u + s->has_slot_map;
+    ret_settings[SHARED_SENTINEL] = member_name_hash(s->sentinel);
+    ret_settings[SHARED_ID_WINDOW] = s->id_window_ms;
+    ret_settings[SHARED_ID_MEMORY] = s->id_memory;
+    ret_settings[SHARED_FORGET_AFTER] = 1 + s->forget_after_ms;
+    ret_settings[SHARED_USERS] = (server->access.users ? users_fingerprint(server->access.users) : 0) | 1;
+}
+
 void server_usage(const struct server *s, struct member_usage *ret_usage)
 {
     *ret_usage = (struct member_usage){ .version = QUIPU_VERSION, .memory_bytes = resident_bytes() };
+    fingerprint_settings(s, ret_usage->settings);
     if (!s->files) return;
     const struct flush_state journal = flush_state(writer_queue(s->writer));
     ret_usage->disk_bytes = journal.bytes + journal.snapshot_bytes;
@@ -122,9 +136,10 @@ static void *service_turns(void *worker, void (*turn)(void *context), void *cont
     return turns_join(worker_turns(worker), turn, context, &taker) == ERR_OK ? taker : NULL;
 }
 
-static void *service_await_loaded(void *worker, uint32_t timeout_ms, void (*done)(void *context), void *context)
+static void *service_await_clear(void *worker, const atomic_bool *flag, uint32_t timeout_ms,
+                                 void (*done)(void *context), void *context)
 {
-    return loading_wait_start(worker_loop(worker), worker_server(worker)->is_loading, timeout_ms, done, context);
+    return loading_wait_start(worker_loop(worker), flag, timeout_ms, done, context);
 }
 
 static void service_stop(void *server)
@@ -166,8 +181,8 @@ const struct service_ops server_service_ops = {
     .order_cancel = node_call_cancel,
     .ack = node_call_ack,
     .ack_cancel = node_call_cancel,
-    .await_loaded = service_await_loaded,
-    .await_loaded_cancel = loading_wait_cancel,
+    .await_clear = service_await_clear,
+    .await_clear_cancel = loading_wait_cancel,
     .turns = service_turns,
     .turns_end = turns_leave,
     .backup = backup_begin,

@@ -55,7 +55,7 @@ def test_who_has_no_secret_where_others_do_is_told_so(cluster, secret):
     without.stop()
     without.flags[without.flags.index("--peers") + 1] = having.id
     without.start()
-    eventually(lambda: without.log_lines(f"{having.id} failed: closed by the peer; see its log for the reason"), 5)
+    eventually(lambda: without.log_lines(f"link with {having.id} refused: peer secret mismatch"), 5)
     assert having.log_lines("peer secret mismatch")
 
 

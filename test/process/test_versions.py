@@ -238,15 +238,14 @@ def test_an_empty_node_of_one_version_is_filled_by_the_other(cluster, earlier):
         empty.stop()
 
 
-@pytest.mark.parametrize("version", dict(listed_versions()))
-def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster, earlier, version):
+def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster, earlier):
     node = cluster.new(*Cluster.QUICK)
-    for program in [release(version)] * 10 + [QUIPU] * 2:
+    for program in [release("0.2.0")] * 10 + [QUIPU] * 2:
         node.program = program
         node.start().increment(1)
         node.kill()
     node.start()
-    assert len(set(re.findall(r"as replica (\w+)", node.log_text()))) >= 2
+    assert len(set(re.findall(r"as replica (\w+)", node.log_text()))) == 2
     peer = cluster.new(*Cluster.QUICK, peers=[node])
     peer.program = earlier
     peer.start().increment(100)

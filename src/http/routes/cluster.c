@@ -25,6 +25,17 @@ static void write_status(struct buffer *out, const struct member_status *status,
                   usage->memory_bytes, usage->disk_bytes, usage->disk_free_bytes);
 }
 
+static void write_differing_settings(struct buffer *out, uint32_t differing)
+{
+    const char *separator = ",\"differing_settings\":[";
+    for (uint32_t i = 0; i < SHARED_SETTING_COUNT; i++) {
+        if (!(differing >> i & 1)) continue;
+        buffer_printf(out, "%s\"%s\"", separator, shared_setting_name(i));
+        separator = ",";
+    }
+    if (differing != 0) buffer_u8(out, ']');
+}
+
 static void write_member(struct buffer *out, const struct view *view, const struct view_member *member)
 {
     buffer_text(out, "{\"node\":");
@@ -37,6 +48,8 @@ static void write_member(struct buffer *out, const struct view *view, const stru
     buffer_printf(out, ",\"last_heard_ms\":%" PRIu64, member->last_heard_ms);
     buffer_printf(out, ",\"ever_heard\":%s", member->ever_heard ? "true" : "false");
     if (member->is_excused) buffer_text(out, ",\"excused\":true");
+    if (member->is_replaced) buffer_text(out, ",\"replaced\":true");
+    write_differing_settings(out, member->differing_settings);
     write_status(out, &member->status, member == view->primary);
     buffer_printf(out, ",\"lag_entries\":%" PRIu64 ",\"lag_ms\":%" PRIu64 "}", member->lag_entries, member->lag_ms);
 }
@@ -173,6 +186,7 @@ void ready_get(struct exchange *x)
     const char *reason = "ok";
     if (!view->ready) reason = "not ready: recovering, or no peer reached yet";
     if (!view->ready && view->sync_state == SYNC_LOADING) reason = "not ready: initial sync in progress";
+    if (view->is_refused) reason = "not ready: its peers refuse this node; see the log";
     if (refused != ERR_OK) reason = "not ready: writes are refused";
     if (view->stopping) reason = "not ready: shutting down";
     x->answer->status = view->ready && !view->stopping && refused == ERR_OK ? 200 : 503;
@@ -190,6 +204,7 @@ static void ready_to_route(struct exchange *x, bool must_be_primary)
     const char *reason = NULL;
     if (must_be_primary && view->primary != view->self) reason = "not the primary\n";
     if (view->self->status.rank == 0) reason = "not synced: catching up, no majority reachable, or clock skewed\n";
+    if (view->awaits_first_peer) reason = "not synced: no configured peer has been reached\n";
     view_drop(view);
     if (!reason) return;
     x->answer->status = 503;

@@ -115,6 +115,10 @@ static struct fraction read_excused(const struct view_member *m)
 {
     return (struct fraction){ m->is_excused, 1 };
 }
+static struct fraction read_differing_settings(const struct view_member *m)
+{
+    return (struct fraction){ (uint64_t)__builtin_popcount(m->differing_settings), 1 };
+}
 static struct fraction read_lag_entries(const struct view_member *m)
 {
     return (struct fraction){ m->lag_entries, 1 };
@@ -135,6 +139,7 @@ static struct fraction read_heard(const struct view_member *m)
 static const struct peer_metric peer_metrics[] = {
     { "quipu_peer_up", "Whether the peer is directly reachable.", read_up },
     { "quipu_peer_excused", "Whether garbage collection has stopped waiting for the absent peer.", read_excused },
+    { "quipu_peer_differing_settings", "Settings that must match but differ on the peer.", read_differing_settings },
     { "quipu_replication_lag_entries", "Local entries that the peer has not acknowledged as durable.",
       read_lag_entries },
     { "quipu_replication_lag_seconds", "Age of the oldest entry that the peer has not acknowledged.", read_lag },

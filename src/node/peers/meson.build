@@ -9,6 +9,8 @@ node_sources += files(
   'peer_link.c',
   'peering.c',
   'readiness.c',
+  'refusal.c',
+  'removal.c',
   'roster.c',
   'skew.c',
 )

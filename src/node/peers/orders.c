@@ -68,6 +68,31 @@ static void answer_all(struct node *n, enum order_kind kind, uint64_t append, en
 
 /* --- forget --- */
 
+/* The port of the node ID if it has this host, else NULL. */
+static const char *port_on_host(const char *id, struct bytes host)
+{
+    const char *colon = strrchr(id, ':');
+    const struct bytes own = bytes_of(id, (size_t)(colon - id));
+    const bool is_unbracketed = id[0] == '[' && bytes_equal(host, bytes_of(id + 1, own.len - 2));
+    return is_unbracketed || bytes_equal(host, own) ? colon + 1 : NULL;
+}
+
+/* A host without a port stands for the member there on the default port, or else for the only one there. */
+static struct bytes complete_name(const struct node *n, struct bytes name)
+{
+    const char *found = NULL;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i <= n->members.members_count; i++) {
+        const char *id = i < n->members.members_count ? n->members.members[i].name : n->name;
+        const char *port = port_on_host(id, name);
+        if (!port) continue;
+        if (strcmp(port, LINK_PORT_DEFAULT) == 0) return bytes_of_text(id);
+        found = id;
+        count++;
+    }
+    return count == 1 ? bytes_of_text(found) : name;
+}
+
 static enum order_result forget_objection(const struct node *n, struct bytes name)
 {
     if (bytes_equal(name, bytes_of_text(n->name))) return ORDER_RESULT_SELF;
@@ -86,9 +111,7 @@ static void forget(struct node *n, struct order *order, struct bytes name)
         answer(n, order->ticket, objection);
         return;
     }
-    const struct member *m = &n->members.members[membership_find(&n->members, name)];
-    struct member_item item = { bytes_of_text(m->name), m->replica, m->epoch, true };
-    node_fail(n, roster_hear_of(n, NULL, &item)); /* it is there, so nothing but memory can be short */
+    roster_forget(n, membership_find(&n->members, name), "a local command");
     order->append = n->commits.appended + n->members_changed;
     wait_for_it(n, order);
 }
@@ -186,7 +209,7 @@ void orders_take(struct node *n, const struct event *event)
     if (n->stopping) {
         answer(n, order.ticket, ORDER_RESULT_STOPPING);
     } else if (order.kind == ORDER_FORGET) {
-        forget(n, &order, event->as.order.name);
+        forget(n, &order, complete_name(n, event->as.order.name));
     } else if (order.kind != ORDER_LEAVE) {
         sharing_order(n, event);
     } else {

@@ -345,7 +345,7 @@ void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes)
     if (l->stage == LINK_TALKING) hear_part(n, l);
 }
 
-static void dial_ended(struct node *n, struct peer_link *l, const char *reason)
+static void dial_ended(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure)
 {
     struct contact *c = membership_contact_of(&n->members, l->id);
     if (!c) return;
@@ -357,16 +357,18 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason)
     const size_t len = strlen(reason) < sizeof c->error ? strlen(reason) : sizeof c->error - 1;
     memcpy(c->error, reason, len);
     c->error[len] = '\0';
-    c->was_refused = l->was_refused;
+    c->was_refused = l->was_refused || (failure == LINK_FAILURE_REJECTED && l->talking_ms == 0);
+    if (c->member != MEMBER_NOBODY && strcmp(c->address, n->members.members[c->member].name) == 0)
+        membership_set_listening(&n->members, c->member, failure != LINK_FAILURE_NO_LISTENER);
     uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->talking_ms : 0;
     uint64_t delay = membership_dial_ended(&n->members, c, lived_ms, n->now_ms);
     if (delay > 0 && !n->stopping && !l->to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);
 }
 
-void link_down(struct node *n, struct peer_link *l, const char *reason)
+void link_down(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure)
 {
     const char *why = l->why[0] ? l->why : reason ? reason : "connection closed";
-    if (l->dialled) dial_ended(n, l, why);
+    if (l->dialled) dial_ended(n, l, why, failure);
     if (l->member != MEMBER_NOBODY && n->members.members[l->member].link == l->id) {
         uint64_t delay = membership_unlinked(&n->members, l->member, n->now_ms);
         if (delay > 0 && !n->stopping) node_notice(n, NOTICE_RETRY, link_name(n, l), delay, why);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/readiness.h"
 
+#include "cluster/quorum.h"
 #include "node/internal.h"
 #include "node/replication/gossip.h"
 #include "node/routing.h"
@@ -9,31 +10,40 @@
 
 bool readiness_serves(const struct node *n)
 {
-    return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n);
+    return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && !n->readiness.is_refused;
 }
 
-static bool is_reachable(const struct member *m)
+bool readiness_has_report(const struct member *m)
 {
-    return m->state == MEMBER_INDIRECT || (m->state == MEMBER_ALIVE && m->link != 0);
+    return member_is_reachable(m) && (m->state == MEMBER_INDIRECT ? m->status_link != 0 : m->status_link == m->link);
 }
 
 struct member_status readiness_of(const struct member *m)
 {
-    const bool is_valid = m->state == MEMBER_INDIRECT ? m->status_link != 0 : m->status_link == m->link;
-    return is_valid && is_reachable(m) ? m->status : (struct member_status){ .usage = m->status.usage };
+    return readiness_has_report(m) ? m->status : (struct member_status){ .usage = m->status.usage };
+}
+
+uint32_t readiness_differing_settings(const struct node *n, const struct member *m)
+{
+    return readiness_has_report(m) ? shared_settings_differing(&n->readiness.own.usage, &m->status.usage) : 0;
 }
 
 void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct member *m = &n->members.members[l->member];
-    const struct member_status before = readiness_of(m);
-    if (member_status_read(body, &m->status) != ERR_OK) {
+    const struct member_status before = m->status;
+    const bool had_report = readiness_has_report(m);
+    struct bytes replacements;
+    bool has_adopted = false;
+    if (member_status_read(body, &m->status, &replacements) != ERR_OK ||
+        quorum_adopt(&n->members, replacements, &has_adopted) != ERR_OK) {
         link_broken(n, l, "malformed status message");
         return;
     }
     m->status_link = l->id;
-    if (before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
-        before.is_outranked != m->status.is_outranked)
+    if (has_adopted) n->readiness.has_changed = n->readiness.is_due = true;
+    if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
+        before.is_outranked != m->status.is_outranked || before.primary != m->status.primary)
         n->view_version++;
 }
 
@@ -45,16 +55,35 @@ void node_report_usage(struct node *n, const struct member_usage *usage)
     r->has_changed = r->is_due = true;
 }
 
+static void review_settings(struct node *n, struct member *m)
+{
+    const uint32_t differing = readiness_differing_settings(n, m);
+    if (differing == m->differing_settings) return;
+    for (uint32_t i = 0; i < SHARED_SETTING_COUNT; i++) {
+        if ((differing & ~m->differing_settings) >> i & 1)
+            node_notice(n, NOTICE_SETTING_DIFFERS, m->name, 0, shared_setting_name(i));
+    }
+    m->differing_settings = differing;
+    n->view_version++;
+}
+
 static void review_members(struct node *n)
 {
-    uint32_t members = 1, reachable = 1;
+    struct readiness *r = &n->readiness;
+    r->has_changed |= quorum_find_successors(&n->members);
+    uint32_t reachable = 0;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
-        members += member_counts(m);
-        reachable += is_reachable(m);
+        reachable += member_is_reachable(m);
         if (m->state == MEMBER_DOWN) m->status_link = 0; /* it will return with another rank */
+        review_settings(n, m);
     }
-    n->readiness.has_majority = 2 * reachable > members;
+    const bool awaits_first_peer = membership_awaits_first_peer(&n->members);
+    const bool is_refused = membership_is_refused(&n->members);
+    n->view_version += awaits_first_peer != r->awaits_first_peer || is_refused != r->is_refused;
+    r->awaits_first_peer = awaits_first_peer;
+    r->is_refused = is_refused;
+    r->has_majority = !awaits_first_peer && quorum_is_majority(&n->members, reachable);
 }
 
 /* 0 while the node has not caught up. */
@@ -72,17 +101,21 @@ static uint32_t next_rank(struct node *n)
     return gossip_is_behind(n) || resync_is_pending(n) ? 0 : highest + (highest < UINT32_MAX);
 }
 
-static void review_outranked(struct node *n)
+static void choose_primary(struct node *n)
 {
     struct readiness *r = &n->readiness;
-    bool is_outranked = false;
-    for (uint32_t i = 0; i < n->members.members_count && !is_outranked; i++) {
+    const struct member_status *best = &r->own;
+    const char *name = n->name;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
-        const struct member_status status = readiness_of(m);
-        is_outranked = member_counts(m) && routing_outranks(&status, m->name, &r->own, n->name);
+        if (!readiness_has_report(m) || !routing_outranks(&m->status, m->name, best, name)) continue;
+        best = &m->status;
+        name = m->name;
     }
-    r->has_changed |= is_outranked != r->own.is_outranked;
-    r->own.is_outranked = is_outranked;
+    const uint64_t primary = best->is_ready ? member_name_hash(name) : 0;
+    r->has_changed |= primary != r->own.primary;
+    r->own.primary = primary;
+    r->own.is_outranked = best != &r->own;
     r->view_version = view_version_of(n);
 }
 
@@ -93,8 +126,11 @@ static void send_status(struct node *n)
         if (n->readiness.has_changed) l->has_status = false;
         if (l->has_status || l->stage != LINK_TALKING || !format_link_reads(l, FORMAT_3) || !node_may_answer(l))
             continue;
-        struct buffer body = { 0 };
-        member_status_write(&body, &n->readiness.own);
+        struct buffer body = { 0 }, replacements = { 0 };
+        if (n->members.forget_after_ms > 0) quorum_write(&n->members, &replacements);
+        body.failed = replacements.failed;
+        member_status_write(&body, &n->readiness.own, buffer_view(&replacements));
+        buffer_release(&replacements);
         node_send_body(n, l, FRAME_STATUS, &body);
         l->has_status = true;
     }
@@ -139,7 +175,7 @@ void readiness_step(struct node *n, bool timed)
         r->has_changed = true;
         n->view_version++;
     }
-    if (timed || r->view_version != view_version_of(n)) review_outranked(n);
+    if (timed || r->view_version != view_version_of(n)) choose_primary(n);
     resume_renewals(n);
     if (timed || r->is_due || r->has_changed) send_status(n);
     r->is_due = r->has_changed = false;

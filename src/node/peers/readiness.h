@@ -2,7 +2,8 @@
 /* readiness: tells the peers whether clients should be sent to this node, and records what they report. It only
  * observes replication; its output is the view, from which node/routing.h chooses. Private to src/node.
  *
- *  (1) A node takes a rank when it is ready, reaches a majority of the members and holds all that its peers claim.
+ *  (1) A node takes a rank when it is ready, reaches a majority (cluster/quorum.h) and holds all that its peers claim.
+ *      A node that has never reached a configured peer has no majority, and one that is refused is not ready.
  *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
  *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.
  *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while
@@ -18,10 +19,11 @@ struct readiness {
     uint64_t step_ms;      /* of the last step */
     uint64_t resumed_us;   /* the end of the last stall */
     uint64_t renew_at_ms;  /* when renewals resume at the latest (5); 0: not deferred */
-    uint64_t view_version; /* for which own.is_outranked was computed */
+    uint64_t view_version; /* for which own.primary was computed */
     bool has_majority;
-    bool is_due;      /* a link or the usage is new */
-    bool has_changed; /* since `own` was last sent */
+    bool awaits_first_peer, is_refused; /* see membership.h */
+    bool is_due;                        /* a link or the usage is new */
+    bool has_changed;                   /* since `own` was last sent */
 };
 
 struct node;
@@ -29,6 +31,10 @@ struct peer_link;
 
 /* Whether the node answers reads: view.ready. */
 bool readiness_serves(const struct node *n);
+/* Whether the member's last report still holds (4). */
+bool readiness_has_report(const struct member *m);
+/* A bit for each enum shared_setting in which that report differs from this node. */
+uint32_t readiness_differing_settings(const struct node *n, const struct member *m);
 /* The member's last report, neither ready nor ranked if that has ended (4). */
 struct member_status readiness_of(const struct member *m);
 void readiness_receive(struct node *n, struct peer_link *l, struct bytes body);

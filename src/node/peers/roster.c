@@ -44,7 +44,7 @@ void roster_name_replica(struct node *n, const struct peer_link *l, const struct
     if (membership_name_replica(&n->members, l->member, replica)) take_news(n, l->member, NEWS_NONE, 0, l->remote);
 }
 
-enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct member_item *item)
+static enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct member_item *item)
 {
     enum news news;
     uint32_t index;
@@ -57,8 +57,18 @@ enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct 
     if (n->members.told_as == before) return ERR_OK;
     const struct member *m = &n->members.members[index];
     bool agrees = m->epoch == said.epoch && member_counts(m) == !said.left;
-    take_news(n, index, news, l && agrees ? l->id : 0, l ? link_name(n, l) : "a local command");
+    take_news(n, index, news, agrees ? l->id : 0, link_name(n, l));
     return ERR_OK;
+}
+
+void roster_forget(struct node *n, uint32_t member, const char *source)
+{
+    const struct member *m = &n->members.members[member];
+    enum news news = NEWS_NONE;
+    /* The member exists, so only memory can be short. */
+    node_fail(n, membership_merge(&n->members, bytes_of_text(m->name), (struct standing){ m->epoch, true }, n->now_ms,
+                                  &member, &news));
+    if (news == NEWS_LEFT) take_news(n, member, news, 0, source);
 }
 
 /* Those that changed after the change `since`. A peer is told of itself when there is something it may not know. */

@@ -17,8 +17,8 @@ void roster_tell_changes(struct node *n, struct peer_link *l);
 MUST_USE enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *hello, uint32_t *ret_member);
 /* Only for the link that is to talk: on another one a hello may come late, with an id that its node has given up. */
 void roster_name_replica(struct node *n, const struct peer_link *l, const struct id128 *replica);
-/* Hearsay; l: where from, NULL from a command. */
-MUST_USE enum err roster_hear_of(struct node *n, const struct peer_link *l, const struct member_item *item);
+/* Removes the member from the cluster. The log names the source. */
+void roster_forget(struct node *n, uint32_t member, const char *source);
 /* Frames. */
 void roster_members(struct node *n, struct peer_link *l, struct bytes body);
 void roster_ask(struct node *n, struct peer_link *l, struct bytes body);

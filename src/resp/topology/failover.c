@@ -13,6 +13,7 @@ struct failover_watch {
     failover_notify *notify;
     void *context;
     char primary[ADDRESS_BYTES_MAX]; /* as the subscriber knows it; empty: there was none yet */
+    uint64_t announcements;          /* that it has seen */
 };
 
 /* A client that was given this node's address just before the demotion connects after it, so it counts twice. */
@@ -27,16 +28,40 @@ static void count_demotion(struct failover *f, bool is_primary, uint64_t now_ms)
     f->was_primary = is_primary;
 }
 
+bool failover_keeps_clients(const struct view *view)
+{
+    return view->primary == view->self && !routing_is_isolated(view);
+}
+
+static uint32_t count_down(const struct view *view)
+{
+    uint32_t down = 0;
+    for (uint32_t i = 0; i < view->ring_count; i++) down += view->ring[i]->state == MEMBER_DOWN;
+    return down;
+}
+
+/* A member that fails may have announced another primary just before, and cannot take that back. Jedis listens to all
+ * nodes and obeys the latest message, so the others repeat theirs. */
+static void announce(struct failover *f, const char primary[ADDRESS_BYTES_MAX], uint32_t members_down)
+{
+    const bool is_due = strcmp(f->primary, primary) != 0 || members_down > f->members_down;
+    f->members_down = members_down;
+    if (!is_due) return;
+    memcpy(f->primary, primary, sizeof f->primary);
+    f->announcements++;
+    for (const struct failover_watch *w = f->watches; w; w = w->next) w->service->ops->waker_wake(w->waker);
+}
+
 void failover_observe(struct failover *f, const struct view *view, uint64_t now_ms)
 {
-    if (!view->primary) return;
     const struct view_member *primary = routing_confirmed_primary(view);
+    atomic_store(&f->is_undecided, !primary && !routing_is_isolated(view));
+    if (!view->primary) return;
+    const bool keeps_clients = failover_keeps_clients(view);
+    const uint32_t members_down = count_down(view);
     spinlock_take(&f->lock);
-    count_demotion(f, view->primary == view->self, now_ms);
-    if (primary && strcmp(f->primary, primary->node) != 0) {
-        memcpy(f->primary, primary->node, sizeof f->primary);
-        for (const struct failover_watch *w = f->watches; w; w = w->next) w->service->ops->waker_wake(w->waker);
-    }
+    count_demotion(f, keeps_clients, now_ms);
+    if (primary) announce(f, primary->node, members_down);
     spinlock_give(&f->lock);
 }
 
@@ -48,11 +73,14 @@ static void on_switch(void *context)
     memcpy(before, w->primary, sizeof before);
     spinlock_take(&f->lock);
     memcpy(w->primary, f->primary, sizeof w->primary);
+    const bool is_new = w->announcements != f->announcements;
+    w->announcements = f->announcements;
     spinlock_give(&f->lock);
-    if (strcmp(before, w->primary) == 0) return;
+    if (!is_new) return;
     const struct redis_address to = redis_address_of(w->primary), from = before[0] ? redis_address_of(before) : to;
     struct buffer down = { 0 }, message = { 0 };
-    if (before[0]) buffer_printf(&down, "master %s %s %u", failover_name(f), from.host, from.port);
+    if (before[0] && strcmp(before, w->primary) != 0)
+        buffer_printf(&down, "master %s %s %u", failover_name(f), from.host, from.port);
     buffer_printf(&message, "%s %s %u %s %u", failover_name(f), from.host, from.port, to.host, to.port);
     w->notify(w->context, &down, &message);
     buffer_release(&down);
@@ -73,6 +101,7 @@ enum err failover_watch_new(const struct service *service, failover_notify *noti
     }
     spinlock_take(&f->lock);
     memcpy(w->primary, f->primary, sizeof w->primary);
+    w->announcements = f->announcements;
     w->next = f->watches;
     if (w->next) w->next->link = &w->next;
     f->watches = w;

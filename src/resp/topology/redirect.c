@@ -13,7 +13,7 @@ void redirect_begin(struct resp_session *s)
     const uint32_t demotions = atomic_load(&shared->failover.demotions);
     if (!shared->is_cluster_mode && s->redirect.demotions == demotions) return;
     const struct view *view = s->service->ops->view(s->service->server);
-    if (!shared->is_cluster_mode && view->primary == view->self) { /* it is the primary again */
+    if (!shared->is_cluster_mode && failover_keeps_clients(view)) { /* it is the primary again */
         s->redirect.demotions = demotions;
         view_drop(view);
         return;

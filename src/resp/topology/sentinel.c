@@ -3,10 +3,13 @@
  * reject a replica whose role is master. */
 #include "resp/topology/commands.h"
 
+#include "command/admin.h"
 #include "node/routing.h"
 #include "resp/handler.h"
 #include "resp/shared.h"
 #include "resp/topology/address.h"
+
+#define UNDECIDED_WAIT_MS 500u /* below the timeouts of clients */
 
 static void put_field(struct reply *r, const char *name, const char *value)
 {
@@ -87,12 +90,11 @@ void sentinel_sentinels(struct resp_session *s, const struct request *q)
     view_drop(view);
 }
 
-/* After a null reply, clients ask the next sentinel. */
-void sentinel_address(struct resp_session *s, const struct request *q)
+static void put_address(struct resp_session *s)
 {
     const struct view *view = s->service->ops->view(s->service->server);
     const struct view_member *primary = routing_confirmed_primary(view);
-    if (primary && bytes_equal(request_arg(q, 2), bytes_of_text(failover_name(&s->service->resp->failover)))) {
+    if (primary) {
         const struct redis_address address = redis_address_of(primary->node);
         reply_array(&s->reply, 2);
         reply_bulk_text(&s->reply, address.host);
@@ -101,6 +103,18 @@ void sentinel_address(struct resp_session *s, const struct request *q)
         reply_null_array(&s->reply);
     }
     view_drop(view);
+}
+
+/* After a null reply most clients ask the next sentinel, but Lettuce fails. So the node first waits briefly. */
+void sentinel_address(struct resp_session *s, const struct request *q)
+{
+    const struct failover *f = &s->service->resp->failover;
+    if (!bytes_equal(request_arg(q, 2), bytes_of_text(failover_name(f))))
+        reply_null_array(&s->reply);
+    else if (atomic_load(&f->is_undecided) && !s->context.is_atomic)
+        session_block(s, command_await_clear(&s->context, &f->is_undecided, UNDECIDED_WAIT_MS), put_address);
+    else
+        put_address(s);
 }
 
 void server_role(struct resp_session *s, const struct request *q)

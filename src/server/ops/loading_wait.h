@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* loading_wait: a client's wait for the end of the initial sync. It polls, because a node loads once in its life. */
+/* loading_wait: a client's wait for the end of the initial sync, or for a primary. It polls, because both are rare. */
 #ifndef QUIPU_SERVER_LOADING_WAIT_H
 #define QUIPU_SERVER_LOADING_WAIT_H
 

@@ -188,16 +188,69 @@ static void test_silent_primary_is_replaced_after_one_timeout(void **state)
 static void test_status_may_grow_but_not_shrink(void **state)
 {
     (void)state;
-    struct member_status read, sent = { true, true, 7, { "1.2.3", 1, 300, UINT64_MAX } };
+    struct member_status read, sent = { true, true, 7, { "1.2.3", 1, 300, UINT64_MAX, { 1, 2 } }, 99 };
     struct buffer body = { 0 };
-    member_status_write(&body, &sent);
-    for (size_t len = 0; len < body.len; len++)
-        assert_int_equal(member_status_read(bytes_of(body.ptr, len), &read), ERR_CORRUPT);
+    struct bytes replacements;
+    member_status_write(&body, &sent, bytes_of_text("list"));
+    const size_t released_len = body.len - (8 + 1 + SHARED_SETTING_COUNT + 5);
+    for (size_t len = 0; len < body.len; len++) {
+        const enum err err = member_status_read(bytes_of(body.ptr, len), &read, &replacements);
+        assert_int_equal(err, len == released_len ? ERR_OK : ERR_CORRUPT);
+        if (err == ERR_OK) assert_int_equal(shared_settings_differing(&read.usage, &sent.usage), 0);
+    }
     buffer_u8(&body, 9);
-    assert_ok(member_status_read(buffer_view(&body), &read));
-    assert_true(read.is_ready && read.is_outranked);
+    assert_ok(member_status_read(buffer_view(&body), &read, &replacements));
+    assert_true(read.is_ready && read.is_outranked && read.primary == 99);
+    assert_true(bytes_equal(replacements, bytes_of_text("list")));
     assert_memory_equal(&read.usage, &sent.usage, sizeof sent.usage);
     buffer_release(&body);
+}
+
+/* The links end in any order, and the node may be next in rank. */
+static void test_node_that_is_being_cut_off_confirms_no_new_primary(void **state)
+{
+    (void)state;
+    struct sim *s = slow_cluster();
+    for (uint32_t round = 0; round < 12; round++) {
+        const uint32_t primary = primary_at(s, 0), node = (primary + 1 + round % 2) % 3;
+        sim_cut_both(s, node, primary);
+        sim_run_ms(s, 100 * round);
+        isolate(s, node);
+        for (uint32_t ms = 0; ms < 6000; ms += 20) {
+            sim_run_ms(s, 20);
+            assert_true(!confirms_primary(s, node) || primary_at(s, node) == primary);
+        }
+        assert_false(confirms_primary(s, node));
+        sim_mend_all(s);
+        sim_run_ms(s, 10000);
+    }
+    sim_free(s);
+}
+
+static void test_last_node_confirms_itself_if_the_others_have_stopped(void **state)
+{
+    (void)state;
+    struct sim *s = slow_cluster();
+    sim_kill(s, 0);
+    sim_stop(s, 1);
+    sim_run_ms(s, 2000);
+    assert_true(confirms_primary(s, 2));
+    sim_free(s);
+}
+
+static void test_node_that_never_reached_its_peers_is_no_candidate(void **state)
+{
+    (void)state;
+    struct sim *s = sim_new(&(struct sim_options){ .nodes = 2, .seed = 1, .backoff_ms_max = 1000 });
+    sim_start(s, 1);
+    sim_run_ms(s, 2 * READY_AFTER_MS);
+    const struct view *view = sim_view(s, 1);
+    assert_true(view->ready && !view->primary && view->self->status.rank == 0);
+    view_drop(view);
+    sim_start(s, 0);
+    sim_run_ms(s, 3000);
+    assert_true(is_candidate_at(s, 1, 1) && confirms_primary(s, 1));
+    sim_free(s);
 }
 
 int main(void)
@@ -210,6 +263,9 @@ int main(void)
         cmocka_unit_test(test_returning_node_confirms_no_primary_until_it_hears_the_right_one),
         cmocka_unit_test(test_stalled_primary_steps_down_even_if_its_links_survive),
         cmocka_unit_test(test_silent_primary_is_replaced_after_one_timeout),
+        cmocka_unit_test(test_node_that_is_being_cut_off_confirms_no_new_primary),
+        cmocka_unit_test(test_last_node_confirms_itself_if_the_others_have_stopped),
+        cmocka_unit_test(test_node_that_never_reached_its_peers_is_no_candidate),
         cmocka_unit_test(test_status_may_grow_but_not_shrink),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

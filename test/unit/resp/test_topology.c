@@ -8,8 +8,21 @@
 
 #define MOVED "-MOVED 7365 localhost:8001\r\n"
 
+static void *time_out_at_once(void *worker, const atomic_bool *flag, uint32_t timeout_ms, void (*done)(void *context),
+                              void *context)
+{
+    (void)worker, (void)flag, (void)timeout_ms;
+    done(context);
+    return context;
+}
+
 static void set_ranks(struct talk *t, uint32_t own, uint32_t peer)
 {
+    static struct service_ops ops;
+    ops = *t->f.service.ops;
+    ops.await_clear = time_out_at_once;
+    t->f.service.ops = &ops;
+    t->f.members[1].has_report = true;
     t->f.view.ready = own > 0;
     t->f.members[0].status = (struct member_status){ .is_ready = own > 0, .rank = own };
     t->f.members[1].status = (struct member_status){ .is_ready = peer > 0, .rank = peer };

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* --forget-after-ms: replaced machines are forgotten, and the minority side of a partition forgets nobody. */
+#include "sim/scenarios/stories.h"
+
+#include "node/routing.h"
+#include "sim/run.h"
+#include "sim/world/lives.h"
+#include "sim/world/world.h"
+
+#define FORGET_AFTER_MS 120000u
+#define SETTLE_MS 10000u
+
+static struct sim *begin(uint32_t nodes, uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = nodes,
+                                         .seed = seed,
+                                         .seeds_are_newest = true,
+                                         .backoff_ms_max = 1000,
+                                         .forget_after_ms = FORGET_AFTER_MS };
+    struct sim *s = story_begin(&options, tally);
+    sim_run_ms(s, SETTLE_MS);
+    return s;
+}
+
+static uint32_t draw(struct sim *s, uint32_t below)
+{
+    return (uint32_t)random_below(&s->random, below);
+}
+
+static uint32_t members_at(struct sim *s, uint32_t node)
+{
+    const struct view *view = sim_view(s, node);
+    const uint32_t count = view->ring_count;
+    view_drop(view);
+    return count;
+}
+
+static bool is_synced(struct sim *s, uint32_t node)
+{
+    const struct view *view = sim_view(s, node);
+    const bool synced = view->self->status.rank > 0 && routing_confirmed_primary(view);
+    view_drop(view);
+    return synced;
+}
+
+static void add_machine(struct sim *s)
+{
+    const uint32_t node = sim_add_node(s);
+    sim_start(s, node);
+    sim_run_ms(s, 1500 + draw(s, 1000));
+}
+
+/* The machine never answers again. */
+static void terminate(struct sim *s, uint32_t node, bool is_graceful)
+{
+    if (is_graceful) {
+        sim_stop(s, node);
+        sim_run_ms(s, 1500);
+    } else if (draw(s, 2) == 0) {
+        sim_kill(s, node);
+    } else {
+        sim_power_cut(s, node);
+        sim_isolate(s, node);
+    }
+    sim_run_ms(s, draw(s, 1000));
+}
+
+void story_rolling_replacement(uint64_t seed, struct tally *tally)
+{
+    const uint32_t size = 2 + (uint32_t)(seed % 4);
+    struct sim *s = begin(size, seed, tally);
+    const bool is_graceful = size == 2 || draw(s, 2) == 0;
+    const uint32_t replaced = size * (1 + draw(s, 2));
+    const uint32_t surge = is_graceful && replaced == size && draw(s, 2) == 0 ? size : draw(s, 2);
+    story_add(s, 0, "k", 5);
+    for (uint32_t i = 0; i < surge; i++) add_machine(s);
+    sim_run_ms(s, 1000);
+    for (uint32_t old = 0; old < replaced; old++) {
+        terminate(s, old, is_graceful);
+        if (old + surge < replaced) add_machine(s);
+    }
+    sim_run_ms(s, SETTLE_MS);
+    story_expect(s, members_at(s, replaced) == replaced + size, "no member is forgotten before its time");
+    bool has_primary = false;
+    for (uint32_t node = replaced; node < replaced + size; node++) has_primary |= is_synced(s, node);
+    story_expect(s, has_primary, "the cluster has a synced node before it forgets anybody");
+    sim_run_ms(s, FORGET_AFTER_MS + SETTLE_MS);
+    for (uint32_t node = replaced; node < replaced + size; node++) {
+        story_expect(s, members_at(s, node) == size && is_synced(s, node), "the old machines are forgotten");
+        story_expect(s, sim_value(s, node, "k") == 5, "their counts remain");
+    }
+    story_end(s);
+}
+
+static void cut_from(struct sim *s, uint32_t node, uint32_t first, uint32_t end)
+{
+    for (uint32_t other = first; other < end; other++) {
+        sim_cut_both(s, node, other);
+        if (draw(s, 2) == 0) sim_break_links(s, node, other);
+    }
+}
+
+/* The minority loses the others one by one, so it has a majority of those that it last reached each time. */
+void story_minority_forgets_nobody(uint64_t seed, struct tally *tally)
+{
+    const uint32_t size = 3 + (uint32_t)(seed % 4);
+    struct sim *s = begin(size, seed, tally);
+    const uint32_t majority = size - 1 - draw(s, size / 2);
+    for (uint32_t node = 0; node < majority; node++) {
+        cut_from(s, node, majority, size);
+        sim_run_ms(s, draw(s, 6000));
+    }
+    sim_run_ms(s, 100);
+    for (uint32_t total = size; total < 2 * majority; total++) { /* new nodes join the minority, up to a tie */
+        const uint32_t newcomer = sim_add_node(s);
+        cut_from(s, newcomer, 0, majority);
+        sim_start(s, newcomer);
+        sim_run_ms(s, draw(s, 3000));
+    }
+    sim_run_ms(s, 2 * FORGET_AFTER_MS);
+    for (uint32_t node = majority; node < s->options.nodes; node++)
+        story_expect(s, sim_notices(s, node, NOTICE_PEER_LEFT) == 0 && !is_synced(s, node), "the minority waits");
+    story_expect(s, members_at(s, 0) == (2 * majority > size ? majority : size), "only a majority forgets the rest");
+    sim_mend_all(s);
+    sim_run_ms(s, 3 * SETTLE_MS);
+    for (uint32_t node = 0; node < s->options.nodes; node++)
+        story_expect(s, members_at(s, node) == s->options.nodes && is_synced(s, node), "forgotten nodes rejoin");
+    story_end(s);
+}
+
+void story_reachable_member_is_kept(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    for (uint32_t node = 0; node < 3; node++) sim_isolate(s, node);
+    sim_run_ms(s, 2 * FORGET_AFTER_MS);
+    sim_mend(s, 0, 1);
+    sim_mend(s, 1, 0);
+    sim_run_ms(s, FORGET_AFTER_MS - 2000);
+    sim_mend(s, 1, 2);
+    sim_mend(s, 2, 1);
+    sim_run_ms(s, 2 * FORGET_AFTER_MS);
+    for (uint32_t node = 0; node < 3; node++)
+        story_expect(s, sim_notices(s, node, NOTICE_PEER_LEFT) == 0, "a member that one peer reaches in time stays");
+    story_end(s);
+}
+
+static void shape_removal(struct run *r)
+{
+    r->sim->options.forget_after_ms = 1 + run_draw(r, 5000);
+}
+
+void story_random_removals(uint64_t seed, struct tally *tally)
+{
+    run_seed(&(struct run_options){
+        .seed = seed, .nodes = 3 + (uint32_t)(seed % 3), .tally = tally, .shape = shape_removal });
+}

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* refusal: for the transport, which rejects some peers before the node hears of their link. */
+#ifndef QUIPU_NODE_REFUSAL_H
+#define QUIPU_NODE_REFUSAL_H
+
+#include "cluster/link.h"
+
+/* Whether the bytes begin with a whole HELLO, so that their sender would understand a refusal. */
+bool refusal_is_understood(struct bytes received);
+/* NULL: no memory. */
+MUST_USE struct shared *refusal_frame(const char *reason);
+
+#endif
