@@ -14,7 +14,7 @@
 
 static enum colour state_colour(const char *state)
 {
-    if (strcmp(state, "alive") == 0) return COLOUR_GOOD;
+    if (strcmp(state, "alive") == 0 || strcmp(state, "primary") == 0) return COLOUR_GOOD;
     return strcmp(state, "down") == 0 || strcmp(state, "left") == 0 ? COLOUR_BAD : COLOUR_WARN;
 }
 
@@ -47,29 +47,40 @@ static void put_heard(struct sheet *t, const json_t *member, bool is_self)
         sheet_printf(t, COLOUR_NONE, "%" PRId64 " s ago", heard_ms / 1000);
 }
 
-static void put_lag(struct sheet *t, const json_t *member)
+static void put_lag(struct sheet *t, const json_t *member, bool is_terminal)
 {
     int64_t entries = 0, lag_ms = 0;
     if (!ask_integer(member, "lag_entries", &entries))
         sheet_printf(t, COLOUR_NONE, "-");
     else if (!ask_integer(member, "lag_ms", &lag_ms) || entries == 0)
         sheet_printf(t, COLOUR_NONE, "%" PRId64, entries);
+    else if (is_terminal && lag_ms < 10000)
+        sheet_printf(t, COLOUR_WARN, "%" PRId64 " ms", lag_ms);
+    else if (is_terminal)
+        sheet_printf(t, COLOUR_WARN, "%" PRId64 " s", lag_ms / 1000);
     else
         sheet_printf(t, COLOUR_WARN, "%" PRId64 " for %" PRId64 " ms", entries, lag_ms);
 }
 
-/* On a terminal the node that was asked is marked; programs compare it with the line above. */
-static void put_member(struct sheet *t, const json_t *member, const char *self, bool marks)
+/* A terminal gets the routing state in place of "alive", and no ADDRESS, which repeats NODE. */
+static const char *state_for_terminal(const json_t *member, const char *state)
+{
+    if (strcmp(state, "alive") != 0 || !json_object_get(member, "synced")) return state;
+    if (!json_is_true(json_object_get(member, "synced"))) return "unsynced";
+    return json_is_true(json_object_get(member, "primary")) ? "primary" : state;
+}
+
+static void put_member(struct sheet *t, const json_t *member, bool is_self, bool is_terminal)
 {
     const char *node = ask_text(member, "node"), *state = ask_text(member, "state");
-    bool is_self = node && strcmp(node, self) == 0;
+    if (!state) state = "-";
+    if (is_terminal) state = state_for_terminal(member, state);
     sheet_cell(t, bytes_of_text(node ? node : "-"), is_self ? COLOUR_STRONG : COLOUR_NONE);
-    sheet_printf(t, is_self ? COLOUR_GOOD : state_colour(state ? state : ""), "%s%s", state ? state : "-",
-                 is_self && marks ? " (asked)" : "");
-    put_text(t, member, "address");
-    put_rtt(t, member);
-    put_heard(t, member, is_self);
-    put_lag(t, member);
+    sheet_cell(t, bytes_of_text(state), state_colour(state));
+    if (!is_terminal) put_text(t, member, "address");
+    if (!is_terminal || ask_text_is(member, "state", "alive")) put_rtt(t, member);
+    if (!is_terminal || !ask_text_is(member, "state", "alive")) put_heard(t, member, is_self);
+    put_lag(t, member, is_terminal);
 }
 
 /* report: a member's own /v1/cluster, or NULL. */
@@ -100,6 +111,15 @@ static json_t *ask_member(const struct options *o, const json_t *member)
     return NULL;
 }
 
+static bool warn_of_settings(const struct output *out, const char *node, const json_t *names)
+{
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        if (name) output_complain(out, "member %s has a different %s; it must be the same on all nodes", node, name);
+    }
+    return json_array_size(names) > 0;
+}
+
 bool status_warn(const struct output *out, const json_t *cluster)
 {
     const json_t *sync = json_object_get(cluster, "initial_sync"), *contacts = json_object_get(cluster, "contacts");
@@ -120,6 +140,7 @@ bool status_warn(const struct output *out, const json_t *cluster)
         const char *node = ask_text(member, "node");
         if (node && json_is_true(json_object_get(member, "excused")))
             output_complain(out, "member %s is excused: memory is freed without it until it returns", node);
+        if (node) warned |= warn_of_settings(out, node, json_object_get(member, "differing_settings"));
     }
     return warned;
 }
@@ -137,6 +158,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
 {
     static const char *const titles[] = { "NODE", "STATE",   "ADDRESS",  "RTT",   "HEARD",
                                           "LAG",  "VERSION", "COUNTERS", "MEMORY" };
+    static const char *const terminal_titles[] = { "NODE", "STATE", "CONTACT", "LAG", "VERSION", "COUNTERS", "MEMORY" };
     const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
     const char *replica = ask_text(cluster, "replica");
     const json_t *members = json_object_get(cluster, "members"), *member = NULL;
@@ -145,16 +167,19 @@ static int show_status(const struct options *o, struct output *out, const json_t
     output_shown(out, bytes_of_text(self));
     buffer_text(&out->text, ", cluster ");
     output_shown(out, bytes_of_text(name));
-    buffer_text(&out->text, ", replica ");
+    buffer_text(&out->text, out->table ? "\nreplica " : ", replica ");
     output_shown(out, bytes_of_text(replica));
     buffer_text(&out->text, "\n");
     const uint64_t until_ms = clock_ms() + ALL_MEMBERS_MS;
     struct sheet sheet;
-    sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
+    if (out->table)
+        sheet_init(&sheet, terminal_titles, sizeof terminal_titles / sizeof *terminal_titles);
+    else
+        sheet_init(&sheet, titles, sizeof titles / sizeof *titles);
     for (size_t i = 0; i < json_array_size(members); i++) {
         member = json_array_get(members, i);
-        put_member(&sheet, member, self, out->table);
         const bool is_self = ask_text_is(member, "node", self);
+        put_member(&sheet, member, is_self, out->table);
         json_t *report = !is_self && clock_ms() < until_ms ? ask_member(o, member) : NULL;
         put_figures(&sheet, is_self ? cluster : report);
         json_decref(report);
