@@ -1,0 +1,238 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What a node writes, always to its own entries and TTL record (src/crdt/reset.c, lifetime.c and gc.c)."""
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from random import Random
+
+from .reader import Reader
+from .state import (DISCARDED, FIRST, LEGACY_PERSISTENT, NEVER, TICKS, UNRECORDED, Entries, Entry, Part, Record, Ttl,
+                    born, generation, rule)
+
+FIELDS, TTL, CLOSED_PARTS_GOAL = "xyz", 12, 8
+
+
+@dataclass
+class World:
+    rng: Random
+    numbers: Iterator[int]  # for writes and seqs
+    time: int = 1000
+
+
+class Node:
+    def __init__(self, world: World, index: int, skew: int) -> None:
+        self.world, self.index, self.skew, self.hlc = world, index, skew, 0
+        self.me = index  # its replica id, which changes when its history diverges
+        self.records: dict[int, Record] = {}
+        self.fields: dict[str, Entries] = {f: {} for f in FIELDS}
+        self.heard = {p: 0 for p in range(3) if p != index}  # it has the peer's writes up to this time
+        self.seen = dict(self.heard)  # the peer had then seen no timestamp after this time
+        self.excused: set[int] = set()
+        self.behind: set[int] = set()  # peers whose transfer is unfinished
+        self.cached: tuple[int, Reader] | None = None
+
+    @property
+    def wall(self) -> int:
+        return self.world.time + self.skew
+
+    @property
+    def read(self) -> Reader:
+        if not self.cached or self.cached[0] != self.wall:
+            self.cached = self.wall, Reader(self.fields, self.records, self.wall)
+        return self.cached[1]
+
+    def own(self, field: str) -> Entry:
+        return self.fields[field].get(self.me, Entry())
+
+    def size(self) -> int:
+        entries = [e for field in self.fields.values() for e in field.values()]
+        return len(self.read.ttls) + sum(len(e.parts) + len(e.bases) + bool(e.stamp or e.value) for e in entries)
+
+    # Storing. A Reader keeps the state that it was made from.
+    def store(self, field: str, replica: int, entry: Entry) -> None:
+        self.fields, self.cached = {**self.fields, field: {**self.fields[field], replica: entry}}, None
+
+    def store_record(self, replica: int, record: Record) -> None:
+        self.records, self.cached = {**self.records, replica: record}, None
+
+    def put(self, field: str, entry: Entry) -> None:
+        if entry != self.own(field):
+            self.store(field, self.me, entry._replace(seq=next(self.world.numbers)))
+
+    def receive(self, other: Node, whole: bool = True) -> None:
+        """An unfinished transfer delivers any subset of the sender's entries and records."""
+        chance = self.world.rng.random
+        for r, record in other.records.items():
+            if record.seq > self.records.get(r, Record()).seq and (whole or chance() < 0.3):
+                self.store_record(r, record)
+        for field, entries in other.fields.items():
+            for r, e in entries.items():
+                if (r not in self.fields[field] or e.seq > self.fields[field][r].seq) and (whole or chance() < 0.7):
+                    self.store(field, r, e)
+        self.hlc = max(self.hlc, other.hlc) if rule("hlc") else self.hlc
+        self.behind = self.behind - {other.index} if whole and not other.behind else self.behind | {other.index}
+        if whole:
+            self.heard = {p: max(t, other.heard.get(p, other.wall)) for p, t in self.heard.items()}
+            latest = max(other.wall, other.hlc // TICKS if rule("contact-hlc") else 0)
+            self.seen = {p: max(t, other.seen.get(p, latest)) for p, t in self.seen.items()}
+
+    # Commands
+    def stamp(self) -> int:
+        self.hlc = max(self.wall * TICKS, self.hlc + 1)
+        return self.hlc
+
+    def start(self) -> int:
+        return generation(self.stamp(), any(t.at > self.read.now for t in self.read.ttls))
+
+    def join(self) -> int:
+        return rule("join") and self.read.longest() or self.start()
+
+    def open_generation(self, field: str) -> int | None:
+        parts = self.read.uncleared(field, self.me) if self.own(field).parts else []
+        return self.read.part_generation(field, self.me, parts[-1]) if parts else None
+
+    def merge_ended_pair(self, closed: list[Part]) -> None:
+        """The newest pair goes, because an absent member can have extended only generations from before it left."""
+        pairs = [i for i in range(len(closed) - 1)
+                 if all(p.generation > DISCARDED and not self.read.lives(p.generation) for p in closed[i:i + 2])]
+        if pairs and rule("merge"):
+            i = pairs[-1 if rule("merge-newest") else 0]
+            closed[i:i + 2] = [Part(closed[i].generation, closed[i].writes + closed[i + 1].writes)]
+
+    def add(self, field: str = "x", into: int | None = None) -> int:
+        g, write, parts = into or self.join(), next(self.world.numbers), list(self.own(field).parts)
+        may_extend = parts and (parts[-1].generation != UNRECORDED or g == LEGACY_PERSISTENT or not rule("recorded"))
+        if may_extend and g == self.open_generation(field):
+            parts[-1] = Part(parts[-1].generation, (*parts[-1].writes, write))
+        else:
+            if len(parts) > (CLOSED_PARTS_GOAL if rule("merge-late") else 1):
+                self.merge_ended_pair(parts)
+            parts = [*(parts if rule("parts") else []), Part(g, (write,))]
+        self.put(field, self.own(field)._replace(parts=tuple(parts)))
+        return write
+
+    def reset(self, field: str, value: Part | None = None) -> None:
+        bases = dict(self.own(field).bases)
+        for r, e in self.fields[field].items():
+            seen = [p.writes[-1] for p in e.parts if rule("reset-expired") or self.read.lives(p.generation)]
+            if seen:
+                bases[r] = max(bases.get(r, 0), *seen)
+        self.put(field, self.own(field)._replace(parts=(), bases=bases, stamp=self.stamp(), value=value, created=0,
+                                                 cleared_seq=NEVER))
+
+    def assign(self, field: str = "x", keep_ttl: bool = True, nx: bool = False) -> int:
+        """HSET and SET KEEPTTL; SET EX is this and EXPIRE. A plain SET starts a generation. SET NX resets nothing."""
+        value = Part(self.join() if keep_ttl or not rule("set-starts") else self.start(), (next(self.world.numbers),))
+        if nx and rule("nx"):
+            self.put(field, self.own(field)._replace(value=value, created=self.stamp()))
+        else:
+            self.reset(field, value)
+        return value.writes[0]
+
+    def delete(self, fields: str = FIELDS) -> None:
+        for field in fields:
+            self.reset(field)
+
+    def expire(self, ttl: int = TTL) -> None:
+        """PERSIST is the TTL NEVER."""
+        read = self.read
+        if not (longest := read.longest()):
+            return
+        since = min([longest] + [h.generation for h in read.live  # an uncovered one's TTL may be yet to arrive
+                                 if not self.behind or h.generation < FIRST or read.covering(h.generation)
+                                 or not rule("catch-up")])
+        _, own, ended = self.records.get(self.me, Record())
+        if own and own.since < since:  # the TTL that this one replaces may cover writes that have not arrived
+            passed = max((t for t in read.recorded if t >= own and t.at <= read.now), default=None)
+            if not passed or not rule("subsume-safely") and own.at > read.now:
+                since = own.since if rule("subsume") else since
+            elif rule("ended"):
+                ended = max(passed, ended or passed)._replace(since=min(own.since, (ended or own).since))
+        current = Ttl(self.stamp(), min(read.now + ttl, NEVER), since)
+        self.store_record(self.me, Record(next(self.world.numbers), current, ended))
+
+    def discard(self, field: str, selects: Callable[[int], bool]) -> None:
+        """Neighbouring discarded parts become one, and a leading one becomes the self base."""
+        own, parts = self.own(field), list[Part]()
+        for p in self.read.uncleared(field, self.me) if own.parts else []:
+            if p.generation != DISCARDED and not selects(self.read.part_generation(field, self.me, p)):
+                parts.append(p)
+            elif parts and parts[-1].generation != DISCARDED:
+                parts.append(Part(DISCARDED, p.writes))
+        is_cleared = bool(own.parts) and not any(p.generation == UNRECORDED for p in parts)
+        self.put(field, own._replace(parts=tuple(parts), cleared_seq=NEVER if is_cleared else own.cleared_seq))
+
+    def drain(self, field: str = "x") -> set[int]:
+        """Ended parts stay, since a late extension would make them count again."""
+        read = self.read
+        self.discard(field, lambda g: rule("drain") and (read.lives(g) or not rule("drain-spares")))
+        return {w for h in read.live if (h.replica, h.field, h.created) == (self.me, field, None) for w in h.writes}
+
+    def correct(self, duplicate: int) -> int | None:
+        """Returns the write that cancels the duplicate. One that has ended gets it too, as an extension may arrive."""
+        read = self.read
+        for h in read.held if rule("correct-ended") else read.live:
+            if duplicate in h.writes:
+                own = self.open_generation(h.field) or DISCARDED
+                ends_alike = own != DISCARDED and read.end(own) == read.end(h.generation)
+                return self.add(h.field, own if ends_alike and not rule("correct-into") else h.generation)
+        return None
+
+    def split(self, before: Node, replica: int) -> None:
+        """Moves what this node wrote since the before-image to a new replica id. The old id gets the image back."""
+        old, self.me = self.me, replica
+        for field in FIELDS:
+            image, e = before.own(field), self.fields[field].get(old, Entry())
+            if e == image:
+                continue
+            shared = [w for p in image.parts for w in p.writes]
+            first_kept = e.parts[0].writes[0] if e.parts else NEVER
+            base = max([e.bases.get(old, 0)] + [w for w in shared if w < first_kept])
+            rebased = [Part(p.generation if rule("split-parts") else e.parts[-1].generation, writes) for p in e.parts
+                       if (writes := tuple(w for w in p.writes if w not in shared))]
+            self.store(field, old, image)
+            self.put(field, e._replace(parts=tuple(rebased), bases={**e.bases, old: base} if base else e.bases))
+        record = self.records.get(old, Record())
+        self.store_record(old, before.records.get(old, Record()))
+        if rule("split-record"):
+            self.store_record(replica, record._replace(seq=next(self.world.numbers)))
+
+    # Garbage collection
+    def contact(self) -> int:
+        return max((self.seen[p] + 1 for p in self.excused), default=0)
+
+    def is_final(self, g: int) -> bool:
+        """It has ended, and no member can still report that it extended the TTL in time."""
+        past = min((t for p, t in self.heard.items() if p not in self.excused or not rule("excuse")), default=NEVER)
+        return not self.read.lives(g) and (not rule("confirm") or self.read.end(g) <= past and (
+            born(g) // TICKS >= self.contact() or not rule("contact")))
+
+    def collect(self) -> None:
+        final = {h.generation for h in self.read.held if self.is_final(h.generation)}
+        held = self.read.held
+        for field in FIELDS:  # before the value, which decides whether a legacy TTL applies to the parts
+            self.discard(field, lambda g: g in final and rule("discard"))
+        for h in held:
+            if h.replica == self.me and h.created is not None and h.generation in final:
+                own = self.own(h.field)
+                self.put(h.field, own._replace(value=None, created=0, stamp=own.stamp if rule("none") else 0))
+
+    def collect_stable(self) -> None:
+        """Needs every member that is not excused to hold this node's state. What remains is a tombstone."""
+        for field, entries in self.fields.items():
+            e = self.own(field)
+            if any(o.stamp > max(e.stamp, e.created) for o in entries.values()) or not any(
+                    o.value for o in entries.values()):
+                e = e._replace(stamp=0, value=None, created=0)
+            first = {r: o.parts[0].writes[0] for r, o in entries.items() if o.parts}
+            needed = {r: b for r, b in e.bases.items() if first.get(r, NEVER) <= b or r in self.excused}
+            self.put(field, e._replace(bases=needed))
+        contact = self.contact() if rule("record-contact") else 0
+        if self.read.held if rule("record-last") else self.read.live:
+            return
+        _, *ttls = self.records.get(self.me, Record())
+        if any(ttls) and all(born(t.since) // TICKS >= contact for t in ttls if t):
+            self.store_record(self.me, Record(next(self.world.numbers)))
+        if not contact:
+            self.put("x", self.own("x")._replace(legacy=None))

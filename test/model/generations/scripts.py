@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Short histories with a known result, among them the accepted anomalies."""
+from random import Random
+
+from .cluster import Cluster
+from .node import CLOSED_PARTS_GOAL, Node
+
+# A step is `wait` and seconds, `sync` and nodes, or a node and a command. `+` marks the writes that count at the end.
+SCRIPTS = {
+    "a crashed node returns": "a add +; sync; c expire 9; wait 5; a expire 9; wait 8; a expire 9",
+    "a late write": "c set +; c add +; c expire 9; sync; wait 8; a expire 9; wait 2; c add +; c expire 9",
+    "INCR races with SET EX": "a set; a expire 9; wait 1; b add; wait 20",
+    "an earlier INCR does": "b add; wait 1; a set; a expire 9; wait 20; c add +; c expire 9",
+    "it follows an extension": "c add +; wait 1; a add +; a expire 9; sync a b; wait 1; b expire 90; wait 20",
+    "the longest is joined": "a add +; a expire 90; wait 1; b add; b expire 9; sync; b add +; wait 20",
+    "a shortened TTL holds": "a add; a expire 90; sync; b expire 1; sync; wait 2; a add +; a expire 9",
+    "SET NX clears nothing": "a add +; a expire 9; sync; wait 8; a expire 9; wait 2; b nx +; wait 1; a expire 9",
+    "a ban outlasts SET NX": "a set +; a expire 90; wait 1; b nx; b add; b expire 2; wait 1; sync; wait 5",
+    "the first SET NX stands": "a nx +; a add +; a expire 90; wait 1; b nx; b expire 90",
+    "an expired value hides no SET NX": "a set; a expire 2; wait 5; b nx +; b expire 90",
+    "an old value stays hidden": "a set; a expire 90; sync; b set; b expire 1; wait 2; sync; b collect",
+    "a record arrives last": "a add; a expire 9; wait 20; b add +; b expire 9; b entries a; b add +; b expire 9",
+    "a slow clock": "a add; a expire 9; sync; wait 7; a skew 3; a add +; sync; b expire 9; wait 4",
+    "a birth ends what its creator saw end": "a skew 3; b add; b expire 9; sync; wait 7; a add +; a expire 9",
+    "a split keeps an expired part apart": "c backup; c add; c expire 9; wait 20; c add +; c expire 9; c split",
+    "a duplicate only seems to have ended":
+        "a add +; a expire 9; sync; c duplicate +; wait 8; a expire 9; wait 2; c correct +",
+    "a correction ends with its duplicate": "a duplicate; wait 1; b add +; b expire 9; sync b c; sync a b; b expire 9;"
+        "b correct; wait 1; c expire 90; wait 20",
+    "anomaly: a clock is slow by over a TTL":
+        "c skew -15; a add; a expire 9; wait 8; a expire 9; sync; c expire 6; c skew 0",
+    "anomaly: a clock is fast by over a TTL": "c skew 30; a add; a expire 9; sync; c add +; c expire 9",
+    "anomaly: a missed TTL": "a add; sync; a expire 9; wait 20; b add",
+    "anomaly: a missed TTL is extended": "a add +; a expire 9; wait 20; b entries a; b add +; b expire 9",
+    "anomaly: a late TTL ends a persistent key": "b add; a add; a expire 9; wait 20; b add",
+    "anomaly: two generations end apart": "a add; a expire 9; wait 3; b add +; b expire 9; sync; wait 7",
+}
+
+
+def play(script: str) -> tuple[set[int], list[set[int]]]:
+    """Returns the marked writes, and each node's value after all have exchanged everything."""
+    c, expected = Cluster(Random(0), 0), set[int]()
+    nodes, backup, duplicate = dict(zip("abc", c.nodes)), Node(c, 2, 0), 0
+    for step in map(str.split, script.split(";")):
+        match step:
+            case ["wait", seconds]:
+                c.wait(int(seconds))
+            case ["sync", *group]:
+                c.sync(*(nodes[n] for n in group))
+            case [n, "expire", seconds]:
+                nodes[n].expire(int(seconds))
+            case [n, "collect"]:
+                nodes[n].collect()
+            case [n, "skew", seconds]:
+                nodes[n].skew = int(seconds)
+            case ["c", "backup"]:
+                backup.receive(nodes["c"])
+            case ["c", "split"]:
+                nodes["c"].split(backup, 3)
+            case [n, "entries", "a"]:
+                nodes[n].store("x", 0, nodes["a"].own("x"))
+                nodes[n].behind = {0}
+            case [n, "duplicate", *counts]:
+                duplicate = nodes[n].add()
+                expected.update([duplicate] if counts else [])
+            case [n, "correct", *counts]:
+                correction = nodes[n].correct(duplicate)
+                expected.update([correction or 0] if counts else [])
+            case [n, "add" | "set" | "nx" as command, *counts]:
+                write = nodes[n].add() if command == "add" else nodes[n].assign("x", False, nx=command == "nx")
+                expected.update([write] if counts else [])
+            case _:
+                raise ValueError(f"unknown step: {step}")
+    c.sync()
+    return expected, [n.read.value for n in c.nodes]
+
+
+def scripted(_rng: Random) -> None:
+    for name, script in SCRIPTS.items():
+        expected, values = play(script)
+        assert values == [expected] * 3, name
+
+
+def many_windows(rng: Random) -> None:
+    """Nothing is collected while node 2 is away. It keeps one of the first windows alive."""
+    c = Cluster(rng, 0)
+    a, _, away = c.nodes
+    left_at, kept = rng.randrange(CLOSED_PARTS_GOAL - 1), set[int]()
+    for i in range(20):
+        write = a.add()
+        a.expire(3)
+        kept |= {write} if i >= left_at else set()
+        if i == left_at:
+            c.sync()
+        away.expire()
+        c.wait(4)
+        assert len(a.own("x").parts) <= CLOSED_PARTS_GOAL + 1, "an entry grows"
+    away.expire()
+    c.sync()
+    assert a.read.value == kept, "a merge moves writes to another window"

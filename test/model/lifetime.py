@@ -1,0 +1,93 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Checks the model of expiry by generations: one key with three fields on three nodes.
+
+Run: lifetime.py [HISTORIES [RULE]]. Each check runs that many histories. With a rule, the model runs without it."""
+import sys
+from collections.abc import Callable
+from random import Random
+
+from generations import migration, promises, scripts, state
+
+Check = Callable[[Random], None]
+CHECKS: tuple[Check, ...] = (
+    scripts.scripted, scripts.many_windows, promises.as_redis, promises.sliding, promises.fixed, promises.mixed,
+    promises.outage, promises.drains, promises.duplicates, promises.diverges, promises.corrected_clock,
+    promises.wrong_clock, migration.quiescent, migration.mid_replication, migration.unheard_ttl,
+    migration.released_hash, migration.rolling_upgrade, migration.after_upgrade)
+
+# For each rule, a check and a seed that fail without it.
+MUTATIONS: dict[str, tuple[Check, int]] = {
+    "key-time": (scripts.scripted, 0),
+    "ahead-max": (promises.wrong_clock, 0),
+    "birth-after-end": (promises.corrected_clock, 0),
+    "range": (scripts.scripted, 0),
+    "after-ttl": (promises.as_redis, 1),
+    "oldest": (scripts.scripted, 0),
+    "follow": (scripts.scripted, 0),
+    "uncovered": (scripts.scripted, 0),
+    "expired-hides": (scripts.scripted, 0),
+    "first-creation": (scripts.scripted, 0),
+    "longest": (scripts.scripted, 0),
+    "hlc": (scripts.scripted, 0),
+    "contact-hlc": (promises.outage, 7),
+    "join": (scripts.scripted, 0),
+    "merge": (scripts.many_windows, 0),
+    "merge-newest": (scripts.many_windows, 0),
+    "recorded": (migration.rolling_upgrade, 9),
+    "merge-late": (scripts.many_windows, 0),
+    "parts": (scripts.scripted, 0),
+    "reset-expired": (promises.mixed, 7),
+    "set-starts": (promises.as_redis, 5),
+    "nx": (scripts.scripted, 0),
+    "catch-up": (scripts.scripted, 0),
+    "subsume-safely": (scripts.scripted, 0),
+    "subsume": (promises.outage, 18),
+    "ended": (scripts.scripted, 0),
+    "drain": (promises.drains, 0),
+    "drain-spares": (promises.drains, 7),
+    "correct-ended": (scripts.scripted, 0),
+    "correct-into": (scripts.scripted, 0),
+    "split-parts": (scripts.scripted, 0),
+    "split-record": (scripts.scripted, 0),
+    "excuse": (promises.outage, 0),
+    "confirm": (promises.wrong_clock, 0),
+    "contact": (promises.outage, 1),
+    "none": (scripts.scripted, 0),
+    "discard": (promises.sliding, 0),
+    "record-contact": (promises.outage, 18),
+    "record-last": (promises.outage, 12),
+    "legacy-exempt": (migration.quiescent, 9),
+    "legacy-stale": (migration.mid_replication, 408),
+    "legacy-cleared": (migration.quiescent, 33),
+    "legacy-extended": (migration.mid_replication, 8),
+    "legacy-window": (migration.rolling_upgrade, 24),
+    "legacy-ttl": (migration.rolling_upgrade, 22),
+    "legacy-head": (migration.released_hash, 0),
+    "legacy-since": (migration.released_hash, 0),
+    "legacy-observed": (migration.unheard_ttl, 0),
+}
+
+
+def failure(check: Check, seed: int, without: str | None = None) -> str | None:
+    state.removed.update([without] if without else [])
+    try:
+        check(Random(seed))
+    except AssertionError as error:
+        return f"{check.__name__}, seed {seed}: {error}"
+    finally:
+        state.removed.clear()
+    return None
+
+
+def main() -> int:
+    histories, without = int(sys.argv[1]) if len(sys.argv) > 1 else 400, sys.argv[2] if len(sys.argv) > 2 else None
+    if without and without not in MUTATIONS:
+        sys.exit(f"unknown rule {without}; the rules are {', '.join(MUTATIONS)}")
+    wrong = [f for seed in range(histories) for check in CHECKS if (f := failure(check, seed, without))]
+    print(f"{histories} histories, {len(wrong)} wrong" + (f", first: {wrong[0]}" if wrong else ""))
+    return bool(wrong)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
