@@ -27,12 +27,12 @@ uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct s
     return view.count;
 }
 
-static uint64_t bases_sum(const struct replicas *replicas, const struct base_list *list, uint64_t seed)
+static uint64_t bases_sum(const struct replicas *replicas, const struct base_list *list)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < list->count; i++) {
         const struct replica_base *item = &list->items[i];
-        const uint64_t base[] = { seed, item->base.seq, (uint64_t)item->base.net };
+        const uint64_t base[] = { item->base.seq, (uint64_t)item->base.net };
         const struct id128 *id = replicas_id(replicas, item->replica);
         if (item->boot == 0) sum += XXH3_64bits_withSeed(base, sizeof base, XXH3_64bits(id->bytes, sizeof id->bytes));
     }
@@ -45,6 +45,17 @@ static uint64_t stamp_sum(const struct replicas *replicas, struct stamp stamp)
     return XXH3_64bits_withSeed(id->bytes, sizeof id->bytes, stamp.time);
 }
 
+uint64_t entry_lifetime_sum(const struct entry *entry)
+{
+    static const struct extras none;
+    const struct extras *x = entry->extras ? entry->extras : &none;
+    const uint64_t facts[] = { entry->generation, x->assigned.generation, x->assigned.created };
+    uint64_t sum = XXH3_64bits_withSeed(&x->ttls, sizeof x->ttls, XXH3_64bits(facts, sizeof facts));
+    for (uint32_t i = 0; i < x->parts.count; i++)
+        sum = XXH3_64bits_withSeed(&x->parts.items[i], sizeof(struct part), sum);
+    return sum;
+}
+
 uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *entry)
 {
     const struct extras none = { .add_seq = entry->seq }, *x = entry->extras ? entry->extras : &none;
@@ -55,21 +66,14 @@ uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *e
                                stamp_sum(replicas, x->assigned.stamp),
                                x->assigned.has_value,
                                (uint64_t)x->assigned.value,
-                               stamp_sum(replicas, x->due.set),
-                               x->due.at_ms,
-                               bases_sum(replicas, &x->bases, 1),
-                               bases_sum(replicas, &x->later, 2) };
+                               bases_sum(replicas, &x->bases),
+                               entry_lifetime_sum(entry) };
     return XXH3_64bits(facts, sizeof facts);
 }
 
 uint32_t cell_own(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->own, memory_order_relaxed);
-}
-
-uint64_t cell_doubt_ms(const struct keyspace *k)
-{
-    return keyspace_view(k, k->shards).later_ms;
 }
 
 bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor, void *context)

@@ -15,7 +15,7 @@ uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct s
 uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *entry);
 /* The replica that is this node's own. */
 uint32_t cell_own(const struct keyspace *k);
-/* The time may be so much later than its clock says: node/peers/skew.h. */
-uint64_t cell_doubt_ms(const struct keyspace *k);
+/* The part of that sum which covers generations and the TTL record. */
+uint64_t entry_lifetime_sum(const struct entry *entry);
 
 #endif

@@ -3,6 +3,7 @@
  *
  * Each process takes every nth seed. What it counted, and which seed it is at, lie in memory shared with the parent, so
  * that a crash in the core names its seed as well. */
+#include "sim/application/application.h"
 #include "sim/options.h"
 #include "sim/run.h"
 #include "sim/scenarios/scenarios.h"
@@ -55,10 +56,13 @@ static double cpu_seconds(int who)
 static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct scenario *scenario, struct tally *tally)
 {
     tally->trace = 0;
-    if (scenario)
+    if (scenario) {
         scenario->run(seed, tally);
-    else
-        run_seed(&(struct run_options){ .seed = seed, .nodes = a->nodes, .length_s = a->length_s, .tally = tally });
+        return tally->trace;
+    }
+    run_seed(&(struct run_options){ .seed = seed, .nodes = a->nodes, .length_s = a->length_s, .tally = tally });
+    if (application_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0)
+        application_run(seed, WORKLOADS_ALL, tally);
     return tally->trace;
 }
 

@@ -11,6 +11,7 @@ sim_sources = files(
   'report.c',
   'run.c',
 )
+subdir('application')
 subdir('oracle')
 subdir('scale')
 subdir('scenarios')

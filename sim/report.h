@@ -31,9 +31,14 @@
     X(REST_VALUE, "6: at rest each value is what was answered and a part of what was not")                             \
     X(REST_EQUAL, "6: at rest all nodes are equal, vectors included")                                                  \
     X(READ_RESET, "5: ... and after resets what they had not seen, and the last assignment")                           \
-    X(READ_IN_TIME, "5: ... with deadlines all that none can have ended, and nothing that one has")                    \
+    X(READ_IN_TIME, "5: a key has the TTL that was just set, and a new key has none")                                  \
     X(EXISTS, "5: a counter is there while something in it counts, or was assigned")                                   \
     X(CONDITION, "5: a command with a condition or bounds is done if these hold, and else changes nothing")            \
+    X(WRITE_KEPT, "an application's write counts until the expiry that replies promised")                              \
+    X(WRITE_KEPT_EXCUSED, "... also while a member is excused")                                                        \
+    X(WRITE_GONE, "... and not after it was deleted or overwritten, or has expired")                                   \
+    X(COUNTED_ONCE, "... and at most once")                                                                            \
+    X(AS_REDIS, "sequential commands behave as on Redis")                                                              \
     X(STAMP_LATER, "5: an assignment is later than all that its node knew of")                                         \
     X(READ_GROWS, "7: a grow-only counter shown is never shown smaller")                                               \
     X(IDS_BOUNDED, "9: replica ids are bounded")                                                                       \

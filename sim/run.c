@@ -105,15 +105,13 @@ static void tell_conditions(const struct run *r)
 
 /* --- clients --- */
 
-/* Spreads the counters over all forms of stored names: other databases, fields of hashes, and escaped keys. With
- * TTLs each field has its own hash: a late expiry ends a whole hash, and the oracle judges single counters. */
+/* Spreads the counters over all forms of stored names: other databases, fields of hashes, and escaped keys. A field
+ * has no TTL of its own, so runs with TTLs leave hashes to sim/application. */
 static void scope_name(uint32_t counter, bool has_ttls, char name[320])
 {
     struct name_buffer room;
     struct name_parts parts = { .db = (counter + 1) % 3, .key = bytes_of_text(name) };
-    if (counter % 2 == 0 && has_ttls)
-        parts = (struct name_parts){ NAME_FIELD, parts.db, parts.key, bytes_of_text("f") };
-    else if (counter % 2 == 0)
+    if (counter % 2 == 0 && !has_ttls)
         parts = (struct name_parts){ NAME_FIELD, parts.db, bytes_of_text("hash"), parts.key };
     else if (counter % 4 == 1)
         name[parts.key.len++] = (char)NAME_SUFFIX;
@@ -267,7 +265,7 @@ static bool is_stopping(struct sim *s, uint32_t node)
 }
 
 /* The nodes that are not `outside` are healed; the others stay as dead as they are, or are cut off. */
-static void heal(struct run *r)
+void run_heal(struct run *r)
 {
     struct sim *s = r->sim;
     faults_end(r);
@@ -489,14 +487,14 @@ static void live(struct run *r)
     struct sim *s = r->sim;
     be_unsafe(r);
     choose_healed(r);
-    heal(r);
+    run_heal(r);
     cut_a_pair(r);
     stay_busy(r);
     run_agree(r, "some are healed");
     if (run_draw(r, 4) == 0) sim_run_ms(s, run_draw(r, APART_MS_MAX));
     for (uint32_t i = 0; i < s->options.nodes; i++) sim_machine(s, i)->outside = sim_machine(s, i)->stopped_for_good;
     s->is_bridged = false;
-    heal(r);
+    run_heal(r);
     stay_busy(r);
     run_agree(r, "all are healed");
 }
@@ -529,7 +527,7 @@ static void go_back_at_rest(struct run *r)
     sim_isolate(s, node);
     sim_start(s, node);
     add_to_some(r, node, count);
-    heal(r);
+    run_heal(r);
     run_agree(r, "a disk went back at rest");
 }
 

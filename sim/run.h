@@ -83,6 +83,7 @@ void run_speed(uint64_t seed, uint32_t seconds, enum speed_kind kind, struct tal
 
 uint32_t run_draw(struct run *r, uint32_t below);
 void run_burst(struct run *r, uint32_t node);   /* a client changes a row of counters there, if the node runs */
+void run_heal(struct run *r);                   /* ends all faults, and starts the nodes that are down */
 void run_agree(struct run *r, const char *who); /* within bounded time; then all is checked */
 /* commands.c. Draws whether there are commands, and which; those of runs without stay as they are. */
 void commands_draw(struct run *r);

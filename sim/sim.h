@@ -133,6 +133,10 @@ uint64_t sim_bytes_to_fill(struct sim *s, uint32_t node);
  * common. It walks all keyspaces. */
 uint64_t sim_carry_ms(struct sim *s);
 
+/* Whether the node holds anything of the key, or of any key if that is NULL: a value, a field, a TTL or a tombstone. */
+bool sim_stores(struct sim *s, uint32_t node, const char *key);
+bool sim_stores_nothing(struct sim *s); /* all nodes run, and hold nothing of any key */
+
 struct node *sim_node(struct sim *s, uint32_t node);
 struct disk *sim_disk(struct sim *s, uint32_t node);
 const struct view *sim_view(struct sim *s, uint32_t node); /* give back with view_drop */

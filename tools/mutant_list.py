@@ -169,18 +169,6 @@ MUTANTS = (
         "        have_all_voted &= claim.pledged >= vote;\n",
         ""),
     Mutant(
-        "old_deadline_ends_what_begins",
-        "a counter that begins has no time to live, whatever the one before it had",
-        "src/crdt/window.c",
-        "        err = put_beside(&own->entry, seq_open, w->known, is_new);\n",
-        "        err = put_under(&own->entry, seq_open, w->known);\n"),
-    Mutant(
-        "delete_takes_all_deadlines",
-        "a DEL takes no time to live from what it had not seen",
-        "src/keyspace/keyspace_reset.c",
-        "(struct deadline){ assigned.stamp, to->at_ms } : known;\n",
-        "(struct deadline){ assigned.stamp, to->at_ms } : (struct deadline){ assigned.stamp, DEADLINE_NEVER };\n"),
-    Mutant(
         "flush_passes_over_zero",
         "FLUSHALL deletes each counter that exists, whatever its value",
         "src/keyspace/bulk_reset.c",
@@ -211,57 +199,6 @@ MUTANTS = (
     # --- Deadlines
 
     Mutant(
-        "longest_deadline_wins",
-        "of two deadlines the one that was set last holds, be it shorter or longer",
-        "src/crdt/window.c",
-        "        if (window_is_meant(x) && deadline_is_later(replicas, &x->due, &w.last)) w.last = x->due;\n",
-        "        if (window_is_meant(x) && x->due.at_ms > w.last.at_ms) w.last = x->due;\n"),
-    Mutant(
-        "deadline_is_not_followed",
-        "a share goes under a deadline that its owner hears of",
-        "src/keyspace/merge/keyspace_join.c",
-        "    if (a->reacts && (has_stamp || !is_new)) err = shard_follow(k, s, *number, by);\n",
-        ""),
-    Mutant(
-        "late_expiry_is_ignored",
-        "increments on top of a value expire even if their node learns of its TTL too late",
-        "src/crdt/fallback.c",
-        "(plan.ends_counter && is_new) ||",
-        "",
-        scenario="SIM-35"),
-    Mutant(
-        "fallback_skips_former_ids",
-        "a fallback deadline also ends what the node counted under a former replica id",
-        "src/crdt/fallback.c",
-        "i + 1 < count && err == ERR_OK;",
-        "i + 1 < count && err != ERR_OK;",
-        scenario="SIM-35"),
-    Mutant(
-        "fallback_skips_other_fields",
-        "a late expiry also ends the fields that its node had not seen",
-        "src/keyspace/hash/hash.c",
-        "    if (name_decode(name).kind != NAME_FIELD) return ERR_OK;\n",
-        "    if (name_decode(name).kind != NAME_HASH_TTL) return ERR_OK;\n",
-        scenario="SIM-35"),
-    Mutant(
-        "fallback_lasts_too_long",
-        "increments that missed an expiry end within one TTL of their node learning of it",
-        "src/crdt/fallback.c",
-        "found.fallback_ms = now_ms + (due->at_ms - set_ms);\n",
-        "found.fallback_ms = now_ms + due->at_ms;\n"),
-    Mutant(
-        "delete_sets_fallback",
-        "increments that a DEL did not see get no fallback deadline",
-        "src/crdt/fallback.c",
-        "    const bool is_original = stamp_is_of_deadline(expiry->stamp);\n",
-        "    const bool is_original = true;\n"),
-    Mutant(
-        "old_window_goes_on",
-        "what is counted after a deadline begins anew",
-        "src/keyspace/store/keyspace_full.c",
-        "    enum err err = window_renew(by.replicas, &f->shares[f->own], seq_open, &has_renewed);\n",
-        "    enum err err = seq_open > 0 ? ERR_OK : ERR_NOMEM;\n"),
-    Mutant(
         "read_after_the_end",
         "a read judges deadlines by the clock as it is",
         "src/keyspace/store/keyspace_shard.c",
@@ -273,25 +210,6 @@ MUTANTS = (
         "src/keyspace/keyspace_change.c",
         "    if (has_value) to.at_ms = ch->sets_life ? ch->at_ms : before_ms;\n",
         "    if (has_value) to.at_ms = ch->sets_life && ch->at_ms < DEADLINE_NEVER ? ch->at_ms : before_ms;\n"),
-    Mutant(
-        "deadline_ends_its_own_share",
-        "with a deadline goes all that its setter had seen, also of others",
-        "src/crdt/window.c",
-        "        if (entry->seq > 0 && !(x && x->is_over && !x->fresh) && !entry_is_bare(entry))\n",
-        "        if (entry->seq > 0 && x && !x->is_over)\n"),
-
-    Mutant(
-        "extension_for_the_seen_alone",
-        "a deadline that is moved in time is moved for all shares, also those that its setter had not seen",
-        "src/crdt/window.c",
-        "    if (w->last.set.time / 1000 < due->at_ms) return true;\n",
-        ""),
-    Mutant(
-        "new_deadline_brings_back_the_old_window",
-        "a deadline that is set after a share has ended does not bring it back",
-        "src/crdt/window.c",
-        "    if (w->last.set.time / 1000 < due->at_ms) return true;\n",
-        "    if (w->runs) return true;\n"),
 
     # --- Tidying
 

@@ -243,7 +243,7 @@ void look_end(struct look *l)
     free(l->first);
 }
 
-void holding_raise(struct holding *h, uint32_t boot, uint32_t counter, struct held held)
+void holding_raise(struct deed_holding *h, uint32_t boot, uint32_t counter, struct held held)
 {
     uint32_t same = h->count;
     if (boot >= h->count) {
@@ -256,25 +256,25 @@ void holding_raise(struct holding *h, uint32_t boot, uint32_t counter, struct he
     if (held.most > row->most) row->most = held.most;
 }
 
-static struct held holding_at(const struct holding *h, uint32_t boot, uint32_t counter)
+static struct held holding_at(const struct deed_holding *h, uint32_t boot, uint32_t counter)
 {
     return boot < h->count && counter < h->caps[boot] ? h->rows[boot][counter] : (struct held){ 0 };
 }
 
-static uint64_t holding_to(const struct holding *h, uint32_t boot, uint32_t counter)
+static uint64_t holding_to(const struct deed_holding *h, uint32_t boot, uint32_t counter)
 {
     return holding_at(h, boot, counter).to;
 }
 
-static void holding_release(struct holding *h)
+static void holding_release(struct deed_holding *h)
 {
     for (uint32_t i = 0; i < h->count; i++) free(h->rows[i]);
     free(h->rows);
     free(h->caps);
-    *h = (struct holding){ 0 };
+    *h = (struct deed_holding){ 0 };
 }
 
-static void holding_copy(struct holding *to, const struct holding *from)
+static void holding_copy(struct deed_holding *to, const struct deed_holding *from)
 {
     holding_release(to);
     for (uint32_t boot = 1; boot < from->count; boot++) {
@@ -334,7 +334,7 @@ static void visit_hold(void *context, const struct visit *visit)
 
 /* Adds what is on the disk of a node that is up. Returns whether all was told apart. An entry that came late, below
  * what is durable, looks like the others until it is synced: is_wary is sure of none of its replica for that long. */
-static bool hold_more(struct sim *s, uint32_t node, bool is_wary, struct holding *holding)
+static bool hold_more(struct sim *s, uint32_t node, bool is_wary, struct deed_holding *holding)
 {
     struct look l;
     struct walk walk = { 0 };
@@ -346,14 +346,14 @@ static bool hold_more(struct sim *s, uint32_t node, bool is_wary, struct holding
     return l.is_whole;
 }
 
-static bool hold(struct sim *s, uint32_t node, struct holding *holding)
+static bool hold(struct sim *s, uint32_t node, struct deed_holding *holding)
 {
     holding_release(holding);
     return hold_more(s, node, false, holding);
 }
 
 /* What a start on this disk has to find. */
-static void hold_for_start(struct sim *s, uint32_t node, struct holding *holding)
+static void hold_for_start(struct sim *s, uint32_t node, struct deed_holding *holding)
 {
     holding_release(holding);
     hold_more(s, node, true, holding);
@@ -362,7 +362,7 @@ static void hold_for_start(struct sim *s, uint32_t node, struct holding *holding
 /* --- lives and disks --- */
 
 /* What came back from a disk is synced now. */
-static void take_back(struct deeds *d, const struct holding *now)
+static void take_back(struct deeds *d, const struct deed_holding *now)
 {
     for (uint32_t boot = 1; boot < now->count; boot++) {
         for (uint32_t c = 0; c < now->caps[boot]; c++) {
@@ -373,16 +373,18 @@ static void take_back(struct deeds *d, const struct holding *now)
 }
 
 /* Nothing needs to be there of what the boot wrote of the counter up to `to`. */
-static bool is_cleared(const struct sim *s, const struct holding *cleared, uint32_t boot, uint32_t counter, uint64_t to)
+static bool is_cleared(const struct sim *s, const struct deed_holding *cleared, uint32_t boot, uint32_t counter,
+                       uint64_t to)
 {
     const struct boot_deeds *b = &s->deeds.boots[boot];
     const struct deed *deed = deed_at(b, counter, to);
     return !deed || seq_of(b, deed) <= holding_to(cleared, boot, counter);
 }
 
-static void check_recovered(struct sim *s, uint32_t node, const struct holding *before, const struct holding *now)
+static void check_recovered(struct sim *s, uint32_t node, const struct deed_holding *before,
+                            const struct deed_holding *now)
 {
-    struct holding cleared = { 0 };
+    struct deed_holding cleared = { 0 };
     if (s->options.tidies) cleared_hold(&s->deeds, &cleared);
     for (uint32_t boot = 1; boot < before->count; boot++) {
         for (uint32_t c = 0; c < before->caps[boot]; c++) {
@@ -404,7 +406,7 @@ static void check_recovered(struct sim *s, uint32_t node, const struct holding *
 
 void deeds_started(struct sim *s, uint32_t node)
 {
-    struct holding now = { 0 }, *before = &page_of(s, node)->disk;
+    struct deed_holding now = { 0 }, *before = &page_of(s, node)->disk;
     if (!deeds_are_followed(s)) return;
     const bool is_whole = hold(s, node, &now);
     if (s->damaged && sim_machine(s, node)->is_forked)
@@ -434,9 +436,9 @@ static bool is_elsewhere(const struct sim *s, uint32_t boot, uint32_t counter, u
     return false;
 }
 
-void deeds_shrink(struct sim *s, uint32_t node, const struct holding *holds)
+void deeds_shrink(struct sim *s, uint32_t node, const struct deed_holding *holds)
 {
-    struct holding before = { 0 }, *disk = &page_of(s, node)->disk;
+    struct deed_holding before = { 0 }, *disk = &page_of(s, node)->disk;
     if (!deeds_are_followed(s)) return;
     holding_copy(&before, disk);
     if (holds != disk) holding_release(disk);
@@ -460,7 +462,7 @@ void deeds_shrink(struct sim *s, uint32_t node, const struct holding *holds)
 
 void deeds_left(struct sim *s, uint32_t node)
 {
-    struct holding mine = { 0 }, others = { 0 };
+    struct deed_holding mine = { 0 }, others = { 0 };
     bool is_exact =
         deeds_are_followed(s) && !may_be_gone(s) && s->disks_lost + s->disks_old + s->disks_copied + s->damaged == 0;
     sim_machine(s, node)->has_left = true;
@@ -487,7 +489,7 @@ void deeds_left(struct sim *s, uint32_t node)
     holding_release(&others);
 }
 
-static void hold_of(struct sim *s, uint32_t node, struct holding *holding)
+static void hold_of(struct sim *s, uint32_t node, struct deed_holding *holding)
 {
     if (!deeds_are_followed(s)) return;
     if (sim_is_up(s, node))
@@ -543,6 +545,7 @@ static void visit_check(void *context, const struct visit *visit)
     struct counted counted, alone;
     counted.count = 0; /* and no more: to clear the rest would take longer than all that is done here */
     uint32_t counter = registry_counter(&s->registry, visit->name);
+    if (!fate_holds_value(&s->registry.fates[counter])) return;
     const struct deeds_page *p = page_of(s, l->node);
     int128 value = counter < p->pending_cap ? p->pending[counter].total : 0;
     for (uint32_t i = 0; i < visit->count; i++) {
@@ -572,7 +575,7 @@ static void visit_check(void *context, const struct visit *visit)
 /* Reads may show too much while a node catches up, but never lack what was there and nobody has cleared. */
 static void check_kept(struct sim *s, uint32_t node)
 {
-    struct holding now = { 0 }, *before = &page_of(s, node)->disk;
+    struct deed_holding now = { 0 }, *before = &page_of(s, node)->disk;
     if (may_be_gone(s) || s->disks_old + s->disks_copied > 0) return;
     if (hold(s, node, &now)) check_recovered(s, node, before, &now);
     holding_release(before);
@@ -595,7 +598,7 @@ void deeds_audit(struct sim *s, uint32_t node)
 
 void deeds_check_rest(struct sim *s, uint32_t node)
 {
-    struct holding held = { 0 };
+    struct deed_holding held = { 0 };
     if (!deeds_are_followed(s) || may_be_gone(s)) return;
     bool is_whole = hold(s, node, &held);
     if (s->options.tidies) cleared_hold(&s->deeds, &held);

@@ -25,7 +25,7 @@ struct deed {
     uint32_t counter;
     uint32_t before; /* one above the place of the deed before it, of the same counter; 0: there is none */
     bool gone;       /* with the last disk that had it */
-    bool is_bare;    /* its entry: nothing is in it (crdt/tidy.h) */
+    bool is_bare;    /* its entry: nothing is in it (crdt/gc.h) */
     const struct cleared *cleared; /* by the boot's resets of the counter, up to this one; NULL: nothing */
 };
 
@@ -50,7 +50,7 @@ struct deeds {
 struct held {
     uint64_t to, most;
 };
-struct holding {
+struct deed_holding {
     struct held **rows;
     uint32_t *caps;
     uint32_t count;
@@ -76,7 +76,7 @@ struct deeds_page {
     uint32_t pending_cap, changed_count;
     struct deeds_append *appends; /* not synced yet */
     uint32_t appends_count, appends_cap;
-    struct holding disk, image;
+    struct deed_holding disk, image;
 };
 
 void deeds_release(struct deeds *d);
@@ -96,7 +96,7 @@ void deeds_block(struct sim *s, uint32_t node, struct bytes block);
 void deeds_started(struct sim *s, uint32_t node); /* all that its disk held for sure is there */
 void deeds_end(struct sim *s, uint32_t node);     /* the process is about to end */
 /* Its disk holds less than before: what it had in a cache, and with `holds` NULL all. */
-void deeds_shrink(struct sim *s, uint32_t node, const struct holding *holds);
+void deeds_shrink(struct sim *s, uint32_t node, const struct deed_holding *holds);
 void deeds_left(struct sim *s, uint32_t node); /* the node was told that it is not needed any more */
 void deeds_image(struct sim *s, uint32_t node);
 void deeds_copy(struct sim *s, uint32_t node, uint32_t of);

@@ -18,9 +18,9 @@ struct look {
     struct step *steps;
     uint32_t *first; /* by replica: its steps begin there, and end where the next one's do */
     uint32_t steps_cap, first_cap;
-    struct holding *holding; /* to fill, or NULL: to check */
-    bool is_whole;           /* no boot was met that nobody remembers */
-    bool is_wary;            /* with holding: see deeds.c, hold_more */
+    struct deed_holding *holding; /* to fill, or NULL: to check */
+    bool is_whole;                /* no boot was met that nobody remembers */
+    bool is_wary;                 /* with holding: see deeds.c, hold_more */
 };
 
 bool deeds_are_followed(const struct sim *s);
@@ -28,7 +28,7 @@ void look_begin(struct look *l, struct sim *s, uint32_t node);
 void look_end(struct look *l);
 /* False: who came back with an old disk has made it up, since the others have let go of the entry. It holds nothing. */
 bool look_was_written(const struct look *l, uint32_t counter, const struct share *share);
-void holding_raise(struct holding *h, uint32_t boot, uint32_t counter, struct held held);
+void holding_raise(struct deed_holding *h, uint32_t boot, uint32_t counter, struct held held);
 /* The latest deed of the boot for the counter up to that seq; NULL if there is none. */
 const struct deed *deed_at(const struct boot_deeds *b, uint32_t counter, uint64_t seq);
 
@@ -40,7 +40,7 @@ void cleared_release(struct deeds *d);
 /* For whoever has to find out why: which boots wrote of the counter, and what was cleared of them. */
 void cleared_explain(const struct deeds *d, uint32_t counter);
 /* What was cleared counts as held: where nodes tidy it need not be there any more. */
-void cleared_hold(const struct deeds *d, struct holding *held);
+void cleared_hold(const struct deeds *d, struct deed_holding *held);
 /* Ends the run if the counter is not what its deeds and the resets among them come to. */
 void cleared_check(const struct look *l, uint32_t counter, const struct visit *visit);
 

@@ -29,7 +29,7 @@ struct cleared {
 };
 
 /* What a node holds of a counter by one boot. */
-struct part {
+struct deed_part {
     uint32_t boot, adds, replica;
     uint64_t seq, to; /* to: where the next boot on the way begins */
     int128 total;
@@ -39,7 +39,7 @@ struct part {
 };
 
 struct parts {
-    struct part items[PARTS_MAX];
+    struct deed_part items[PARTS_MAX];
     uint32_t count;
 };
 
@@ -52,7 +52,7 @@ void cleared_release(struct deeds *d)
     }
 }
 
-static struct part *part_add(struct parts *p, const struct part *part)
+static struct deed_part *part_add(struct parts *p, const struct deed_part *part)
 {
     REQUIRE(p->count < PARTS_MAX);
     p->items[p->count] = *part;
@@ -61,23 +61,23 @@ static struct part *part_add(struct parts *p, const struct part *part)
 
 static void parts_of_replica(const struct look *l, uint32_t counter, uint32_t replica, uint64_t seq, struct parts *p)
 {
-    struct part *latest = NULL;
+    struct deed_part *latest = NULL;
     for (uint32_t k = l->first[replica]; k < l->first[replica + 1]; k++) {
         const struct step *step = &l->steps[k];
         if (step->from >= seq || step->boot == 0) continue;
         const struct boot_deeds *b = &l->s->deeds.boots[step->boot];
         const struct deed *deed = deed_at(b, counter, step->to < seq ? step->to : seq);
         if (!deed) continue;
-        const struct part part = { .boot = step->boot,
-                                   .adds = deed->adds,
-                                   .replica = replica,
-                                   .seq = b->start + (uint64_t)(deed - b->deeds) + 1,
-                                   .to = step->to,
-                                   .total = deed->total,
-                                   .is_own = replica == l->own,
-                                   .is_former =
-                                       seq <= replicas_former_to(node_replicas(sim_node(l->s, l->node)), replica),
-                                   .cleared = deed->cleared };
+        const struct deed_part part = { .boot = step->boot,
+                                        .adds = deed->adds,
+                                        .replica = replica,
+                                        .seq = b->start + (uint64_t)(deed - b->deeds) + 1,
+                                        .to = step->to,
+                                        .total = deed->total,
+                                        .is_own = replica == l->own,
+                                        .is_former =
+                                            seq <= replicas_former_to(node_replicas(sim_node(l->s, l->node)), replica),
+                                        .cleared = deed->cleared };
         latest = part_add(p, &part);
     }
     if (latest) latest->is_latest = true;
@@ -87,7 +87,7 @@ static void parts_find(const struct look *l, uint32_t counter, const struct visi
 {
     const struct deeds_page *page = &sim_machine(l->s, l->node)->deeds;
     const uint32_t steps = l->first[l->own + 1], boot = steps > l->first[l->own] ? l->steps[steps - 1].boot : BOOT_NEXT;
-    struct part *now = NULL;
+    struct deed_part *now = NULL;
     p->count = 0;
     for (uint32_t i = 0; i < visit->count; i++) {
         const struct share *share = &visit->shares[i];
@@ -101,7 +101,8 @@ static void parts_find(const struct look *l, uint32_t counter, const struct visi
     for (uint32_t i = 0; i < p->count && boot != BOOT_NEXT; i++) {
         if (p->items[i].boot == boot) now = &p->items[i];
     }
-    if (!now) now = part_add(p, &(struct part){ .boot = boot, .replica = l->own, .to = UINT64_MAX, .is_own = true });
+    if (!now)
+        now = part_add(p, &(struct deed_part){ .boot = boot, .replica = l->own, .to = UINT64_MAX, .is_own = true });
     now->adds += pending->adds;
     now->total += pending->total;
     if (pending->cleared) now->cleared = pending->cleared;
@@ -109,7 +110,8 @@ static void parts_find(const struct look *l, uint32_t counter, const struct visi
 
 /* The most that any reset has cleared of the part, or any of its own replica. False: what it saw lies behind a fork in
  * the middle of the boot, which this node has not settled yet. */
-static bool part_cleared(const struct parts *p, const struct part *part, bool by_own, struct cleared_boot *ret_most)
+static bool part_cleared(const struct parts *p, const struct deed_part *part, bool by_own,
+                         struct cleared_boot *ret_most)
 {
     *ret_most = (struct cleared_boot){ .boot = part->boot };
     for (uint32_t i = 0; i < p->count; i++) {
@@ -180,10 +182,10 @@ void deeds_clear(struct sim *s, uint32_t node, uint32_t counter, bool all)
     struct clearing c = { .look = &l, .counter = counter };
     cell_visit(node_keyspace(sim_node(s, node)), bytes_of(f->name, f->name_len), visit_clear, &c);
     REQUIRE(c.parts.count > 0);
-    const struct part *parts = c.parts.items, *own = &parts[c.parts.count - 1]; /* what the present boot wrote */
+    const struct deed_part *parts = c.parts.items, *own = &parts[c.parts.count - 1]; /* what the present boot wrote */
     struct cleared *cleared = cleared_new(&s->deeds, own->cleared, c.parts.count);
     for (uint32_t i = 0; i < c.parts.count; i++) {
-        const struct part *part = &parts[i];
+        const struct deed_part *part = &parts[i];
         const struct cleared_boot seen = { part->boot, part->adds, part->is_own ? 0 : part->seq, part->total };
         if (all || part->is_own || part->is_former) cleared_raise(cleared, &seen);
     }
@@ -205,7 +207,7 @@ static bool cleared_take_own(struct cleared *c, const struct parts *p)
 {
     bool has_news = false, is_covered = false;
     for (uint32_t i = p->count; i-- > 0;) {
-        const struct part *part = &p->items[i];
+        const struct deed_part *part = &p->items[i];
         struct cleared_boot most, own;
         if (!part->is_own || !part_cleared(p, part, true, &own) || !part_cleared(p, part, false, &most)) continue;
         is_covered |= most.adds > own.adds;
@@ -221,7 +223,7 @@ static bool cleared_take_over(struct cleared *c, const struct parts *p)
     bool has_news = false;
     uint32_t assigner = 0; /* the latest */
     for (uint32_t i = 0; i < p->count; i++) {
-        const struct part *part = &p->items[i];
+        const struct deed_part *part = &p->items[i];
         for (uint32_t k = 0; part->is_own && part->cleared && k < part->cleared->count; k++) {
             if (!is_own_boot(p, part->cleared->boots[k].boot)) has_news |= cleared_raise(c, &part->cleared->boots[k]);
         }
@@ -284,7 +286,7 @@ const struct cleared *cleared_commit(struct pending_deed *pending, uint32_t boot
     return cleared;
 }
 
-static void hold_cleared(const struct deeds *d, uint32_t counter, const struct cleared *c, struct holding *held)
+static void hold_cleared(const struct deeds *d, uint32_t counter, const struct cleared *c, struct deed_holding *held)
 {
     for (uint32_t i = 0; c && i < c->count; i++) {
         const struct boot_deeds *of = &d->boots[c->boots[i].boot];
@@ -297,7 +299,7 @@ static void hold_cleared(const struct deeds *d, uint32_t counter, const struct c
 }
 
 /* The last deed that was on a disk says all that its boot has cleared; nobody else has heard of later ones. */
-void cleared_hold(const struct deeds *d, struct holding *held)
+void cleared_hold(const struct deeds *d, struct deed_holding *held)
 {
     for (uint32_t boot = 1; boot < d->count; boot++) {
         const struct boot_deeds *b = &d->boots[boot];
@@ -340,7 +342,7 @@ static void explain_assigned(const struct assignment *a)
 static void explain(const struct look *l, const struct parts *p, const struct visit *visit)
 {
     for (uint32_t i = 0; i < p->count; i++) {
-        const struct part *part = &p->items[i];
+        const struct deed_part *part = &p->items[i];
         const struct boot_deeds *b = &l->s->deeds.boots[part->boot];
         fprintf(stderr, "boot %u (n%u, after %llu): %u adds, %lld, up to seq %llu%s; cleared", part->boot,
                 part->boot != BOOT_NEXT ? b->machine : l->node, (unsigned long long)b->start, part->adds,
@@ -384,7 +386,7 @@ static bool is_split_elsewhere(const struct look *l, uint32_t replica)
 
 /* The entry still bore a value that a boot before the fork had assigned. That boot's replica says it, or what ended it.
  */
-static bool is_from_before(const struct parts *p, const struct part *part)
+static bool is_from_before(const struct parts *p, const struct deed_part *part)
 {
     const uint32_t assigner = part->cleared->assigner;
     for (uint32_t i = 0; i < p->count; i++) {
@@ -413,7 +415,7 @@ struct shown {
     bool exists;
 };
 
-static void shown_add(struct shown *sum, const struct part *part, const struct cleared_boot *most)
+static void shown_add(struct shown *sum, const struct deed_part *part, const struct cleared_boot *most)
 {
     if (most->adds >= part->adds) return;
     sum->value += part->total - most->total;
@@ -446,7 +448,7 @@ static bool is_without_bases(const struct look *l, uint32_t counter, const struc
     bool is_gone = false;
     uint32_t end = from;
     for (; end < p->count && p->items[end].replica == p->items[from].replica; end++) {
-        const struct part *part = &p->items[end];
+        const struct deed_part *part = &p->items[end];
         struct cleared_boot most, own;
         if (!part_cleared(p, part, false, &most) || !part_cleared(p, part, true, &own)) return false;
         shown_add(&sum, part, &most);

@@ -34,7 +34,6 @@ void oracle_fail(struct sim *s, uint32_t node, const char *check, const char *fo
 /* Steps go when their boot is firm, which not all nodes hear at once. */
 static uint64_t bases_digest(const struct base_list *list, uint64_t digest)
 {
-    digest = ~digest; /* what is in one list is not in the other */
     for (uint32_t i = 0; i < list->count; i++) {
         const struct replica_base *item = &list->items[i];
         if (item->boot != 0) continue;
@@ -44,9 +43,10 @@ static uint64_t bases_digest(const struct base_list *list, uint64_t digest)
     return digest;
 }
 
-static uint32_t extras_digest(const struct extras *x)
+static uint32_t extras_digest(const struct entry *entry)
 {
-    if (!x) return 0;
+    const struct extras *x = entry->extras;
+    if (!x) return (uint32_t)entry_lifetime_sum(entry) & ~1u;
     uint64_t facts[] = { x->add_seq,
                          (uint64_t)x->after,
                          x->self_base.seq,
@@ -54,17 +54,9 @@ static uint32_t extras_digest(const struct extras *x)
                          x->assigned.stamp.time,
                          x->assigned.stamp.replica,
                          (uint64_t)x->assigned.value,
-                         x->due.set.time,
-                         x->due.set.replica,
-                         x->due.at_ms };
-    uint64_t digest = bases_digest(&x->later, bases_digest(&x->bases, XXH3_64bits(facts, sizeof facts)));
+                         entry_lifetime_sum(entry) };
+    uint64_t digest = bases_digest(&x->bases, XXH3_64bits(facts, sizeof facts));
     return (uint32_t)digest | 1;
-}
-
-uint64_t oracle_stamp(const struct extras *x)
-{
-    if (!x) return 0;
-    return x->due.set.time > x->assigned.stamp.time ? x->due.set.time : x->assigned.stamp.time;
 }
 
 bool oracle_block_begin(struct sim *s, uint32_t node, struct block_reader *reader, struct bytes block,
@@ -87,8 +79,7 @@ bool oracle_block_next(struct sim *s, uint32_t node, struct block_reader *reader
     *ret_seq = entry.seq;
     *ret_entry = (struct line_entry){ .net = entry.net,
                                       .counter = registry_counter(&s->registry, name),
-                                      .extras = extras_digest(entry.extras),
-                                      .stamp = oracle_stamp(entry.extras),
+                                      .extras = extras_digest(&entry),
                                       .assigned = entry.extras ? entry.extras->assigned.stamp.time : 0,
                                       .is_bare = entry_is_bare(&entry) };
     extras_free(entry.extras);
@@ -141,16 +132,15 @@ static void own_entry(struct sim *s, uint32_t node, uint64_t append, uint64_t se
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
     struct line *line = &s->registry.lines[l->own];
-    const char *name = s->registry.fates[entry->counter].name;
     if (seq != line->count + 1)
         oracle_fail(s, node, "SEQ_RISES", "own seq %llu after %llu", (unsigned long long)seq,
                     (unsigned long long)line->count);
     ledger_fit_counter(l, entry->counter);
-    const bool may_follow = s->options.skew_ms > 0; /* a deadline that it has heard of */
-    if (s->options.commands && s->options.tidies)
+    const struct fate *f = &s->registry.fates[entry->counter];
+    if ((s->options.commands && s->options.tidies) || !fate_holds_value(f))
         l->total[entry->counter] = entry->net; /* it may have begun anew, unasked; what reads show is judged */
-    else if ((!l->changed[entry->counter] && !may_follow) || entry->net != l->total[entry->counter])
-        oracle_fail(s, node, "COMMIT_WHOLE", "%s commits %lld, expected %lld%s", name, (long long)entry->net,
+    else if ((!l->changed[entry->counter] && !f->may_expire) || entry->net != l->total[entry->counter])
+        oracle_fail(s, node, "COMMIT_WHOLE", "%s commits %lld, expected %lld%s", f->name, (long long)entry->net,
                     (long long)l->total[entry->counter], l->changed[entry->counter] ? "" : ", unchanged");
     l->changed_count -= l->changed[entry->counter];
     l->changed[entry->counter] = 0;
@@ -364,7 +354,6 @@ static void facts_see(struct sim *s, uint32_t node, const struct append_facts *a
     const struct ledger *l = &sim_machine(s, node)->ledger;
     for (uint32_t i = 0; i < a->facts_count; i++) {
         if ((a->facts[i].line == l->own) != own) continue;
-        if (!own) past_hear(s, node, a->facts[i].counter);
         oracle_see(s, node, a->facts[i].counter);
     }
     for (uint32_t i = 0; !own && i < a->spans_count; i++) oracle_claim(s, node, a->spans[i].line);
@@ -447,7 +436,6 @@ void oracle_ended(struct sim *s, uint32_t node, enum end how)
     if (how == END_LOST) deeds_shrink(s, node, NULL);
     if (how == END_POWER && s->options.async) deeds_shrink(s, node, &m->deeds.disk);
     l->appends_count = 0;
-    past_end(s, node);
     if (how > l->ended) l->ended = how;
     if (how == END_LOST || how == END_OLD || (how == END_POWER && s->options.async)) s->lossy = true;
     if (how != END_KILL || m->is_forked) oracle_lost(s, node); /* is_forked: its disk may have been damaged */

@@ -122,7 +122,6 @@ void oracle_claim(struct sim *s, uint32_t node, uint32_t line); /* what the node
 /* Reading what a core wrote; damage ends the run. */
 struct block_reader;
 struct line_entry;
-uint64_t oracle_stamp(const struct extras *x); /* the latest in it; 0: there is none */
 bool oracle_block_begin(struct sim *s, uint32_t node, struct block_reader *reader, struct bytes block,
                         uint32_t *ret_line); /* whether it makes a claim */
 bool oracle_block_next(struct sim *s, uint32_t node, struct block_reader *reader, uint64_t *ret_seq,

@@ -3,9 +3,7 @@
  * replica did to each counter, in order, and of each reset how much its node had seen of the others. So it knows, from
  * the entries that a node holds, which increments are there and which of these were cleared, without a seq or a base.
  *
- * Without deadlines that is exact, at any time. Deadlines are judged by clocks that disagree, and reach what their node
- * could know: some increments are surely counted, some surely not, and a read may show any sum in between. What is sure
- * is what test/model/expiry.py says. */
+ * That is exact, at any time, until a counter may expire (fate.may_expire). sim/application judges such keys. */
 #ifndef QUIPU_SIM_ORACLE_RESET_H
 #define QUIPU_SIM_ORACLE_RESET_H
 
@@ -18,40 +16,29 @@ struct sim;
 struct registry;
 struct line_entry;
 
-/* All deadlines of a counter are remembered, and so many may be set. */
-#define DEADLINES_MAX 48u
-bool oracle_may_end(struct sim *s, struct bytes name);
-
 /* What a client did. */
 struct past_command {
     bool clears_all, clears_own;
     bool has_value; /* assigned, if it clears all */
     int64_t value;
-    uint64_t ends_ms; /* the new deadline; 0: it stays, or if all is cleared it is never */
 };
 void past_add(struct sim *s, uint32_t node, uint32_t counter, int64_t delta);
 void past_look(struct sim *s, uint32_t node, uint32_t counter); /* before anything that may set a stamp */
 void past_command(struct sim *s, uint32_t node, uint32_t counter, const struct past_command *command);
-/* When the node's own entry was last assigned something, a value or none; in runs with deadlines. */
-uint64_t past_assigned(struct sim *s, uint32_t node, uint32_t counter);
 /* The node claims all entries that there are. */
 bool past_has_all(struct sim *s, uint32_t node);
 
 /* What became of it. */
 void past_commit(struct sim *s, uint32_t node, struct line_entry *entry); /* it holds all that there is by now */
-void past_hear(struct sim *s, uint32_t node, uint32_t counter); /* an entry of the counter has been taken in */
-void past_end(struct sim *s, uint32_t node);                    /* of the process */
-void past_recover(struct sim *s, uint32_t node, uint32_t own);  /* its own entries are back, as the ledger has them */
+void past_recover(struct sim *s, uint32_t node, uint32_t own); /* its own entries are back, as the ledger has them */
 void past_release(struct registry *r);
 
-/* Ends the run if a read may not show this. at_rest: all has arrived, and no deadline is near. */
+/* Ends the run if a read may not show this. at_rest: all has arrived. */
 void oracle_judge(struct sim *s, uint32_t node, uint32_t counter, int64_t value, bool exists, bool at_rest);
 void past_check_rest(struct sim *s, uint32_t node);
 /* ... or a drain take this out. */
 void oracle_judge_drained(struct sim *s, uint32_t node, uint32_t counter, int64_t taken);
 /* For whoever has to find out why: what the node holds, on standard error. */
 void oracle_explain(struct sim *s, uint32_t node, uint32_t counter);
-/* Clocks may disagree about some deadline. */
-bool oracle_is_near_deadline(const struct sim *s);
 
 #endif

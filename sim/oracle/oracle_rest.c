@@ -3,7 +3,7 @@
 #include "sim/cell.h"
 #include "sim/world/world.h"
 
-#include "crdt/tidy.h"
+#include "crdt/gc.h"
 #include "node/rotation.h"
 
 #include <stdio.h>
@@ -99,6 +99,7 @@ static bool values_agree(struct sim *s, uint32_t first, char problem[PROBLEM_BYT
     if (was_guessed(s)) return true;
     for (uint32_t c = 0; c < s->registry.fates_count; c++) {
         const struct fate *f = &s->registry.fates[c];
+        if (!fate_holds_value(f)) continue;
         const struct seen here = sim_look(s, first, f->name);
         if (sums_up && !f->may_lack_drain && !value_allowed(s, f, here.value, all)) {
             snprintf(problem, PROBLEM_BYTES, "n%u shows %.99s as %lld; answered %lld, never answered %lld to %lld",
@@ -147,11 +148,13 @@ bool oracle_catches_up(const struct sim *s, uint32_t node)
 void entries_sum_visit(void *context, const struct visit *visit)
 {
     struct entries_sum *p = context;
+    const bool holds_value = visit->name.len > 0 && name_holds_value(visit->name);
     /* A place that lost what it held, or will. */
-    if (!visit->exists && (p->values_only || tidy_is_bare(visit->shares, visit->count))) return;
+    if (!(visit->exists && holds_value) && (p->values_only || gc_has_only_tombstones(visit->shares, visit->count)))
+        return;
     uint64_t name = XXH3_64bits(visit->name.ptr, visit->name.len);
     uint64_t value[] = { name, (uint64_t)visit->value, visit->exists };
-    p->sum += XXH3_64bits(value, sizeof value);
+    if (holds_value) p->sum += XXH3_64bits(value, sizeof value);
     if (p->values_only) return;
     for (uint32_t i = 0; i < visit->count; i++) {
         const struct share *share = &visit->shares[i];

@@ -5,6 +5,7 @@
 #define QUIPU_SIM_REGISTRY_H
 
 #include "base/bytes.h"
+#include "crdt/name.h"
 #include "crdt/replicas.h"
 
 #include <stdbool.h>
@@ -15,22 +16,32 @@ struct fate {
     char *name;
     uint32_t name_len;
     int128 answered;
-    int128 maybe_min, maybe_max;    /* of those never answered */
-    struct deadline_set *deadlines; /* oracle_reset.c */
-    uint32_t deadlines_count, deadlines_cap;
+    int128 maybe_min, maybe_max; /* of those never answered */
+    bool may_expire;             /* a client has given it a TTL, or has created it with SET NX in a run with TTLs */
     bool is_beyond;      /* a drain took all that 64 bits can say, and left the rest: what is there is not followed */
     bool may_lack_drain; /* damage may have taken one from the only disk that had it; no net tells how much it was */
 };
 
+/* False for the record that holds a key's TTL, which clients cannot address. */
+static inline bool name_holds_value(struct bytes name)
+{
+    const enum name_kind kind = name_decode(name).kind;
+    return kind == NAME_COUNTER || kind == NAME_FIELD;
+}
+
+static inline bool fate_holds_value(const struct fate *f)
+{
+    return name_holds_value(bytes_of(f->name, f->name_len));
+}
+
 struct line_entry {
     int128 net;
     uint32_t counter;
-    bool is_bare;          /* nothing is in it: it may be dropped (crdt/tidy.h) */
+    bool is_bare;          /* nothing is in it: it may be dropped (crdt/gc.h) */
     bool is_retired;       /* a node has removed it without a tombstone (crdt/retirement.h) */
     uint32_t extras;       /* a digest of what is beyond net; 0: nothing is */
     uint32_t adds, resets; /* oracle_reset.c: so much of the counter's past is in it */
     uint32_t cleared;      /* of the adds, as its owner knew by then */
-    uint64_t stamp;        /* the latest in it, of what was assigned or of a deadline */
     uint64_t assigned;     /* of what was assigned; 0: it says of nothing that it was */
 };
 

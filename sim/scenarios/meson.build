@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 sim_sources += files(
   'scenarios.c',
+  'stories_application.c',
   'stories_barrier.c',
   'stories_cluster.c',
   'stories_damage.c',

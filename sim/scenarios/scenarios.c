@@ -119,6 +119,14 @@ static const struct scenario scenarios[] = {
     { "SIM-70b", "... not while their TTL can be extended", story_retirement_awaits_extensions },
     { "SIM-70c", "a forgotten node returns after its entries were retired", story_retired_owner_returns },
     { "SIM-70d", "a random run with every command and lost disks leaves nothing behind", story_random_retirement },
+    { "SIM-80", "a sliding TTL loses no increment", story_sliding_ttls },
+    { "SIM-80b", "a fixed window lasts until its reported expiry", story_fixed_windows },
+    { "SIM-80c", "a gauge keeps its increments and decrements", story_gauges },
+    { "SIM-80d", "a collector reads each increment once", story_collector },
+    { "SIM-80e", "a retried increment counts once, and expires", story_ids_with_ttls },
+    { "SIM-80f", "the first SET NX stands", story_seeding },
+    { "SIM-80g", "a ban outlasts a concurrent SET NX", story_bans },
+    { "SIM-80h", "sequential commands behave as on Redis", story_sequential_commands },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

@@ -35,6 +35,16 @@ void story_settled_copies_meet(uint64_t seed, struct tally *tally);
 void story_settled_copies_are_met_by_others(uint64_t seed, struct tally *tally);
 void story_own_history_lost(uint64_t seed, struct tally *tally);
 
+/* stories_application.c */
+void story_sliding_ttls(uint64_t seed, struct tally *tally);
+void story_fixed_windows(uint64_t seed, struct tally *tally);
+void story_gauges(uint64_t seed, struct tally *tally);
+void story_collector(uint64_t seed, struct tally *tally);
+void story_ids_with_ttls(uint64_t seed, struct tally *tally);
+void story_seeding(uint64_t seed, struct tally *tally);
+void story_bans(uint64_t seed, struct tally *tally);
+void story_sequential_commands(uint64_t seed, struct tally *tally);
+
 /* stories_barrier.c */
 void story_read_barrier(uint64_t seed, struct tally *tally);
 void story_barrier_after_lost_entries(uint64_t seed, struct tally *tally);

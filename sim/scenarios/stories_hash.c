@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hashes as a whole. The oracle judges fields as the ordinary counters that they are; these scenarios check what it
- * cannot see: the TTL of a hash, its type, and commands that write several counters. */
+/* Hashes as a whole: their TTL, their type, and commands that write several fields. */
 #include "sim/scenarios/stories.h"
 
 #include "node/counters.h"
@@ -88,29 +87,13 @@ static void expect_totals(struct stage *t, const char *what)
         uint64_t expiring;
         const uint64_t keys = keyspace_count_keys(k, 0, &expiring);
         for (uint32_t i = 0; i < FIELDS; i++) {
-            struct field field = { .name = field_at(i) };
+            struct member_value field = { .name = field_at(i) };
             story_expect(t->sim, keyspace_fields_get(k, &ref, &field, 1, &hash) == ERR_OK, "the key is no counter");
             story_expect(t->sim, field.value == t->totals[i], what);
             length += field.exists;
         }
         story_expect(t->sim, hash.value == length && keys == (length > 0), "HLEN and DBSIZE agree with the fields");
     }
-}
-
-static void count_cell(void *context, const struct visit *visit)
-{
-    (void)visit;
-    ++*(uint32_t *)context;
-}
-
-static bool is_collected(struct sim *s)
-{
-    uint32_t cells = 0;
-    for (uint32_t node = 0; node < NODES; node++) {
-        struct walk walk = { 0 };
-        while (keyspace_walk(keyspace_at(s, node), &walk, 1024, count_cell, &cells)) continue;
-    }
-    return cells == 0;
 }
 
 static struct stage begin(uint64_t seed, struct tally *tally)
@@ -134,7 +117,7 @@ static struct stage begin(uint64_t seed, struct tally *tally)
 
 static void end(struct stage *t)
 {
-    story_expect(t->sim, sim_run_until(t->sim, is_collected, 10 * SETTLE_MS), "all memory is reclaimed");
+    story_expect(t->sim, sim_run_until(t->sim, sim_stores_nothing, 10 * SETTLE_MS), "all memory is reclaimed");
     story_end(t->sim);
 }
 
@@ -240,10 +223,9 @@ void story_late_expiry(uint64_t seed, struct tally *tally)
     story_expect(s, counter_exists(s, 1), "the isolated node knows of no TTL");
     sim_mend_all(s);
     story_expect(s, sim_run_until(s, sim_is_settled, SETTLE_MS), "the nodes exchange their entries");
-    sim_run_ms(s, TTL_MS + 2 * SKEW_MS);
     memset(t.totals, 0, sizeof t.totals);
     for (uint32_t node = 0; node < NODES; node++)
-        story_expect(s, !counter_exists(s, node), "the counter expires within one more TTL");
+        story_expect(s, !counter_exists(s, node), "the counter expires when its TTL arrives");
     expect_totals(&t, "so do all fields");
     if (restarts > 1)
         story_end(s);
@@ -266,7 +248,7 @@ void story_hash_extended_by_an_excused_member(uint64_t seed, struct tally *tally
     sim_run_ms(s, 20 * TTL_MS);
     sim_mend_all(s);
     sim_run_ms(s, 5 * TTL_MS);
-    expect_totals(&t, "the extension also holds for fields that were created or renewed during the outage");
+    expect_totals(&t, "the extension also holds for fields that were created during the outage");
     end(&t);
 }
 
@@ -279,7 +261,7 @@ static void any_command(struct stage *t, uint32_t node)
     const enum change_kind kind = kinds[draw(t, 4)];
     struct seen hash;
     if (choice < 11) {
-        struct field field = { .name = field_at(draw(t, 4)), .value = 1 };
+        struct member_value field = { .name = field_at(draw(t, 4)), .value = 1 };
         (void)has_written(t->sim, node,
                           keyspace_fields_write(k, &ref, &(struct field_write){ .kind = kind }, &field, 1, &hash));
     } else if (choice < 17) {
@@ -293,7 +275,7 @@ static void any_command(struct stage *t, uint32_t node)
             (struct change){ .kind = choice == 17 ? kind : CHANGE_DELETE, .amount = 1, .upper = INT64_MAX });
     } else {
         const struct key_copy copy = { ref, key_at(k, draw(t, KEYS)), .replaces = true, .moves = kind == CHANGE_ADD };
-        (void)has_written(t->sim, node, keyspace_copy(k, &copy, &hash.commit));
+        (void)has_written(t->sim, node, keyspace_copy(k, &copy, &hash.commit, NULL));
     }
 }
 
@@ -302,7 +284,7 @@ static int64_t fields_checksum(struct keyspace *k, const struct key_ref *ref)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < FIELDS; i++) {
-        struct field field = { .name = field_at(i) };
+        struct member_value field = { .name = field_at(i) };
         struct seen hash;
         REQUIRE(keyspace_fields_get(k, ref, &field, 1, &hash) == ERR_OK);
         sum = (sum * 1009 + (uint64_t)field.value) % 1000000007;
@@ -319,8 +301,8 @@ static bool keys_agree(struct sim *s)
             const struct key_ref ref = key_at(k, key);
             struct name_buffer room;
             keyspace_get(k, ref.hash, key_stored_name(&ref, &room), &seen[node]);
-            if (seen[node].is_hash) seen[node].value += FIELDS * fields_checksum(k, &ref);
-            if (seen[node].is_hash != seen[0].is_hash || seen[node].value != seen[0].value ||
+            if (seen[node].type == KEY_HASH) seen[node].value += FIELDS * fields_checksum(k, &ref);
+            if (seen[node].type != seen[0].type || seen[node].value != seen[0].value ||
                 seen[node].expires_ms != seen[0].expires_ms)
                 return false;
         }
@@ -343,7 +325,7 @@ void story_hashes_in_partitions(uint64_t seed, struct tally *tally)
             sim_run_ms(s, draw(&t, 100));
         }
         sim_mend_all(s);
-        story_expect(s, sim_run_until(s, sim_is_settled, SETTLE_MS), "renewals come to an end");
+        story_expect(s, sim_run_until(s, sim_is_settled, SETTLE_MS), "the nodes exchange their entries");
         story_expect(s, sim_run_until(s, keys_agree, 10 * SKEW_MS), "nodes agree on type, values and TTL");
     }
     sim_run_ms(s, 20 * TTL_MS);

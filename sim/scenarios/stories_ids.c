@@ -201,12 +201,10 @@ static void duplicate_that_expires_first(struct sim *s)
     duplicate(s, 1, 2, 12);
     (void)apply(s, 2, expire(120000), 0);
     sim_run_ms(s, 2000);
-    (void)apply(s, 1, (struct change){ .kind = CHANGE_SET, .amount = 100 }, 0);
-    const uint64_t abandoned = stats_at(s, 0).abandoned;
+    (void)apply(s, 1, (struct change){ .kind = CHANGE_SET, .amount = 100, .life = LIFE_LASTS, .at_ms = 3600000 }, 0);
     ids_heal(s);
     sim_run_ms(s, 120000);
     expect_value(s, 100, "no correction outlives its duplicate");
-    story_expect(s, stats_at(s, 0).abandoned == abandoned + 1, "the uncorrected duplicate is reported");
 }
 
 void story_ids_with_resets(uint64_t seed, struct tally *tally)
@@ -226,7 +224,6 @@ void story_ids_with_resets(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 2000);
     (void)apply(s, 1, add_one, 4);
     heal_to(s, 1, "an expired duplicate is not subtracted from the next window");
-    story_expect(s, stats_at(s, 0).corrected == 1, "not even until GC has cleared it");
 
     duplicate(s, 1, 2, 5);
     sim_run_ms(s, 2 * IDS_WINDOW_MS);

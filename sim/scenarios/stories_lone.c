@@ -82,9 +82,9 @@ static bool stands(const struct lone *l, const struct known_deeds *known, uint32
     return true;
 }
 
-/* The sum of the increments that a fallback TTL may have ended: those whose node had missed an expiry, and those made
+/* The sum of the increments that a late TTL may have ended: those whose node had missed an expiry, and those made
  * on top of them. */
-static int64_t fallback_sum(const struct lone *l, const struct known_deeds *known, uint32_t counter)
+static int64_t late_sum(const struct lone *l, const struct known_deeds *known, uint32_t counter)
 {
     struct known_deeds late = { 0 };
     int64_t sum = 0;
@@ -104,12 +104,12 @@ static int64_t fallback_sum(const struct lone *l, const struct known_deeds *know
 }
 
 /* Of what was assigned on both sides either may hold, or nothing, if one side has deleted it. Only the final check
- * allows for fallback TTLs: before it, a missing increment may still be in transit. */
+ * allows for late TTLs: before it, a missing increment may still be in transit. */
 static bool is_right(struct lone *l, uint32_t node, uint32_t counter, bool is_final)
 {
     const struct known_deeds *known = &l->known[node];
     const struct seen seen = sim_look(l->sim, node, lone_name(counter));
-    const int64_t slack = is_final ? fallback_sum(l, known, counter) : 0;
+    const int64_t slack = is_final ? late_sum(l, known, counter) : 0;
     int64_t sum = 0;
     uint32_t adds = 0, resets = 0;
     bool is_one = false, is_assigned = false;

@@ -3,7 +3,6 @@
 #include "sim/scenarios/stories.h"
 
 #include "node/counters.h"
-#include "sim/cell.h"
 #include "sim/run.h"
 #include "sim/world/lives.h"
 #include "sim/world/world.h"
@@ -35,8 +34,7 @@ static void expire(struct sim *s, uint32_t node, const char *name, uint64_t ttl_
 static uint32_t nodes_storing(struct sim *s, const char *name)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < s->options.nodes; i++)
-        count += sim_is_up(s, i) && cell_of(node_keyspace(sim_node(s, i)), bytes_of_text(name)) != 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) count += sim_is_up(s, i) && sim_stores(s, i, name);
     return count;
 }
 

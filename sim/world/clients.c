@@ -80,10 +80,7 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
     struct seen before = { .exists = true }, seen;
     REQUIRE(delta != 0);
     sim_tell_clock(s, node);
-    if (s->options.skew_ms > 0) {
-        keyspace_get(k, keyspace_hash(k, name), name, &before);
-        past_look(s, node, registry_counter(&s->registry, name));
-    }
+    if (s->options.skew_ms > 0) keyspace_get(k, keyspace_hash(k, name), name, &before);
     enum err err = keyspace_add(k, keyspace_hash(k, name), name, delta, &seen);
     if (err != ERR_OK) return err;
     s->tally->increments++;
@@ -103,50 +100,48 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
     return ERR_OK;
 }
 
-/* What was done, for the oracle. */
-static struct past_command command_of(struct sim *s, uint32_t node, const struct change *change,
-                                      const struct changed *changed)
+/* Unless the node is catching up, or the time has passed by a peer's clock, the key has the TTL that was set. */
+static void check_expiry(struct sim *s, uint32_t node, uint32_t counter, const struct change *change,
+                         const struct changed *changed)
 {
-    struct past_command command = { .clears_all = change->kind == CHANGE_SET || change->kind == CHANGE_DELETE,
-                                    .clears_own = change->kind == CHANGE_DRAIN,
-                                    .has_value = change->kind == CHANGE_SET,
-                                    .value = change->amount };
-    const bool is_ending = change->life == LIFE_ENDS && change->at_ms <= sim_judged_ms(s, node);
-    if (is_ending) return (struct past_command){ .clears_all = true };
-    if (change->life == LIFE_KEEP && change->kind == CHANGE_SET) command.ends_ms = changed->before.expires_ms;
-    if (change->life == LIFE_ENDS) command.ends_ms = change->at_ms;
-    if (change->life == LIFE_FOREVER && change->kind != CHANGE_SET && changed->before.expires_ms > 0)
-        command.ends_ms = DEADLINE_NEVER;
-    if (change->life_conditions & IF_IMMORTAL && changed->before.expires_ms > 0) command.ends_ms = 0;
-    return command;
+    if (change->life != LIFE_ENDS || change->at_ms <= sim_judged_ms(s, node) + 2 * s->options.skew_ms) return;
+    if ((change->life_conditions & IF_IMMORTAL && changed->before.expires_ms > 0) || !past_has_all(s, node)) return;
+    s->tally->checks[CHECK_READ_IN_TIME]++;
+    if (changed->after.expires_ms != change->at_ms)
+        oracle_fail(s, node, "READ_IN_TIME", "%s ends at %llu, expected %llu", s->registry.fates[counter].name,
+                    (unsigned long long)changed->after.expires_ms, (unsigned long long)change->at_ms);
 }
 
 static void take_change(struct sim *s, uint32_t node, uint32_t counter, const struct change *change,
                         const struct changed *changed)
 {
-    const struct past_command command = command_of(s, node, change, changed);
+    const struct past_command command = { .clears_all = change->kind == CHANGE_SET || change->kind == CHANGE_DELETE,
+                                          .clears_own = change->kind == CHANGE_DRAIN,
+                                          .has_value = change->kind == CHANGE_SET,
+                                          .value = change->amount };
     const int64_t delta = change->kind == CHANGE_ADD ? changed->applied : 0;
-    if (change->kind == CHANGE_ADD && change->life != LIFE_ENDS)
-        check_beginning(s, node, counter, &changed->before, &changed->after);
+    const bool sets_ttl = change->kind == CHANGE_LIFE || change->life == LIFE_ENDS || change->life == LIFE_LASTS;
+    s->registry.fates[counter].may_expire |= sets_ttl || change->conditions & IF_ABSENT;
+    check_expiry(s, node, counter, change, changed);
+    if (change->kind == CHANGE_LIFE) return; /* it need not rewrite the counter's entry */
+    if (change->kind == CHANGE_ADD && !sets_ttl) check_beginning(s, node, counter, &changed->before, &changed->after);
     note_change(s, node, counter, change->kind == CHANGE_ADD, delta);
     if (change->kind == CHANGE_ADD) past_add(s, node, counter, delta);
-    if (command.clears_all || command.clears_own) deeds_clear(s, node, counter, command.clears_all);
-    if (command.clears_all || command.clears_own || command.ends_ms > 0) past_command(s, node, counter, &command);
-    if (change->life == LIFE_ENDS && command.ends_ms > 0 && changed->after.expires_ms != command.ends_ms)
-        oracle_fail(s, node, "READ_IN_TIME", "%s ends at %llu, expected %llu", s->registry.fates[counter].name,
-                    (unsigned long long)changed->after.expires_ms, (unsigned long long)command.ends_ms);
+    if (!command.clears_all && !command.clears_own) return;
+    deeds_clear(s, node, counter, command.clears_all);
+    past_command(s, node, counter, &command);
 }
 
 /* By what the answer says that it found, which is judged on its own. No deadline is one that is never. */
 static bool is_to_be_done(const struct change *change, const struct seen *found)
 {
-    const uint64_t ends_ms = found->expires_ms > 0 ? found->expires_ms : DEADLINE_NEVER;
+    const uint64_t ends_ms = found->expires_ms > 0 ? found->expires_ms : EXPIRY_NEVER;
     const int128 sum = (int128)found->value + change->amount;
     if (change->kind == CHANGE_ADD) return change->saturate || (sum >= change->lower && sum <= change->upper);
     if (change->kind == CHANGE_SET) return !(change->conditions & (found->exists ? IF_ABSENT : IF_PRESENT));
     if (!found->exists || change->kind != CHANGE_LIFE) return found->exists;
-    if (change->life == LIFE_FOREVER) return ends_ms < DEADLINE_NEVER;
-    if (change->conditions & (ends_ms < DEADLINE_NEVER ? IF_IMMORTAL : IF_MORTAL)) return false;
+    if (change->life == LIFE_FOREVER) return ends_ms < EXPIRY_NEVER;
+    if (change->conditions & (ends_ms < EXPIRY_NEVER ? IF_IMMORTAL : IF_MORTAL)) return false;
     if (change->conditions & IF_ENDS_LATER) return change->at_ms > ends_ms;
     return !(change->conditions & IF_ENDS_SOONER) || change->at_ms < ends_ms;
 }
@@ -218,10 +213,9 @@ static bool was_there(struct sim *s, uint32_t node, struct bytes name)
 static void take_set(struct sim *s, uint32_t node, const struct named_amount *item, uint64_t commit)
 {
     const uint32_t counter = registry_counter(&s->registry, item->name);
+    s->registry.fates[counter].may_expire = true;
     note_change(s, node, counter, false, 0);
     deeds_clear(s, node, counter, true);
-    past_command(s, node, counter,
-                 &(struct past_command){ .clears_all = true, .has_value = true, .value = item->amount });
     if (!was_there(s, node, item->name))
         oracle_fail(s, node, "EXISTS", "%s was set and is not there", s->registry.fates[counter].name);
     check_gate(s, node, counter, commit, true);
@@ -233,10 +227,7 @@ static enum err oracle_set_absent(struct sim *s, uint32_t node, const struct nam
     bool is_free = true, done;
     uint64_t commit;
     sim_tell_clock(s, node);
-    for (uint32_t i = 0; i < count; i++) {
-        is_free &= !was_there(s, node, items[i].name);
-        past_look(s, node, registry_counter(&s->registry, items[i].name));
-    }
+    for (uint32_t i = 0; i < count; i++) is_free &= !was_there(s, node, items[i].name);
     enum err err = keyspace_set_all(node_keyspace(sim_node(s, node)), items, count, true, &done, &commit);
     if (err != ERR_OK) return err;
     s->tally->commands++;
@@ -253,7 +244,6 @@ enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max)
     struct keyspace *k = node_keyspace(m->node);
     const uint32_t count = s->registry.fates_count;
     struct seen *seen = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *seen);
-    uint64_t *assigned = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *assigned);
     struct flush flush = { .shard = 0 };
     enum err err = ERR_OK;
     sim_tell_clock(s, node);
@@ -261,11 +251,10 @@ enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max)
         for (uint32_t c = 0; c < count; c++) {
             const struct bytes name = bytes_of(s->registry.fates[c].name, s->registry.fates[c].name_len);
             const bool existed = seen[c].exists;
+            if (!fate_holds_value(&s->registry.fates[c])) continue;
             if (pass == 0) past_look(s, node, c);
-            if (pass == 0) assigned[c] = past_assigned(s, node, c);
             keyspace_get(k, keyspace_hash(k, name), name, &seen[c]);
-            const bool has_ended_life = pass == 1 && !existed && past_assigned(s, node, c) != assigned[c];
-            if ((!existed || seen[c].exists) && !has_ended_life) continue;
+            if (!existed || seen[c].exists) continue;
             take_end(s, node, c);
             check_shown(s, node, c, &seen[c]);
             operation_add(s, m, &(struct operation){ .writes = true, .counter = c, .gate = flush.commit });
@@ -275,7 +264,6 @@ enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max)
     for (uint32_t c = 0; c < count && err == ERR_OK; c++) {
         if (seen[c].exists) oracle_fail(s, node, "EXISTS", "%s outlived a flush", s->registry.fates[c].name);
     }
-    free(assigned);
     free(seen);
     return err;
 }

@@ -113,14 +113,15 @@ static bool have_all_met(const struct run *r)
     return true;
 }
 
-/* MSETNX of this counter and of another one, if there is one that may have a deadline more. */
+/* MSETNX of this counter and of another one, if there is one. */
 static enum err set_absent(struct run *r, uint32_t node, const char *name)
 {
-    const struct registry *registry = &r->sim->registry;
+    struct registry *registry = &r->sim->registry;
+    (void)registry_counter(registry, bytes_of_text(name)); /* so that there is one to draw */
     const struct fate *other = &registry->fates[run_draw(r, registry->fates_count)];
     const struct named_amount items[] = { { bytes_of_text(name), run_draw(r, 2000) },
                                           { bytes_of(other->name, other->name_len), -(int64_t)run_draw(r, 2000) } };
-    const bool has_other = !bytes_equal(items[0].name, items[1].name) && oracle_may_end(r->sim, items[1].name);
+    const bool has_other = !bytes_equal(items[0].name, items[1].name) && fate_holds_value(other);
     return sim_set_absent(r->sim, node, items, has_other ? 2 : 1);
 }
 
@@ -131,36 +132,21 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
     if (!s->options.commands || (s->options.tidies && !have_all_met(r))) return false;
     while (command < COMMAND_COUNT && (r->command_every[command] == 0 || run_draw(r, r->command_every[command]) > 0))
         command++;
-    if (command == COMMAND_COUNT || !oracle_may_end(s, bytes_of_text(name))) return false;
+    if (command == COMMAND_COUNT || (command == COMMAND_MSETNX && s->options.skew_ms == 0)) return false;
     enum err err;
     if (command == COMMAND_FLUSHALL) {
         err = sim_flush(s, node, 1 + run_draw(r, 2 * r->counters));
     } else if (command == COMMAND_MSETNX) {
         err = set_absent(r, node, name);
     } else {
-        const struct change change = change_of(r, node, command);
+        struct change change = change_of(r, node, command);
+        /* The exact oracles know no conditional creation. Runs with TTLs and sim/application have it. */
+        if (s->options.skew_ms == 0 && !sim_look(s, node, name).exists) change.conditions &= ~(uint32_t)IF_ABSENT;
         err = sim_change(s, node, name, &change);
     }
     const bool is_refused = err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED;
     REQUIRE(err == ERR_OK || is_refused || err == ERR_RANGE || err == ERR_SKEWED); /* after a jump of its clock */
     return true;
-}
-
-static void count_cell(void *context, const struct visit *visit)
-{
-    uint32_t *cells = context;
-    *cells += visit->name.len > 0;
-}
-
-static bool is_empty(struct sim *s)
-{
-    uint32_t cells = 0;
-    for (uint32_t i = 0; i < s->options.nodes && cells == 0; i++) {
-        struct walk walk = { 0 };
-        if (!sim_is_up(s, i)) return false;
-        while (cells == 0 && keyspace_walk(node_keyspace(sim_node(s, i)), &walk, 4, count_cell, &cells)) continue;
-    }
-    return cells == 0;
 }
 
 /* A boot that nobody has settled, its owner neither, keeps what it wrote, and what that superseded. */
@@ -182,8 +168,8 @@ static void bring_old_back(struct run *r, uint32_t node)
     struct sim *s = r->sim;
     const uint32_t other = (node + 1) % s->options.nodes;
     for (uint32_t i = 0; i < COUNTED_AFTERWARDS && s->registry.fates_count > 0; i++) {
-        const char *name = s->registry.fates[run_draw(r, s->registry.fates_count)].name;
-        REQUIRE(sim_add(s, other, name, 1 + run_draw(r, 100)) == ERR_OK);
+        const struct fate *f = &s->registry.fates[run_draw(r, s->registry.fates_count)];
+        if (fate_holds_value(f)) REQUIRE(sim_add(s, other, f->name, 1 + run_draw(r, 100)) == ERR_OK);
     }
     sim_run_ms(s, 1000);
     sim_kill(s, node);
@@ -216,7 +202,7 @@ void commands_end(struct run *r)
     if (!sim_run_until(s, all_take_writes, WRITES_MS_MAX)) oracle_fail(s, 0, "WRITES", "are refused at rest");
     REQUIRE(sim_flush(s, 0, 100) == ERR_OK);
     s->options.drains_only = false;
-    const bool has_ended = sim_run_until(s, is_empty, EMPTY_MS_MAX);
+    const bool has_ended = sim_run_until(s, sim_stores_nothing, EMPTY_MS_MAX);
     if (s->histories) return; /* nodes with histories that cannot be merged never agree on what to collect */
     const struct replicas *replicas = node_replicas(sim_node(s, 0));
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {

@@ -90,6 +90,34 @@ uint64_t sim_carry_ms(struct sim *s)
     return bytes / (s->options.link_bytes_per_ms > 0 ? s->options.link_bytes_per_ms : FAST_BYTES_PER_MS);
 }
 
+struct cell_search {
+    const char *key; /* NULL: any */
+    bool is_found;
+};
+
+static void match_cell(void *context, const struct visit *visit)
+{
+    struct cell_search *search = context;
+    if (visit->name.len == 0) return;
+    search->is_found |= !search->key || bytes_equal(name_decode(visit->name).key, bytes_of_text(search->key));
+}
+
+bool sim_stores(struct sim *s, uint32_t node, const char *key)
+{
+    struct cell_search search = { .key = key };
+    struct walk walk = { 0 };
+    while (!search.is_found && keyspace_walk(node_keyspace(sim_node(s, node)), &walk, 4, match_cell, &search)) continue;
+    return search.is_found;
+}
+
+bool sim_stores_nothing(struct sim *s)
+{
+    for (uint32_t i = 0; i < s->options.nodes; i++) {
+        if (!sim_is_up(s, i) || sim_stores(s, i, NULL)) return false;
+    }
+    return true;
+}
+
 uint32_t sim_notices(const struct sim *s, uint32_t node, enum notice_kind kind)
 {
     return sim_machine(s, node)->notices[kind];

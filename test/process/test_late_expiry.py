@@ -7,7 +7,7 @@ from test_versions import build, commit_of, listed_versions
 from waiting import eventually
 
 
-@pytest.mark.parametrize("setter", ["current", "0.3.0"])
+@pytest.mark.parametrize("setter", ["current", "0.2.0"])
 def test_window_ends_although_its_ttl_arrives_late(cluster, setter):
     """The nodes run in turns, so that neither receives the other's write in time."""
     a, b = nodes = cluster.start(2)

@@ -79,7 +79,7 @@ static struct extras *random_extras(struct sample *s, uint64_t seq, uint32_t own
     if (coin(s)) x->self_base = (struct base){ number_up_to(s, seq), random_net(s) };
     if (coin(s)) x->assigned = (struct assignment){ random_stamp(s, own), coin(s), (int64_t)random_u64(&s->random) };
     if (coin(s))
-        x->due = (struct deadline){ random_stamp(s, own), coin(s) ? DEADLINE_NEVER : number_up_to(s, UINT64_MAX) };
+        x->due = (struct deadline){ random_stamp(s, own), coin(s) ? EXPIRY_NEVER : number_up_to(s, UINT64_MAX) };
     if (coin(s)) x->bases = random_list(s);
     if (coin(s)) x->later = random_list(s);
     return x;
@@ -93,7 +93,7 @@ static struct bytes random_name(struct sample *s, uint8_t *room)
     if (random_below(&s->random, 4) == 0) text[len - 1] = NAME_SUFFIX;
     struct name_parts parts = { .key = bytes_of(text, len) };
     if (random_below(&s->random, 2) == 0) {
-        parts.kind = (enum name_kind)random_below(&s->random, NAME_HASH_TTL + 1);
+        parts.kind = (enum name_kind)random_below(&s->random, NAME_HEAD + 1);
         parts.db = (uint32_t)random_below(&s->random, DATABASES);
     }
     if (parts.kind == NAME_FIELD) parts.field = bytes_of(text, (size_t)number_up_to(s, len));
@@ -340,7 +340,7 @@ static void test_example_of_the_manual_holds(void **state)
     struct replica_base base = { .replica = other, .base = { 7, 12 } };
     struct extras extras = { .add_seq = 39, .self_base = { 43, -3 }, .bases = { .items = &base, .count = 1 } };
     extras.assigned = (struct assignment){ { 1000, own }, true, 100 };
-    extras.due = (struct deadline){ { 1000, own }, DEADLINE_NEVER };
+    extras.due = (struct deadline){ { 1000, own }, EXPIRY_NEVER };
     const struct entry hits = { .seq = 41, .net = 5 }, visits = { .seq = 43, .net = -3, .extras = &extras };
     const struct entry before = { .seq = 39, .net = -3 };
     struct block_head head = { .kind = BLOCK_DELTA, .replica = own_id, .nonce = 0x1122334455667788, .from = 40 };

@@ -163,7 +163,7 @@ static void test_replies_wait_for_the_commit_of_what_they_show(void **state)
     (void)state;
     struct fixture f = hash_with_ttl(1);
     const struct key_ref key = key_of(&f, "h");
-    struct field_page page = { 0 };
+    struct member_page page = { 0 };
     struct seen seen;
     assert_ok(hincrby(&f, 0, &seen));
     assert_int_equal(seen.commit, f.commit + 1);

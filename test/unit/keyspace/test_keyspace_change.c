@@ -298,7 +298,7 @@ static void test_a_delete_takes_no_deadline_from_what_it_had_not_seen(void **sta
 static void test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard(void **state)
 {
     struct fixture *f = *state;
-    struct extras theirs = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, DEADLINE_NEVER } }; /* PERSIST */
+    struct extras theirs = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, EXPIRY_NEVER } }; /* PERSIST */
     keyspace_set_clock(f->keyspace, 1000000);
     add(f, "a", 100);
     change(f, "a", EXPIRE_AT(2000));
@@ -445,7 +445,7 @@ static void test_a_window_can_be_made_to_last_after_a_clock_was_ahead(void **sta
     *seen = (struct replica_base){ .replica = OWN, .base = { f->seq, 5 } };
     assert_int_equal(add(f, "a", 3).value, 8);
     commit_all(f);
-    theirs.due = (struct deadline){ { year_us + 1000000, 2 }, DEADLINE_NEVER };
+    theirs.due = (struct deadline){ { year_us + 1000000, 2 }, EXPIRY_NEVER };
     theirs.later = (struct base_list){ .items = seen, .count = 1 };
     keyspace_set_clock(f->keyspace, 1011000000);
     assert_ok(try_join(f, 2, "a", 2, 0, extras_new(theirs)));
@@ -468,7 +468,7 @@ static void test_what_a_peer_made_to_last_is_followed_as_well(void **state)
     commit_all(f);
     struct extras *persist = calloc(1, sizeof *persist);
     assert_non_null(persist);
-    persist->due = (struct deadline){ { 1500000, 2 }, DEADLINE_NEVER };
+    persist->due = (struct deadline){ { 1500000, 2 }, EXPIRY_NEVER };
     assert_ok(try_join(f, 2, "a", 1, 0, persist));
     assert_int_equal(get(f, "a").expires_ms, 0);
     assert_false(keyspace_is_dirty(f->keyspace));
@@ -486,7 +486,7 @@ static void test_what_is_counted_after_the_end_is_written_once(void **state)
     const struct stamp later = { 2500000, 2 };
     const struct extras theirs[] = { { .self_base = { 1, 0 }, .assigned = { later, true, 100 } },
                                      { .self_base = { 2, 0 }, .assigned = { later, false, 0 } },
-                                     { .self_base = { 3, 0 }, .due = { later, DEADLINE_NEVER } },
+                                     { .self_base = { 3, 0 }, .due = { later, EXPIRY_NEVER } },
                                      { .self_base = { 4, 0 }, .due = { later, 9000 } } };
     const char *const names[] = { "a", "b", "c", "d" };
     keyspace_set_clock(f->keyspace, 1000000);

@@ -172,7 +172,7 @@ static void test_what_a_deadline_has_cleared_stays_until_its_setter_says_so(void
     keyspace_set_clock(f.keyspace, 3000000);
     assert_false(get(&f, "a").exists);
     assert_int_equal(tidy_alone(&f), 0);
-    join_deadline(&f, 2, DEADLINE_NEVER, (struct base){ f.seq, 5 }); /* it had been moved in time */
+    join_deadline(&f, 2, EXPIRY_NEVER, (struct base){ f.seq, 5 }); /* it had been moved in time */
     assert_int_equal(get(&f, "a").value, 5);
     fixture_release(&f);
 }

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* application: a random run that is judged by what applications expect of keys with TTLs (history.h, sequential.h).
+ * Nodes crash, restart, freeze, are partitioned and excused, with garbage collection on. No disk is lost. */
+#ifndef QUIPU_SIM_APPLICATION_H
+#define QUIPU_SIM_APPLICATION_H
+
+#include "sim/report.h"
+
+/* The first four use counters or hashes. */
+enum workload {
+    WORKLOAD_SLIDING,    /* INCRBY, EXPIRE */
+    WORKLOAD_FIXED,      /* INCRBY, EXPIRE NX */
+    WORKLOAD_GAUGE,      /* INCRBY, EXPIRE on one node; mostly DECRBY, EXPIRE NX on the others */
+    WORKLOAD_COLLECTOR,  /* increments; one node reads and deletes */
+    WORKLOAD_IDS,        /* increments with ids that are retried on any node, EXPIRE */
+    WORKLOAD_SEEDING,    /* SET NX [EX], INCRBY */
+    WORKLOAD_BAN,        /* the same, and one SET with a long TTL */
+    WORKLOAD_SEQUENTIAL, /* any command, one after another */
+    WORKLOAD_COUNT
+};
+
+/* One bit for each workload. */
+typedef uint32_t workload_set;
+#define WORKLOADS_ALL ((1u << WORKLOAD_COUNT) - 1)
+
+/* Ends the process with an explanation when a check fails. */
+void application_run(uint64_t seed, workload_set kinds, struct tally *tally);
+
+/* Whether such a run, with all workloads, follows the seed's ordinary run. */
+static inline bool application_has_seed(uint64_t seed)
+{
+    return seed % 4 == 1;
+}
+
+#endif
