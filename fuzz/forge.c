@@ -79,7 +79,7 @@ struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint
     x->after = one_in(r, 2);
     if (one_in(r, 2)) x->assigned = (struct assignment){ forge_stamp(r, replicas), one_in(r, 2), 0 };
     if (x->assigned.has_value) x->assigned.value = (int64_t)random_u64(r) >> random_below(r, 64);
-    if (one_in(r, 3)) x->due = (struct deadline){ forge_stamp(r, replicas), one_in(r, 2) ? DEADLINE_NEVER : 1234 };
+    if (one_in(r, 3)) x->due = (struct deadline){ forge_stamp(r, replicas), one_in(r, 2) ? EXPIRY_NEVER : 1234 };
     x->fresh = one_in(r, 4);
     if (one_in(r, 2)) forge_bases(r, owner, replicas, &x->bases);
     if (one_in(r, 4)) forge_bases(r, owner, replicas, &x->later);

@@ -33,3 +33,8 @@ void spinlock_wait(struct spinlock *l)
         }
     }
 }
+
+void spinlock_pause(void)
+{
+    (void)thrd_sleep(&(struct timespec){ .tv_nsec = 2L * SLEEP_NS }, NULL); /* a shorter pause does no harm */
+}

@@ -12,6 +12,9 @@ struct spinlock {
 
 void spinlock_wait(struct spinlock *l); /* the slow path */
 
+/* Between two sections of a long job, without the lock: lasts until a sleeping waiter has had its chance. */
+void spinlock_pause(void);
+
 static inline void spinlock_take(struct spinlock *l)
 {
     if (atomic_exchange_explicit(&l->held, 1, memory_order_acquire) != 0) spinlock_wait(l);

@@ -96,7 +96,7 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     uint64_t commit = 0;
     enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
-    if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit);
+    if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit, NULL);
     if (err != ERR_OK) command_audit_refusal(c, err);
     command_depend_on(c, commit);
     return err;

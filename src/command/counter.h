@@ -91,7 +91,7 @@ MUST_USE static inline enum err command_stat(struct command_context *c, struct k
 MUST_USE static inline enum err command_get(struct command_context *c, struct key key, struct seen *ret_seen)
 {
     const enum err err = command_stat(c, key, ret_seen);
-    return err == ERR_OK && ret_seen->is_hash ? ERR_WRONG_TYPE : err;
+    return err == ERR_OK && ret_seen->type != KEY_COUNTER ? ERR_WRONG_TYPE : err;
 }
 
 /* Whether a write with this result tells the client something about the key. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/fields.h"
 
-static enum err check(const struct command_context *c, enum right right, struct key key, const struct field *fields,
-                      uint32_t count)
+static enum err check(const struct command_context *c, enum right right, struct key key,
+                      const struct member_value *fields, uint32_t count)
 {
     enum err err = command_check_key(c, right, key.name);
     for (uint32_t i = 0; i < count && err == ERR_OK; i++)
@@ -10,7 +10,7 @@ static enum err check(const struct command_context *c, enum right right, struct 
     return err;
 }
 
-enum err command_fields_get(struct command_context *c, struct key key, struct field *fields, uint32_t count,
+enum err command_fields_get(struct command_context *c, struct key key, struct member_value *fields, uint32_t count,
                             struct seen *ret_hash)
 {
     const struct key_ref ref = command_key_ref(c, key);
@@ -22,14 +22,14 @@ enum err command_fields_get(struct command_context *c, struct key key, struct fi
     return err;
 }
 
-enum err command_fields_scan(struct command_context *c, struct key key, uint32_t count_max, struct field_page *page,
+enum err command_fields_scan(struct command_context *c, struct key key, uint32_t count_max, struct member_page *page,
                              struct seen *ret_hash)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     const bool is_first_page = page->cursor == 0;
-    err = keyspace_fields_scan(c->service->keyspace, &ref, count_max, page, ret_hash);
+    err = keyspace_scan_members(c->service->keyspace, &ref, KEY_HASH, count_max, page, ret_hash);
     command_depend_on(c, ret_hash->commit);
     if (!is_first_page) return err;
     command_record_read(c, ret_hash);
@@ -46,7 +46,7 @@ static enum err record_write(struct command_context *c, enum err err, const stru
 }
 
 enum err command_fields_write(struct command_context *c, struct key key, const struct field_write *write,
-                              struct field *fields, uint32_t count, struct seen *ret_hash)
+                              struct member_value *fields, uint32_t count, struct seen *ret_hash)
 {
     const struct key_ref ref = command_key_ref(c, key);
     enum err err = check(c, RIGHT_WRITE, key, fields, count);
@@ -60,7 +60,7 @@ enum err command_field_add(struct command_context *c, struct key key, struct byt
 {
     const struct key_ref ref = command_key_ref(c, key);
     struct seen seen;
-    enum err err = check(c, RIGHT_WRITE, key, &(struct field){ .name = field }, 1);
+    enum err err = check(c, RIGHT_WRITE, key, &(struct member_value){ .name = field }, 1);
     if (err != ERR_OK) return err;
     err = keyspace_field_add(c->service->keyspace, &ref, field, delta, &seen);
     if (err == ERR_OK) *ret_value = seen.value;
@@ -70,7 +70,7 @@ enum err command_field_add(struct command_context *c, struct key key, struct byt
 bool command_would_create_field(const struct command_context *c, struct key key, struct bytes field)
 {
     const struct key_ref ref = command_key_ref(c, key);
-    struct field one = { .name = field };
+    struct member_value one = { .name = field };
     struct seen hash;
     return check(c, RIGHT_READ, key, &one, 1) == ERR_OK &&
            keyspace_fields_get(c->service->keyspace, &ref, &one, 1, &hash) == ERR_OK && !one.exists;

@@ -170,7 +170,7 @@ static void look_by_name(struct herald *h, const struct interest *i)
     const struct key_ref key = key_in_db(i->name, keyspace_hash_key(k, i->name), i->db);
     keyspace_get(k, key.hash, key_stored_name(&key, &room), &h->counter.seen);
     h->counter.db = i->db;
-    h->counter.is_hash = h->counter.seen.is_hash;
+    h->counter.type = h->counter.seen.type;
 }
 
 static void tell_change(struct herald *h, const struct news *news)

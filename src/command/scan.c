@@ -37,7 +37,7 @@ static void copy_key(void *context, const struct visit *visit)
     const struct name_parts parts = name_decode(visit->name);
     copy->db = parts.db;
     copy->seen = (struct seen){ .exists = true, .commit = visit->commit };
-    copy->name_len = parts.kind == NAME_HASH_TTL ? 0 : parts.key.len;
+    copy->name_len = parts.kind == NAME_HEAD ? 0 : parts.key.len;
     memcpy(copy->name, parts.key.ptr, copy->name_len);
 }
 

@@ -10,6 +10,7 @@
 #include "crdt/block.h"
 
 #include "base/alloc.h"
+#include "base/little_endian.h"
 #include "base/short.h"
 #include "base/varint.h"
 #include "crdt/replicas.h"
@@ -20,11 +21,12 @@
 #define AT_COUNT (AT_TO + 8)
 #define ENTRY_BYTES_MIN 5 /* step, name length, name, flags, net */
 #define BASE_BYTES_MIN 18 /* id, seq, net */
+#define PART_BYTES_MIN 3  /* generation, seq, net */
 #define NUMBER_BYTES_MAX 19
 
-enum { FLAG_EXTRAS = 1, FLAG_OLDER = 2, FLAG_SCOPED = 4 };
+enum { FLAG_EXTRAS = 1, FLAG_OLDER = 2, FLAG_SCOPED = 4, FLAG_GENERATION = 8 };
 
-enum part {
+enum extras_field {
     PART_ADD_SEQ = 1 << 0,
     PART_SELF_BASE = 1 << 1,
     PART_AFTER = 1 << 2,
@@ -36,23 +38,33 @@ enum part {
     PART_FRESH = 1 << 8,
     PART_BASES = 1 << 9,
     PART_LATER = 1 << 10,
+    PART_VALUE_GENERATION = 1 << 11,
+    PART_CREATED = 1 << 12,
+    PART_CLOSED = 1 << 13,
+    PART_TTL = 1 << 14,
+    PART_TTL_ENDED = 1 << 15,
 };
 
-/* Which part says nothing without which other; all there are. */
+/* Which part says nothing without one of which others; all there are. */
 static const struct {
     uint16_t part, without;
 } parts_needed[] = {
     { PART_ADD_SEQ, 0 },
     { PART_SELF_BASE, 0 },
-    { PART_AFTER, PART_SELF_BASE },
+    { PART_AFTER, PART_SELF_BASE | PART_CLOSED },
     { PART_ASSIGNED, 0 },
     { PART_ASSIGNED_BY, PART_ASSIGNED },
-    { PART_VALUE, PART_ASSIGNED },
+    { PART_VALUE, PART_ASSIGNED | PART_CREATED },
     { PART_DUE, 0 },
     { PART_DUE_BY, PART_DUE },
     { PART_FRESH, PART_DUE },
     { PART_BASES, 0 },
     { PART_LATER, PART_DUE },
+    { PART_VALUE_GENERATION, PART_VALUE },
+    { PART_CREATED, PART_VALUE_GENERATION },
+    { PART_CLOSED, 0 },
+    { PART_TTL, 0 },
+    { PART_TTL_ENDED, PART_TTL },
 };
 
 /* Of these parts, those that are known and say something. */
@@ -62,7 +74,7 @@ static unsigned parts_meant(unsigned parts)
 #pragma GCC unroll 16
     for (size_t i = 0; i < sizeof parts_needed / sizeof *parts_needed; i++) {
         unsigned part = parts_needed[i].part, without = parts_needed[i].without;
-        if ((parts & without) == without) meant |= parts & part;
+        if (without == 0 || parts & without) meant |= parts & part;
     }
     return meant;
 }
@@ -156,12 +168,41 @@ static unsigned parts_of(const struct block_writer *w, const struct replicas *re
     if (x->assigned.stamp.time > 0) parts |= PART_ASSIGNED;
     if (is_by_other(w, replicas, x->assigned.stamp)) parts |= PART_ASSIGNED_BY;
     if (x->assigned.has_value) parts |= PART_VALUE;
-    if (x->due.set.time > 0) parts |= PART_DUE;
-    if (is_by_other(w, replicas, x->due.set)) parts |= PART_DUE_BY;
-    if (x->fresh) parts |= PART_FRESH;
+    if (x->legacy.set.time > 0) parts |= PART_DUE;
+    if (is_by_other(w, replicas, x->legacy.set)) parts |= PART_DUE_BY;
+    if (x->legacy.is_exempt) parts |= PART_FRESH;
     if (x->bases.count > 0) parts |= PART_BASES;
-    if (x->later.count > 0) parts |= PART_LATER;
+    if (x->legacy.observed.count > 0) parts |= PART_LATER;
+    if (x->assigned.generation != GENERATION_UNRECORDED) parts |= PART_VALUE_GENERATION;
+    if (x->assigned.created > 0) parts |= PART_CREATED;
+    if (x->parts.count > 0) parts |= PART_CLOSED;
+    if (x->ttls.current.stamp > 0) parts |= PART_TTL;
+    if (x->ttls.ended.stamp > 0) parts |= PART_TTL_ENDED;
     return parts_meant(parts);
+}
+
+static void put_generation(struct buffer *out, const struct entry *entry, generation_id g)
+{
+    REQUIRE(g <= GENERATION_MAX);
+    buffer_signed(out, (int128)g - entry->generation);
+}
+
+static void put_ttl(struct buffer *out, const struct entry *entry, const struct ttl *ttl)
+{
+    put_generation(out, entry, ttl->since);
+    buffer_varint(out, ttl->stamp - generation_born(ttl->since));
+    buffer_varint(out, ttl->at_ms + 1); /* EXPIRY_NEVER becomes 0 */
+}
+
+static void put_closed_parts(struct buffer *out, const struct entry *entry)
+{
+    const struct part_list *parts = &entry->extras->parts;
+    buffer_varint(out, parts->count);
+    for (uint32_t i = 0; i < parts->count; i++) {
+        put_generation(out, entry, parts->items[i].generation);
+        buffer_varint(out, entry->seq - parts->items[i].seq);
+        buffer_signed(out, parts->items[i].net);
+    }
 }
 
 static void put_extras(struct block_writer *w, const struct replicas *replicas, const struct entry *entry,
@@ -178,21 +219,27 @@ static void put_extras(struct block_writer *w, const struct replicas *replicas, 
     if (parts & PART_ASSIGNED) buffer_varint(out, x->assigned.stamp.time);
     if (parts & PART_ASSIGNED_BY) buffer_id(out, replicas_id(replicas, x->assigned.stamp.replica));
     if (parts & PART_VALUE) buffer_signed(out, x->assigned.value);
-    if (parts & PART_DUE) buffer_varint(out, x->due.set.time);
-    if (parts & PART_DUE_BY) buffer_id(out, replicas_id(replicas, x->due.set.replica));
-    if (parts & PART_DUE) buffer_varint(out, x->due.at_ms + 1); /* DEADLINE_NEVER, which is common, becomes 0 */
+    if (parts & PART_DUE) buffer_varint(out, x->legacy.set.time);
+    if (parts & PART_DUE_BY) buffer_id(out, replicas_id(replicas, x->legacy.set.replica));
+    if (parts & PART_DUE) buffer_varint(out, x->legacy.at_ms + 1);
     if (parts & PART_BASES) put_list(w, replicas, &x->bases);
-    if (parts & PART_LATER) put_list(w, replicas, &x->later);
+    if (parts & PART_LATER) put_list(w, replicas, &x->legacy.observed);
+    if (parts & PART_VALUE_GENERATION) put_generation(out, entry, x->assigned.generation);
+    if (parts & PART_CREATED) buffer_signed(out, (int128)x->assigned.created - generation_born(entry->generation));
+    if (parts & PART_CLOSED) put_closed_parts(out, entry);
+    if (parts & PART_TTL) put_ttl(out, entry, &x->ttls.current);
+    if (parts & PART_TTL_ENDED) put_ttl(out, entry, &x->ttls.ended);
 }
 
 /* Each number is counted with the room that a buffer wants for the longest, which it does before it knows the length.
  */
 size_t block_older_bytes(const struct entry *older)
 {
-    size_t bytes = 2 * NUMBER_BYTES_MAX + 1;
-    if (!older->extras) return bytes;
-    size_t bases = (size_t)older->extras->bases.count + older->extras->later.count;
-    return bytes + 2 * sizeof(struct id128) + 10 * NUMBER_BYTES_MAX + bases * sizeof(struct wide_base);
+    size_t bytes = 2 * NUMBER_BYTES_MAX + 1 + sizeof(generation_id);
+    const struct extras *x = older->extras;
+    if (!x) return bytes;
+    const size_t bases = (size_t)x->bases.count + x->legacy.observed.count, numbers = 19 + 3 * (size_t)x->parts.count;
+    return bytes + 2 * sizeof(struct id128) + numbers * NUMBER_BYTES_MAX + bases * sizeof(struct wide_base);
 }
 
 size_t block_put_bytes(struct bytes name, const struct entry *entry)
@@ -213,6 +260,9 @@ static bool is_net(int128 net)
 /* May be subtracted from another. */
 static bool is_half(const struct entry *entry, const struct extras *x)
 {
+    for (uint32_t i = 0; x && i < x->parts.count; i++) {
+        if (!is_net_within(x->parts.items[i].net, NET_MAX / 2)) return false;
+    }
     return is_net_within(entry->net, NET_MAX / 2) && (!x || is_net_within(x->self_base.net, NET_MAX / 2));
 }
 
@@ -243,7 +293,12 @@ static void require_version_sound(const struct entry *entry)
     REQUIRE(entry->extras->self_base.seq <= entry->seq);
     REQUIRE(is_net(entry->extras->self_base.net));
     require_list_sound(&entry->extras->bases);
-    require_list_sound(&entry->extras->later);
+    require_list_sound(&entry->extras->legacy.observed);
+    const struct part_list *parts = &entry->extras->parts;
+    for (uint32_t i = 0; i < parts->count; i++) {
+        REQUIRE(parts->items[i].seq >= (i > 0 ? parts->items[i - 1].seq : 1) && parts->items[i].seq <= entry->seq);
+        REQUIRE(is_net(parts->items[i].net));
+    }
 }
 
 static inline void require_place_sound(const struct block_writer *w, struct bytes name, uint64_t seq)
@@ -273,8 +328,10 @@ static void put_version(struct block_writer *w, const struct replicas *replicas,
                         uint8_t flags)
 {
     unsigned parts = parts_of(w, replicas, entry);
-    buffer_u8(w->out, (uint8_t)(flags | (parts ? FLAG_EXTRAS : 0)));
+    const bool has_generation = entry->generation != GENERATION_UNRECORDED;
+    buffer_u8(w->out, (uint8_t)(flags | (parts ? FLAG_EXTRAS : 0) | (has_generation ? FLAG_GENERATION : 0)));
     buffer_signed(w->out, entry->net);
+    if (has_generation) buffer_u64(w->out, entry->generation);
     if (parts) put_extras(w, replicas, entry, parts);
 }
 
@@ -290,11 +347,11 @@ static bool step_is_narrow(const struct block_writer *w, uint64_t seq)
     return net_is_narrow((int128)seq - w->seq_last);
 }
 
-void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, int64_t net)
+void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, int64_t net, generation_id generation)
 {
     require_place_sound(w, name, seq);
     REQUIRE(step_is_narrow(w, seq));
-    uint8_t *const room = buffer_reserve(w->out, name.len + 3 * VARINT_BYTES_MAX);
+    uint8_t *const room = buffer_reserve(w->out, name.len + 3 * VARINT_BYTES_MAX + sizeof generation);
     if (!room) return;
     uint8_t *to = varint_put(room, zigzag((int64_t)(seq - w->seq_last)));
     uint8_t flags = 0;
@@ -303,8 +360,10 @@ void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, in
         name = name_in_block(name);
     }
     to = short_copy(varint_put(to, name.len), name.ptr, name.len);
-    *to++ = flags;
-    w->out->len += (size_t)(varint_put(to, zigzag(net)) - room);
+    *to++ = generation != GENERATION_UNRECORDED ? flags | FLAG_GENERATION : flags;
+    to = varint_put(to, zigzag(net));
+    little_endian_store(to, generation, sizeof generation);
+    w->out->len += (size_t)(to - room) + (generation != GENERATION_UNRECORDED ? sizeof generation : 0);
     count_put(w, seq);
 }
 
@@ -330,7 +389,7 @@ void block_put_older(struct block_writer *w, const struct replicas *replicas, st
                      const struct entry *entry, const struct entry *older, uint32_t count)
 {
     if (count == 0 && entry_is_plain(entry) && step_is_narrow(w, entry->seq))
-        block_put_plain(w, name, entry->seq, (int64_t)entry->net);
+        block_put_plain(w, name, entry->seq, (int64_t)entry->net, entry->generation);
     else
         put_any(w, replicas, name, entry, older, count);
 }
@@ -362,7 +421,8 @@ struct parsed {
     unsigned parts;       /* 0: compact, and what follows is not set */
     struct extras extras; /* without lists and without the replicas of its stamps */
     struct id128 assigned_by, due_by;
-    struct parsed_list bases, later;
+    struct parsed_list bases, later, closed;
+    bool has_wide_part; /* with a net beyond half the range */
     struct parsed_list older;
 };
 
@@ -428,15 +488,67 @@ static uint64_t parse_stamp(struct reader *in, const struct id128 *owner, bool i
     return time;
 }
 
-static void parse_assigned(struct reader *in, const struct id128 *owner, struct parsed *p)
+static int64_t parse_value(struct reader *in)
 {
-    struct assignment *assigned = &p->extras.assigned;
-    assigned->stamp.time = parse_stamp(in, owner, p->parts & PART_ASSIGNED_BY, &p->assigned_by);
-    assigned->has_value = p->parts & PART_VALUE;
-    if (!assigned->has_value) return;
-    int128 value = reader_signed(in);
-    reader_expect(in, value >= INT64_MIN && value <= INT64_MAX);
-    assigned->value = (int64_t)value;
+    const int128 value = reader_signed(in);
+    reader_expect(in, net_is_narrow(value));
+    return (int64_t)value;
+}
+
+static bool is_recorded(uint64_t generation)
+{
+    return generation >= GENERATION_LEGACY_FIRST && generation <= GENERATION_MAX;
+}
+
+/* A difference from `near`, whose result must be from min to max. */
+static uint64_t parse_near(struct reader *in, uint64_t near, uint64_t min, uint64_t max)
+{
+    const int128 step = reader_signed(in);
+    reader_expect(in, step >= (int128)min - near && step <= (int128)max - near);
+    return in->failed ? min : (uint64_t)(near + step);
+}
+
+static struct ttl parse_ttl(struct reader *in, const struct entry *entry)
+{
+    struct ttl ttl = { .since = parse_near(in, entry->generation, GENERATION_LEGACY_FIRST, GENERATION_MAX) };
+    const bool overflows = __builtin_add_overflow(generation_born(ttl.since), reader_varint(in), &ttl.stamp);
+    reader_expect(in, !overflows && ttl.stamp > 0);
+    ttl.at_ms = reader_varint(in) - 1;
+    return ttl;
+}
+
+static struct part read_closed_part(struct reader *in, const struct entry *entry)
+{
+    struct part part = { .generation = parse_near(in, entry->generation, 0, GENERATION_MAX) };
+    part.seq = parse_seq_back(in, entry->seq, 0, 1);
+    part.net = reader_net(in);
+    return part;
+}
+
+static void parse_closed_parts(struct reader *in, struct parsed *p)
+{
+    const uint64_t count = reader_varint(in);
+    reader_expect(in, count > 0 && count <= reader_left(in) / PART_BYTES_MIN);
+    p->closed = (struct parsed_list){ *in, (uint32_t)count };
+    for (uint64_t i = 0, seq = 0; i < count && !in->failed; i++) {
+        const struct part part = read_closed_part(in, &p->entry);
+        reader_expect(in, part.seq >= seq);
+        seq = part.seq;
+        p->has_wide_part |= !is_net_within(part.net, NET_MAX / 2);
+    }
+}
+
+/* The fields of format version 4. */
+static void parse_lifetime(struct reader *in, struct parsed *p)
+{
+    struct extras *x = &p->extras;
+    const generation_id near = p->entry.generation;
+    if (p->parts & PART_VALUE_GENERATION)
+        x->assigned.generation = parse_near(in, near, GENERATION_LEGACY_FIRST, GENERATION_MAX);
+    if (p->parts & PART_CREATED) x->assigned.created = parse_near(in, generation_born(near), 1, UINT64_MAX);
+    if (p->parts & PART_CLOSED) parse_closed_parts(in, p);
+    if (p->parts & PART_TTL) x->ttls.current = parse_ttl(in, &p->entry);
+    if (p->parts & PART_TTL_ENDED) x->ttls.ended = parse_ttl(in, &p->entry);
 }
 
 static void parse_extras(struct reader *in, const struct id128 *owner, struct parsed *p)
@@ -444,23 +556,28 @@ static void parse_extras(struct reader *in, const struct id128 *owner, struct pa
     const uint64_t seq = p->entry.seq;
     struct extras *x = &p->extras;
     p->extras = (struct extras){ 0 };
-    p->bases = p->later = (struct parsed_list){ .count = 0 };
+    p->has_wide_part = false;
+    p->bases = p->later = p->closed = (struct parsed_list){ .count = 0 };
     p->parts = reader_u16(in);
     reader_expect(in, p->parts != 0 && parts_meant(p->parts) == p->parts);
     x->after = p->parts & PART_AFTER;
-    x->fresh = p->parts & PART_FRESH;
+    x->assigned.has_value = p->parts & PART_VALUE;
+    x->legacy.is_exempt = p->parts & PART_FRESH;
     x->add_seq = p->parts & PART_ADD_SEQ ? parse_seq_back(in, seq, 1, 0) : seq;
     if (p->parts & PART_SELF_BASE) {
         x->self_base.seq = parse_seq_back(in, seq, 0, 1);
         x->self_base.net = reader_net(in);
     }
-    if (p->parts & PART_ASSIGNED) parse_assigned(in, owner, p);
+    if (p->parts & PART_ASSIGNED)
+        x->assigned.stamp.time = parse_stamp(in, owner, p->parts & PART_ASSIGNED_BY, &p->assigned_by);
+    if (p->parts & PART_VALUE) x->assigned.value = parse_value(in);
     if (p->parts & PART_DUE) {
-        x->due.set.time = parse_stamp(in, owner, p->parts & PART_DUE_BY, &p->due_by);
-        x->due.at_ms = reader_varint(in) - 1;
+        x->legacy.set.time = parse_stamp(in, owner, p->parts & PART_DUE_BY, &p->due_by);
+        x->legacy.at_ms = reader_varint(in) - 1;
     }
     if (p->parts & PART_BASES) p->bases = parse_list(in, owner);
     if (p->parts & PART_LATER) p->later = parse_list(in, owner);
+    parse_lifetime(in, p);
 }
 
 static uint64_t parse_seq(struct reader *in, const struct block_head *head, uint64_t seq_last)
@@ -476,6 +593,10 @@ static uint64_t parse_seq(struct reader *in, const struct block_head *head, uint
 static void parse_version(struct reader *in, const struct id128 *owner, uint8_t flags, struct parsed *p)
 {
     p->entry.net = reader_net(in);
+    if (flags & FLAG_GENERATION) {
+        p->entry.generation = reader_u64(in);
+        reader_expect(in, is_recorded(p->entry.generation));
+    }
     p->parts = 0;
     if (!in->failed && flags & FLAG_EXTRAS) parse_extras(in, owner, p);
 }
@@ -486,8 +607,13 @@ static void parse_older(struct reader *in, const struct id128 *owner, uint64_t *
     *seq = parse_seq_back(in, *seq, 1, 1);
     p->entry = (struct entry){ .seq = *seq };
     uint8_t flags = reader_u8(in);
-    reader_expect(in, (flags & ~FLAG_EXTRAS) == 0);
+    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_GENERATION)) == 0);
     parse_version(in, owner, flags, p);
+}
+
+static bool parsed_is_half(const struct parsed *p)
+{
+    return is_half(&p->entry, p->parts ? &p->extras : NULL) && !(p->parts && p->has_wide_part);
 }
 
 static struct parsed_list parse_versions(struct reader *in, const struct id128 *owner, uint64_t seq)
@@ -498,7 +624,7 @@ static struct parsed_list parse_versions(struct reader *in, const struct id128 *
     struct parsed older;
     for (uint8_t i = 0; i < count && !in->failed; i++) {
         parse_older(in, owner, &seq, &older);
-        reader_expect(in, is_half(&older.entry, older.parts ? &older.extras : NULL));
+        reader_expect(in, parsed_is_half(&older));
     }
     return list;
 }
@@ -517,11 +643,12 @@ static enum err parse_entry(struct reader *in, const struct block_head *head, ui
     p->entry = (struct entry){ .seq = parse_seq(in, head, seq_last) };
     p->name = reader_string(in, STORED_NAME_BYTES_MAX);
     uint8_t flags = reader_u8(in);
-    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_OLDER | FLAG_SCOPED)) == 0 && name_from_block(&p->name, flags));
+    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_OLDER | FLAG_SCOPED | FLAG_GENERATION)) == 0 &&
+                          name_from_block(&p->name, flags));
     parse_version(in, &head->replica, flags, p);
     p->older = (struct parsed_list){ .count = 0 };
     if (!in->failed && flags & FLAG_OLDER) {
-        reader_expect(in, is_half(&p->entry, p->parts ? &p->extras : NULL));
+        reader_expect(in, parsed_is_half(p));
         p->older = parse_versions(in, &head->replica, p->entry.seq);
     }
     return in->failed ? ERR_CORRUPT : ERR_OK;
@@ -559,18 +686,26 @@ static inline bool read_plain(struct block_reader *r, struct bytes *ret_name, st
     const uint8_t *at = r->rest.ptr, *const end = r->rest.end;
     uint64_t step, len, net, seq;
     if (r->left == 0 || r->rest.failed || !varint_get(&at, end, &step) || !varint_get(&at, end, &len)) return false;
-    if (len >= (size_t)(end - at) || at[len] & ~FLAG_SCOPED) return false;
+    if (len >= (size_t)(end - at) || at[len] & ~(FLAG_SCOPED | FLAG_GENERATION)) return false;
     struct bytes name = bytes_of(at, len);
     if (!name_from_block(&name, at[len])) return false;
+    const bool has_generation = at[len] & FLAG_GENERATION;
     at += len + 1;
     if (!varint_get(&at, end, &net) || __builtin_add_overflow(r->seq_last, unzigzag(step), &seq)) return false;
     if (seq <= (r->head.kind == BLOCK_DELTA ? r->seq_last : r->head.from) || seq > r->head.to) return false;
+    generation_id generation = GENERATION_UNRECORDED;
+    if (has_generation) {
+        if ((size_t)(end - at) < sizeof generation) return false;
+        generation = little_endian_load(at, sizeof generation);
+        if (!is_recorded(generation)) return false;
+        at += sizeof generation;
+    }
     r->rest.ptr = at;
     r->seq_last = seq;
     r->left--;
     r->older_count = 0;
     *ret_name = name;
-    *ret_entry = (struct entry){ .seq = seq, .net = unzigzag(net) };
+    *ret_entry = (struct entry){ .seq = seq, .net = unzigzag(net), .generation = generation };
     return true;
 }
 
@@ -614,13 +749,24 @@ static enum err build_list(struct parsed_list parsed, struct replicas *replicas,
     return ERR_OK;
 }
 
+static enum err build_closed_parts(const struct parsed *p, struct part_list *ret_parts)
+{
+    struct reader in = p->closed.items;
+    struct part *items = mem_alloc(p->closed.count * sizeof *items);
+    if (!items) return ERR_NOMEM;
+    for (uint32_t i = 0; i < p->closed.count; i++) items[i] = read_closed_part(&in, &p->entry);
+    *ret_parts = (struct part_list){ items, p->closed.count };
+    return ERR_OK;
+}
+
 static enum err build_parts(const struct parsed *p, struct replicas *replicas, struct extras *x)
 {
     enum err err = ERR_OK;
     if (p->parts & PART_ASSIGNED) err = replicas_intern(replicas, &p->assigned_by, &x->assigned.stamp.replica);
-    if (err == ERR_OK && p->parts & PART_DUE) err = replicas_intern(replicas, &p->due_by, &x->due.set.replica);
+    if (err == ERR_OK && p->parts & PART_DUE) err = replicas_intern(replicas, &p->due_by, &x->legacy.set.replica);
     if (err == ERR_OK) err = build_list(p->bases, replicas, &x->bases);
-    if (err == ERR_OK) err = build_list(p->later, replicas, &x->later);
+    if (err == ERR_OK) err = build_list(p->later, replicas, &x->legacy.observed);
+    if (err == ERR_OK && p->closed.count > 0) err = build_closed_parts(p, &x->parts);
     return err;
 }
 

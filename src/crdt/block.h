@@ -10,7 +10,7 @@
  * BLOCK_SNAPSHOT holds entries in any order and claims nothing; its nonce, base, firm and pledged are 0.
  *
  *   entry: seq step, signed varint (from the entry before, at first from `from`) | name length varint, name |
- *          flags u8 | net, signed varint | extras by flag | older versions by flag
+ *          flags u8 | net, signed varint | generation u64 by flag | extras by flag | older versions by flag
  *
  * Older versions: those that it superseded and that a loose boot, one starting at or above firm, came between. No net
  * of an entry that has them is beyond NET_MAX / 2, so that the difference of any two is a net.
@@ -62,7 +62,7 @@ void block_put(struct block_writer *w, const struct replicas *replicas, struct b
 void block_put_older(struct block_writer *w, const struct replicas *replicas, struct bytes name,
                      const struct entry *entry, const struct entry *older, uint32_t count);
 /* The same for a plain entry (entry.h) without older versions. Its seq is less than 2^63 from the last. */
-void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, int64_t net);
+void block_put_plain(struct block_writer *w, struct bytes name, uint64_t seq, int64_t net, generation_id generation);
 /* Fills in count, and `to` where it became known only now. */
 void block_end(struct block_writer *w, uint64_t to);
 

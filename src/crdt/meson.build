@@ -2,13 +2,14 @@
 crdt_sources = files(
   'bases.c',
   'block.c',
+  'contents.c',
   'entry.c',
-  'fallback.c',
+  'gc.c',
+  'legacy/legacy_ttl.c',
+  'lifetime.c',
   'name.c',
   'replicas.c',
   'reset.c',
   'retirement.c',
-  'tidy.c',
   'trail.c',
-  'window.c',
 )

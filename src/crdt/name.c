@@ -32,7 +32,7 @@ struct bytes name_encode(const struct name_parts *parts, uint8_t *room)
 static bool parse_scoped(struct bytes stored, struct name_parts *parts)
 {
     const uint32_t kind = stored.ptr[0] >> 4 & 7;
-    if (stored.len < 3 || stored.ptr[0] == NAME_TAG || kind > NAME_HASH_TTL) return false;
+    if (stored.len < 3 || stored.ptr[0] == NAME_TAG || kind > NAME_HEAD) return false;
     const uint8_t *at = stored.ptr + 1, *const end = stored.ptr + stored.len - 1;
     uint64_t key_len = stored.len - 2;
     if (kind == NAME_FIELD && (!varint_get(&at, end, &key_len) || key_len > (size_t)(end - at))) return false;

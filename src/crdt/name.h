@@ -4,7 +4,7 @@
  *
  *   database 0, key does not end in NAME_SUFFIX    key
  *   database 0, key ends in NAME_SUFFIX            escape key                          escape < 0x80
- *   counter in another database; TTL of a hash     tag key NAME_SUFFIX                 tag = 0x80 | kind << 4 | db
+ *   counter in another database; collection's head tag key NAME_SUFFIX                 tag = 0x80 | kind << 4 | db
  *   field of a hash                                tag varint(key length) key field NAME_SUFFIX
  *
  * The last two forms are *scoped* and need format version 2. Blocks hold the second form without its escape, as
@@ -21,7 +21,7 @@
 #define NAME_SUFFIX 0xf5 /* never occurs in UTF-8 */
 #define NAME_TAG 0x80u
 
-enum name_kind { NAME_COUNTER, NAME_FIELD, NAME_HASH_TTL };
+enum name_kind { NAME_COUNTER, NAME_FIELD, NAME_HEAD };
 
 struct name_parts {
     enum name_kind kind;
@@ -55,6 +55,12 @@ static inline bool name_is_well_formed(struct bytes stored)
 {
     struct name_parts parts;
     return name_is_encoded(stored) ? name_parse(stored, &parts) : stored.len > 0 && stored.len <= NAME_BYTES_MAX;
+}
+
+/* It is well-formed, and not that of a member or a head. */
+static inline bool name_is_of_key(struct bytes stored)
+{
+    return name_is_well_formed(stored) && (!name_is_scoped(stored) || stored.ptr[0] < NAME_TAG + DATABASES);
 }
 
 /* Of a well-formed name. */

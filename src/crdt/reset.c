@@ -13,44 +13,140 @@ enum err entry_add(struct entry *own, uint64_t seq_open, int128 delta)
     own->seq = seq_open;
     if (own->extras) {
         own->extras->add_seq = seq_open;
-        own->extras->after = own->extras->self_base.seq > 0;
+        own->extras->after = extras_have_boundary(own->extras);
     }
     return ERR_OK;
 }
 
-/* The extras that own is about to have, as a copy of its own: a change can fail until the last moment. */
-static enum err extras_begin(const struct entry *own, struct extras **ret_extras)
+enum err entry_renew(struct entry *own, uint64_t seq_open)
 {
-    struct extras *extras = NULL;
-    if (!own->extras) {
-        extras = mem_alloc_zero(1, sizeof *extras);
+    REQUIRE(seq_open >= own->seq);
+    if (own->extras) {
+        base_list_settle(&own->extras->bases);
+    } else {
+        struct extras *extras = mem_alloc(sizeof *extras);
         if (!extras) return ERR_NOMEM;
-        extras->add_seq = own->seq;
-    } else if (extras_copy(own->extras, &extras) != ERR_OK) {
-        return ERR_NOMEM;
+        *extras = (struct extras){ .add_seq = own->seq };
+        own->extras = extras;
     }
-    base_list_settle(&extras->bases);
-    base_list_settle(&extras->later);
-    *ret_extras = extras;
-    return ERR_OK;
-}
-
-/* For a change that cannot fail after this, and so needs no copy. */
-static enum err extras_begin_in_place(const struct entry *own, struct extras **ret_extras)
-{
-    if (!own->extras) return extras_begin(own, ret_extras);
-    base_list_settle(&own->extras->bases);
-    base_list_settle(&own->extras->later);
-    *ret_extras = own->extras;
-    return ERR_OK;
-}
-
-static void extras_finish(struct entry *own, uint64_t seq_open, struct extras *extras)
-{
-    if (own->extras != extras) extras_free(own->extras);
-    own->extras = extras;
     own->seq = seq_open;
+    return ERR_OK;
 }
+
+/* A change in several steps works on a renewed copy, so that it can fail until the last. */
+static enum err draft_begin(const struct entry *own, uint64_t seq_open, struct entry *ret_draft)
+{
+    *ret_draft = *own;
+    ret_draft->extras = NULL;
+    const enum err err = extras_copy(own->extras, &ret_draft->extras);
+    return err == ERR_OK ? entry_renew(ret_draft, seq_open) : err;
+}
+
+/* Keeps the draft if err is ERR_OK. Returns err. */
+static enum err draft_end(struct entry *own, struct entry *draft, enum err err)
+{
+    extras_free(err == ERR_OK ? own->extras : draft->extras);
+    if (err == ERR_OK) *own = *draft;
+    return err;
+}
+
+/* Parts */
+
+static void parts_remove(struct part_list *parts, uint32_t from, uint32_t count)
+{
+    if (count == 0) return;
+    parts->count -= count;
+    memmove(parts->items + from, parts->items + from + count, (parts->count - from) * sizeof *parts->items);
+    if (parts->count > 0) return;
+    mem_free(parts->items);
+    parts->items = NULL;
+}
+
+static enum err close_open_part(struct entry *own)
+{
+    struct extras *x = own->extras;
+    struct part *items = mem_resize(x->parts.items, (x->parts.count + 1) * sizeof *items);
+    if (!items) return ERR_NOMEM;
+    items[x->parts.count] = (struct part){ own->generation, x->add_seq, own->net };
+    x->parts = (struct part_list){ items, x->parts.count + 1 };
+    x->after = false;
+    return ERR_OK;
+}
+
+static bool has_ended(const struct lifetime *l, const struct part *part)
+{
+    return part->generation >= GENERATION_LEGACY_FIRST && !lifetime_is_live(l, part->generation);
+}
+
+/* The newest pair goes, because an absent member can have extended only the generations from before it left. */
+static void merge_ended_pair(struct part_list *parts, const struct lifetime *l)
+{
+    for (uint32_t i = parts->count - 1; i > 0; i--) {
+        if (!has_ended(l, &parts->items[i - 1]) || !has_ended(l, &parts->items[i])) continue;
+        parts->items[i].generation = parts->items[i - 1].generation;
+        parts_remove(parts, i - 1, 1);
+        return;
+    }
+}
+
+enum err entry_enter(struct counter_view view, uint64_t seq_open, generation_id g, const struct lifetime *l)
+{
+    struct entry *own = &view.shares[view.count - 1].entry;
+    const bool has_open_part = entry_has_open_part(own);
+    /* The generation of any other unrecorded part can change with a peer's entry, so it takes no new increments. */
+    const bool stays_unrecorded = has_open_part && g == GENERATION_LEGACY_PERSISTENT;
+    if (own->generation == g || (stays_unrecorded && share_open_generation(view, view.count - 1) == g)) return ERR_OK;
+    if (has_open_part) {
+        struct entry draft;
+        enum err err = draft_begin(own, seq_open, &draft);
+        if (err == ERR_OK) err = close_open_part(&draft);
+        if (draft_end(own, &draft, err) != ERR_OK) return err;
+        if (own->extras->parts.count > CLOSED_PARTS_GOAL) merge_ended_pair(&own->extras->parts, l);
+    }
+    own->generation = g;
+    return ERR_OK;
+}
+
+/* Joins neighbouring discarded parts, and turns a leading one into the self base. */
+static void parts_compact(struct extras *x)
+{
+    struct part_list *parts = &x->parts;
+    for (uint32_t i = parts->count; i-- > 1;) {
+        const struct part *pair = &parts->items[i - 1];
+        if (pair[0].generation == GENERATION_DISCARDED && pair[1].generation == GENERATION_DISCARDED)
+            parts_remove(parts, i - 1, 1);
+    }
+    if (parts->count == 0 || parts->items[0].generation != GENERATION_DISCARDED) return;
+    x->self_base.net = parts->items[0].net;
+    if (parts->items[0].seq > x->self_base.seq) x->self_base.seq = parts->items[0].seq;
+    parts_remove(parts, 0, 1);
+}
+
+/* The view has the entry as it was, which legacy generations depend on. */
+static enum err discard_parts(struct counter_view view, struct entry *own, generation_filter *selects,
+                              const void *context)
+{
+    const uint32_t which = view.count - 1;
+    struct extras *x = own->extras;
+    const bool discards_open = entry_has_open_part(own) && selects(context, share_open_generation(view, which));
+    if (discards_open && close_open_part(own) != ERR_OK) return ERR_NOMEM;
+    if (discards_open) x->parts.items[x->parts.count - 1] = (struct part){ GENERATION_DISCARDED, own->seq, own->net };
+    for (uint32_t i = 0; i < x->parts.count; i++) {
+        struct part *part = &x->parts.items[i];
+        if (part->generation == GENERATION_DISCARDED) continue;
+        if (selects(context, share_part_generation(view, which, part->generation)))
+            part->generation = GENERATION_DISCARDED;
+    }
+    parts_compact(x);
+    return ERR_OK;
+}
+
+enum err entry_discard(struct counter_view view, generation_filter *selects, const void *context)
+{
+    return discard_parts(view, &view.shares[view.count - 1].entry, selects, context);
+}
+
+/* Resets */
 
 /* Raises the bases to what others hold now, keeping those for shares that are not among them. */
 static enum err bases_observe(struct base_list *bases, const struct share *others, uint32_t count)
@@ -69,156 +165,116 @@ static enum err bases_observe(struct base_list *bases, const struct share *other
     return err;
 }
 
-/* extras are to become own's. */
-static void own_reset(struct entry *own, uint64_t seq_open, struct extras *extras, const struct assignment *assigned)
+static void clear_increments(struct entry *own)
 {
-    mem_free(extras->later.items);
-    extras->later = (struct base_list){ 0 };
-    extras->self_base = (struct base){ seq_open, own->net };
-    extras->after = false;
-    extras->assigned = *assigned;
-    extras_finish(own, seq_open, extras);
+    struct extras *x = own->extras;
+    parts_remove(&x->parts, 0, x->parts.count);
+    x->self_base = (struct base){ own->seq, own->net };
+    x->after = false;
+}
+
+void entry_zero(struct entry *own)
+{
+    own->net = 0;
+    own->generation = own->extras->assigned.generation;
+    clear_increments(own);
 }
 
 enum err entry_observe_reset(struct entry *own, uint64_t seq_open, const struct share *others, uint32_t count,
                              const struct assignment *assigned)
 {
-    REQUIRE(seq_open >= own->seq);
-    struct extras *extras = NULL;
-    enum err err = count == 0 ? extras_begin_in_place(own, &extras) : extras_begin(own, &extras);
-    if (err == ERR_OK && count > 0) err = bases_observe(&extras->bases, others, count);
-    if (err != ERR_OK) {
-        extras_free(extras);
-        return err;
-    }
-    own_reset(own, seq_open, extras, assigned);
-    return ERR_OK;
-}
-
-enum err entry_observe(struct entry *own, uint64_t seq_open, const struct base_list *seen,
-                       const struct assignment *assigned)
-{
-    REQUIRE(seq_open >= own->seq);
-    struct extras *extras = NULL;
-    struct base_list here = { 0 };
-    enum err err = extras_begin(own, &extras);
-    if (err == ERR_OK) err = base_list_copy(seen, &here);
-    base_list_settle(&here);
-    if (err == ERR_OK) err = base_list_raise(&extras->bases, &here);
-    mem_free(here.items);
-    if (err != ERR_OK) {
-        extras_free(extras);
-        return err;
-    }
-    own_reset(own, seq_open, extras, assigned);
-    return ERR_OK;
-}
-
-enum err entry_conclude(struct entry *own, uint64_t seq_open, const struct assignment *assigned)
-{
-    REQUIRE(seq_open >= own->seq);
-    struct extras *extras = NULL;
-    enum err err = extras_begin(own, &extras);
-    if (err == ERR_OK) err = base_list_raise(&extras->bases, &extras->later);
-    if (err != ERR_OK) {
-        extras_free(extras);
-        return err;
-    }
-    mem_free(extras->later.items);
-    extras->later = (struct base_list){ 0 };
-    extras->assigned = *assigned;
-    extras_finish(own, seq_open, extras);
-    return ERR_OK;
-}
-
-enum err entry_set_due(struct entry *own, uint64_t seq_open, const struct deadline *due, struct base_list *later)
-{
-    REQUIRE(seq_open >= own->seq);
-    struct extras *extras = NULL;
-    enum err err = extras_begin_in_place(own, &extras);
+    struct entry draft;
+    enum err err = count == 0 ? entry_renew(own, seq_open) : draft_begin(own, seq_open, &draft);
+    if (count > 0)
+        err = draft_end(own, &draft, err == ERR_OK ? bases_observe(&draft.extras->bases, others, count) : err);
     if (err != ERR_OK) return err;
-    mem_free(extras->later.items);
-    extras->later = later ? *later : (struct base_list){ 0 };
-    extras->due = due ? *due : (struct deadline){ 0 };
-    extras->fresh = false;
-    extras_finish(own, seq_open, extras);
+    clear_increments(own);
+    own->extras->assigned = *assigned;
+    own->generation = assigned->generation; /* the next increment most likely joins it */
     return ERR_OK;
 }
+
+/* Drains */
 
 bool share_is_former(const struct replicas *replicas, const struct share *share)
 {
     return share->entry.seq > 0 && share->entry.seq <= replicas_former_to(replicas, share->replica);
 }
 
-enum err shares_drain(const struct replicas *replicas, struct share *shares, uint32_t count, uint64_t seq_open,
-                      int64_t *ret_amount)
+struct contribution shares_local(const struct replicas *replicas, struct counter_view view, uint32_t own,
+                                 const struct lifetime *l)
 {
-    struct entry *own = &shares[count - 1].entry;
-    REQUIRE(seq_open >= own->seq);
-    int128 total = shares_part(shares, count, count - 1);
-    struct extras *extras = NULL;
-    enum err err = extras_begin(own, &extras);
-    for (uint32_t i = 0; i + 1 < count && err == ERR_OK; i++) {
-        if (!share_is_former(replicas, &shares[i])) continue;
-        total += shares_part(shares, count, i);
-        err = bases_observe(&extras->bases, &shares[i], 1);
+    struct contribution sum = { 0 };
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].replica != own && !share_is_former(replicas, &view.shares[i])) continue;
+        const struct contribution one = share_contribution(view, i, l);
+        sum.amount += one.amount;
+        sum.exists |= one.exists;
     }
-    if (err != ERR_OK) {
-        extras_free(extras);
-        return err;
-    }
-    *ret_amount = value_shown(total);
-    const int128 rest = total - *ret_amount;
-    extras->self_base = (struct base){ seq_open, own->net - rest };
-    extras->after = rest != 0;
-    extras_finish(own, seq_open, extras);
-    return ERR_OK;
+    return sum;
 }
 
-enum err entry_renew(struct entry *own, uint64_t seq_open, bool is_nothing)
+static bool selects_live(const void *lifetime, generation_id g)
 {
-    REQUIRE(seq_open >= own->seq);
-    struct extras *extras = NULL;
-    enum err err = extras_begin(own, &extras);
-    if (err != ERR_OK) return err;
-    if (is_nothing) {
-        own->net = 0;
-        extras->self_base = (struct base){ .seq = seq_open };
-        extras->after = false;
+    return lifetime_is_live(lifetime, g);
+}
+
+enum err shares_drain(const struct replicas *replicas, struct counter_view view, uint64_t seq_open,
+                      const struct lifetime *l)
+{
+    struct entry draft, *own = &view.shares[view.count - 1].entry;
+    enum err err = draft_begin(own, seq_open, &draft);
+    for (uint32_t i = 0; i + 1 < view.count && err == ERR_OK; i++) {
+        if (share_is_former(replicas, &view.shares[i]) && share_contribution(view, i, l).exists)
+            err = bases_observe(&draft.extras->bases, &view.shares[i], 1);
     }
-    extras_finish(own, seq_open, extras);
-    return ERR_OK;
+    if (err == ERR_OK) err = discard_parts(view, &draft, selects_live, l);
+    return draft_end(own, &draft, err);
+}
+
+/* Taking over a foreign base */
+
+static bool open_part_survives(const struct entry *own, struct base base)
+{
+    return entry_has_open_part(own) && own->extras->add_seq > base.seq;
 }
 
 bool entry_covers(const struct entry *own, struct base base)
 {
-    if (!own->extras || own->extras->self_base.seq < base.seq) return false;
-    if (own->extras->self_base.seq > base.seq) return true;
-    return own->extras->self_base.net == base.net && own->extras->after == (own->extras->add_seq > base.seq);
+    const struct extras *x = own->extras;
+    if (!x || x->self_base.seq < base.seq) return false;
+    if (x->self_base.seq > base.seq) return true;
+    if (x->parts.count > 0 && x->parts.items[0].seq <= base.seq) return false;
+    return x->self_base.net == base.net && x->after == open_part_survives(own, base);
+}
+
+void entry_adopt_base(struct entry *own, struct base base)
+{
+    struct extras *x = own->extras;
+    uint32_t cleared = 0;
+    while (cleared < x->parts.count && x->parts.items[cleared].seq <= base.seq) cleared++;
+    x->after = open_part_survives(own, base);
+    x->self_base = base;
+    parts_remove(&x->parts, 0, cleared);
+    parts_compact(x);
 }
 
 enum err entry_take_over(struct entry *own, uint64_t seq_open, uint32_t own_replica, const struct share *others,
-                         uint32_t count, bool *ret_changed)
+                         uint32_t count)
 {
-    REQUIRE(seq_open >= own->seq);
-    struct base base = shares_foreign_base(others, count, &(struct share){ own_replica, *own });
-    /* Nobody can have seen seq_open or more of this owner. */
-    bool is_news = base.seq > 0 && base.seq < seq_open && !entry_covers(own, base);
-    if (is_news) {
-        struct extras *extras = NULL;
-        enum err err = extras_begin(own, &extras);
-        if (err != ERR_OK) return err;
-        extras->self_base = base;
-        extras->after = extras->add_seq > base.seq;
-        extras_finish(own, seq_open, extras);
-    }
-    *ret_changed = is_news;
-    return ERR_OK;
+    const struct base base = shares_foreign_base(others, count, &(struct share){ own_replica, *own });
+    /* No peer can have seen seq_open or more of this owner. */
+    if (base.seq == 0 || base.seq >= seq_open || entry_covers(own, base)) return ERR_OK;
+    const enum err err = entry_renew(own, seq_open);
+    if (err == ERR_OK) entry_adopt_base(own, base);
+    return err;
 }
+
+/* Committing */
 
 static bool says_nothing(const struct extras *x, uint64_t seq)
 {
-    return x->add_seq == seq && x->self_base.seq == 0 && x->assigned.stamp.time == 0 && x->due.set.time == 0 &&
+    return x->add_seq == seq && !extras_have_boundary(x) && !extras_assign(x) && !extras_have_ttl(x) &&
            x->bases.count == 0;
 }
 
@@ -227,10 +283,14 @@ void entry_seal(struct entry *own, uint64_t seq_open, uint64_t seq)
     REQUIRE(own->seq == seq_open);
     REQUIRE(seq >= seq_open);
     own->seq = seq;
-    if (!own->extras) return;
-    if (own->extras->add_seq == seq_open) own->extras->add_seq = seq;
-    if (own->extras->self_base.seq == seq_open) own->extras->self_base.seq = seq;
-    if (!says_nothing(own->extras, seq)) return;
-    extras_free(own->extras);
+    struct extras *x = own->extras;
+    if (!x) return;
+    if (x->add_seq == seq_open) x->add_seq = seq;
+    if (x->self_base.seq == seq_open) x->self_base.seq = seq;
+    for (uint32_t i = 0; i < x->parts.count; i++) {
+        if (x->parts.items[i].seq == seq_open) x->parts.items[i].seq = seq;
+    }
+    if (!says_nothing(x, seq)) return;
+    extras_free(x);
     own->extras = NULL;
 }

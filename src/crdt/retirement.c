@@ -7,47 +7,60 @@ bool retirement_covers(const struct retirement_rules *rules, const struct share 
            share->entry.seq > 0 && !entry_is_bare(&share->entry);
 }
 
-static bool is_final(const struct share *share, const struct spread *spread)
+/* Rule (1). */
+static bool is_finished(const struct gc_subject *g)
 {
-    const struct extras *x = share->entry.extras;
-    if (x && x->is_over && x->due.at_ms > spread->past_ms) return false;
-    return share->replica < spread->count && share->entry.seq <= spread->stable[share->replica];
+    if (g->role == GC_HEAD_IN_USE) return false;
+    for (uint32_t i = 0; i < g->view.count; i++) {
+        if (!spread_has_entry(g->spread, &g->view.shares[i])) return false;
+    }
+    struct contents contents = contents_of(g->replicas, g->view);
+    for (struct holding h; g->role == GC_HOLDS_DATA && contents_next(&contents, &h);) {
+        if (!gc_is_final(g, h.generation)) return false;
+    }
+    return true;
 }
 
-static bool is_empty_alone(const struct replicas *replicas, const struct share *share)
+static bool is_empty_alone(const struct gc_subject *g, uint32_t which)
 {
-    return shares_part(share, 1, 0) == 0 && !shares_exist(replicas, share, 1);
+    struct holding h;
+    struct contents contents = contents_of(g->replicas, (struct counter_view){ &g->view.shares[which], 1 });
+    return g->role != GC_HOLDS_DATA || !contents_next(&contents, &h);
+}
+
+/* Whether only another replica's reset keeps some of the share from counting. */
+static bool depends_on_reset(const struct gc_subject *g, uint32_t which)
+{
+    if (g->role != GC_HOLDS_DATA) return false;
+    struct contents contents = contents_of(g->replicas, g->view);
+    for (struct holding h; contents_next(&contents, &h);) {
+        if (h.share == which) return false; /* it has expired */
+    }
+    const struct counter_view alone = { &g->view.shares[which], 1 };
+    const struct evaluation e = counter_evaluate(g->replicas, alone, g->lifetime);
+    return survey_has_live(&e.survey);
 }
 
 /* Rule (3). A drain leaves no timestamp, and neither does a DEL that an older release has partly collected. */
-static bool is_retained(const struct replicas *replicas, const struct share *share, struct stamp ended,
-                        const struct retirement_rules *rules)
+static bool is_retained(const struct gc_subject *g, uint32_t which, const struct retirement_rules *rules)
 {
-    const struct extras *x = share->entry.extras;
-    const bool has_running_ttl = tidy_is_volatile(x) && !x->is_over;
-    if (!has_running_ttl && is_empty_alone(replicas, share)) return false;
-    if (ended.time == 0) return rules->ownerless_since_ms[share->replica] > rules->deleted_before_ms;
-    return !stamp_is_of_deadline(ended) && ended.time / 1000 > rules->deleted_before_ms;
+    if (!depends_on_reset(g, which)) return false;
+    const struct share *reset = shares_latest_reset(g->replicas, g->view.shares, g->view.count);
+    const uint64_t deleted_ms = reset ? reset->entry.extras->assigned.stamp.time / 1000
+                                      : rules->ownerless_since_ms[g->view.shares[which].replica];
+    return deleted_ms > rules->deleted_before_ms;
 }
 
-enum retirement_verdict retirement_judge(const struct replicas *replicas, const struct share *shares, uint32_t count,
-                                         uint32_t own, const struct retirement_rules *rules)
+enum retirement_verdict retirement_judge(const struct gc_subject *g, uint32_t own, const struct retirement_rules *rules)
 {
     bool has_ownerless = false, waits = false;
-    for (uint32_t i = 0; i < count; i++) {
-        if (!is_final(&shares[i], &rules->spread)) return RETIREMENT_WAITS;
-        has_ownerless |= retirement_covers(rules, &shares[i]);
-    }
-    if (!has_ownerless || shares_exist(replicas, shares, count)) return RETIREMENT_WAITS;
-    const struct stamp ended = shares_assigned(replicas, shares, count).stamp;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct share *share = &shares[i];
-        if (retirement_covers(rules, share)) {
-            waits |= is_retained(replicas, share, ended, rules);
-        } else if (tidy_is_volatile(share->entry.extras)) {
-            waits = true; /* its owner makes the expiry permanent first */
-        } else if (!is_empty_alone(replicas, share)) {
-            if (share->replica == own) return RETIREMENT_NEEDS_OWN_REWRITE;
+    for (uint32_t i = 0; i < g->view.count; i++) has_ownerless |= retirement_covers(rules, &g->view.shares[i]);
+    if (!has_ownerless || !is_finished(g)) return RETIREMENT_WAITS;
+    for (uint32_t i = 0; i < g->view.count; i++) {
+        if (retirement_covers(rules, &g->view.shares[i])) {
+            waits |= is_retained(g, i, rules);
+        } else if (!is_empty_alone(g, i)) {
+            if (g->view.shares[i].replica == own) return RETIREMENT_NEEDS_OWN_REWRITE;
             waits = true; /* for its owner's rewrite */
         }
     }

@@ -3,13 +3,13 @@
  *
  * Only an owner can write a tombstone, so these entries are removed outright, all together. That changes no value:
  *  (1) The counter does not exist, every member holds all its entries, and no extension of its TTL can still arrive.
- *  (2) Each entry with an owner is empty by itself, so it needs no baseline or assignment of the removed ones.
+ *  (2) Each entry with an owner is empty by itself, so it needs no baseline, assignment or TTL of the removed ones.
  *  (3) An owner may return with a newer version of its entry. If only another node's DEL cleared the entry, that
  *      version restores the deleted amount, so the entry is kept for the retention time. */
 #ifndef QUIPU_CRDT_RETIREMENT_H
 #define QUIPU_CRDT_RETIREMENT_H
 
-#include "crdt/tidy.h"
+#include "crdt/gc.h"
 
 struct retirement_rules {
     struct spread spread;
@@ -25,8 +25,8 @@ enum retirement_verdict {
 
 /* Whether the share is one of those that retirement removes. Tombstones are collected as usual. */
 bool retirement_covers(const struct retirement_rules *rules, const struct share *share);
-/* The shares have been marked by window_judge, and have no pending write. */
-enum retirement_verdict retirement_judge(const struct replicas *replicas, const struct share *shares, uint32_t count,
-                                         uint32_t own, const struct retirement_rules *rules);
+/* The subject's spread is that of the rules. */
+enum retirement_verdict retirement_judge(const struct gc_subject *g, uint32_t own,
+                                         const struct retirement_rules *rules);
 
 #endif

@@ -1,13 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Observed resets of several counters at once (MSET, MSETNX), and of all (FLUSHALL). */
 #include "base/alloc.h"
-#include "crdt/replicas.h"
-#include "crdt/reset.h"
-#include "crdt/window.h"
-#include "keyspace/hash/hash.h"
+#include "keyspace/keys/open_key.h"
 #include "keyspace/keyspace_change.h"
-#include "keyspace/keyspace_reset.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/cell_name.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
 
@@ -15,22 +11,11 @@
 
 #define FLUSH_UNCOMMITTED_MAX 2048u /* cells: about 2 MB of working copies */
 
-/* Where a deadline still runs with nothing to end, it goes as by a DEL: else the counter would take memory until then.
- * For a cell that was just seen not to exist (shard_see). ERR_NOMEM: nothing has changed. */
-static enum err shard_end_life(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
-{
-    static const struct reset_to nothing = { 0 };
-    struct counter_room room;
-    const struct counter_view view = shard_view(s, number, &room);
-    const struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
-    return w.runs && w.last.at_ms < DEADLINE_NEVER ? shard_reset(k, s, number, by, &nothing) : ERR_OK;
-}
-
 /* FLUSHALL */
 
 static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *flush, uint32_t cells_max)
 {
-    static const struct reset_to nothing = { 0 };
+    static const struct assign_request deletion = { .kind = ASSIGN_DELETE };
     const struct reader_view by = keyspace_view(k, s);
     enum err err = ERR_OK;
     if (flush->cell == 0) flush->end = s->cells.used;
@@ -38,11 +23,11 @@ static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *f
     for (; err == ERR_OK && flush->cell < flush->end && cells_max > 0; cells_max--) {
         const uint32_t number = ++flush->cell;
         flush->uncommitted++;
-        if (flush->spared_dbs >> name_decode(cell_name(shard_cell(s, number))).db & 1) continue;
-        if (hash_maintain(k, s, number, by) == ERR_NOMEM) return ERR_NOMEM;
+        const struct cell *c = shard_cell(s, number);
+        if (flush->spared_dbs >> cell_name_parts(s, c).db & 1) continue;
         struct seen seen;
         shard_see(k, s, number, by, &seen);
-        err = seen.exists ? shard_reset(k, s, number, by, &nothing) : shard_end_life(k, s, number, by);
+        if (cell_exists(c)) err = shard_assign(k, s, number, by, &deletion);
         if (err != ERR_OK) break;
         shard_see(k, s, number, by, &seen);
         if (seen.commit > flush->commit) flush->commit = seen.commit;
@@ -102,8 +87,8 @@ struct setting {
     const struct named_amount *item;
     struct shard *shard;
     uint64_t hash;
-    uint32_t number;
-    void *retired;         /* to be freed without the lock */
+    struct open_key key;
+    struct key_job *job;   /* for a large collection of that name */
     struct own_change own; /* entry is NULL: not begun */
     struct entry entry;    /* as the own one is to be */
 };
@@ -134,28 +119,25 @@ static uint32_t settings_sort(struct setting *settings, uint32_t count)
 /* What a read of it has to wait for is added to *commit. */
 static bool setting_exists(struct keyspace *k, struct setting *one, struct reader_view by, uint64_t *commit)
 {
-    struct seen seen = { 0 };
-    one->number = table_find(one->shard, one->hash, one->item->name);
-    if (one->number > 0) shard_see(k, one->shard, one->number, by, &seen);
-    struct open_hash o = { .k = k, .s = one->shard, .by = by };
-    if (hash_open_beside(&o, one->hash, one->item->name)) hash_see(&o, &seen);
+    struct seen seen;
+    const struct key_ref key = key_of_counter(one->hash, one->item->name);
+    one->key = key_open(k, &key, by);
+    key_read(&one->key, &seen);
     if (seen.commit > *commit) *commit = seen.commit;
     return seen.exists;
 }
 
 /* Everything that can fail. */
-static enum err setting_begin(struct keyspace *k, struct setting *one, struct reader_view by)
+static enum err setting_begin(struct keyspace *k, struct setting *one, enum assign_kind kind)
 {
-    struct shard *s = one->shard;
-    enum err err = ERR_OK;
-    if (one->number == 0) err = shard_create_empty(k, s, one->hash, one->item->name, &one->number, &one->retired);
-    if (err == ERR_OK) err = shard_begin_own(k, s, one->number, by, &one->own);
+    enum err err = key_reserve_counter(&one->key);
+    if (err == ERR_OK) err = shard_begin_own(k, one->shard, one->key.counter, one->key.by, &one->own);
     if (err != ERR_OK) return err;
-    const struct entry *own = one->own.entry;
-    one->entry = (struct entry){ .seq = own->seq, .net = own->net };
-    err = extras_copy(own->extras, &one->entry.extras);
-    const struct reset_to to = { .has_value = true, .value = one->item->amount };
-    return err == ERR_OK ? own_reset(k, &one->own, &one->entry, &to) : err;
+    one->entry = *one->own.entry;
+    one->entry.extras = NULL;
+    err = extras_copy(one->own.entry->extras, &one->entry.extras);
+    const struct assign_request request = { .kind = kind, .value = one->item->amount };
+    return err == ERR_OK ? own_assign(one->shard, one->key.counter, &one->own, &one->entry, &request) : err;
 }
 
 static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
@@ -168,7 +150,7 @@ static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
         one->own.has_changed = true;
     }
     extras_free(one->entry.extras);
-    if (one->own.entry) shard_end_own(k, one->shard, one->number, &one->own);
+    if (one->own.entry) shard_end_own(k, one->shard, one->key.counter, &one->own);
 }
 
 /* What the missing ones take at least: with half of them made there would be room for nobody's, and nothing set. */
@@ -176,7 +158,7 @@ static uint64_t settings_bytes(const struct setting *settings, uint32_t count)
 {
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (settings[i].number == 0) bytes += assigned_counter_bytes(settings[i].item->name.len);
+        if (settings[i].key.counter == 0) bytes += assigned_counter_bytes(settings[i].item->name.len);
     }
     return bytes;
 }
@@ -192,11 +174,10 @@ static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t c
     }
     enum err err = keyspace_may_write(k);
     if (err == ERR_OK && existing < count && !held_has_room(k, settings_bytes(settings, count))) err = ERR_NOMEM;
-    for (uint32_t i = 0; i < count && err == ERR_OK; i++) err = setting_begin(k, &settings[i], by);
-    for (uint32_t i = 0; i < count && err == ERR_OK; i++) {
-        struct open_hash o = { .k = k, .s = settings[i].shard, .by = by };
-        if (hash_open_beside(&o, settings[i].hash, settings[i].item->name)) err = hash_delete(&o);
-    }
+    const enum assign_kind kind = if_absent ? ASSIGN_IF_ABSENT : ASSIGN_SET;
+    for (uint32_t i = 0; i < count && err == ERR_OK; i++) err = setting_begin(k, &settings[i], kind);
+    for (uint32_t i = 0; i < count && err == ERR_OK && !if_absent; i++)
+        err = key_delete_members(&settings[i].key, &settings[i].job);
     *ret_done = err == ERR_OK;
     for (uint32_t i = 0; i < count; i++) {
         setting_end(k, &settings[i], *ret_done);
@@ -213,7 +194,7 @@ enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, 
     for (uint32_t i = 0; i < count; i++) {
         const uint64_t hash = keyspace_hash(k, items[i].name);
         settings[i] = (struct setting){ .item = &items[i], .shard = keyspace_shard(k, hash), .hash = hash };
-        if (name_is_well_formed(items[i].name)) continue;
+        if (name_is_of_key(items[i].name)) continue;
         mem_free(settings);
         return ERR_INVALID;
     }
@@ -227,7 +208,10 @@ enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, 
     for (uint32_t i = 0; i < count; i++) {
         if (i + 1 == count || settings[i].shard != settings[i + 1].shard) spinlock_give(&settings[i].shard->lock);
     }
-    for (uint32_t i = 0; i < count; i++) mem_free(settings[i].retired);
+    for (uint32_t i = 0; i < count; i++) {
+        const enum err finished = key_job_finish(settings[i].job, &commit);
+        if (err == ERR_OK) err = finished;
+    }
     mem_free(settings);
     *ret_done = done;
     *ret_commit = commit;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* key: a client's name for a counter or a hash, and the hash codes that locate it. Where the keyspace takes a `name`
- * instead of a key, that is a stored name (crdt/name.h). */
+/* key: a client's name for a counter or a collection, and the hash codes that locate it. Where the keyspace takes a
+ * `name` instead of a key, that is a stored name (crdt/name.h). */
 #ifndef QUIPU_KEYSPACE_KEY_H
 #define QUIPU_KEYSPACE_KEY_H
 
@@ -9,8 +9,8 @@
 /* The other bits of a hash code select the shard, and depend on nothing but the bytes of the key. */
 #define HASH_BITS_IN_SHARD (UINT64_MAX >> 16)
 
-/* In a cell_ref, the bits below this one are the number of a hash. */
-#define CELL_IS_HASH (1u << 31)
+/* In a cell_ref, the bits below this one are the number of a collection. */
+#define CELL_IS_COLLECTION (1u << 31)
 
 struct keyspace;
 
@@ -24,7 +24,7 @@ struct key_ref {
 uint64_t keyspace_hash(const struct keyspace *k, struct bytes name);
 /* Of a key in database 0, or of any other bytes. */
 uint64_t keyspace_hash_key(const struct keyspace *k, struct bytes key);
-/* Of a field or the TTL counter of a hash, from key_ref.hash. */
+/* Of a member or the head of a collection, from key_ref.hash. */
 uint64_t keyspace_hash_member(uint64_t key_hash, enum name_kind kind, struct bytes field);
 
 /* `hash` is from keyspace_hash_key. */

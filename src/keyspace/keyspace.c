@@ -8,9 +8,9 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
-#include "keyspace/hash/hash.h"
+#include "keyspace/keys/open_key.h"
 #include "keyspace/receipts/receipts.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/cell_name.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
 
@@ -129,21 +129,23 @@ bool keyspace_is_dirty(const struct keyspace *k)
     return atomic_load_explicit(&k->dirty, memory_order_relaxed);
 }
 
-void keyspace_defer_renewals(struct keyspace *k, bool defers)
+void keyspace_set_catching_up(struct keyspace *k, bool is_catching_up)
 {
-    atomic_store(&k->defers_renewals, defers);
+    if (atomic_load(&k->is_catching_up) != is_catching_up) atomic_store(&k->is_catching_up, is_catching_up);
 }
 
-bool keyspace_has_scoped(const struct keyspace *k)
+bool keyspace_has_collections(const struct keyspace *k)
 {
-    return atomic_load(&k->has_scoped);
+    return atomic_load(&k->has_collections);
 }
 
-/* If the counter in *seen does not exist, *seen becomes what the hash of the same key shows. */
-static void see_hash(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, struct seen *seen)
+/* For a name whose counter does not exist. */
+static void see_collection(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, struct seen *seen)
 {
-    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k, s) };
-    if (hash_open_beside(&o, hash, name)) hash_see(&o, seen);
+    struct name_parts parts;
+    if (!name_parse(name, &parts) || parts.kind != NAME_COUNTER) return;
+    const struct open_key o = key_open(k, &(struct key_ref){ parts.key, hash, parts.db }, keyspace_view(k, s));
+    key_read(&o, seen);
 }
 
 /* number is the counter's cell, or 0. */
@@ -152,16 +154,16 @@ static inline void shard_see_key(struct keyspace *k, struct shard *s, uint32_t n
 {
     *ret_seen = (struct seen){ 0 };
     if (number > 0) shard_see(k, s, number, keyspace_view(k, s), ret_seen);
-    if (!ret_seen->exists && shard_index(k, s)->count > 0) see_hash(k, s, hash, name, ret_seen);
+    if (!ret_seen->exists && shard_index(k, s)->count > 0) see_collection(k, s, hash, name, ret_seen);
 }
 
 static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
                         struct seen *ret_seen)
 {
-    if (number == 0 && !name_is_well_formed(name)) return ERR_INVALID;
+    if (!name_is_of_key(name)) return ERR_INVALID;
     if (shard_index(k, s)->count == 0) return ERR_OK;
     shard_see_key(k, s, number, hash, name, ret_seen);
-    return ret_seen->is_hash ? ERR_WRONG_TYPE : ERR_OK;
+    return ret_seen->type != KEY_COUNTER ? ERR_WRONG_TYPE : ERR_OK;
 }
 
 enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)
@@ -190,6 +192,22 @@ void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct s
     spinlock_give(&s->lock);
 }
 
+bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
+{
+    for (uint32_t i = 0; i < k->count && cells_max > 0; i++) {
+        struct shard *s = &k->shards[i];
+        uint32_t ended;
+        do {
+            spinlock_take(&s->lock);
+            ended = shard_end_due(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
+            held_weigh(k, s);
+            spinlock_give(&s->lock);
+            cells_max -= ended;
+        } while (ended == SLICE_ITEMS);
+    }
+    return cells_max == 0;
+}
+
 uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_volatile)
 {
     uint64_t count = 0;
@@ -198,7 +216,6 @@ uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_vola
         struct shard *s = &k->shards[i];
         spinlock_take(&s->lock);
         (void)shard_end_due(k, s, SLICE_ITEMS);
-        (void)hash_maintain_due(k, s, UINT32_MAX);
         count += shard_index(k, s)->keys[db];
         *ret_volatile += shard_index(k, s)->volatile_keys[db];
         spinlock_give(&s->lock);
@@ -214,8 +231,8 @@ uint64_t keyspace_count_mortal(const struct keyspace *k, uint64_t *ret_ended)
         struct shard *s = &k->shards[i];
         spinlock_take(&s->lock);
         (void)shard_end_due(k, s, SLICE_ITEMS);
-        count += keyspace_ends(k, s)->count;
-        *ret_ended += keyspace_ends(k, s)->passed;
+        for (uint32_t db = 0; db < DATABASES; db++) count += shard_index(k, s)->volatile_keys[db];
+        *ret_ended += keyspace_ends(k, s)->passed + shard_index(k, s)->timers.passed;
         spinlock_give(&s->lock);
     }
     return count;
@@ -239,9 +256,10 @@ static void shard_visit(const struct keyspace *k, struct shard *s, uint32_t numb
 {
     const struct cell *c = shard_cell(s, number);
     struct seen seen;
+    struct name_buffer room;
     shard_see(k, s, number, by, &seen);
     struct visit visit = {
-        .name = cell_name(c),
+        .name = cell_name(s, c, &room),
         .cell = cell_ref_of(k, s, number),
         .value = seen.value,
         .exists = seen.exists,

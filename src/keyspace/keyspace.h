@@ -22,6 +22,7 @@
 #include "crdt/block.h"
 #include "crdt/entry.h"
 #include "keyspace/key.h"
+#include "keyspace/keys/key_type.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -44,7 +45,7 @@ void keyspace_free(struct keyspace *k);
 struct seen {
     int64_t value;
     bool exists;
-    bool is_hash;        /* then value is the number of its fields */
+    enum key_type type;  /* of a key that exists. The value of a collection is the number of its members */
     uint64_t expires_ms; /* Unix time at which the counter ends; 0: it does not */
     uint64_t commit;
 };
@@ -52,16 +53,16 @@ struct seen {
 /* Adds delta to this node's own share and shows the value after it; makes the counter if there is none, also with a
  * delta of 0.
  * ERR_RANGE: the value shown would leave 64 bits; nothing changes, ret_seen holds the value as it is.
- * ERR_FULL, ERR_FENCED, ERR_CLOSED: writes are refused. ERR_NOMEM. ERR_INVALID: not a stored name.
- * ERR_WRONG_TYPE: the key is a hash. */
+ * ERR_FULL, ERR_FENCED, ERR_CLOSED: writes are refused. ERR_NOMEM. ERR_INVALID: not the stored name of a key.
+ * ERR_WRONG_TYPE: the key is a collection. */
 MUST_USE enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta,
                                struct seen *ret_seen);
 void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen);
-/* The keys of a database, with each hash as one; and how many of them have a TTL. */
+/* The keys of a database, with each collection as one; and how many of them have a TTL. */
 uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_volatile);
-/* Counters that exist, including those that make up hashes. */
+/* Counters that exist, including the members of collections. */
 uint64_t keyspace_count(const struct keyspace *k);
-/* Counters that are to end, and how many have since the start. */
+/* Keys that are to end, and how many have since the start. */
 uint64_t keyspace_count_mortal(const struct keyspace *k, uint64_t *ret_ended);
 /* Bytes held for counters, as the allocator was asked. */
 uint64_t keyspace_bytes(const struct keyspace *k);
@@ -73,11 +74,10 @@ uint64_t keyspace_bytes_limit(const struct keyspace *k);
 /* From now on writes end with this error, and none is under way; ERR_OK takes them again. */
 void keyspace_refuse_writes(struct keyspace *k, enum err reason);
 MUST_USE enum err keyspace_writes_refused(const struct keyspace *k);
-/* While set, only a client's use of a hash renews its fields: a restarted node's TTL counters may be out of date.
- * Run keyspace_follow_all after clearing it. */
-void keyspace_defer_renewals(struct keyspace *k, bool defers);
-/* Whether a scoped name was ever stored. */
-bool keyspace_has_scoped(const struct keyspace *k);
+/* Set while peers may hold TTLs that this node has not received (store/write.h). */
+void keyspace_set_catching_up(struct keyspace *k, bool is_catching_up);
+/* Whether a collection was ever stored. */
+bool keyspace_has_collections(const struct keyspace *k);
 /* What has changed, for those who want to be told; as long as the keyspace. */
 struct feed *keyspace_feed(const struct keyspace *k);
 /* True if some dirty list may not be empty. */

@@ -7,7 +7,7 @@
 #ifndef QUIPU_COUNT_KEYSPACE_CHANGE_H
 #define QUIPU_COUNT_KEYSPACE_CHANGE_H
 
-#include "keyspace/keyspace.h"
+#include "keyspace/keys/key_job.h"
 
 enum change_kind {
     CHANGE_NOTHING, /* a read with the same answer */
@@ -46,8 +46,9 @@ struct change {
     uint64_t at_ms;           /* of LIFE_ENDS: Unix time; of LIFE_LASTS: how long */
     uint32_t conditions;      /* else nothing changes */
     uint32_t life_conditions; /* else the deadline stays as it is, and the rest happens */
-    bool any_type;            /* SET, DELETE and LIFE also apply to a hash; otherwise that is ERR_WRONG_TYPE */
-    bool hash_only;           /* with any_type: a counter is ERR_WRONG_TYPE */
+    bool any_type;            /* SET, DELETE and LIFE also apply to a collection; otherwise that is ERR_WRONG_TYPE */
+    bool leaves_job;          /* the caller takes the steps of any changed.job */
+    enum key_type only_type;  /* with any_type, unless it is KEY_COUNTER: other types are ERR_WRONG_TYPE */
 };
 
 struct changed {
@@ -55,7 +56,8 @@ struct changed {
     int64_t applied;           /* ADD: what was added; DRAIN: what was taken out */
     bool done; /* false: nothing changed, as a condition or a bound did not hold, DELETE or LIFE found no counter, or
                 * DRAIN no increments of this node */
-    bool is_replay; /* of keyspace_add_once: an earlier request has done it */
+    bool is_replay;      /* of keyspace_add_once: an earlier request has done it */
+    struct key_job *job; /* deletes the members of a large collection; the reply waits for it. Usually NULL */
 };
 
 /* ERR_RANGE: a saturated ADD whose `applied` would not fit, or this node's share would be beyond what an entry holds.
@@ -63,9 +65,12 @@ struct changed {
  * ERR_FULL, ERR_FENCED, ERR_CLOSED, ERR_NOMEM, ERR_INVALID as for keyspace_add. After an error nothing has changed. */
 MUST_USE enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
                                   struct changed *ret_changed);
-/* The same with the shard locked and a well-formed name. The caller frees *ret_retired after unlocking. */
+/* The same with the shard locked and a key's name. It leaves any job to the caller. */
 MUST_USE enum err keyspace_change_locked(struct keyspace *k, uint64_t hash, struct bytes name,
-                                         const struct change *change, struct changed *ret_changed, void **ret_retired);
+                                         const struct change *change, struct changed *ret_changed);
+
+/* key_job_finish for changed->job. */
+MUST_USE enum err changed_finish(struct changed *changed);
 
 /* SETs of several counters (MSET), if_absent: if none of them exists (MSETNX); at one moment for everybody on this
  * node. Of two for one name the later holds. *ret_done: they were set. *ret_commit is what the reply waits for. After
@@ -103,9 +108,8 @@ void keyspace_set_clock(struct keyspace *k, uint64_t now_us);
 /* What the wall clock shows. Whoever runs a loop tells it once a turn; any thread may. One that jumps says nothing
  * here: the replica thread finds out what that means. */
 void keyspace_tick_clock(struct keyspace *k, uint64_t wall_us, uint64_t monotonic_us);
-/* The time is by so much another than the wall clock's; and it may be so much later than that. Own shares go under no
- * deadline that may have ended by then; when it turns out to be less, all are to be looked at (keyspace_follow_all). */
-void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t later_ms, uint64_t monotonic_us);
+/* The time is by so much another than the wall clock's. */
+void keyspace_correct_clock(struct keyspace *k, int64_t offset_us, uint64_t monotonic_us);
 uint64_t keyspace_clock_ms(const struct keyspace *k);
 /* Whether deadlines are refused, as this node's clock is far from its peers'. */
 void keyspace_refuse_deadlines(struct keyspace *k, bool refused);

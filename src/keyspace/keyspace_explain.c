@@ -3,68 +3,56 @@
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
-#include "keyspace/hash/hash.h"
+#include "keyspace/keys/open_key.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_table.h"
 
-struct explaining {
-    const struct keyspace *keyspace;
-    const struct shard *shard;
-    const struct cell *cell;
-    struct explanation *result;
-};
-
-static enum err explain_shares(void *context, struct counter_view view)
+static enum err explain_counter(const struct open_key *o, struct explanation *e)
 {
-    const struct explaining *x = context;
-    const struct keyspace *k = x->keyspace;
-    struct explanation *e = x->result;
-    struct counter_room room;
+    struct counter_room room, durable_room;
+    const struct counter_view view = shard_view(o->s, o->counter, &room);
+    const struct lifetime lifetime = counter_lifetime(o->by.replicas, view, view_ms(o->by));
+    e->bytes = shard_counter_bytes(o->s, o->counter);
     e->parts = mem_alloc(view.count * sizeof *e->parts);
     if (!e->parts) return ERR_NOMEM;
     for (uint32_t i = 0; i < view.count; i++) {
         const struct share *share = &view.shares[i];
-        const int128 counts = shares_part(view.shares, view.count, i);
-        e->parts[e->count++] = (struct explained_part){ .replica = *replicas_id(k->replicas, share->replica),
-                                                        .seq = cell_entry(x->shard, x->cell, share->replica, &room).seq,
+        const int128 counts = share_contribution(view, i, &lifetime).amount;
+        const struct entry durable = cell_entry(o->s, shard_cell(o->s, o->counter), share->replica, &durable_room);
+        e->parts[e->count++] = (struct explained_part){ .replica = *replicas_id(o->by.replicas, share->replica),
+                                                        .seq = durable.seq,
                                                         .net = share->entry.net,
                                                         .base = share->entry.net - counts,
                                                         .counts = counts };
     }
-    const struct assignment assigned = shares_assigned(k->replicas, view.shares, view.count);
-    e->is_assigned = assigned.stamp.time > 0 && assigned.has_value;
-    if (e->is_assigned) e->assigned = assigned.value;
+    const struct evaluation evaluation = counter_evaluate(o->by.replicas, view, &lifetime);
+    e->is_assigned = evaluation.is_assigned;
+    e->assigned = evaluation.assigned;
     return ERR_OK;
 }
 
-static enum err shard_explain(const struct keyspace *k, struct shard *s, uint32_t number, struct explanation *e)
+/* A collection has a size, but no parts. That of a large one is estimated from its first members. */
+static uint64_t collection_bytes(const struct open_key *o)
 {
-    shard_see(k, s, number, keyspace_view(k, s), &e->seen);
-    const struct cell *c = shard_cell(s, number);
-    if (!e->seen.exists) return ERR_OK;
-    e->bytes = shard_counter_bytes(s, number);
-    return cell_read_current(k, s, c, explain_shares, &(struct explaining){ k, s, c, e });
-}
-
-/* A hash has a size, but no parts. */
-static void explain_hash(struct open_hash *o, struct explanation *e)
-{
-    hash_see(o, &e->seen);
-    e->bytes = sizeof *o->hash + (o->hash->ttl_cell > 0 ? shard_counter_bytes(o->s, o->hash->ttl_cell) : 0);
-    for (uint32_t number = 0; (number = cell_set_next(&o->hash->fields, number)) > 0;)
-        e->bytes += sizeof number + shard_counter_bytes(o->s, number);
+    const struct collection *h = key_collection(o);
+    uint64_t bytes = 0;
+    uint32_t cursor = 0, count = 0;
+    for (struct key_member m; count < KEY_ATOMIC_MEMBERS_MAX && key_member_next(o, &cursor, &m); count++)
+        bytes += sizeof m.cell + shard_counter_bytes(o->s, m.cell);
+    if (count > 0) bytes = bytes * h->members.count / count;
+    return bytes + sizeof *h + h->key_len + (h->head > 0 ? shard_counter_bytes(o->s, h->head) : 0);
 }
 
 enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name, struct explanation *ret_explanation)
 {
+    if (!name_is_of_key(name)) return ERR_INVALID;
     struct explanation e = { 0 };
-    struct shard *s = keyspace_shard(k, hash);
-    spinlock_take(&s->lock);
-    const uint32_t number = table_find(s, hash, name);
-    enum err err = number > 0 ? shard_explain(k, s, number, &e) : ERR_OK;
-    struct open_hash o = { .k = k, .s = s, .by = keyspace_view(k, s) };
-    if (!e.seen.exists && hash_open_beside(&o, hash, name)) explain_hash(&o, &e);
-    spinlock_give(&s->lock);
+    const struct key_ref key = key_of_counter(hash, name);
+    const struct open_key o = key_lock(k, &key);
+    enum err err = ERR_OK;
+    key_read(&o, &e.seen);
+    if (e.seen.exists && e.seen.type == KEY_COUNTER) err = explain_counter(&o, &e);
+    if (e.seen.exists && e.seen.type != KEY_COUNTER) e.bytes = collection_bytes(&o);
+    key_unlock(&o);
     if (err == ERR_OK) *ret_explanation = e;
     return err;
 }

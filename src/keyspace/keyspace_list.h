@@ -5,18 +5,18 @@
 
 #include "keyspace/keyspace.h"
 
-/* A counter or a hash. */
+/* A key of any type. */
 struct listed {
     struct walk at; /* a list that goes on from here begins with this one */
     struct seen seen;
-    bool is_hash; /* also if it has ceased to exist */
+    enum key_type type; /* also if it has ceased to exist */
     uint32_t db;
     size_t name_len;
     uint8_t name[NAME_BYTES_MAX];
 };
 
 #define LIST_KEYS_MAX 16u
-#define WALK_FIRST_HASH ((struct walk){ .cell = CELL_IS_HASH })
+#define WALK_FIRST_COLLECTION ((struct walk){ .cell = CELL_IS_COLLECTION })
 
 struct key_list {
     uint32_t db;
@@ -26,10 +26,10 @@ struct key_list {
 };
 
 /* Replaces the list's keys with those among the next cells_max positions, at most LIST_KEYS_MAX, that match its
- * database and prefix. Counters come first, then hashes. Otherwise as keyspace_walk. */
+ * database and prefix. Counters come first, then collections. Otherwise as keyspace_walk. */
 MUST_USE bool keyspace_list(struct keyspace *k, struct walk *walk, uint32_t cells_max, struct key_list *list);
 
-/* The counter that a record of the feed is about; it may not exist any more. False: it was dropped since (tidy.h), and
+/* The counter that a record of the feed is about; it may not exist any more. False: it was dropped since (gc.h), and
  * its place may be another's. */
 struct feed_record;
 MUST_USE bool keyspace_look(struct keyspace *k, const struct feed_record *record, struct listed *ret_listed);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources = files(
   'bulk_reset.c',
+  'clock.c',
   'collector.c',
   'feed.c',
   'keyspace.c',
@@ -8,11 +9,11 @@ keyspace_sources = files(
   'keyspace_explain.c',
   'keyspace_list.c',
   'keyspace_prefetch.c',
-  'keyspace_reset.c',
   'section.c',
   'tombstones.c',
 )
 subdir('hash')
+subdir('keys')
 subdir('merge')
 subdir('receipts')
 subdir('store')

@@ -1,16 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/tombstones.h"
 
-#include "keyspace/store/counter.h"
+#include "keyspace/keys/key_index.h"
 
 #define SAMPLE_STRIDE UINT64_C(2654435761) /* a prime: visits cells without following a pattern in their use */
+
+static bool is_garbage(const struct shard *s, const struct cell *c)
+{
+    if (!cell_is_in_collection(c)) return !cell_exists(c);
+    const struct group *group = cell_is_member(c) ? collection_group(collection_of(s, c), c) : NULL;
+    return cell_is_member(c) ? !group || group->state == GROUP_ENDED : collection_of(s, c)->length == 0;
+}
 
 static void sample_shard(const struct shard *s, struct tombstones *sample)
 {
     for (uint32_t i = 0; i < SLICE_ITEMS && i < s->cells.used; i++) {
         const uint32_t number = 1 + (uint32_t)(i * SAMPLE_STRIDE % s->cells.used);
         const struct cell *c = shard_cell(s, number);
-        if (cell_is_free(c) || cell_exists(c)) continue;
+        if (cell_is_free(c) || !is_garbage(s, c)) continue;
         sample->count++;
         sample->bytes += shard_counter_bytes(s, number);
     }
@@ -22,7 +29,8 @@ struct tombstones keyspace_tombstones(const struct keyspace *k)
     uint64_t count = 0;
     for (struct shard *s = k->shards; s < k->shards + k->count; s++) {
         spinlock_take(&s->lock);
-        const uint64_t here = s->cells.used - shard_untidy(k, s)->free_count - s->existing;
+        const uint64_t here =
+            s->cells.used - shard_untidy(k, s)->free_count - s->existing - shard_index(k, s)->live_heads;
         if (here > 0) sample_shard(s, &sample);
         spinlock_give(&s->lock);
         count += here;

@@ -396,9 +396,7 @@ void commit_judge_writes(struct node *n)
     enum err reason = n->journal_full ? ERR_FULL : ERR_OK;
     if (n->fenced) reason = ERR_FENCED;
     if (n->stopping || n->orders.leave != LEAVE_NONE) reason = ERR_CLOSED;
-    const bool resumes = reason == ERR_OK && keyspace_writes_refused(n->keyspace) != ERR_OK;
     keyspace_refuse_writes(n->keyspace, reason);
-    if (resumes) deadlines_follow(n); /* those that were heard of meanwhile */
 }
 
 /* A rotation uses up a segment, so the boundary of a snapshot that failed serves the next one as well: what was written

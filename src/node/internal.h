@@ -36,7 +36,6 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "node/commit.h"
-#include "node/deadlines.h"
 #include "node/ids/corrector.h"
 #include "node/node.h"
 #include "node/peers/format.h"
@@ -126,7 +125,7 @@ struct node {
     struct incoming_list incoming; /* for the next append */
     struct fresh fresh;
     struct salvage salvage;
-    struct deadlines deadlines;
+    bool has_due_keys; /* the next step is wanted now, to let more keys expire */
     struct tidy tidy;
     struct resync resync;
     struct retire retire;

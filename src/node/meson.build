@@ -3,7 +3,6 @@ node_sources = files(
   'actions.c',
   'check.c',
   'commit.c',
-  'deadlines.c',
   'flush.c',
   'identity.c',
   'node.c',

@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/invariant.h"
+#include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
 #include "node/peers/removal.h"
 #include "node/replication/apply.h"
@@ -14,7 +15,8 @@
 #include "node/resync/discards.h"
 
 #define TICK_MS 100u
-#define TIDY_TICK_MS 10u /* while there is much to tidy: a node may forget as many counters as it makes */
+#define EXPIRIES_PER_STEP 4096u /* a few milliseconds; a million keys may expire in the same second */
+#define TIDY_TICK_MS 10u        /* while there is much to tidy: a node may forget as many counters as it makes */
 
 static enum err options_check(const struct node_options *o)
 {
@@ -138,7 +140,6 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->now_ms = n->started_ms = now_ms;
     n->wall_ms = n->skew.judged_ms = wall_ms;
     while (keyspace_end_due(n->keyspace, UINT32_MAX)) continue;
-    deadlines_follow(n);
     n->gossip_at_ms = now_ms + random_jitter(&n->random, GOSSIP_MS, GOSSIP_JITTER_PERCENT);
     n->actions = actions;
     membership_forgive(&n->members, now_ms);
@@ -152,7 +153,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->commits.gate = 1;
     begin_append(n);
     initial_sync_start(n);
-    keyspace_defer_renewals(n->keyspace, !membership_is_alone(&n->members));
+    keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
     roster_tick(n);
     skew_judge(n);
     n->actions = NULL;
@@ -280,8 +281,6 @@ static void judge_readiness(struct node *n)
     bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS;
     if (n->ready || n->commits.synced < 1 || !(alone || n->caught_up || waited)) return;
     n->ready = true;
-    keyspace_defer_renewals(n->keyspace, false);
-    deadlines_follow(n);
     n->view_version++;
 }
 
@@ -419,7 +418,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     /* Members and links are looked after by time, not with each commit and each frame. */
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
                  event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->tick_at_ms;
-    deadlines_step(n, timed);
+    if (timed || n->has_due_keys) n->has_due_keys = keyspace_end_due(n->keyspace, EXPIRIES_PER_STEP);
     if (!n->failed) follow_up(n, event, timed);
     if (!n->failed) CHECK_INVARIANTS(node_check(n));
     n->actions = NULL;
@@ -428,7 +427,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
 
 uint64_t node_wake_at_ms(const struct node *n)
 {
-    uint64_t wake = n->deadlines.more || n->resync.run.can_continue ? n->now_ms : n->tick_at_ms;
+    uint64_t wake = n->has_due_keys || n->resync.run.can_continue ? n->now_ms : n->tick_at_ms;
     /* A node that stops dials and judges nobody any more. */
     if (n->member_wake_ms < wake && !n->stopping) wake = n->member_wake_ms;
     if (n->gossip_at_ms < wake) wake = n->gossip_at_ms;

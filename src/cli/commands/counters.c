@@ -13,7 +13,7 @@
 
 #define NAME_SHOWN_BYTES 256 /* in a message */
 
-struct ttl {
+struct ttl_option {
     bool is_given;
     int64_t ms;
 };
@@ -134,11 +134,11 @@ static bool read_number(const struct output *out, const char *called, const char
 
 /* Reads --ttl, or else `word`; either may be NULL. The option needs a unit, because Redis's TTLs are in seconds and the
  * argument's in milliseconds. False after a message. */
-static bool read_ttl(const struct options *o, const struct output *out, const char *word, struct ttl *ret_ttl)
+static bool read_ttl(const struct options *o, const struct output *out, const char *word, struct ttl_option *ret_ttl)
 {
     const char *text = o->ttl ? o->ttl : word;
     char shown[72];
-    *ret_ttl = (struct ttl){ .is_given = text != NULL };
+    *ret_ttl = (struct ttl_option){ .is_given = text != NULL };
     if (!text) return true;
     text_show(bytes_of_text(text), shown, sizeof shown);
     if (o->ttl && word)
@@ -154,7 +154,7 @@ static bool read_ttl(const struct options *o, const struct output *out, const ch
 }
 
 /* Takes over the object and returns it with the TTL. NULL without memory, or if the object is NULL. */
-static json_t *with_ttl(json_t *object, struct ttl ttl)
+static json_t *with_ttl(json_t *object, struct ttl_option ttl)
 {
     if (!ttl.is_given || json_object_set_new(object, "ttl_ms", json_integer(ttl.ms)) == 0) return object;
     json_decref(object);
@@ -210,7 +210,7 @@ static int show_batch_result(const struct options *o, struct output *out, const 
     return EXIT_OK;
 }
 
-static int incr_without_id(const struct options *o, struct output *out, int64_t delta, struct ttl ttl)
+static int incr_without_id(const struct options *o, struct output *out, int64_t delta, struct ttl_option ttl)
 {
     json_t *body = with_ttl(json_pack("{s:I}", "delta", (json_int_t)delta), ttl);
     const struct question q = { .method = "POST",
@@ -223,7 +223,8 @@ static int incr_without_id(const struct options *o, struct output *out, int64_t 
 
 /* Sends a batch of one: 0.2.0 refuses its "id", but would ignore an Idempotency-Key header and count each retry.
  * A generated id is dropped only if the first attempt is refused, since nothing can have been applied then. */
-static int incr_with_id(const struct options *o, struct output *out, int64_t delta, struct ttl ttl, const char *id)
+static int incr_with_id(const struct options *o, struct output *out, int64_t delta, struct ttl_option ttl,
+                        const char *id)
 {
     json_error_t error;
     json_t *item = json_pack_ex(&error, 0, "{s:s,s:I,s:s}", "name", o->words[0], "delta", (json_int_t)delta, "id", id);
@@ -263,7 +264,7 @@ static int incr_with_id(const struct options *o, struct output *out, int64_t del
 int verb_incr(const struct options *o, struct output *out)
 {
     int64_t delta = 1;
-    struct ttl ttl;
+    struct ttl_option ttl;
     if (!name_is_valid(out, o->words[0]) || !read_ttl(o, out, NULL, &ttl)) return EXIT_USAGE;
     if (o->words_count > 1 && !read_number(out, "N", o->words[1], &delta)) return EXIT_USAGE;
     if (o->id && o->hash) {
@@ -285,7 +286,7 @@ int verb_incr(const struct options *o, struct output *out)
 int verb_set(const struct options *o, struct output *out)
 {
     int64_t value = 0;
-    struct ttl ttl;
+    struct ttl_option ttl;
     if (!name_is_valid(out, o->words[0]) || !read_number(out, "N", o->words[1], &value)) return EXIT_USAGE;
     if (!read_ttl(o, out, o->words[2], &ttl)) return EXIT_USAGE;
     json_t *body = with_ttl(json_pack("{s:I}", "value", (json_int_t)value), ttl);

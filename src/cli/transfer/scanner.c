@@ -8,7 +8,7 @@
 #define PAGE_KEYS 1000
 #define TTL_NONE (-1)
 
-enum key_state { KEY_UNKNOWN, KEY_INTEGER, KEY_TEXT, KEY_HASH, KEY_DONE };
+enum key_state { SOURCE_KEY_UNKNOWN, SOURCE_KEY_INTEGER, SOURCE_KEY_TEXT, SOURCE_KEY_HASH, SOURCE_KEY_DONE };
 
 struct scanned_key {
     struct bytes name;
@@ -36,7 +36,7 @@ static void count_skipped(struct scanner *s, struct bytes name, const char *reas
 
 static void skip(struct scanner *s, struct scanned_key *key, const char *reason)
 {
-    key->state = KEY_DONE;
+    key->state = SOURCE_KEY_DONE;
     count_skipped(s, key->name, reason);
 }
 
@@ -94,7 +94,7 @@ static bool read_type(struct scanner *s, struct scanned_key *key)
     freeReplyObject(reply);
     snprintf(reason, sizeof reason, "unsupported type %s", type);
     if (strcmp(type, "hash") == 0)
-        key->state = KEY_HASH;
+        key->state = SOURCE_KEY_HASH;
     else
         skip(s, key, strcmp(type, "none") == 0 || strcmp(type, "string") == 0 ? SKIP_GONE : reason);
     return true;
@@ -104,17 +104,18 @@ static bool emit_hashes(struct scanner *s, struct key_page *page)
 {
     struct scanned_key *const end = page->keys + page->count, *key;
     for (key = page->keys; key < end; key++) {
-        if (key->state != KEY_UNKNOWN) continue;
+        if (key->state != SOURCE_KEY_UNKNOWN) continue;
         pipeline_command(&s->details, "TYPE", 1);
         pipeline_bytes(&s->details, key->name);
     }
     for (key = page->keys; key < end; key++)
-        if (key->state == KEY_UNKNOWN && !read_type(s, key)) return false;
+        if (key->state == SOURCE_KEY_UNKNOWN && !read_type(s, key)) return false;
     struct scanned_hash *hashes = mem_alloc_zero(page->count, sizeof *hashes);
     size_t count = 0;
     if (!hashes) return pipeline_fail(&s->details, "%s", err_text(ERR_NOMEM));
     for (key = page->keys; key < end; key++)
-        if (key->state == KEY_HASH) hashes[count++] = (struct scanned_hash){ .name = key->name, .expiry = key->expiry };
+        if (key->state == SOURCE_KEY_HASH)
+            hashes[count++] = (struct scanned_hash){ .name = key->name, .expiry = key->expiry };
     struct hash_reader reader = { .server = &s->details,
                                   .consume = emit_hash,
                                   .context = s,
@@ -181,7 +182,8 @@ static bool request_page(struct scanner *s, struct key_page *page)
 static void store_value(struct scanner *s, struct scanned_key *key, const redisReply *reply)
 {
     if (reply->type == REDIS_REPLY_STRING)
-        key->state = bytes_to_int64(redis_reply_bytes(reply), &key->value) == ERR_OK ? KEY_INTEGER : KEY_TEXT;
+        key->state =
+            bytes_to_int64(redis_reply_bytes(reply), &key->value) == ERR_OK ? SOURCE_KEY_INTEGER : SOURCE_KEY_TEXT;
     else if (reply->type != REDIS_REPLY_NIL && !redis_reply_is_error(reply, "WRONGTYPE"))
         pipeline_reject(&s->pages, "a read", reply);
 }
@@ -211,8 +213,8 @@ static bool emit_page(struct scanner *s, struct key_page *page)
     for (struct scanned_key *key = page->keys; key < page->keys + page->count; key++) {
         if (!pipeline_expect_integer(&s->pages, expiry_command(s), &key->expiry)) return false;
         if (key->expiry <= 0 && key->expiry != TTL_NONE) skip(s, key, SKIP_GONE);
-        if (key->state == KEY_TEXT) skip(s, key, "string that is not a 64-bit integer");
-        if (key->state != KEY_INTEGER) continue;
+        if (key->state == SOURCE_KEY_TEXT) skip(s, key, "string that is not a 64-bit integer");
+        if (key->state != SOURCE_KEY_INTEGER) continue;
         const struct row row = row_of(s, key);
         s->counters++;
         if (!s->consume(s->context, &row)) return false;

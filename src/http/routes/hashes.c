@@ -14,7 +14,7 @@ static struct key key_of(const struct exchange *x, const struct name *name)
 
 void route_hash_delete(struct exchange *x)
 {
-    delete_key(x, &(struct change){ .kind = CHANGE_DELETE, .any_type = true, .hash_only = true },
+    delete_key(x, &(struct change){ .kind = CHANGE_DELETE, .any_type = true, .only_type = KEY_HASH },
                "there is no such hash");
 }
 
@@ -22,7 +22,7 @@ void route_hash_delete(struct exchange *x)
 
 struct target {
     struct name hash_name, field_name;
-    struct field field;
+    struct member_value field;
     struct seen hash;
 };
 
@@ -31,7 +31,7 @@ static bool target_read(struct exchange *x, struct target *t)
 {
     if (!exchange_counter(x, x->segment, false, &t->hash_name)) return false;
     if (!exchange_decode(x, x->field_segment, false, &t->field_name)) return false;
-    t->field = (struct field){ .name = bytes_of(t->field_name.ptr, t->field_name.len) };
+    t->field = (struct member_value){ .name = bytes_of(t->field_name.ptr, t->field_name.len) };
     return true;
 }
 

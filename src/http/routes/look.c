@@ -70,10 +70,10 @@ static bool page_add(void *context, struct bytes name, const struct seen *seen)
 {
     struct page *page = context;
     struct buffer *body = &page->exchange->answer->body;
-    if (seen->is_hash != page->lists_hashes) return true;
+    if ((seen->type == KEY_HASH) != page->lists_hashes) return true;
     if (page->count == page->limit || body->len >= PAGE_BYTES_MAX) return false;
     buffer_text(body, page->count++ > 0 ? ",{" : "{");
-    (seen->is_hash ? hash_write : counter_write)(body, name, seen);
+    (seen->type == KEY_HASH ? hash_write : counter_write)(body, name, seen);
     buffer_u8(body, '}');
     command_record_read(page->exchange->context, seen);
     return true;
@@ -99,7 +99,7 @@ static void finish_list(struct exchange *x)
 static void list_keys(struct exchange *x, bool lists_hashes)
 {
     struct page page = { .limit = 100, .scan.cells_left = PAGE_CELLS_MAX, .exchange = x, .lists_hashes = lists_hashes };
-    if (lists_hashes) page.scan.cursor = WALK_FIRST_HASH;
+    if (lists_hashes) page.scan.cursor = WALK_FIRST_COLLECTION;
     if (!page_read(x, &page)) return;
     struct buffer *body = &x->answer->body;
     buffer_text(body, lists_hashes ? "{\"hashes\":[" : "{\"counters\":[");
@@ -121,13 +121,13 @@ void route_list_hashes(struct exchange *x)
     list_keys(x, true);
 }
 
-static void write_hash(struct page *page, struct bytes name, const struct seen *hash, struct field_page *fields)
+static void write_hash(struct page *page, struct bytes name, const struct seen *hash, struct member_page *fields)
 {
     struct buffer *body = &page->exchange->answer->body;
     buffer_u8(body, '{');
     hash_write(body, name, hash);
     buffer_text(body, ",\"fields\":[");
-    for (struct field field; field_page_next(fields, &field);) {
+    for (struct member_value field; member_page_next(fields, &field);) {
         buffer_text(body, page->count++ > 0 ? ",{" : "{");
         counter_write(body, field.name, &(struct seen){ .value = field.value });
         buffer_u8(body, '}');
@@ -147,7 +147,7 @@ void route_hash_get(struct exchange *x)
     const bool is_paged = query_find(x->request->query, bytes_of_text("limit"), &times).len > 0;
     const uint32_t count_max = is_paged ? (uint32_t)page.limit : UINT32_MAX;
     const struct key key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
-    struct field_page fields = { .cursor = page.scan.cursor.cell };
+    struct member_page fields = { .cursor = page.scan.cursor.cell };
     if (exchange_succeeded(x, command_fields_scan(x->context, key, count_max, &fields, &hash))) {
         if (hash.exists)
             write_hash(&page, key.name, &hash, &fields);
@@ -224,7 +224,7 @@ void route_explain(struct exchange *x)
     if (!exchange_counter(x, x->segment, false, &decoded)) return;
     const struct bytes name = bytes_of(decoded.ptr, decoded.len);
     if (!exchange_succeeded(x, command_explain(x->context, command_lock_key(x->context, name), &e))) return;
-    if (e.seen.is_hash)
+    if (e.seen.type == KEY_HASH)
         answer_fail(x->answer, FAULT_WRONG_TYPE, NULL);
     else if (e.seen.exists)
         write_explanation(x, name, &e);

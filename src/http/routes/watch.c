@@ -126,12 +126,12 @@ static void put_id(struct watch *w, uint64_t number)
     buffer_printf(&w->out, "id: %08" PRIx32 "-%" PRIu64 "\n", process_mark(w->context->service), number);
 }
 
-static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *seen, bool is_hash)
+static void put_value(struct watch *w, uint64_t number, struct bytes name, const struct seen *seen, enum key_type type)
 {
-    buffer_text(&w->out, is_hash ? "event: hash\n" : "event: value\n");
+    buffer_text(&w->out, type == KEY_HASH ? "event: hash\n" : "event: value\n");
     put_id(w, number);
     buffer_text(&w->out, "data: {");
-    (is_hash ? hash_write : counter_write)(&w->out, name, seen);
+    (type == KEY_HASH ? hash_write : counter_write)(&w->out, name, seen);
     buffer_text(&w->out, seen->exists ? "}\n\n" : ",\"exists\":false}\n\n");
 }
 
@@ -154,7 +154,7 @@ static void put_names(struct watch *w, uint64_t number)
             w->out.failed = true; /* the user has lost access: close the stream */
             return;
         }
-        put_value(w, --left > 0 ? LISTEN_LOST : number, name, &seen, seen.is_hash);
+        put_value(w, --left > 0 ? LISTEN_LOST : number, name, &seen, seen.type);
     }
 }
 
@@ -190,7 +190,7 @@ static void on_told(void *context, const struct told *told)
         if (counter->db != w->context->db) break;
         if (w->listener.hears_all && !watches(w, bytes_of(counter->name, counter->name_len))) break;
         command_record_read(w->context, &counter->seen);
-        put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen, counter->is_hash);
+        put_value(w, told->number, bytes_of(counter->name, counter->name_len), &counter->seen, counter->type);
         break;
     case TELLING_ALIVE:
         buffer_text(&w->out, ":\n\n");

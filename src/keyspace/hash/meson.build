@@ -1,7 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-keyspace_sources += files(
-  'cell_set.c',
-  'fields.c',
-  'hash.c',
-  'key_index.c',
-)
+keyspace_sources += files('fields.c')

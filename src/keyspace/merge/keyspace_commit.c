@@ -12,7 +12,7 @@
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/receipts/effect.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/cell_name.h"
 
 #define BATCH_ITEMS_MIN 16u
 
@@ -98,9 +98,10 @@ static enum err cell_keep_older(struct older *o, const struct taking *taking, ui
 
 /* Room was made for the entry as it was when it came on the list. It may have grown since, and sealing may give it
  * extras, though no longer lists. */
-static bool cell_reserve(const struct cell *c, const struct entry *older, uint32_t older_count, struct buffer *out)
+static bool cell_reserve(const struct shard *s, const struct cell *c, const struct entry *older, uint32_t older_count,
+                         struct buffer *out)
 {
-    size_t bytes = cell_sealed_bytes(c);
+    size_t bytes = cell_sealed_bytes(s, c);
     for (uint32_t i = 0; i < older_count; i++) bytes += block_older_bytes(&older[i]);
     return block_reserve(out, bytes);
 }
@@ -111,14 +112,16 @@ static inline bool cell_encode_plain(const struct keyspace *k, const struct shar
                                      struct batch_item *item, const struct taking *taking)
 {
     uint64_t durable;
-    int64_t net;
+    struct entry entry;
+    struct name_buffer room;
     const struct buffer *out = taking->block->out;
-    if (!cell_seal_plain(s, c, item->seq, &net, &durable)) return false;
+    if (!cell_seal_plain(s, c, item->seq, &entry, &durable)) return false;
     if (taking->loose && ((durable > 0 && durable <= taking->stood) || keyspace_older(k, s)->live > 0)) return false;
-    const struct bytes name = cell_name(c);
+    const struct bytes name = cell_name(s, c, &room);
     if (out->cap - out->len < block_put_bytes(name, &(struct entry){ .extras = NULL })) return false;
-    item->net = net;
-    block_put_plain(taking->block, name, item->seq, net);
+    item->net = (int64_t)entry.net;
+    item->generation = entry.generation;
+    block_put_plain(taking->block, name, item->seq, item->net, entry.generation);
     return true;
 }
 
@@ -128,6 +131,7 @@ static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number
     struct cell *c = shard_cell(s, number);
     struct entry entry, older[BLOCK_OLDER_MAX];
     struct extras room;
+    struct name_buffer name;
     uint32_t older_count = 0;
     enum err err = shard_write_steps(k, s, number);
     if (err == ERR_OK && taking->loose) {
@@ -135,11 +139,12 @@ static enum err cell_encode(struct keyspace *k, struct shard *s, uint32_t number
         const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
         err = cell_keep_older(keyspace_older(k, s), taking, number, own, &durable, item->seq, older, &older_count);
     }
-    if (err == ERR_OK && !cell_reserve(c, older, older_count, taking->block->out)) err = ERR_NOMEM;
+    if (err == ERR_OK && !cell_reserve(s, c, older, older_count, taking->block->out)) err = ERR_NOMEM;
     if (err == ERR_OK) err = cell_seal(s, number, item->seq, &entry, &item->wide);
     if (err != ERR_OK) return err;
     if (!item->wide) item->net = (int64_t)entry.net;
-    block_put_older(taking->block, k->replicas, cell_name(c), &entry, older, older_count);
+    item->generation = entry.generation;
+    block_put_older(taking->block, k->replicas, cell_name(s, c, &name), &entry, older, older_count);
     return ERR_OK;
 }
 
@@ -303,7 +308,8 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
 static inline bool item_publish_plain(const struct keyspace *k, const struct shard *s, struct cell *c,
                                       struct open_record *record, struct batch_item *item)
 {
-    if (item->wide || !cell_publish_plain(s, c, record, item->seq, item->net, &item->superseded)) return false;
+    const struct entry entry = { .seq = item->seq, .net = item->net, .generation = item->generation };
+    if (item->wide || !cell_publish_plain(s, c, record, &entry, &item->superseded)) return false;
     replicas_note_entry(k->replicas, atomic_load_explicit(&k->own, memory_order_relaxed), item->superseded, item->seq);
     return true;
 }
@@ -312,7 +318,8 @@ static void item_publish(const struct keyspace *k, struct shard *s, struct cell 
                          struct batch_item *item)
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    const struct entry narrow = { .seq = item->seq, .net = item->net }, *entry = item->wide ? item->wide : &narrow;
+    const struct entry narrow = { .seq = item->seq, .net = item->net, .generation = item->generation };
+    const struct entry *entry = item->wide ? item->wide : &narrow;
     shard_tell_own(k, s, (uint32_t)item->cell, entry);
     const bool is_tombstone = entry_is_bare(entry);
     const struct replaced old = cell_publish(s, c, record, entry);

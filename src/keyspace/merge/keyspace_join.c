@@ -3,10 +3,9 @@
 #include "base/alloc.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/keyspace_follow.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/cell_name.h"
 #include "keyspace/store/keyspace_table.h"
 
 /* Rows for the older versions that come along, ready to be added under the shard's lock. */
@@ -65,10 +64,10 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, struct reade
     const uint64_t before = old.seq;
     *ret_is_new = seq > before;
     if (*number > 0 && is_heard) shard_see(k, s, *number, by, &seen);
-    const uint32_t events = is_heard ? entry_events(&old, entry, replica) : 0;
+    const uint32_t events = is_heard ? entry_events(&old, entry) : 0;
     const bool was_bare = entry_is_bare(&old), is_bare = entry_is_bare(entry);
     /* With one more the counter may come under a deadline, whosever it is; if there ever was one here. */
-    const bool may_end = entry->extras || keyspace_ends(k, s)->cap > 0;
+    const bool may_end = entry->extras || generation_ends_by_itself(entry->generation) || keyspace_ends(k, s)->cap > 0;
     enum err err = may_end ? ends_reserve(keyspace_ends(k, s)) : ERR_OK;
     if (err != ERR_OK) return err;
     static const struct fork none;
@@ -99,7 +98,6 @@ struct arrival {
     struct bytes name;
     struct entry *entry, *older;
     uint32_t older_count;
-    bool reacts; /* the own share may change */
 };
 
 /* *number: the counter's, or 0 before there is one. */
@@ -107,12 +105,6 @@ static enum err shard_join_versions(struct keyspace *k, struct shard *s, const s
                                     void **ret_retired)
 {
     const struct reader_view by = keyspace_view(k, s);
-    const struct extras *x = a->entry->extras;
-    const bool has_stamp = x && (x->due.set.time > 0 || x->assigned.stamp.time > 0);
-    if (a->reacts && has_stamp && *number > 0) {
-        if (shard_expand(s, *number) != ERR_OK) return ERR_NOMEM; /* decodes it once for all steps */
-        if (shard_before_merge(k, s, *number, by, a->replica, a->entry) != ERR_OK) return ERR_NOMEM;
-    }
     struct older_rows rows; /* mostly none, and large */
     bool is_new = false;
     enum err err = older_rows_make(k, s, *number, a->replica, a->older, a->older_count, &rows);
@@ -126,11 +118,9 @@ static enum err shard_join_versions(struct keyspace *k, struct shard *s, const s
         if (!is_new) extras_free(a->older[i].extras);
         a->older[i].extras = NULL;
     }
-    /* An entry that is not new may be a retry, which has lost its extras. */
-    if (a->reacts && (has_stamp || !is_new)) err = shard_follow(k, s, *number, by);
     shard_fold(k, s, *number);
     shard_arrange(k, s);
-    return err;
+    return ERR_OK;
 }
 
 static enum err join_arrival(struct keyspace *k, const struct arrival *a, cell_ref *cell)
@@ -154,13 +144,7 @@ static enum err join_arrival(struct keyspace *k, const struct arrival *a, cell_r
 enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                              struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell)
 {
-    return join_arrival(k, &(struct arrival){ replica, hash, name, entry, older, older_count, .reacts = false }, cell);
-}
-
-enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,
-                        struct entry *older, uint32_t older_count, cell_ref *cell)
-{
-    return join_arrival(k, &(struct arrival){ replica, hash, name, entry, older, older_count, .reacts = true }, cell);
+    return join_arrival(k, &(struct arrival){ replica, hash, name, entry, older, older_count }, cell);
 }
 
 enum err keyspace_join(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name, struct entry *entry,
@@ -192,8 +176,9 @@ bool keyspace_put_entry(struct keyspace *k, cell_ref cell, uint32_t replica, uin
         entry = cell_version(k, s, cell, replica, seq, &room); /* else it is long gone */
     if (entry.seq > 0) {
         struct entry older[BLOCK_OLDER_MAX];
+        struct name_buffer name;
         uint32_t older_count = older_find(keyspace_older(k, s), (uint32_t)cell, replica, seq, older);
-        block_put_older(block, k->replicas, cell_name(cell_ref_cell(s, cell)), &entry, older, older_count);
+        block_put_older(block, k->replicas, cell_name(s, cell_ref_cell(s, cell), &name), &entry, older, older_count);
     }
     spinlock_give(&s->lock);
     return entry.seq > 0;

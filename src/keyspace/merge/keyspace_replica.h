@@ -15,6 +15,7 @@ struct batch_item {
     cell_ref cell;
     uint64_t seq;
     int64_t net;
+    generation_id generation;
     struct entry *wide;  /* with extras, or a net beyond 64 bits; else NULL */
     uint64_t superseded; /* once it is published: the seq of an entry that is no more by that; or 0 */
 };
@@ -59,18 +60,6 @@ void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all);
 MUST_USE enum err keyspace_join_older(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                                       struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell);
 
-/* The same after recovery: the own share reacts to the entry's deadline, which is a change for the next commit.
- * ERR_NOMEM: call it again; extras that were not zeroed are still the caller's. */
-MUST_USE enum err keyspace_merge(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
-                                 struct entry *entry, struct entry *older, uint32_t older_count, cell_ref *cell);
-/* Adopts running deadlines in all counters, in slices: that may have been left undone when the process ended, or while
- * writes were refused. Zero-initialised is the beginning; call it until it has ended. ERR_NOMEM: the same call goes on.
- */
-struct follow {
-    struct walk at;
-    bool has_ended;
-};
-MUST_USE enum err keyspace_follow_all(struct keyspace *k, struct follow *follow, uint32_t cells_max);
 /* Lets counters end whose time has come, at most cells_max, so that they are not counted any more. Reads do not wait
  * for this. True if there may be more. */
 MUST_USE bool keyspace_end_due(struct keyspace *k, uint32_t cells_max);

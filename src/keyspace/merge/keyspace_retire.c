@@ -2,8 +2,7 @@
 #include "keyspace/merge/keyspace_retire.h"
 
 #include "crdt/reset.h"
-#include "keyspace/hash/hash.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/store/cell_name.h"
 
 /* Records in the own entry what other entries already say: that it adds and assigns nothing. */
 static enum err empty_own_entry(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
@@ -12,8 +11,12 @@ static enum err empty_own_entry(struct keyspace *k, struct shard *s, uint32_t nu
     if (keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    err = entry_renew(own.entry, own.seq_open, true);
-    if (err == ERR_OK && own.entry->extras->assigned.has_value) own.entry->extras->assigned = (struct assignment){ 0 };
+    err = entry_renew(own.entry, own.seq_open);
+    if (err == ERR_OK) {
+        struct assignment *assigned = &own.entry->extras->assigned;
+        if (assigned->has_value) *assigned = (struct assignment){ .stamp = assigned->stamp };
+        entry_zero(own.entry);
+    }
     own.has_changed = err == ERR_OK;
     own.is_quiet = true;
     shard_end_own(k, s, number, &own);
@@ -25,7 +28,8 @@ static void report(const struct keyspace *k, const struct shard *s, uint32_t num
 {
     struct counter_versions counter;
     struct entry older[BLOCK_OLDER_MAX];
-    counter.name = cell_name(shard_cell(s, number));
+    struct name_buffer name;
+    counter.name = cell_name(s, shard_cell(s, number), &name);
     counter.count = 0;
     for (uint32_t i = 0; i < view.count; i++) {
         const struct share *share = &view.shares[i];
@@ -41,17 +45,14 @@ static void report(const struct keyspace *k, const struct shard *s, uint32_t num
 static enum err examine(struct keyspace *k, struct shard *s, uint32_t number, const struct retirement_scan *scan)
 {
     const struct cell *c = shard_cell(s, number);
-    if (cell_is_free(c) || cell_exists(c) || hash_is_deferred(k, s, number)) return ERR_OK;
     const struct reader_view by = keyspace_view(k, s);
-    const enum err unrenewed = hash_maintain(k, s, number, by);
-    if (unrenewed != ERR_OK || c->open) return unrenewed == ERR_NOMEM ? ERR_NOMEM : ERR_OK;
     struct seen seen;
-    struct counter_room room;
     shard_see(k, s, number, by, &seen);
-    const struct counter_view view = shard_view(s, number, &room);
-    const enum retirement_verdict verdict =
-        retirement_judge(k->replicas, view.shares, view.count, atomic_load(&k->own), &scan->rules);
-    if (verdict == RETIREMENT_DUE) report(k, s, number, view, scan);
+    if (cell_is_free(c) || seen.exists || c->open) return ERR_OK;
+    struct gc_room room;
+    const struct gc_subject subject = shard_gc_subject(s, number, by, &scan->rules.spread, &room);
+    const enum retirement_verdict verdict = retirement_judge(&subject, atomic_load(&k->own), &scan->rules);
+    if (verdict == RETIREMENT_DUE) report(k, s, number, subject.view, scan);
     return verdict == RETIREMENT_NEEDS_OWN_REWRITE ? empty_own_entry(k, s, number, by) : ERR_OK;
 }
 

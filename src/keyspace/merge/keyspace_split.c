@@ -40,24 +40,29 @@ static enum err version_add_base(const struct split *split, const struct parts *
     return base_list_add(bases, items, 1 + steps);
 }
 
-/* What the version's deadline ends of the share as it was before the fork, which does not say so itself. */
-static bool ends_before(const struct parts *p, const struct extras *x)
-{
-    const struct extras *before = p->before.extras;
-    if (x->due.set.time == 0 || x->due.at_ms == DEADLINE_NEVER || p->before.seq == 0) return false;
-    return !before || !stamp_equal(before->due.set, x->due.set);
-}
-
 /* The value was assigned before the fork. The entry that stays says so, and who went on from that may have deleted it
  * and forgotten when: it would be there again. */
 static bool is_value_of(const struct extras *before, const struct extras *x)
 {
     return before && before->assigned.has_value && x->assigned.has_value &&
-           stamp_equal(before->assigned.stamp, x->assigned.stamp);
+           before->assigned.created == x->assigned.created &&
+           (x->assigned.created > 0 || stamp_equal(before->assigned.stamp, x->assigned.stamp));
+}
+
+/* The parts up to the fork stay with the entry as it was then. */
+static void parts_rebase(struct part_list *parts, struct base before)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < parts->count; i++) {
+        const struct part part = parts->items[i];
+        if (part.seq > before.seq)
+            parts->items[kept++] = (struct part){ part.generation, part.seq, part.net - before.net };
+    }
+    parts->count = kept;
 }
 
 /* The fork's share goes on from nothing: what its extras say of the owner's share is counted from there as well. What
- * was cleared of the share before the fork, or will be by its deadline, is not the own one any more, and takes a base
+ * was cleared of the share before the fork is not the own one any more, and takes a base
  * like any other's, unless the entry that stays says so itself. */
 static enum err version_rebase(const struct split *split, const struct parts *p, struct entry *version)
 {
@@ -65,21 +70,17 @@ static enum err version_rebase(const struct split *split, const struct parts *p,
     const struct base before = { p->before.seq, p->before.net };
     version->net -= before.net;
     if (!x) return ERR_OK;
+    const bool has_open_part = entry_has_open_part(version) && x->add_seq > before.seq;
     if (is_value_of(p->before.extras, x)) x->assigned = (struct assignment){ 0 };
+    parts_rebase(&x->parts, before);
     if (x->add_seq <= before.seq) x->add_seq = 0;
     const struct base self = x->self_base;
     const bool is_since = self.seq > before.seq;
     const uint64_t said = p->before.extras ? p->before.extras->self_base.seq : 0;
-    if (is_since) {
-        x->self_base.net -= before.net;
-    } else {
-        x->self_base = (struct base){ 0 };
-        x->after = false;
-    }
+    x->self_base = is_since ? (struct base){ self.seq, self.net - before.net } : (struct base){ 0 };
+    x->after = has_open_part && extras_have_boundary(x);
     const bool is_said = is_since ? before.seq == 0 : self.seq <= said;
-    enum err err = ends_before(p, x) ? version_add_base(split, p, &x->later, before) : ERR_OK;
-    if (err == ERR_OK && !is_said) err = version_add_base(split, p, &x->bases, is_since ? before : self);
-    return err;
+    return is_said ? ERR_OK : version_add_base(split, p, &x->bases, is_since ? before : self);
 }
 
 static enum err parts_of(const struct split *split, const struct older *o, uint32_t cell, const struct entry *entry,

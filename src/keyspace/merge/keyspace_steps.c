@@ -69,14 +69,13 @@ enum err shard_write_steps(struct keyspace *k, struct shard *s, uint32_t number)
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     const bool has_doubts = view_doubt(k, edit.view, own);
     struct extras *x = view_find(edit.view, own)->entry.extras;
-    const bool has_bases = x && x->bases.count + x->later.count > 0;
+    const bool has_bases = x && x->bases.count > 0;
     enum err err = ERR_OK;
     if (has_bases) {
         struct writing w = { .k = k, .s = s, .number = number, .view = edit.view };
         err = list_write_steps(&w, &x->bases);
-        if (err == ERR_OK) err = list_write_steps(&w, &x->later);
         mem_free(w.steps);
-        k->has_steps |= x->bases.has_steps || x->later.has_steps;
+        k->has_steps |= x->bases.has_steps;
     }
     if (has_doubts || has_bases) shard_end_edit_unseen(s, number, &edit);
     return err;
@@ -86,7 +85,7 @@ enum err shard_write_steps(struct keyspace *k, struct shard *s, uint32_t number)
 
 static bool extras_have_steps(const struct extras *x)
 {
-    return x && (x->bases.has_steps || x->bases.has_parts || x->later.has_steps);
+    return x && (x->bases.has_steps || x->bases.has_parts);
 }
 
 static bool extras_read_steps(const struct keyspace *k, struct extras *x, const struct fork *fork)
@@ -94,7 +93,6 @@ static bool extras_read_steps(const struct keyspace *k, struct extras *x, const 
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     if (!extras_have_steps(x)) return false;
     base_list_read(&x->bases, k->replicas, own, fork);
-    base_list_read(&x->later, k->replicas, own, fork);
     return true;
 }
 

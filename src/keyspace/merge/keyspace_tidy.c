@@ -3,7 +3,6 @@
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
-#include "keyspace/hash/hash.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/store/counter.h"
@@ -38,7 +37,7 @@ static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, 
     for (uint32_t i = edit.view.count; i-- > 0;) {
         const struct share share = edit.view.shares[i];
         if (share.replica == own || !entry_is_bare(&share.entry)) continue;
-        const bool goes = t->may_drop && tidy_is_spare(edit.view.shares, edit.view.count, i, own, &t->spread);
+        const bool goes = t->may_drop && gc_may_drop_share(edit.view, i, own, &t->spread);
         waiting += !goes;
         if (!goes) continue;
         note_gone(k, s, number, &share);
@@ -60,8 +59,7 @@ static void shard_empty(const struct keyspace *k, struct shard *s)
 /* False: not yet. */
 static bool shard_drop(struct keyspace *k, struct shard *s, uint32_t number, void **ret_retired)
 {
-    const struct bytes name = cell_name(shard_cell(s, number));
-    if (!table_erase(k, s, keyspace_hash(k, name), number, ret_retired)) return false;
+    if (!table_erase(s, shard_cell_hash(s, shard_cell(s, number)), number, ret_retired)) return false;
     struct counter_room room;
     const struct counter_view view = shard_view(s, number, &room);
     for (uint32_t i = 0; i < view.count; i++) note_gone(k, s, number, &view.shares[i]);
@@ -75,16 +73,14 @@ enum outcome { OUTCOME_DONE, OUTCOME_WAITS, OUTCOME_GONE, OUTCOME_AGAIN };
 
 /* The own share. */
 static enum err cell_rewrite(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                             const struct spread *spread, const struct untidy *u)
+                             struct gc_subject *subject, struct gc_room *room, const struct gc_plan *plan)
 {
     struct own_change own;
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
-    if (u->is_under_deadline) err = own_change_prepare(&own, false);
-    if (err == ERR_OK && (u->is_due || own.has_changed)) {
-        err = tidy_write(k->replicas, own.shares, own.count, own.count - 1, spread, own.seq_open);
-        own.has_changed |= err == ERR_OK;
-    }
+    gc_subject_move(subject, room, own.view);
+    err = gc_rewrite(subject, plan, own.seq_open);
+    own.has_changed = own.entry->seq == own.seq_open;
     own.is_quiet = true; /* nothing else was pending */
     shard_end_own(k, s, number, &own);
     return err;
@@ -116,7 +112,7 @@ static bool cell_had_more(const struct keyspace *k, const struct shard *s, uint3
         versions[count++] = own->entry;
     for (uint32_t i = 0; i < count; i++) {
         const struct extras *x = versions[i].extras;
-        if (x && (x->assigned.stamp.time > 0 || x->due.set.time > 0)) return true;
+        if (extras_assign(x) || extras_have_ttl(x)) return true;
     }
     return false;
 }
@@ -139,37 +135,33 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     const struct reader_view by = keyspace_view(k, s);
     struct seen seen;
     *ret_outcome = OUTCOME_WAITS;
-    if (hash_is_deferred(k, s, number) || hash_ttl_is_protected(k, s, number, &t->spread)) return ERR_OK;
-    const enum err unrenewed = hash_maintain(k, s, number, by);
-    if (unrenewed != ERR_OK || c->open) return unrenewed == ERR_NOMEM ? ERR_NOMEM : ERR_OK;
+    if (c->open) return ERR_OK;
     shard_see(k, s, number, by, &seen); /* as it is now, should a deadline have passed */
-    struct counter_room room;
-    struct counter_view view = shard_view(s, number, &room);
+    struct gc_room room;
+    struct spread spread = t->spread;
+    struct gc_subject subject = shard_gc_subject(s, number, by, &spread, &room);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    if (tidy_is_bare(view.shares, view.count)) {
-        const bool may_go = t->may_drop && tidy_may_go(view.shares, view.count, own, &t->spread) &&
-                            !(t->spread.is_nobody_else && cell_has_older(k, s, number, own));
+    if (gc_has_only_tombstones(subject.view.shares, subject.view.count)) {
+        const bool may_go = t->may_drop && gc_may_drop_counter(subject.view, own, &spread) &&
+                            !(spread.is_nobody_else && cell_has_older(k, s, number, own));
         if (may_go) *ret_outcome = shard_drop(k, s, number, ret_retired) ? OUTCOME_GONE : OUTCOME_AGAIN;
         return ERR_OK;
     }
     uint32_t waiting = 0;
-    if (view_needs_edit(view, own)) {
+    if (view_needs_edit(subject.view, own)) {
         if (shard_expand(s, number) != ERR_OK || cell_doubt(k, s, number, own) != ERR_OK) return ERR_NOMEM;
         waiting = cell_shed(k, s, number, own, by, t);
-        view = shard_view(s, number, &room);
+        subject = shard_gc_subject(s, number, by, &spread, &room);
     }
-    const struct share *share = view_find(view, own);
+    const struct share *share = view_find(subject.view, own);
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
-    const uint32_t which = (uint32_t)(share - view.shares);
-    struct spread spread = t->spread;
     if (cell_had_more(k, s, number, share)) spread.settled = 0;
-    const struct untidy u = tidy_judge(k->replicas, view.shares, view.count, which, &spread);
-    const bool is_due = u.is_due || u.is_under_deadline;
-    if (u.until_ms > t->until_ms) t->until_ms = u.until_ms;
-    if (u.is_due || u.waits) *ret_outcome = OUTCOME_WAITS;
-    if (!is_due || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
-    const enum err err = cell_rewrite(k, s, number, by, &spread, &u);
+    const struct gc_plan plan = gc_plan(&subject, (uint32_t)(share - subject.view.shares));
+    if (plan.until_ms > t->until_ms) t->until_ms = plan.until_ms;
+    if (plan.is_due || plan.waits) *ret_outcome = OUTCOME_WAITS;
+    if (!plan.is_due || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
+    const enum err err = cell_rewrite(k, s, number, by, &subject, &room, &plan);
     if (c->open || err != ERR_OK) *ret_outcome = OUTCOME_WAITS;
     t->written += c->open != 0;
     return err;

@@ -2,7 +2,6 @@
 keyspace_sources += files(
   'keyspace_commit.c',
   'keyspace_drop.c',
-  'keyspace_follow.c',
   'keyspace_join.c',
   'keyspace_retire.c',
   'keyspace_split.c',

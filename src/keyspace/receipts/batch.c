@@ -77,7 +77,7 @@ static bool read_receipt(const struct keyspace *k, struct reader *in, struct cou
                          struct receipt_data *data)
 {
     const struct bytes text = reader_string(in, STORED_NAME_BYTES_MAX);
-    if (text.len > 0 && !name_is_well_formed(text)) return false;
+    if (text.len > 0 && !name_is_of_key(text)) return false;
     if (text.len > 0) *name = (struct counter_name){ keyspace_hash(k, text), text };
     data->id.low = reader_u64(in);
     data->id.high = reader_u32(in);

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/duplicates.h"
 
-#include "base/alloc.h"
-#include "crdt/window.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/write.h"
 
 /* A poll after the correction has reached every member collects the resets that were concurrent with it. The first
  * poll may have begun earlier, and the third leaves time for anti-entropy. */
@@ -15,12 +14,13 @@ struct examination {
     const struct duplicate_pass *pass;
     const struct suspect *suspect;
     struct reader_view by;
-    bool is_closed;    /* dropped, at or below the horizon, or left to expire */
+    bool is_closed;    /* dropped, or at or below the horizon */
     bool may_correct;  /* the winner is on every member's disk, and no correction is pending */
     bool is_spreading; /* some member lacks a correction */
     bool has_corrections;
     int128 excess;
-    uint64_t earliest_ms; /* of the id's receipts */
+    generation_id generation; /* that holds the excess, so that the correction expires with it */
+    uint64_t earliest_ms;     /* of the id's receipts */
     struct receipt_data correction;
 };
 
@@ -58,6 +58,14 @@ static bool find_winner(struct examination *e, uint32_t suspect, struct counter_
     return has_winner;
 }
 
+static void add_excess(struct examination *e, uint32_t ref, struct counter_view view)
+{
+    const generation_id generation = receipt_generation(e->r, ref, view);
+    if (generation == 0) return;
+    e->excess += receipt_at(e->r, ref)->delta;
+    e->generation = generation;
+}
+
 static void sum_excess(struct examination *e, uint32_t suspect, struct counter_view view)
 {
     const struct receipts *r = e->r;
@@ -70,10 +78,10 @@ static void sum_excess(struct examination *e, uint32_t suspect, struct counter_v
         if (!receipt_chunk_of(r, ref)->log || !is_in_force(r, ref, view)) continue;
         e->has_corrections = true;
         e->is_spreading |= !is_replicated(e, ref);
-        if (receipt_counts(r, ref, view)) e->excess += receipt_at(r, ref)->delta;
+        add_excess(e, ref, view);
     }
     /* A correction proves that there was a winner, whose receipt may have been dropped since. */
-    if ((has_winner || e->has_corrections) && receipt_counts(r, suspect, view)) e->excess += data.delta;
+    if (has_winner || e->has_corrections) add_excess(e, suspect, view);
     e->may_correct = (e->may_correct || e->has_corrections) && !is_pending;
     e->is_spreading |= is_pending;
     e->is_closed = data.time_ms <= r->horizon_ms;
@@ -82,42 +90,18 @@ static void sum_excess(struct examination *e, uint32_t suspect, struct counter_v
     };
 }
 
-/* Whether the rest of the counter outlives the increment. A correction would too, and would then cancel another one. */
-static bool expires_before_counter(const struct examination *e, uint32_t ref, struct counter_view view,
-                                   const struct window *now)
-{
-    if (!now->is_timed) return false;
-    const uint64_t expires_ms = window_expires_ms(now, view.shares, view.count);
-    (void)window_judge(e->by.replicas, view.shares, view.count, expires_ms > 0 ? expires_ms - 1 : INT64_MAX);
-    const bool has_expired = !receipt_counts(e->r, ref, view);
-    (void)window_judge(e->by.replicas, view.shares, view.count, now->now_ms); /* restores the shares' marks */
-    return has_expired;
-}
-
-static enum err examine_shares(void *context, struct counter_view view)
-{
-    struct examination *e = context;
-    const struct window now = window_judge(e->by.replicas, view.shares, view.count, view_ms(e->by));
-    spinlock_take(&e->r->lock);
-    const uint32_t ref = suspect_receipt(e->r, e->suspect);
-    if (ref > 0) sum_excess(e, ref, view);
-    if (e->excess != 0 && e->may_correct && !e->has_corrections)
-        e->is_closed |= expires_before_counter(e, ref, view, &now);
-    spinlock_give(&e->r->lock);
-    return ERR_OK;
-}
-
 /* False if the write was refused; the next pass tries again. */
-static bool correct(struct keyspace *k, struct shard *s, struct counter_name name, const struct examination *e,
-                    void **ret_retired)
+static bool correct(struct keyspace *k, struct shard *s, struct counter_name name, uint32_t number,
+                    const struct examination *e)
 {
-    struct seen seen;
     uint32_t ref;
     spinlock_take(&e->r->lock);
     enum err err = receipts_add_pending(e->r, name, &e->correction, &ref);
     spinlock_give(&e->r->lock);
     if (err != ERR_OK) return false;
-    err = shard_add_any(k, s, name.hash, name.name, e->correction.delta, e->by, &seen, ret_retired);
+    const struct add_request request = { .delta = e->correction.delta, .generation = e->generation };
+    err = keyspace_may_write(k);
+    if (err == ERR_OK) err = shard_add_general(k, s, number, e->by, &request);
     receipt_conclude(k, s, name, ref, err == ERR_OK);
     return err == ERR_OK;
 }
@@ -133,42 +117,39 @@ static struct bytes suspect_name(struct receipts *r, const struct suspect *suspe
     return bytes_of(room->bytes, name.len);
 }
 
-static enum err examine(struct keyspace *k, struct examination *e)
+static void examine(struct keyspace *k, struct examination *e)
 {
     struct name_buffer room;
     struct counter_name name = { .name = suspect_name(e->r, e->suspect, &room) };
-    if (name.name.len == 0) return ERR_OK;
+    if (name.name.len == 0) return;
     name.hash = keyspace_hash(k, name.name);
     struct shard *s = keyspace_shard(k, name.hash);
-    struct seen seen;
-    void *retired = NULL;
+    struct counter_room shares;
     spinlock_take(&s->lock);
     e->by = keyspace_view(k, s);
     const uint32_t number = table_find(s, name.hash, name.name);
-    if (number > 0) shard_see(k, s, number, e->by, &seen); /* applies an expiry that is due */
-    const enum err err = number > 0 ? cell_read_current(k, s, shard_cell(s, number), examine_shares, e)
-                                    : examine_shares(e, (struct counter_view){ 0 });
+    const struct counter_view view = number > 0 ? shard_view(s, number, &shares) : (struct counter_view){ 0 };
+    spinlock_take(&e->r->lock);
+    const uint32_t ref = suspect_receipt(e->r, e->suspect);
+    if (ref > 0) sum_excess(e, ref, view);
+    spinlock_give(&e->r->lock);
     const bool is_due = e->pass->corrects && e->excess != 0 && e->may_correct && !e->is_closed;
-    const bool was_corrected = is_due && correct(k, s, name, e, &retired);
+    const bool was_corrected = is_due && correct(k, s, name, number, e);
     spinlock_give(&s->lock);
-    mem_free(retired);
     spinlock_take(&e->r->lock);
     e->r->stats.corrected += was_corrected && !e->has_corrections;
     e->r->stats.abandoned += e->is_closed && e->excess != 0;
     spinlock_give(&e->r->lock);
-    return err;
 }
 
-enum err duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max,
-                             bool *ret_has_ended)
+bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max)
 {
     struct receipts *r = k->receipts;
     struct suspect *suspects = (void *)r->suspects.ptr;
     for (; suspects_max > 0 && pass->next < r->suspects.len / sizeof *suspects; suspects_max--) {
         struct suspect *suspect = &suspects[pass->next];
         struct examination e = { r, pass, suspect, .is_closed = true, .earliest_ms = UINT64_MAX };
-        const enum err err = examine(k, &e);
-        if (err != ERR_OK) return err;
+        examine(k, &e);
         if (e.is_closed) {
             r->suspects.len -= sizeof *suspects;
             *suspect = suspects[r->suspects.len / sizeof *suspects];
@@ -180,12 +161,11 @@ enum err duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, ui
         if (suspect->clean_polls < CLEAN_POLLS_MIN && e.earliest_ms <= pass->horizon_ms)
             pass->horizon_ms = e.earliest_ms - 1;
     }
-    *ret_has_ended = pass->next == r->suspects.len / sizeof *suspects;
-    if (!*ret_has_ended) return ERR_OK;
+    if (pass->next < r->suspects.len / sizeof *suspects) return false;
     if (r->suspects.len == 0) buffer_release(&r->suspects);
     spinlock_take(&r->lock);
     r->stats.waiting = pass->waiting;
     if (pass->corrects) receipts_raise_horizon(r, pass->horizon_ms);
     spinlock_give(&r->lock);
-    return ERR_OK;
+    return true;
 }

@@ -21,7 +21,7 @@ struct duplicate_pass {
 };
 
 /* Examines at most suspects_max. At the end it updates the statistics and, if it corrects, the horizon. */
-MUST_USE enum err duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max,
-                                      bool *ret_has_ended);
+/* True once the pass has ended. */
+bool duplicate_pass_step(struct keyspace *k, struct duplicate_pass *pass, uint32_t suspects_max);
 
 #endif

@@ -4,6 +4,7 @@
  * identifies the baseline that it followed in its commit, and is 0 if there is none. */
 #include "keyspace/receipts/effect.h"
 
+#include "keyspace/store/cell_name.h"
 #include "keyspace/store/keyspace_table.h"
 
 struct receipts *keyspace_receipts(const struct keyspace *k)
@@ -34,16 +35,29 @@ bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_
     return seq <= log->seq_max && seq <= (entry_seq > 0 ? entry_seq : log->collected);
 }
 
-bool receipt_counts(const struct receipts *r, uint32_t ref, struct counter_view view)
+/* The part that holds the entry's increment with this seq. If one commit added to several, the last of them. */
+static generation_id recorded_generation(const struct entry *entry, uint64_t seq)
+{
+    const struct part_list parts = entry->extras ? entry->extras->parts : (struct part_list){ 0 };
+    const bool has_open_part = entry_has_open_part(entry);
+    uint32_t at = 0;
+    while (at < parts.count && parts.items[at].seq < seq) at++;
+    if (has_open_part && (at == parts.count || entry->extras->add_seq == seq)) return entry->generation;
+    while (at + 1 < parts.count && parts.items[at + 1].seq == seq) at++;
+    return at < parts.count ? parts.items[at].generation : GENERATION_DISCARDED;
+}
+
+generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct counter_view view)
 {
     const struct share *share = view_find(view, receipt_chunk_of(r, ref)->log->replica);
-    if (!share || !receipt_is_in_force(r, ref, share->entry.seq)) return false;
+    if (!share || !receipt_is_in_force(r, ref, share->entry.seq)) return 0;
     const uint32_t which = (uint32_t)(share - view.shares);
-    if (!share_exists(view.shares, view.count, which)) return false;
     bool is_foreign;
     const struct base base = shares_base(view.shares, view.count, which, &is_foreign);
     const struct receipt_data data = receipt_read(r, ref);
-    return base.seq < data.seq || (base.seq == data.seq && data.tag == baseline_tag(base));
+    if (base.seq > data.seq || (base.seq == data.seq && (is_foreign || data.tag != baseline_tag(base)))) return 0;
+    const generation_id g = share_part_generation(view, which, recorded_generation(&share->entry, data.seq));
+    return g != GENERATION_DISCARDED ? g : 0;
 }
 
 bool counter_has_receipts(const struct keyspace *k, struct counter_name name)
@@ -99,6 +113,7 @@ void shard_seal_receipts(const struct keyspace *k, const struct shard *s, const 
     for (uint32_t i = first; i < batch->count; i++) {
         const struct batch_item *item = &batch->items[i];
         const struct entry plain = { .seq = item->seq, .net = item->net };
-        counter_seal_receipts(k, cell_name(cell_ref_cell(s, item->cell)), item->wide ? item->wide : &plain);
+        struct name_buffer room;
+        counter_seal_receipts(k, cell_name(s, cell_ref_cell(s, item->cell), &room), item->wide ? item->wide : &plain);
     }
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/ids.h"
 
-#include "base/alloc.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/keyspace_table.h"
 
@@ -67,15 +66,14 @@ enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name,
 {
     REQUIRE(change->kind == CHANGE_ADD && !change->saturate);
     *ret_changed = (struct changed){ 0 };
-    if (!name_is_well_formed(name)) return ERR_INVALID;
+    if (!name_is_of_key(name)) return ERR_INVALID;
     struct shard *s = keyspace_shard(k, hash);
     const struct counter_name key = { hash, name };
-    void *retired = NULL;
     uint32_t ref = 0;
     spinlock_take(&s->lock);
     enum err err = reserve(k, s, key, &(struct receipt_data){ .id = id, .delta = change->amount }, &ref);
     if (err == ERR_OK) {
-        err = keyspace_change_locked(k, hash, name, change, ret_changed, &retired);
+        err = keyspace_change_locked(k, hash, name, change, ret_changed);
         receipt_conclude(k, s, key, ref, ret_changed->done && ret_changed->after.exists);
     } else if (err == ERR_EXISTS) {
         const uint32_t number = table_find(s, hash, name);
@@ -85,8 +83,7 @@ enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name,
         err = ERR_OK;
     }
     spinlock_give(&s->lock);
-    if (retired) mem_free(retired);
-    return err;
+    return ret_changed->job ? changed_finish(ret_changed) : err;
 }
 
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id)

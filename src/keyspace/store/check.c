@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* check: recomputes a shard's indexes, lists and totals from its cells (base/invariant.h). It changes nothing. */
 #include "crdt/replicas.h"
-#include "keyspace/hash/key_index.h"
+#include "keyspace/keys/key_index.h"
+#include "keyspace/store/cell_name.h"
 #include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_table.h"
 
 /* What the cells add up to. */
 struct totals {
-    uint64_t existing, heap_bytes;
+    uint64_t heap_bytes;
     uint32_t free, expiring, queued;
     uint32_t dirty, listed[2]; /* listed: by parity of the commit number */
 };
@@ -42,19 +43,17 @@ static const char *check_counter(const struct keyspace *k, const struct shard *s
     if (f ? f->open != (c->open > 0) || (f->open && f->own >= f->count) : c->open && !c->is_steady)
         return "a counter and its cell disagree on pending writes";
     const uint64_t until_ms = cell_times(s, c).until_ms;
-    if (until_ms < DEADLINE_NEVER && !ends_covers(keyspace_ends(k, s), number, until_ms))
+    if (until_ms < EXPIRY_NEVER && !ends_covers(keyspace_ends(k, s), number, until_ms))
         return "the expiry index would miss a counter";
     struct counter_room room;
     const struct counter_view view = cell_view(s, c, &room);
     const char *violation = check_shares(k, view.shares, view.count);
-    if (violation) return violation;
-    /* A commit may set a baseline aside without re-evaluating the counter (base_list_doubt). */
-    for (uint32_t i = 0; i < view.count; i++) {
-        if (view.shares[i].entry.extras && view.shares[i].entry.extras->bases.has_parts) return NULL;
-    }
-    return cell_exact_value(c) == shares_value(k->replicas, view.shares, view.count)
-               ? NULL
-               : "a cached value differs from the shares";
+    if (violation || view_has_doubtful_base(view) || cell_name_kind(c) == NAME_HEAD) return violation;
+    const struct lifetime lifetime =
+        cell_is_member(c) ? (struct lifetime){ 0 } : counter_lifetime(k->replicas, view, cell_times(s, c).since_ms);
+    const struct evaluation e = counter_evaluate(k->replicas, view, &lifetime);
+    if (survey_has_live(&e.survey) != cell_exists(c)) return "a counter's cached existence differs from the shares";
+    return cell_exact_value(c) == e.value ? NULL : "a cached value differs from the shares";
 }
 
 static const char *check_pending(const struct shard *s, uint32_t number)
@@ -75,8 +74,10 @@ static const char *check_cell(const struct keyspace *k, const struct shard *s, u
 {
     const struct cell *c = shard_cell(s, number);
     if (cell_is_free(c)) return c->kind || c->open ? "a free cell is in use" : NULL;
-    const uint64_t hash = keyspace_hash(k, cell_name(c));
-    if (keyspace_shard(k, hash) != s || table_find(s, hash, cell_name(c)) != number)
+    struct name_buffer room;
+    const struct bytes name = cell_name(s, c, &room);
+    const uint64_t hash = keyspace_hash(k, name);
+    if (keyspace_shard(k, hash) != s || table_find(s, hash, name) != number)
         return "a counter cannot be found by its name";
     const char *violation = check_pending(s, number);
     if (violation) return violation;
@@ -87,8 +88,7 @@ static const char *check_cell(const struct keyspace *k, const struct shard *s, u
 static void totals_add(struct totals *t, const struct shard *s, const struct cell *c)
 {
     t->free += cell_is_free(c);
-    t->existing += cell_exists(c);
-    t->expiring += cell_times(s, c).until_ms < DEADLINE_NEVER;
+    t->expiring += cell_times(s, c).until_ms < EXPIRY_NEVER;
     t->queued += (c->kind & CELL_QUEUED) != 0;
     t->heap_bytes += cell_heap_bytes(c);
     t->dirty += (c->kind & dirty_bit(s->number)) != 0;
@@ -141,7 +141,6 @@ static const char *shard_check(const struct keyspace *k, const struct shard *s)
         totals_add(&t, s, shard_cell(s, number));
     }
     const size_t at = (size_t)(s - k->shards);
-    if (t.existing != s->existing) return "the number of counters is wrong";
     if (t.heap_bytes != s->heap_bytes) return "the memory accounting is wrong";
     if (t.dirty != s->dirty_count || !dirty_list_is_valid(s, s->dirty, s->number, &t) ||
         !dirty_list_is_valid(s, s->taken, s->number - 1, &t))
@@ -150,7 +149,7 @@ static const char *shard_check(const struct keyspace *k, const struct shard *s)
         return "the next commit would skip a dirty shard";
     if (t.free != shard_untidy(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
     if (!gc_queue_is_valid(s, shard_untidy(k, s), t.queued)) return "the GC queue is broken";
-    return keyspace_ends(k, s)->count == t.expiring ? index_check(k, s) : "the number of expiring counters is wrong";
+    return keyspace_ends(k, s)->count == t.expiring ? index_check(s) : "the number of expiring counters is wrong";
 }
 
 const char *keyspace_check(const struct keyspace *k)

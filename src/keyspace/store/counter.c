@@ -3,25 +3,12 @@
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
-#include "keyspace/hash/key_index.h"
+#include "crdt/reset.h"
+#include "keyspace/keys/key_index.h"
 #include "keyspace/store/in_place.h"
 #include "keyspace/store/keyspace_table.h"
 
 /* Reading */
-
-struct counter_view shard_view(const struct shard *s, uint32_t number, struct counter_room *room)
-{
-    const struct cell *c = shard_cell(s, number);
-    return cell_is_free(c) || cell_is_compact(c) || cell_is_sum(c) ? (struct counter_view){ 0 } : cell_view(s, c, room);
-}
-
-enum err cell_read_current(const struct keyspace *k, const struct shard *s, const struct cell *c, counter_reader *read,
-                           void *context)
-{
-    (void)k;
-    struct counter_room room;
-    return read(context, cell_view(s, c, &room));
-}
 
 void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
                         void *context)
@@ -45,18 +32,40 @@ int128 cell_exact_value(const struct cell *c)
     return cell_is_expanded(c) ? c->full->shown : c->net;
 }
 
-/* Writes and edits */
-
-enum err own_change_prepare(struct own_change *change, bool sets_ttl)
+bool shard_has_local_counts(const struct shard *s, uint32_t number, struct reader_view by)
 {
-    return sets_ttl ? full_renew_window(change->full, change->by, change->seq_open, &change->has_changed)
-                    : full_settle_window(change->full, change->by, change->seq_open, &change->has_changed);
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, number, &room);
+    const struct lifetime lifetime = counter_lifetime(by.replicas, view, view_ms(by));
+    return shares_local(by.replicas, view, shard_own(s), &lifetime).exists;
 }
 
-enum err own_change_may_add(const struct own_change *change, int64_t delta)
+struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by, const struct spread *spread,
+                                   struct gc_room *room)
 {
-    return full_may_add(change->full, delta);
+    const struct cell *c = shard_cell(s, number);
+    struct gc_subject subject = { by.replicas, cell_view(s, c, &room->own), GC_HOLDS_DATA, &room->lifetime, spread };
+    if (!cell_is_in_collection(c)) {
+        room->lifetime = counter_lifetime(by.replicas, subject.view, view_ms(by));
+    } else if (cell_is_member(c)) {
+        room->lifetime = collection_lifetime(s, collection_of(s, c), by, &room->head);
+    } else {
+        room->lifetime = (struct lifetime){ 0 };
+        subject.role = collection_of(s, c)->members.count > 0 ? GC_HEAD_IN_USE : GC_HEAD_NOT_IN_USE;
+    }
+    return subject;
 }
+
+void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct counter_view view)
+{
+    if (room->lifetime.holders == subject->view.shares) {
+        room->lifetime.holders = view.shares;
+        room->lifetime.holders_count = view.count;
+    }
+    subject->view = view;
+}
+
+/* Edits */
 
 struct counter_edit shard_begin_edit(const struct shard *s, uint32_t number)
 {
@@ -104,7 +113,7 @@ static enum err shard_join_full(const struct keyspace *k, struct shard *s, uint3
         if (err != ERR_OK) return err;
     }
     full_join(c->full, replica, entry);
-    shard_written(k, s, number, by, before);
+    shard_changed(k, s, number, by, before);
     return ERR_OK;
 }
 
@@ -124,13 +133,14 @@ enum err shard_join(const struct keyspace *k, struct shard *s, uint32_t number, 
 enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, uint32_t replica,
                           struct reader_view by, struct entry *entry, uint32_t *ret_number, void **ret_retired)
 {
-    const bool is_compact = entry_is_plain(entry);
+    const bool is_head = name_decode(name).kind == NAME_HEAD;
+    const bool is_compact = entry_is_plain(entry) && !generation_ends_by_itself(entry->generation) && !is_head;
     enum err err = is_compact ? shard_create(k, s, hash, name, ret_number, ret_retired)
                               : shard_create_empty(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) return err;
     if (!is_compact) return shard_join_full(k, s, *ret_number, replica, by, entry); /* for which there is room */
     cell_set_compact(shard_cell(s, *ret_number), replica, entry);
-    index_counter_changed(k, s, *ret_number, (struct counter_transition){ .exists = true });
+    shard_created_plain(s, shard_cell(s, *ret_number), entry->generation, by);
     return ERR_OK;
 }
 
@@ -201,8 +211,8 @@ static void cell_release(struct shard *s, struct cell *c)
 void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    REQUIRE(!c->open && !cell_exists(c) && cell_times(s, c).until_ms == DEADLINE_NEVER);
-    index_remove_cell(k, s, number);
+    REQUIRE(!c->open && !cell_exists(c) && cell_times(s, c).until_ms == EXPIRY_NEVER);
+    if (cell_is_in_collection(c)) index_remove_cell(s, number);
     arena_free(&s->arena, number, cell_arena_len(c) + (cell_has_long_name(c) ? c->name_long.len : 0u));
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };

@@ -6,29 +6,32 @@
 #ifndef QUIPU_KEYSPACE_COUNTER_H
 #define QUIPU_KEYSPACE_COUNTER_H
 
+#include "crdt/gc.h"
 #include "keyspace/store/keyspace_shard.h"
 
 /* --- Reading --- */
 
-/* Decoded shares, in any order. Valid until the counter is next changed. */
-struct counter_view {
-    struct share *shares;
-    uint32_t count;
-};
-
-/* The replica's share, or NULL. */
-struct share *view_find(struct counter_view view, uint32_t replica);
 /* Where shares and entries are decoded. Large: do not initialize it. */
 struct counter_room {
     struct decoded_shares decoded;
 };
-/* The shares, including pending changes; possibly a copy in *room. May be empty instead, if the counter has no TTL, no
- * baseline for another replica and is not queued for garbage collection. */
-struct counter_view shard_view(const struct shard *s, uint32_t number, struct counter_room *room);
-/* Calls `read` once with the shares of any counter, including pending changes. Returns its result, or ERR_NOMEM. */
-typedef enum err counter_reader(void *context, struct counter_view view);
-MUST_USE enum err cell_read_current(const struct keyspace *k, const struct shard *s, const struct cell *c,
-                                    counter_reader *read, void *context);
+/* The shares, including pending changes; possibly a copy in *room. Valid until the counter is next changed. */
+struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room);
+
+static inline struct counter_view shard_view(const struct shard *s, uint32_t number, struct counter_room *room)
+{
+    return cell_view(s, shard_cell(s, number), room);
+}
+
+/* Describes a counter without a pending write to garbage collection. Large: do not initialize it. */
+struct gc_room {
+    struct counter_room own, head;
+    struct lifetime lifetime;
+};
+struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by, const struct spread *spread,
+                                   struct gc_room *room);
+/* The same after shard_begin_own, which moves the shares. */
+void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct counter_view view);
 /* Sets the durable shares in *visit and calls the visitor. */
 void cell_visit_durable(const struct shard *s, const struct cell *c, struct visit *visit, keyspace_visitor *visitor,
                         void *context);
@@ -38,27 +41,24 @@ struct entry cell_durable(const struct shard *s, const struct cell *c, struct ex
 /* The durable entry that the cell has of this replica; seq 0: none. The same for its extras. */
 struct entry cell_entry(const struct shard *s, const struct cell *c, uint32_t replica, struct counter_room *room);
 /* Whether increments of this node, under its current or a former replica id, are part of the value. */
-bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c);
+bool shard_has_local_counts(const struct shard *s, uint32_t number, struct reader_view by);
 /* The value that shard_see has just reported, before it was clamped to 64 bits. */
 int128 cell_exact_value(const struct cell *c);
 
 /* --- Local writes --- */
 
-/* keyspace_add under the lock, see there; *ret_retired as in shard_create. */
-MUST_USE enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
-                                struct reader_view by, struct seen *ret_seen, void **ret_retired);
-/* The same with the result of table_find. ret_retired is used only if that is 0. */
+/* keyspace_add under the lock, for a plain counter or a member. `number` is from table_find. Only if that is 0 are the
+ * hash, the name and ret_retired (as in shard_create) used. */
 MUST_USE enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
                                int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired);
 /* Fast path for a counter that exists. False if it does not apply; then nothing was done. */
 bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen);
 
-/* Any other write goes between shard_begin_own and shard_end_own, and uses crdt/reset.h and crdt/window.h. */
+/* Any other write goes between shard_begin_own and shard_end_own, and uses crdt/reset.h. */
 struct own_change {
     struct reader_view by;
-    struct share *shares; /* the own share is the last */
-    uint32_t count;
-    struct entry *entry; /* of the own share */
+    struct counter_view view; /* the own share is the last */
+    struct entry *entry;      /* of the own share */
     uint64_t seq_open;
     bool has_changed; /* set by the caller: the entry needs a commit */
     bool is_quiet;    /* set by the caller: keep it out of the change feed */
@@ -70,10 +70,6 @@ struct own_change {
 MUST_USE enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                                   struct own_change *ret_change);
 void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const struct own_change *change);
-/* Clears what has expired and, unless a new TTL is about to be set, puts the own share under the current one. */
-MUST_USE enum err own_change_prepare(struct own_change *change, bool sets_ttl);
-/* ERR_RANGE if adding delta would overflow. */
-MUST_USE enum err own_change_may_add(const struct own_change *change, int64_t delta);
 
 /* --- Editing any share in place --- */
 
@@ -129,13 +125,13 @@ void shard_note_entry(const struct keyspace *k, uint32_t replica, const struct e
 /* --- Committing the own entry (seal.c). Each fast path returns false, and does nothing, if it does not apply. --- */
 
 /* An upper bound for the sealed entry's size in a block. */
-size_t cell_sealed_bytes(const struct cell *c);
+size_t cell_sealed_bytes(const struct shard *s, const struct cell *c);
 /* Gives the pending entry its sequence number. Unless *ret_entry is plain, *ret_wide is an allocated copy that owns the
  * extras; otherwise it may be left as it was. */
 MUST_USE enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry *ret_entry,
                             struct entry **ret_wide);
 /* Changes nothing, so the caller may still use cell_seal. *ret_durable is the sequence number of the durable entry. */
-bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, int64_t *ret_net,
+bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, struct entry *ret_entry,
                      uint64_t *ret_durable);
 struct replaced {
     uint64_t seq; /* 0: there was no entry */
@@ -143,14 +139,13 @@ struct replaced {
 };
 /* The sealed entry is on disk and replaces the durable one. Takes over its extras. */
 struct replaced cell_publish(struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry);
-bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
+bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry,
                         uint64_t *ret_superseded);
 
 /* --- The change feed (feed.h) --- */
 
-/* The commands that made the writer's entry what it is `after`. What an owner does by itself, such as following
- * another's deadline, is none. Both entries stay as they are. */
-uint32_t entry_events(const struct entry *before, const struct entry *after, uint32_t writer);
+/* The commands that made an entry what it is `after`. */
+uint32_t entry_events(const struct entry *before, const struct entry *after);
 
 /* The entry is on disk, and about to become the durable one. */
 void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry);
@@ -162,6 +157,8 @@ void shard_tell_nobody(const struct shard *s, uint32_t number);
 
 /* --- The queue for garbage collection (gc_queue.c). `list` is one of struct untidy_cells. --- */
 
+/* Queues a cell that is not compact, or has those that wait looked at again. */
+void gc_queue_add(struct shard *s, uint32_t number);
 /* The popped counter counts as queued until it is pushed again, dismissed or freed. */
 uint32_t gc_queue_pop(struct shard *s, uint32_t *list);
 void gc_queue_push(struct shard *s, uint32_t *list, uint32_t number);

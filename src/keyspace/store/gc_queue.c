@@ -10,15 +10,15 @@ void gc_queue_push(struct shard *s, uint32_t *list, uint32_t number)
     *list = number;
 }
 
-void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t number)
+void gc_queue_add(struct shard *s, uint32_t number)
 {
+    const struct keyspace *k = s->keyspace;
     const struct cell *c = shard_cell(s, number);
-    const struct full *f = c->full;
+    REQUIRE(!cell_is_compact(c));
     if (c->kind & CELL_QUEUED)
         shard_untidy(k, s)->round = 0; /* it may wait for what has happened now: a deadline passed */
-    if (!(c->kind & CELL_QUEUED) && (f->has_extras || !f->exists))
+    else
         gc_queue_push(s, &shard_untidy(k, s)->changed, number);
-    if (!(c->kind & CELL_QUEUED)) return;
     if (!atomic_load_explicit(&k->has_untidy, memory_order_relaxed))
         atomic_store_explicit((atomic_bool *)&k->has_untidy, true, memory_order_relaxed);
 }

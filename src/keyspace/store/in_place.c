@@ -31,12 +31,13 @@ static enum err shard_put_share(struct shard *s, uint32_t number, const struct s
 }
 
 /* Stores one or two shares for that cell, in *ret_sum until cell_adopt_sum. */
-static enum err sum_store(struct shard *s, uint32_t number, struct counter_view view, struct cell *ret_sum)
+static enum err sum_store(struct shard *s, uint32_t number, struct counter_view view, generation_id base,
+                          struct cell *ret_sum)
 {
     uint8_t bytes[2 * SERIALIZED_SHARE_BYTES_MAX];
+    const struct share_place place = share_place_untimed(base);
     uint32_t len = 0;
-    for (uint32_t i = 0; i < view.count; i++)
-        len += serialized_write_share(&SHARE_PLACE_UNTIMED, &view.shares[i], bytes + len);
+    for (uint32_t i = 0; i < view.count; i++) len += serialized_write_share(&place, &view.shares[i], bytes + len);
     *ret_sum = (struct cell){ 0 };
     const enum err err = cell_relocate(s, number, ret_sum, len);
     if (err == ERR_OK) memcpy(arena_at(&s->arena, ret_sum->serialized), bytes, len);
@@ -57,28 +58,30 @@ static void cell_adopt_sum(struct cell *c, const struct cell *sum)
 static enum err compact_add_share(struct shard *s, uint32_t number, const struct share *share)
 {
     struct cell sum, *c = shard_cell(s, number);
-    struct share shares[] = { { c->replica, { .seq = c->seq, .net = c->net } }, *share };
-    const enum err err = sum_store(s, number, (struct counter_view){ shares, 2 }, &sum);
+    struct share shares[] = { { c->replica, { .seq = c->seq, .net = c->net, .generation = c->generation } }, *share };
+    const enum err err = sum_store(s, number, (struct counter_view){ shares, 2 }, c->generation, &sum);
     if (err == ERR_OK) cell_adopt_sum(c, &sum);
     return err;
 }
 
 /* The own share before its first commit. See full_open for the self base. */
-static struct share own_share_new(const struct shard *s, struct extras *room)
+static struct share own_share_new(const struct shard *s, generation_id generation, struct extras *room)
 {
     const uint64_t gone = keyspace_gone(s->keyspace);
     if (gone > 0) *room = (struct extras){ .self_base.seq = gone };
-    return (struct share){ shard_own(s), { .extras = gone > 0 ? room : NULL } };
+    return (struct share){ shard_own(s), { .extras = gone > 0 ? room : NULL, .generation = generation } };
 }
 
 enum err shard_create_own(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                           uint32_t *ret_number, void **ret_retired)
 {
     struct extras room;
-    struct share own = own_share_new(s, &room);
+    /* Equal to the base, the generation takes no bytes, and so becomes whichever the caller gives the cell. */
+    struct share own = own_share_new(s, GENERATION_FIRST, &room);
     struct cell sum = { 0 };
     const uint32_t number = shard_next_cell(s);
-    enum err err = own.entry.extras ? sum_store(s, number, (struct counter_view){ &own, 1 }, &sum) : ERR_OK;
+    enum err err =
+        own.entry.extras ? sum_store(s, number, (struct counter_view){ &own, 1 }, GENERATION_FIRST, &sum) : ERR_OK;
     if (err == ERR_OK) err = shard_create(k, s, hash, name, ret_number, ret_retired);
     if (err != ERR_OK) {
         cell_truncate(s, number, &sum, 0);
@@ -99,12 +102,17 @@ enum err shard_begin_count(struct shard *s, uint32_t number)
     struct cell *c = shard_cell(s, number);
     struct extras room, found;
     struct share_place place;
-    const struct share own = own_share_new(s, &room);
-    enum err err = ERR_OK;
-    if (cell_is_compact(c))
+    const struct share own = own_share_new(s, c->generation, &room);
+    enum err err = cell_generation(c).kind == HOLDS_ONE ? ERR_OK : ERR_TOO_LONG;
+    if (err == ERR_OK && cell_is_compact(c)) {
         err = compact_add_share(s, number, &own);
-    else if (serialized_find(cell_serialized(s, c), own.replica, &found, &place).seq == 0)
-        err = shard_put_share(s, number, &place, &own);
+    } else if (err == ERR_OK) {
+        const struct entry entry = serialized_find(cell_serialized(s, c), own.replica, &found, &place);
+        if (entry.seq == 0)
+            err = shard_put_share(s, number, &place, &own);
+        else if (!entry_has_open_part(&entry) && entry.generation != c->generation)
+            err = ERR_TOO_LONG;
+    }
     if (err == ERR_OK) c->is_steady = true;
     return err;
 }
@@ -119,9 +127,11 @@ static int128 entry_sum(const struct entry *entry)
     return x->self_base.seq > entry->seq ? 0 : entry->net - x->self_base.net;
 }
 
-static bool entry_assigns(const struct entry *entry)
+/* Whether the counter has the same generations after `entry` has replaced `old`. */
+static bool keeps_generations(const struct cell *c, const struct entry *old, const struct entry *entry)
 {
-    return entry->extras && entry->extras->assigned.stamp.time > 0;
+    if (entry_has_open_part(old)) return entry->generation == old->generation;
+    return plain_generation(entry->generation) == plain_generation(c->generation);
 }
 
 static enum err compact_join(struct shard *s, uint32_t number, const struct share *share, uint64_t *ret_old_seq)
@@ -131,6 +141,8 @@ static enum err compact_join(struct shard *s, uint32_t number, const struct shar
     const bool is_same = c->replica == share->replica;
     const int128 value = entry_sum(entry) + (is_same ? 0 : c->net);
     if (c->open || !net_is_narrow(value) || (is_same && (entry->extras || entry->seq <= c->seq))) return ERR_TOO_LONG;
+    if (!keeps_generations(c, &(struct entry){ .seq = is_same, .generation = c->generation }, entry))
+        return ERR_TOO_LONG;
     const enum err err = is_same ? ERR_OK : compact_add_share(s, number, share);
     if (err != ERR_OK) return err;
     *ret_old_seq = is_same ? c->seq : 0;
@@ -147,7 +159,9 @@ static enum err sum_join(struct shard *s, uint32_t number, const struct share *s
     const struct entry old = serialized_find(cell_serialized(s, c), share->replica, &room, &place);
     const int128 added = entry_sum(&share->entry) - entry_sum(&old);
     struct open_record *record = c->open ? shard_open_record(s, c->open) : NULL;
-    if (share->entry.seq <= old.seq || entry_assigns(&old) || !value_is_small(c->net + added)) return ERR_TOO_LONG;
+    if (share->entry.seq <= old.seq || extras_assign(old.extras) || !value_is_small(c->net + added))
+        return ERR_TOO_LONG;
+    if (!keeps_generations(c, &old, &share->entry)) return ERR_TOO_LONG;
     if (old.extras && !share->entry.extras) return ERR_TOO_LONG; /* a tombstone has a fingerprint of its own */
     if (record && (share->replica == shard_own(s) || !value_is_small(record->net_durable + added))) return ERR_TOO_LONG;
     const enum err err = shard_put_share(s, number, &place, share);
@@ -163,7 +177,8 @@ enum err shard_join_count(struct shard *s, uint32_t number, const struct share *
     const struct cell *c = shard_cell(s, number);
     const struct entry *entry = &share->entry;
     /* Assignments compete, and without an increment after its self base the entry may end the counter. */
-    if (!entry_is_summand(entry) || entry_assigns(entry) || (entry->extras && !entry->extras->after) || FORCE(SPILL))
+    if (!entry_is_summand(entry) || extras_assign(entry->extras) || (entry->extras && !entry->extras->after) ||
+        FORCE(SPILL))
         return ERR_TOO_LONG;
     if (cell_is_compact(c)) return compact_join(s, number, share, ret_old_seq);
     return cell_is_sum(c) && c->was_there ? sum_join(s, number, share, ret_old_seq) : ERR_TOO_LONG;

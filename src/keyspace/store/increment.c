@@ -3,10 +3,11 @@
  */
 #include "base/force.h"
 #include "crdt/replicas.h"
-#include "keyspace/hash/key_index.h"
+#include "keyspace/keys/key_index.h"
 #include "keyspace/store/in_place.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/write.h"
 
 static enum err shard_add_first(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
                                 struct reader_view by, struct seen *ret_seen, void **ret_retired)
@@ -16,10 +17,12 @@ static enum err shard_add_first(struct keyspace *k, struct shard *s, uint64_t ha
     if (err == ERR_OK) err = shard_create_own(k, s, hash, name, &number, ret_retired);
     if (err != ERR_OK) return err;
     struct cell *c = shard_cell(s, number);
+    const generation_id generation = shard_first_generation(s, c, by);
     shard_open(s, number, c);
     c->net = delta;
-    index_counter_changed(k, s, number, (struct counter_transition){ .exists = true });
+    shard_created_plain(s, c, generation, by);
     shard_mark_dirty(k, s, c);
+    if (cell_is_member(c)) collection_of(s, c)->commit = s->number;
     shard_see(k, s, number, by, ret_seen);
     return ERR_OK;
 }
@@ -29,18 +32,9 @@ static enum err shard_add_slowly(struct keyspace *k, struct shard *s, uint32_t n
                                  struct reader_view by)
 {
     struct seen seen;
-    struct own_change change;
     shard_see(k, s, number, by, &seen); /* the value as it is now, should a deadline have passed */
     if (!seen.exists && held_is_full(k)) return ERR_NOMEM;
-    enum err err = shard_begin_own(k, s, number, by, &change);
-    if (err != ERR_OK) return err;
-    struct full *f = change.full;
-    err = full_settle_window(f, by, change.seq_open, &change.has_changed);
-    if (err == ERR_OK) err = full_add(f, change.seq_open, delta);
-    if (err == ERR_OK) change.has_changed = true;
-    shard_end_own(k, s, number, &change);
-    f->is_steady = err == ERR_OK && f->exists && share_exists(f->shares, f->count, f->own);
-    return err;
+    return shard_add_general(k, s, number, by, &(struct add_request){ .delta = delta });
 }
 
 /* One that only adds to the value: readers' view of the counter need not be worked out anew. */
@@ -50,11 +44,8 @@ static enum err shard_add_plainly(struct keyspace *k, struct shard *s, uint32_t 
     enum err err = c->open && cell_is_expanded(c) ? ERR_OK : shard_open_full(k, s, number, c, own);
     if (err != ERR_OK) return err;
     struct full *f = c->full;
-    const bool existed = f->exists;
     f->is_quiet = false;
     err = full_add(f, shard_seq_open(k, c, &f->shares[f->own].entry), delta);
-    if (f->exists && !existed)
-        index_counter_changed(k, s, number, (struct counter_transition){ .exists = true, .expires_ms = f->expires_ms });
     if (err == ERR_OK)
         shard_mark_dirty(k, s, c);
     else
@@ -62,13 +53,28 @@ static enum err shard_add_plainly(struct keyspace *k, struct shard *s, uint32_t 
     return err;
 }
 
+/* Whether the cached value holds, and all that the counter holds may be added to. Also gives the expiry. */
+static inline bool shard_is_current(struct shard *s, const struct cell *c, struct reader_view by,
+                                    uint64_t *ret_expires_ms)
+{
+    if (!cell_is_in_collection(c)) {
+        const struct counter_times times = cell_times(s, c);
+        *ret_expires_ms = times.expires_ms;
+        return times_are_fresh(times, by);
+    }
+    struct collection *h = collection_of(s, c);
+    collection_update(s, h, by);
+    const struct group *group = collection_group(h, c);
+    *ret_expires_ms = h->end_ms < EXPIRY_NEVER ? h->end_ms : 0;
+    return group && group->state == GROUP_CURRENT && !h->is_ungrouped;
+}
+
 static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
                                struct reader_view by, struct seen *ret_seen)
 {
     const struct cell *c = shard_cell(s, number);
-    if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
-    const struct full *f = cell_is_expanded(c) ? c->full : NULL;
-    const bool is_plain = !f || !f->has_extras || (f->is_steady && full_is_fresh(f, by));
+    uint64_t expires_ms;
+    const bool is_plain = cell_is_expanded(c) && c->full->is_steady && shard_is_current(s, c, by, &expires_ms);
     enum err err = is_plain ? shard_add_plainly(k, s, number, delta, own) : shard_add_slowly(k, s, number, delta, by);
     shard_see(k, s, number, by, ret_seen);
     if (err != ERR_OK) shard_fold(k, s, number);
@@ -95,9 +101,9 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
                                  struct reader_view by, struct seen *ret_seen)
 {
     struct cell *c = shard_cell(s, number);
-    const struct counter_times times = cell_times(s, c);
+    uint64_t expires_ms = 0;
     const bool is_additive = cell_is_compact(c) || cell_is_sum(c) || cell_is_steady(c, own);
-    if (!is_additive || !times_are_fresh(times, by) || FORCE(SPILL))
+    if (!is_additive || !shard_is_current(s, c, by, &expires_ms) || FORCE(SPILL))
         return shard_add_full(k, s, number, delta, own, by, ret_seen);
     int64_t net;
     if (__builtin_add_overflow(c->net, delta, &net)) {
@@ -109,7 +115,7 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
     if (err == ERR_TOO_LONG) return shard_add_full(k, s, number, delta, own, by, ret_seen);
     if (err != ERR_OK) return err;
     shard_set_net(k, s, number, c, net, ret_seen);
-    ret_seen->expires_ms = times.expires_ms;
+    ret_seen->expires_ms = expires_ms;
     return ERR_OK;
 }
 
@@ -126,12 +132,6 @@ enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint
                       : shard_add_first(k, s, hash, name, delta, by, ret_seen, ret_retired);
 }
 
-enum err shard_add_any(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, int64_t delta,
-                       struct reader_view by, struct seen *ret_seen, void **ret_retired)
-{
-    return shard_add_at(k, s, table_find(s, hash, name), hash, name, delta, by, ret_seen, ret_retired);
-}
-
 bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen)
 {
     struct cell *c = shard_cell(s, number);
@@ -139,7 +139,8 @@ bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64
     const bool is_steady = cell_is_steady(c, atomic_load_explicit(&k->own, memory_order_relaxed));
     if (!is_steady || (cell_is_serialized(c) && c->is_timed) || !(c->open || s->opens_free.at_hand) || FORCE(SPILL))
         return false;
-    if (keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net)) return false;
+    if (cell_is_in_collection(c) || keyspace_writes_refused(k) != ERR_OK || __builtin_add_overflow(c->net, delta, &net))
+        return false;
     shard_set_net(k, s, number, c, net, ret_seen);
     return true;
 }

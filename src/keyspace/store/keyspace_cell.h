@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cell: a counter's fixed 40 bytes, and the open record it has while it has changes that are not durable. Private to
+/* cell: a counter's fixed 48 bytes, and the open record it has while it has changes that are not durable. Private to
  * the keyspace.
  *
  * Open records: a counter has one from its first change that is not durable until all its changes are. A commit takes
@@ -16,6 +16,8 @@
 #define QUIPU_COUNT_KEYSPACE_CELL_H
 
 #include "base/bytes.h"
+#include "base/little_endian.h"
+#include "crdt/name.h"
 #include "keyspace/store/arena.h"
 #include "keyspace/store/keyspace_full.h"
 #include "keyspace/store/serialized.h"
@@ -25,7 +27,14 @@
 #include <stdint.h>
 
 #define NAME_INLINE_MAX 16
-#define NAME_IS_LONG 255 /* in the place of an inline name's length */
+#define NAME_IS_LONG 127 /* in the place of an inline name's length */
+/* A member or a head stores the number of its collection instead of the key. Its name_len is NAME_IN_COLLECTION, plus
+ * 16 times the kind of its name, plus the length of a member's own name or MEMBER_IS_LONG. */
+#define NAME_IN_COLLECTION 128
+#define MEMBER_INLINE_MAX 13 /* the number follows it */
+#define MEMBER_IS_LONG 15
+#define CELL_COLLECTIONS_MAX ((1u << 24) - 1)
+#define MARK_IS_GROUP (UINT64_C(1) << 63)
 
 enum cell_kind {
     CELL_DIRTY_EVEN = 1, /* has changes for an even commit number that no commit has encoded */
@@ -65,7 +74,7 @@ struct cell {
         uint8_t name[NAME_INLINE_MAX];
         struct {
             uint8_t *bytes;
-            uint32_t hash; /* its low half: other names rarely get past it */
+            uint32_t hash; /* its low half: other names rarely get past it. Of a member, the number of its collection */
             uint16_t len;
         } name_long;
     };
@@ -76,8 +85,11 @@ struct cell {
             uint32_t queue_next;  /* the next cell in its list of the GC queue */
         };
     };
+    /* Of a compact cell, its entry's. Otherwise one that lasts longest; for a member, see cell_generation. Serialized
+     * entries store theirs relative to it, so it changes only while the cell is expanded. */
+    generation_id generation;
 };
-_Static_assert(sizeof(struct cell) == 40, "a cell is what most of the memory goes to");
+_Static_assert(sizeof(struct cell) == 48, "a cell is what most of the memory goes to");
 
 /* in_flight counts the commits that encoded the counter and were not published yet. The low halves of two numbers are
  * enough: the shard's number is not far above the one, the seq that was published last not far from the other. */
@@ -112,7 +124,7 @@ static inline bool cell_is_free(const struct cell *c)
     return c->name_len == 0;
 }
 
-/* As of its last evaluation. */
+/* As of its last evaluation. For a member: it holds something, which may have expired. */
 static inline bool cell_exists(const struct cell *c)
 {
     if (cell_is_serialized(c)) return c->exists;
@@ -126,7 +138,64 @@ static inline bool cell_is_compact(const struct cell *c)
 
 static inline bool cell_has_long_name(const struct cell *c)
 {
-    return c->name_len == NAME_IS_LONG;
+    return c->name_len >= NAME_IS_LONG && c->name_len % 16 == MEMBER_IS_LONG;
+}
+
+static inline bool cell_is_in_collection(const struct cell *c)
+{
+    return c->name_len >= NAME_IN_COLLECTION;
+}
+
+static inline enum name_kind cell_name_kind(const struct cell *c)
+{
+    return cell_is_in_collection(c) ? (enum name_kind)(c->name_len / 16 % 8) : NAME_COUNTER;
+}
+
+static inline bool cell_is_member(const struct cell *c)
+{
+    return cell_is_in_collection(c) && cell_name_kind(c) != NAME_HEAD;
+}
+
+/* The number of a member's or a head's collection. */
+static inline uint32_t cell_collection(const struct cell *c)
+{
+    if (cell_has_long_name(c)) return c->name_long.hash;
+    return (uint32_t)little_endian_load(c->name + MEMBER_INLINE_MAX, NAME_INLINE_MAX - MEMBER_INLINE_MAX);
+}
+
+/* The generations that a member holds. */
+struct cell_generation {
+    enum { HOLDS_NOTHING, HOLDS_ONE, HOLDS_SEVERAL } kind;
+    uint32_t group;     /* the id of the group with several (keys/collection.h) */
+    generation_id only; /* or the one */
+};
+
+/* Of a plain entry, in a counter that has no legacy TTL. */
+static inline generation_id plain_generation(generation_id recorded)
+{
+    return recorded == GENERATION_UNRECORDED ? GENERATION_LEGACY_PERSISTENT : recorded;
+}
+
+static inline struct cell_generation cell_generation(const struct cell *c)
+{
+    if (c->generation & MARK_IS_GROUP)
+        return (struct cell_generation){ HOLDS_SEVERAL, .group = (uint32_t)c->generation };
+    if (c->generation == GENERATION_DISCARDED) return (struct cell_generation){ .kind = HOLDS_NOTHING };
+    return (struct cell_generation){ HOLDS_ONE, .only = plain_generation(c->generation) };
+}
+
+/* Keeps an unrecorded generation, which a compact cell must send as it is. */
+static inline void cell_set_generation(struct cell *c, struct cell_generation mark)
+{
+    if (mark.kind == HOLDS_NOTHING) c->generation = GENERATION_DISCARDED;
+    if (mark.kind == HOLDS_SEVERAL) c->generation = MARK_IS_GROUP | mark.group;
+    if (mark.kind == HOLDS_ONE && plain_generation(c->generation) != mark.only) c->generation = mark.only;
+}
+
+/* What the serialized entries' generations are relative to. */
+static inline generation_id cell_base_generation(const struct cell *c)
+{
+    return c->generation & MARK_IS_GROUP ? GENERATION_UNRECORDED : c->generation;
 }
 
 static inline uint8_t dirty_bit(uint64_t number)
@@ -139,9 +208,12 @@ static inline uint8_t listed_bit(uint64_t number)
     return number % 2 ? CELL_LISTED_ODD : CELL_LISTED_EVEN;
 }
 
-static inline struct bytes cell_name(const struct cell *c)
+/* The stored name of a plain counter, or a member's own name. See cell_name.h. */
+static inline struct bytes cell_stored_bytes(const struct cell *c)
 {
-    return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len) : bytes_of(c->name, c->name_len);
+    if (c->name_len <= NAME_INLINE_MAX) return bytes_of(c->name, c->name_len);
+    return cell_has_long_name(c) ? bytes_of(c->name_long.bytes, c->name_long.len)
+                                 : bytes_of(c->name, c->name_len % 16u);
 }
 
 static inline uint32_t cell_serialized_len(const struct cell *c)

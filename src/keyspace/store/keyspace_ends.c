@@ -45,7 +45,7 @@ enum err ends_reserve(struct ends *e)
     const uint32_t inner = (needed + needed / 4) / (FANOUT - 1) + 1, cap = inner * (FANOUT - 1) + 1;
     uint64_t *times = mem_alloc((inner + cap) * sizeof *times);
     if (!times) return ERR_NOMEM;
-    for (uint32_t i = 0; i < cap; i++) times[inner + i] = i < e->cap ? e->times[e->inner + i] : DEADLINE_NEVER;
+    for (uint32_t i = 0; i < cap; i++) times[inner + i] = i < e->cap ? e->times[e->inner + i] : EXPIRY_NEVER;
     mem_free(e->times);
     e->times = times;
     e->inner = inner;

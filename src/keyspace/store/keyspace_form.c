@@ -12,17 +12,11 @@
 
 /* Reading */
 
-struct share *view_find(struct counter_view view, uint32_t replica)
-{
-    for (uint32_t i = 0; i < view.count; i++) {
-        if (view.shares[i].replica == replica) return &view.shares[i];
-    }
-    return NULL;
-}
-
 static struct entry compact_durable(const struct shard *s, const struct cell *c)
 {
-    return (struct entry){ .seq = c->seq, .net = c->open ? shard_open_record(s, c->open)->net_durable : c->net };
+    return (struct entry){ .seq = c->seq,
+                           .net = c->open ? shard_open_record(s, c->open)->net_durable : c->net,
+                           .generation = c->generation };
 }
 
 /* Of a cell that is not expanded. The own share has seq 0 before its first commit. */
@@ -80,6 +74,7 @@ static void entry_apply_pending(const struct shard *s, const struct cell *c, str
 struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room)
 {
     if (cell_is_expanded(c)) return full_view(c->full);
+    if (cell_is_free(c)) return (struct counter_view){ 0 };
     const struct counter_view view = cell_decode(s, c, room);
     if (c->open) entry_apply_pending(s, c, &view_find(view, shard_own(s))->entry);
     return view;
@@ -122,11 +117,11 @@ enum err shard_spill(struct shard *s, struct cell *c)
     f->since_ms = times.since_ms;
     f->until_ms = times.until_ms;
     f->expires_ms = times.expires_ms;
-    f->is_scheduled = times.until_ms < DEADLINE_NEVER;
+    f->is_scheduled = times.until_ms < EXPIRY_NEVER;
     f->shown = c->net;
     f->exists = cell_exists(c);
     f->was_there = cell_is_serialized(c) ? c->was_there : c->seq > 0;
-    f->is_steady = cell_is_serialized(c) && c->is_steady;
+    f->is_steady = cell_is_serialized(c) ? c->is_steady : c->replica == shard_own(s) && c->open;
     shard_set_full(s, c, f);
     return ERR_OK;
 }
@@ -143,7 +138,7 @@ static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
 {
     const struct full *f = c->full;
     struct serialized_draft draft;
-    enum err err = serialized_write(f, &draft);
+    enum err err = serialized_write(f, cell_base_generation(c), &draft);
     if (err == ERR_OK && draft.len > c->serialized_len) err = cell_relocate(s, number, c, draft.len);
     if (err != ERR_OK) return err;
     if (c->serialized_len > draft.len + PADDING_BYTES_MAX) cell_truncate(s, number, c, draft.len);
@@ -151,7 +146,7 @@ static enum err cell_serialize(struct shard *s, uint32_t number, struct cell *c)
     memcpy(cell_serialized(s, c).bytes, draft.bytes, c->serialized_len);
     c->exists = f->exists;
     c->was_there = f->was_there;
-    c->is_steady = f->is_steady && !draft.has_bases;
+    c->is_steady = f->is_steady && !draft.has_lists;
     c->is_timed = draft.is_timed;
     c->is_sum = draft.is_sum && f->exists && f->was_there;
     c->net = (int64_t)f->shown;
@@ -169,6 +164,7 @@ static void cell_try_compact(struct shard *s, uint32_t number, struct cell *c)
     c->kind &= (uint8_t)~CELL_SERIALIZED;
     c->seq = view.shares[0].entry.seq;
     c->replica = (uint16_t)view.shares[0].replica;
+    c->generation = view.shares[0].entry.generation;
 }
 
 void shard_fold(const struct keyspace *k, struct shard *s, uint32_t number)
@@ -202,21 +198,4 @@ void shard_disown(struct shard *s, struct cell *c)
     const size_t before = full_bytes(c->full);
     full_disown(c->full);
     s->heap_bytes += full_bytes(c->full) - before;
-}
-
-static bool shares_have_local_counts(const struct keyspace *k, const struct share *shares, uint32_t count)
-{
-    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
-    for (uint32_t i = 0; i < count; i++) {
-        const bool is_local = shares[i].replica == own || share_is_former(k->replicas, &shares[i]);
-        if (is_local && share_exists(shares, count, i)) return true;
-    }
-    return false;
-}
-
-bool cell_has_local_counts(const struct keyspace *k, const struct shard *s, const struct cell *c)
-{
-    struct counter_room room;
-    const struct counter_view view = cell_view(s, c, &room);
-    return shares_have_local_counts(k, view.shares, view.count);
 }

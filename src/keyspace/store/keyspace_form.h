@@ -14,7 +14,7 @@ static inline struct counter_view full_view(struct full *f)
 static inline struct serialized cell_serialized(const struct shard *s, const struct cell *c)
 {
     uint8_t *bytes = c->serialized > 0 ? arena_at(&s->arena, c->serialized) : (uint8_t *)((uintptr_t)c + sizeof *c);
-    return (struct serialized){ bytes, c->serialized_len, c->is_timed };
+    return (struct serialized){ bytes, c->serialized_len, c->is_timed, cell_base_generation(c) };
 }
 
 /* As of its last evaluation. */
@@ -22,7 +22,7 @@ static inline struct counter_times cell_times(const struct shard *s, const struc
 {
     if (cell_is_expanded(c)) return (struct counter_times){ c->full->since_ms, c->full->until_ms, c->full->expires_ms };
     if (cell_is_serialized(c) && c->is_timed) return serialized_times(cell_serialized(s, c));
-    return (struct counter_times){ .until_ms = DEADLINE_NEVER };
+    return (struct counter_times){ .until_ms = EXPIRY_NEVER };
 }
 
 static inline bool times_are_fresh(struct counter_times times, struct reader_view by)
@@ -48,14 +48,11 @@ static inline uint32_t shard_own(const struct shard *s)
     return atomic_load_explicit(&s->keyspace->own, memory_order_relaxed);
 }
 
-/* The shares of any counter, including pending changes. */
-struct counter_view cell_view(const struct shard *s, const struct cell *c, struct counter_room *room);
 /* The durable shares of a cell that is not expanded. */
 struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room);
 
-/* As shard_changed, when a commit or merge will fold the counter. Garbage collection then skips an idle one. */
-void shard_written(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                   struct weight before);
+/* A new cell is about to hold one plain entry of that generation, which needs no evaluation. */
+void shard_created_plain(struct shard *s, struct cell *c, generation_id generation, struct reader_view by);
 /* Makes any cell an expanded one. ERR_NOMEM changes nothing. */
 MUST_USE enum err shard_spill(struct shard *s, struct cell *c);
 /* The cell is an expanded one from now on, with this working copy. */

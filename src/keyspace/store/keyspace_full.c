@@ -4,14 +4,13 @@
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
-#include "crdt/window.h"
 
 _Static_assert(REPLICAS_MAX <= UINT16_MAX, "shares are counted by 16 bits");
 
 struct full *full_new(uint32_t cap)
 {
     struct full *f = mem_alloc(sizeof *f + cap * sizeof f->shares[0]);
-    if (f) *f = (struct full){ .cap = (uint16_t)cap, .own = FULL_OWN_UNKNOWN, .until_ms = DEADLINE_NEVER };
+    if (f) *f = (struct full){ .cap = (uint16_t)cap, .own = FULL_OWN_UNKNOWN, .until_ms = EXPIRY_NEVER };
     return f;
 }
 
@@ -78,17 +77,6 @@ static struct share *full_append(struct full *f, uint32_t replica)
     return share;
 }
 
-/* Without extras an own share that was never changed is all that can make a share say nothing. */
-static void full_refresh_plain(struct full *f)
-{
-    f->shown = 0;
-    f->exists = false;
-    for (uint32_t i = 0; i < f->count; i++) {
-        f->shown += f->shares[i].entry.net;
-        f->exists |= f->shares[i].entry.seq > 0;
-    }
-}
-
 static bool full_has_extras(const struct full *f)
 {
     for (uint32_t i = 0; i < f->count; i++) {
@@ -97,25 +85,30 @@ static bool full_has_extras(const struct full *f)
     return false;
 }
 
-void full_refresh(struct full *f, struct reader_view by)
+static bool has_legacy_ttl(struct counter_view view)
 {
-    f->since_ms = f->expires_ms = 0;
-    f->until_ms = DEADLINE_NEVER;
-    f->is_steady = false;
-    f->has_extras = full_has_extras(f);
-    if (!f->has_extras) {
-        full_refresh_plain(f);
-        return;
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].entry.extras && view.shares[i].entry.extras->legacy.set.time > 0) return true;
     }
-    const struct window w = window_judge(by.replicas, f->shares, f->count, view_ms(by));
-    f->shown = shares_value(by.replicas, f->shares, f->count);
-    f->exists = shares_exist(by.replicas, f->shares, f->count);
-    f->until_ms = w.until_ms;
-    if (w.is_timed) f->since_ms = view_ms(by);
-    if (!f->exists || w.last.set.time == 0) return;
-    const struct deadline ends = window_ends(&w, f->shares, f->count, true);
-    f->expires_ms = ends.at_ms;
-    f->is_steady = f->own != FULL_OWN_UNKNOWN && window_is_joined(&w, f->shares, f->count, f->own, &ends);
+    return false;
+}
+
+generation_id full_refresh(struct full *f, enum cell_role role, struct reader_view by)
+{
+    const struct counter_view view = { f->shares, role == ROLE_HEAD ? 0 : f->count };
+    const struct lifetime lifetime =
+        role == ROLE_COUNTER ? counter_lifetime(by.replicas, view, view_ms(by)) : (struct lifetime){ 0 };
+    const struct evaluation e = counter_evaluate_for(by.replicas, view, &lifetime, f->own);
+    f->has_extras = full_has_extras(f);
+    f->shown = e.value;
+    f->exists = survey_has_live(&e.survey);
+    f->has_ended = e.survey.has_ended;
+    f->is_steady = e.open_end_ms > 0 && (role == ROLE_MEMBER || e.open_end_ms == e.survey.last_end_ms) &&
+                   (f->shares[f->own].entry.generation != GENERATION_UNRECORDED || !has_legacy_ttl(view));
+    f->until_ms = role == ROLE_COUNTER ? survey_until_ms(&e.survey) : EXPIRY_NEVER;
+    f->expires_ms = role == ROLE_COUNTER ? survey_expires_ms(&e.survey) : 0;
+    f->since_ms = f->has_ended || f->until_ms < EXPIRY_NEVER ? view_ms(by) : 0;
+    return e.survey.longest;
 }
 
 void full_join(struct full *f, uint32_t replica, const struct entry *entry)
@@ -204,6 +197,7 @@ enum err full_open(struct full **f, uint32_t own, uint64_t gone)
     if (err != ERR_OK) return err;
     (*f)->durable.seq = entry->seq;
     (*f)->durable.net = entry->net;
+    (*f)->durable.generation = entry->generation;
     (*f)->open = true;
     return ERR_OK;
 }
@@ -230,62 +224,15 @@ struct entry *full_own(struct full *f)
     return &f->shares[last].entry;
 }
 
-static struct window full_judge(struct full *f, struct reader_view by)
-{
-    struct window w = window_judge(by.replicas, f->shares, f->count, view_ms(by));
-    w.later_ms = by.later_ms;
-    return w;
-}
-
-/* *ret_window: as it is then. For a counter with extras. */
-static enum err full_renew(struct full *f, struct reader_view by, uint64_t seq_open, bool *ret_changed,
-                           struct window *ret_window)
-{
-    bool has_renewed = false;
-    *ret_window = full_judge(f, by);
-    enum err err = window_renew(by.replicas, &f->shares[f->own], seq_open, &has_renewed);
-    if (has_renewed) *ret_window = full_judge(f, by);
-    *ret_changed |= has_renewed;
-    return err;
-}
-
-enum err full_renew_window(struct full *f, struct reader_view by, uint64_t seq_open, bool *ret_changed)
-{
-    struct window w;
-    (void)full_own(f);
-    return f->has_extras ? full_renew(f, by, seq_open, ret_changed, &w) : ERR_OK;
-}
-
-enum err full_settle_window(struct full *f, struct reader_view by, uint64_t seq_open, bool *ret_changed)
-{
-    struct window w;
-    bool has_followed = false;
-    (void)full_own(f);
-    if (!f->has_extras) return ERR_OK;
-    enum err err = full_renew(f, by, seq_open, ret_changed, &w);
-    if (err == ERR_OK) err = window_follow(&w, f->shares, f->count, seq_open, &has_followed);
-    if (err != ERR_OK) return err;
-    *ret_changed |= has_followed;
-    if (has_followed) w = full_judge(f, by);
-    return window_join(&w, f->shares, f->count, shares_exist(by.replicas, f->shares, f->count), seq_open, ret_changed);
-}
-
-enum err full_may_add(const struct full *f, int64_t delta)
-{
-    const int128 shown = f->shown + delta, net = f->shares[f->own].entry.net + delta;
-    if (net > NET_MAX || net < -NET_MAX) return ERR_RANGE;
-    /* Several nodes together can leave the range; steps back towards it are taken. */
-    return (shown > INT64_MAX && delta > 0) || (shown < INT64_MIN && delta < 0) ? ERR_RANGE : ERR_OK;
-}
-
 enum err full_add(struct full *f, uint64_t seq_open, int64_t delta)
 {
-    enum err err = full_may_add(f, delta);
-    if (err == ERR_OK) err = entry_add(&f->shares[f->own].entry, seq_open, delta);
-    if (err != ERR_OK) return err;
-    f->shown += delta;
-    f->exists = true;
-    return ERR_OK;
+    REQUIRE(f->is_steady);
+    const int128 shown = f->shown + delta;
+    /* Several nodes together can leave the range; steps back towards it are taken. */
+    if ((shown > INT64_MAX && delta > 0) || (shown < INT64_MIN && delta < 0)) return ERR_RANGE;
+    const enum err err = entry_add(&f->shares[f->own].entry, seq_open, delta);
+    if (err == ERR_OK) f->shown = shown;
+    return err;
 }
 
 enum err full_seal(struct full *f, uint64_t seq, struct entry *ret_sealed)
@@ -293,10 +240,9 @@ enum err full_seal(struct full *f, uint64_t seq, struct entry *ret_sealed)
     struct entry *own = full_own(f);
     const uint64_t seq_open = own->seq;
     /* What is written after its owner knew of a reset says so itself. Nobody sees a difference. */
-    bool has_changed;
     enum err err = ERR_OK;
-    if (f->has_extras)
-        err = entry_take_over(own, seq_open, f->shares[f->own].replica, f->shares, full_others(f), &has_changed);
+    if (f->has_extras && f->count > 1)
+        err = entry_take_over(own, seq_open, f->shares[f->own].replica, f->shares, full_others(f));
     struct entry sealed = *own;
     if (err == ERR_OK) err = extras_copy(own->extras, &sealed.extras);
     if (err != ERR_OK) return err;

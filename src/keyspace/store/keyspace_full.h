@@ -8,11 +8,12 @@
  *  (2) While something is pending `open` is set, and `durable` is the own entry as it is durable; seq 0: there is none.
  *      That one is all that leaves the node.
  *  (3) shown, exists and expires_ms are what a read shows from since_ms until the clock is at until_ms. They are
- *      worked out by full_refresh; the functions that change shares leave that to the caller. */
+ *      worked out by full_refresh; the functions that change shares leave that to the caller. A member's are
+ *      what it would show if nothing had expired (keys/collection.h). */
 #ifndef QUIPU_COUNT_KEYSPACE_FULL_H
 #define QUIPU_COUNT_KEYSPACE_FULL_H
 
-#include "crdt/entry.h"
+#include "crdt/contents.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -29,7 +30,8 @@ struct full {
     uint16_t own; /* where the own share is; unknown until the first own change */
     bool open, exists;
     bool was_there;    /* existed by what the feed was told; shard_tell_own */
-    bool has_extras;   /* some share has; with none the value is a plain sum */
+    bool has_extras;   /* some share has */
+    bool has_ended;    /* it holds something that has expired */
     bool is_steady;    /* an own increment adds to the value, and that is all */
     bool is_quiet;     /* what is pending was written by garbage collection, and is nobody's news */
     bool is_scheduled; /* counted in the expiry index */
@@ -42,7 +44,7 @@ struct replicas;
  * counter could be there for one half of it and have ended for the other. */
 struct reader_view {
     const struct replicas *replicas;
-    uint64_t now_us, later_ms; /* it may be so much later */
+    uint64_t now_us;
 };
 
 static inline uint64_t view_ms(struct reader_view by)
@@ -67,7 +69,9 @@ static inline struct weight full_weight(const struct full *f)
 }
 /* Room for one more share. May move the counter; ERR_NOMEM leaves it as it is. */
 MUST_USE enum err full_reserve(struct full **f);
-void full_refresh(struct full *f, struct reader_view by);
+enum cell_role { ROLE_COUNTER, ROLE_MEMBER, ROLE_HEAD };
+/* Returns a live generation that lasts longest, or 0. */
+generation_id full_refresh(struct full *f, enum cell_role role, struct reader_view by);
 /* What full_refresh worked out holds at that time. A clock may have been set back since. */
 static inline bool full_is_fresh(const struct full *f, struct reader_view by)
 {
@@ -101,16 +105,9 @@ static inline uint32_t full_others(const struct full *f)
 {
     return f->count - 1u;
 }
-/* Before a new deadline: does away with those that have passed. seq_open as in reset.h. *ret_changed: the own entry is
- * another, for which nobody sees a difference yet. */
-MUST_USE enum err full_renew_window(struct full *f, struct reader_view by, uint64_t seq_open, bool *ret_changed);
-/* Before an own increment or drain: the same, and then it goes by the deadline that runs. */
-MUST_USE enum err full_settle_window(struct full *f, struct reader_view by, uint64_t seq_open, bool *ret_changed);
-/* An increment of a steady counter or one without extras, which needs no full_refresh. ERR_RANGE changes nothing: the
+/* An increment of a steady counter, which needs no full_refresh. ERR_RANGE changes nothing: the
  * value would leave 64 bits, or net what an entry can hold. */
 MUST_USE enum err full_add(struct full *f, uint64_t seq_open, int64_t delta);
-/* What full_add would say. */
-MUST_USE enum err full_may_add(const struct full *f, int64_t delta);
 
 /* Brings the own entry up to date with what the others' say, gives it the seq, and hands out a copy. ERR_NOMEM: it has
  * no seq yet. */

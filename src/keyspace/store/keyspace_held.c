@@ -2,7 +2,7 @@
 #include "keyspace/store/keyspace_held.h"
 
 #include "base/alloc.h"
-#include "keyspace/hash/key_index.h"
+#include "keyspace/keys/key_index.h"
 #include "keyspace/store/keyspace_table.h"
 
 struct held *held_new(const struct keyspace_options *options)

@@ -26,9 +26,10 @@ static struct entry row_entry(const struct older_row *row, struct extras *room)
 {
     struct share_place place;
     if (row->kind == OLDER_SERIALIZED)
-        return serialized_find((struct serialized){ row->serialized, row->serialized_len, false }, row->replica, room,
-                               &place);
-    return row->kind == OLDER_WIDE ? *row->wide : (struct entry){ .seq = row->seq, .net = row->net };
+        return serialized_find((struct serialized){ row->serialized, row->serialized_len, false, row->generation },
+                               row->replica, room, &place);
+    return row->kind == OLDER_WIDE ? *row->wide
+                                   : (struct entry){ .seq = row->seq, .net = row->net, .generation = row->generation };
 }
 
 /* Of a row that is not compact. */
@@ -42,8 +43,8 @@ static void row_serialize(struct older *o, struct older_row *row)
 {
     uint8_t bytes[SERIALIZED_SHARE_BYTES_MAX];
     if (!entry_fits_share(row->wide)) return;
-    const uint32_t len =
-        serialized_write_share(&SHARE_PLACE_UNTIMED, &(struct share){ row->replica, *row->wide }, bytes);
+    const struct share_place place = share_place_untimed(row->generation);
+    const uint32_t len = serialized_write_share(&place, &(struct share){ row->replica, *row->wide }, bytes);
     if (!o->room) o->room = mem_alloc(sizeof *o->room);
     uint8_t *copy = o->room ? mem_alloc(len) : NULL;
     if (!copy) {
@@ -181,8 +182,11 @@ struct entry older_version(const struct older *o, uint32_t cell, uint32_t replic
 
 enum err older_make(uint32_t cell, uint32_t replica, const struct entry *version, struct older_row *ret_row)
 {
-    *ret_row =
-        (struct older_row){ .cell = cell, .replica = (uint16_t)replica, .kind = OLDER_COMPACT, .seq = version->seq };
+    *ret_row = (struct older_row){ .cell = cell,
+                                   .replica = (uint16_t)replica,
+                                   .kind = OLDER_COMPACT,
+                                   .seq = version->seq,
+                                   .generation = version->generation };
     if (!version->extras && net_is_narrow(version->net)) {
         ret_row->net = (int64_t)version->net;
         return ERR_OK;

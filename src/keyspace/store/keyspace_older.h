@@ -5,7 +5,7 @@
  *  (1) Of an entry only those versions are kept that stood when a loose boot began.
  *  (2) Nothing is kept of a replica none of whose boots is loose, so on most nodes most of the time there is nothing.
  * They lie in order, in parts of some cells each: one table for all of the shard would stop its clients while it
- * grows. One costs 24 bytes, and up to half as much again is room for more. */
+ * grows. One costs 32 bytes, and up to half as much again is room for more. */
 #ifndef QUIPU_COUNT_KEYSPACE_OLDER_H
 #define QUIPU_COUNT_KEYSPACE_OLDER_H
 
@@ -23,10 +23,11 @@ struct older_row {
     union {
         int64_t net;         /* COMPACT */
         struct entry *wide;  /* with extras, or a net beyond 64 bits */
-        uint8_t *serialized; /* what older_add makes of a wide one without lists of bases */
+        uint8_t *serialized; /* what older_add makes of a wide one without lists */
     };
+    generation_id generation;
 };
-_Static_assert(sizeof(struct older_row) == 24, "there may be one for each counter");
+_Static_assert(sizeof(struct older_row) == 32, "there may be one for each counter");
 
 struct older_part {
     struct older_row *rows; /* by cell and replica, falling in seq */

@@ -5,20 +5,15 @@
 #include "base/alloc.h"
 #include "base/short.h"
 #include "crdt/block.h"
-#include "crdt/tidy.h"
-#include "crdt/window.h"
-#include "keyspace/hash/key_index.h"
+#include "crdt/gc.h"
+#include "keyspace/keys/key_index.h"
 #include "keyspace/keyspace_change.h"
+#include "keyspace/store/cell_name.h"
 #include "keyspace/store/keyspace_form.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
 
 /* The change feed */
-
-static bool stamp_is_fresh(struct stamp stamp, struct stamp before, uint32_t writer)
-{
-    return stamp.time > 0 && stamp.replica == writer && !stamp_equal(stamp, before);
-}
 
 /* The seq of the commit with the last increment. */
 static uint64_t add_seq(const struct entry *entry)
@@ -26,29 +21,23 @@ static uint64_t add_seq(const struct entry *entry)
     return entry->extras ? entry->extras->add_seq : entry->seq;
 }
 
-uint32_t entry_events(const struct entry *before, const struct entry *after, uint32_t writer)
+uint32_t entry_events(const struct entry *before, const struct entry *after)
 {
     static const struct extras nothing;
     const struct extras *old = before->extras ? before->extras : &nothing,
                         *x = after->extras ? after->extras : &nothing;
-    const struct stamp assigned = x->assigned.stamp;
+    const struct assignment *was = &old->assigned, *is = &x->assigned;
     uint32_t events = add_seq(after) > add_seq(before) ? FEED_INCRBY : 0;
-    /* A share that starts anew after its deadline assigns "none" at the stamp of that. */
-    const bool is_assigned =
-        stamp_is_fresh(assigned, old->assigned.stamp, writer) && !stamp_equal(assigned, old->due.set);
-    if (is_assigned) events |= x->assigned.has_value ? FEED_SET : FEED_DEL;
-    /* SET with KEEPTTL writes the deadline once more. */
-    const bool is_kept = is_assigned && x->due.at_ms == old->due.at_ms;
-    if (stamp_is_fresh(x->due.set, old->due.set, writer) && !is_kept)
-        events |= x->due.at_ms == DEADLINE_NEVER ? FEED_PERSIST : FEED_EXPIRE;
-    const bool is_drained =
-        events == 0 && stamp_equal(x->due.set, old->due.set) && x->self_base.seq > old->self_base.seq;
+    if (is->stamp.time > was->stamp.time || is->created > was->created) events |= is->has_value ? FEED_SET : FEED_DEL;
+    if (x->ttls.current.stamp > old->ttls.current.stamp)
+        events |= x->ttls.current.at_ms == EXPIRY_NEVER ? FEED_PERSIST : FEED_EXPIRE;
+    const bool is_drained = events == 0 && (x->self_base.seq > old->self_base.seq || x->after != old->after);
     return is_drained ? FEED_INCRBY : events;
 }
 
 static void shard_note(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t events)
 {
-    if (feed_is_on(k->feed)) index_notify(k, s, number, events);
+    if (feed_is_on(k->feed)) index_notify(s, number, events);
 }
 
 void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t number, const struct entry *entry)
@@ -63,7 +52,7 @@ void shard_tell_own(const struct keyspace *k, const struct shard *s, uint32_t nu
     /* What readers see may be the work of later changes: they are told with their own commits. */
     struct full *f = c->full;
     if (entry->seq == f->quiet_seq) return;
-    uint32_t events = entry_events(&f->durable, entry, f->shares[f->own].replica);
+    uint32_t events = entry_events(&f->durable, entry);
     const bool makes = events & (FEED_SET | FEED_INCRBY), ends = events & FEED_DEL;
     if (makes && !f->was_there) events |= FEED_NEW;
     if (makes || ends) f->was_there = makes && ends ? f->exists : makes;
@@ -87,7 +76,7 @@ void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t numbe
     if (ends) events |= FEED_DEL;
     if (begins || ends) cell_set_was_there(c, begins);
     const bool is_same = after.value == before->value && after.expires_ms == before->expires_ms;
-    if (begins || ends || !is_same) shard_note(k, s, number, events);
+    if (begins || ends || !is_same || cell_name_kind(c) == NAME_HEAD) shard_note(k, s, number, events);
 }
 
 void shard_tell_nobody(const struct shard *s, uint32_t number)
@@ -121,21 +110,18 @@ static uint64_t shard_commit_of(const struct shard *s, const struct cell *c)
     return widen(shard_open_record(s, c->open)->commit, s->number);
 }
 
-/* A deadline of the counter has passed; or the clock was set back, and it has one to come again. False: there is no
- * memory to record that, and nothing has changed. */
-static bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
 {
     const struct cell *c = shard_cell(s, number);
     const bool was_serialized = cell_is_serialized(c);
-    if ((cell_times(s, c).until_ms == DEADLINE_NEVER && ends_reserve(keyspace_ends(k, s)) != ERR_OK) ||
+    if ((cell_times(s, c).until_ms == EXPIRY_NEVER && ends_reserve(keyspace_ends(k, s)) != ERR_OK) ||
         shard_expand(s, number) != ERR_OK) {
         mem_forgive();
         return false;
     }
     const struct weight before = full_weight(c->full);
     shard_changed(k, s, number, by, before);
-    if (before.exists && !c->full->exists && name_decode(cell_name(c)).kind != NAME_FIELD)
-        keyspace_ends(k, s)->passed++;
+    if (before.exists && !c->full->exists) keyspace_ends(k, s)->passed++;
     shard_tell_passed(k, s, number, before.exists);
     if (was_serialized) shard_fold(k, s, number); /* otherwise the caller may be using the shares */
     return true;
@@ -146,16 +132,21 @@ static void cell_see_copy(const struct shard *s, const struct cell *c, struct re
 {
     struct counter_room room;
     const struct counter_view view = cell_view(s, c, &room);
-    const struct window w = window_judge(by.replicas, view.shares, view.count, view_ms(by));
-    seen->value = value_shown(shares_value(by.replicas, view.shares, view.count));
-    seen->exists = shares_exist(by.replicas, view.shares, view.count);
-    seen->expires_ms = seen->exists ? window_expires_ms(&w, view.shares, view.count) : 0;
+    const struct lifetime lifetime = counter_lifetime(by.replicas, view, view_ms(by));
+    const struct evaluation e = counter_evaluate(by.replicas, view, &lifetime);
+    seen->value = value_shown(e.value);
+    seen->exists = survey_has_live(&e.survey);
+    seen->expires_ms = survey_expires_ms(&e.survey);
 }
 
 void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, struct seen *ret_seen)
 {
     const struct cell *c = shard_cell(s, number);
     *ret_seen = (struct seen){ .value = c->net, .exists = !cell_is_free(c), .commit = shard_commit_of(s, c) };
+    if (cell_is_member(c)) {
+        collection_see_member(s, c, by, value_shown(cell_exact_value(c)), ret_seen);
+        return;
+    }
     if (!cell_is_expanded(c) && !cell_is_serialized(c)) return;
     struct counter_times times = cell_times(s, c);
     if (!times_are_fresh(times, by)) {
@@ -170,51 +161,41 @@ void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struc
     ret_seen->expires_ms = times.expires_ms;
 }
 
-/* Scans one bucket of the expiry index. False: it ran out of *budget or of memory. */
-static bool shard_end_bucket(const struct keyspace *k, struct shard *s, uint32_t first, struct reader_view by,
-                             uint32_t *budget)
+static enum err cell_store_bytes(struct shard *s, struct cell *c, struct bytes bytes, size_t inline_max)
 {
-    const uint32_t before = *budget;
-    uint64_t earliest_ms = DEADLINE_NEVER;
-    for (uint32_t number = first; number < first + ENDS_BUCKET_CELLS && number <= s->cells.used; number++) {
-        uint64_t until_ms = cell_times(s, shard_cell(s, number)).until_ms;
-        if (until_ms <= view_ms(by)) {
-            if (*budget == 0 || !shard_pass(k, s, number, by)) return false;
-            --*budget;
-            until_ms = cell_times(s, shard_cell(s, number)).until_ms;
-        }
-        if (until_ms < earliest_ms) earliest_ms = until_ms;
-    }
-    if (*budget == before) --*budget; /* a scan takes about as long as an expiry */
-    ends_correct(keyspace_ends(k, s), first, earliest_ms);
-    return true;
-}
-
-uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max)
-{
-    const struct reader_view by = keyspace_view(k, s);
-    uint32_t budget = cells_max;
-    while (budget > 0) {
-        const uint32_t first = ends_due(keyspace_ends(k, s), view_ms(by));
-        if (first == 0 || !shard_end_bucket(k, s, first, by, &budget)) break;
-    }
-    shard_arrange(k, s);
-    return cells_max - budget;
-}
-
-static enum err cell_set_name(struct shard *s, struct cell *c, uint64_t hash, struct bytes name)
-{
-    if (name.len <= NAME_INLINE_MAX) {
-        c->name_len = (uint8_t)name.len;
-        (void)short_copy(c->name, name.ptr, name.len);
+    if (bytes.len <= inline_max) {
+        if (bytes.len > 0) (void)short_copy(c->name, bytes.ptr, bytes.len);
         return ERR_OK;
     }
     arena_ref ref;
-    if (arena_alloc(&s->arena, shard_next_cell(s), name.len, &ref) != ERR_OK) return ERR_NOMEM;
-    c->name_len = NAME_IS_LONG;
-    c->name_long.bytes = memcpy(arena_at(&s->arena, ref), name.ptr, name.len);
-    c->name_long.hash = (uint32_t)hash;
-    c->name_long.len = (uint16_t)name.len;
+    if (arena_alloc(&s->arena, shard_next_cell(s), bytes.len, &ref) != ERR_OK) return ERR_NOMEM;
+    c->name_long.bytes = memcpy(arena_at(&s->arena, ref), bytes.ptr, bytes.len);
+    c->name_long.len = (uint16_t)bytes.len;
+    return ERR_OK;
+}
+
+static enum err cell_set_key(struct shard *s, struct cell *c, uint64_t hash, struct bytes name)
+{
+    c->name_len = name.len <= NAME_INLINE_MAX ? (uint8_t)name.len : NAME_IS_LONG;
+    if (cell_has_long_name(c)) c->name_long.hash = (uint32_t)hash;
+    return cell_store_bytes(s, c, name, NAME_INLINE_MAX);
+}
+
+static enum err cell_join_collection(struct shard *s, struct cell *c, const struct name_parts *name)
+{
+    const bool is_long = name->field.len > MEMBER_INLINE_MAX;
+    uint32_t collection;
+    c->name_len = (uint8_t)(NAME_IN_COLLECTION + 16 * name->kind + (is_long ? MEMBER_IS_LONG : name->field.len));
+    if (cell_store_bytes(s, c, name->field, MEMBER_INLINE_MAX) != ERR_OK) return ERR_NOMEM;
+    if (index_add_cell(s, shard_next_cell(s), name, &collection) != ERR_OK) {
+        if (is_long) arena_free(&s->arena, shard_next_cell(s), name->field.len);
+        return ERR_NOMEM;
+    }
+    if (is_long)
+        c->name_long.hash = collection;
+    else
+        little_endian_store(c->name + MEMBER_INLINE_MAX, collection, NAME_INLINE_MAX - MEMBER_INLINE_MAX);
+    if (!atomic_load(&s->keyspace->has_collections)) atomic_store((atomic_bool *)&s->keyspace->has_collections, true);
     return ERR_OK;
 }
 
@@ -233,15 +214,12 @@ enum err shard_create(const struct keyspace *k, struct shard *s, uint64_t hash, 
     *ret_retired = NULL;
     enum err err = table_reserve(k, s, ret_retired);
     if (err == ERR_OK && s->cells_free == 0) err = slab_reserve(&s->cells);
-    struct cell cell = { 0 };
-    if (err == ERR_OK) err = cell_set_name(s, &cell, hash, name);
-    if (err == ERR_OK && name_is_scoped(name)) {
-        if (!atomic_load(&k->has_scoped)) atomic_store((atomic_bool *)&k->has_scoped, true);
-        err = index_add_cell(k, s, shard_next_cell(s), name);
-        if (err != ERR_OK && cell_has_long_name(&cell)) arena_free(&s->arena, shard_next_cell(s), name.len);
-    }
+    struct cell cell = { .generation = GENERATION_DISCARDED };
+    const struct name_parts parts = name_decode(name);
+    if (err == ERR_OK)
+        err = parts.kind == NAME_COUNTER ? cell_set_key(s, &cell, hash, name) : cell_join_collection(s, &cell, &parts);
     if (err != ERR_OK) return err;
-    if (cell_has_long_name(&cell)) s->heap_bytes += name.len;
+    if (cell_has_long_name(&cell)) s->heap_bytes += cell.name_long.len;
     *ret_number = shard_take_cell(k, s);
     *shard_cell(s, *ret_number) = cell;
     keyspace_ends(k, s)->cells = s->cells.used;
@@ -255,35 +233,63 @@ void shard_resized(struct shard *s, const struct full *f, struct weight before)
     s->heap_bytes += full_bytes(f) - before.bytes;
 }
 
-static void shard_refresh(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                          struct weight before)
+static void counter_refresh(struct shard *s, uint32_t number, struct reader_view by, struct weight before)
 {
-    struct full *f = shard_cell(s, number)->full;
+    struct cell *c = shard_cell(s, number);
+    struct full *f = c->full;
+    struct ends *ends = keyspace_ends(s->keyspace, s);
     const uint64_t scheduled_ms = f->until_ms;
-    full_refresh(f, by);
-    shard_resized(s, f, before);
-    const bool is_scheduled = f->until_ms < DEADLINE_NEVER;
-    if (f->until_ms < scheduled_ms) ends_schedule(keyspace_ends(k, s), number, f->until_ms);
-    if (is_scheduled != f->is_scheduled) keyspace_ends(k, s)->count += (uint32_t)is_scheduled - f->is_scheduled;
+    const generation_id longest = full_refresh(f, ROLE_COUNTER, by);
+    if (longest != 0) c->generation = longest;
+    const bool is_scheduled = f->until_ms < EXPIRY_NEVER;
+    if (f->until_ms < scheduled_ms) ends_schedule(ends, number, f->until_ms);
+    if (is_scheduled != f->is_scheduled) ends->count += (uint32_t)is_scheduled - f->is_scheduled;
     f->is_scheduled = is_scheduled;
-    index_counter_changed(k, s, number,
+    index_counter_changed(s, c,
                           (struct counter_transition){ before.exists, f->exists, before.expires_ms, f->expires_ms });
+}
+
+/* Returns whether all that the cell holds is in use. */
+static bool collection_cell_refresh(struct shard *s, uint32_t number, struct reader_view by)
+{
+    struct cell *c = shard_cell(s, number);
+    struct collection *h = collection_of(s, c);
+    if (!cell_is_member(c)) {
+        (void)full_refresh(c->full, ROLE_HEAD, by);
+        collection_refresh(s, h, by);
+        return h->members.count > 0;
+    }
+    (void)full_refresh(c->full, ROLE_MEMBER, by);
+    collection_regroup(s, c, full_view(c->full), by);
+    const struct group *group = collection_group(h, c);
+    return group && group->state < GROUP_MIXED;
 }
 
 void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
                    struct weight before)
 {
-    shard_refresh(k, s, number, by, before);
-    shard_list_untidy(k, s, number);
+    (void)k;
+    const struct cell *c = shard_cell(s, number);
+    bool is_in_use;
+    if (cell_is_in_collection(c)) {
+        is_in_use = collection_cell_refresh(s, number, by);
+    } else {
+        counter_refresh(s, number, by, before);
+        is_in_use = c->full->exists && !c->full->has_ended;
+    }
+    shard_resized(s, c->full, before);
+    if (!is_in_use || !gc_is_idle(full_view(c->full))) gc_queue_add(s, number);
 }
 
-void shard_written(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                   struct weight before)
+void shard_created_plain(struct shard *s, struct cell *c, generation_id generation, struct reader_view by)
 {
-    const struct cell *c = shard_cell(s, number);
-    shard_refresh(k, s, number, by, before);
-    const bool is_in_hash = name_decode(cell_name(c)).kind != NAME_COUNTER; /* GC also maintains hashes */
-    if (is_in_hash || !tidy_is_idle(c->full->shares, c->full->count)) shard_list_untidy(k, s, number);
+    if (cell_is_in_collection(c)) {
+        struct share share = { .entry = { .seq = 1, .generation = generation } };
+        collection_regroup(s, c, (struct counter_view){ &share, 1 }, by);
+    } else {
+        index_counter_changed(s, c, (struct counter_transition){ .exists = true });
+    }
+    c->generation = generation;
 }
 
 enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
@@ -297,7 +303,7 @@ enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t 
         return err;
     }
     shard_set_full(s, shard_cell(s, *ret_number), f);
-    shard_list_untidy(k, s, *ret_number); /* should nothing come of it */
+    gc_queue_add(s, *ret_number); /* should nothing come of it */
     return ERR_OK;
 }
 
@@ -345,14 +351,15 @@ enum err shard_begin_own(const struct keyspace *k, struct shard *s, uint32_t num
                          struct own_change *ret_change)
 {
     struct cell *c = shard_cell(s, number);
-    enum err err = ends_reserve(keyspace_ends(k, s)); /* it may come under a deadline, also under another's */
+    enum err err = cell_is_in_collection(c)
+                       ? ERR_OK
+                       : ends_reserve(keyspace_ends(k, s)); /* it may come under a deadline, also under another's */
     if (err == ERR_OK) err = shard_open_full(k, s, number, c, atomic_load_explicit(&k->own, memory_order_relaxed));
     if (err != ERR_OK) return err;
     struct full *f = c->full;
     struct entry *entry = full_own(f);
     *ret_change = (struct own_change){ .by = by,
-                                       .shares = f->shares,
-                                       .count = f->count,
+                                       .view = full_view(f),
                                        .entry = entry,
                                        .full = f,
                                        .seq_open = shard_seq_open(k, c, entry),
@@ -364,13 +371,14 @@ void shard_end_own(struct keyspace *k, struct shard *s, uint32_t number, const s
 {
     struct cell *c = shard_cell(s, number);
     change->full->is_quiet = change->is_quiet;
-    if (change->has_changed) {
-        shard_written(k, s, number, change->by, change->before);
-        shard_mark_dirty(k, s, c);
-    } else {
-        shard_changed(k, s, number, change->by, change->before);
+    shard_changed(k, s, number, change->by, change->before);
+    if (!change->has_changed) {
         shard_settle(s, c);
+        shard_fold(k, s, number);
+        return;
     }
+    shard_mark_dirty(k, s, c);
+    if (cell_is_in_collection(c) && !change->is_quiet) collection_of(s, c)->commit = s->number;
 }
 
 void shard_report_dirty(struct keyspace *k, const struct shard *s)
@@ -403,7 +411,7 @@ void shard_mark_dirty(struct keyspace *k, struct shard *s, struct cell *c)
     const struct entry entry = { .extras = has_extras ? c->full->shares[c->full->own].entry.extras : NULL };
     shard_open_record(s, c->open)->next[s->number % 2] = s->dirty;
     s->dirty = c->open;
-    s->dirty_bytes += block_put_bytes(cell_name(c), &entry);
+    s->dirty_bytes += cell_block_bytes(s, c, &entry);
 }
 
 enum err keyspace_writes_refused(const struct keyspace *k)

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* shard: a part of the keyspace under one lock. Private to the keyspace. What a counter costs, with a 14-byte name:
  *
- *   cell            40    free ones are used again
+ *   cell            48    free ones are used again
  *   slot            6.4   4 bytes each, 0.45 to 0.9 full, see keyspace_table.c; shards grow at different times
  *
  * An increment of a counter that is there, and was changed since the last commit, touches the shard's first line, the
- * slot's line and the cell (16 of 40 bytes are the name; half of the cells lie on two lines). The first change
+ * slot's line and the cell (16 of 48 bytes are the name; half of the cells lie on two lines). The first change
  * since a commit touches an open record as well. Both also read the shard's third line. Neither asks for memory once
  * the pool of open records has reached its peak. */
 #ifndef QUIPU_COUNT_KEYSPACE_SHARD_H
@@ -100,9 +100,9 @@ struct keyspace {
     atomic_int refused;
     _Atomic(uint64_t) clock_us;
     _Atomic(int64_t) clock_offset_us;
-    _Atomic(uint64_t) clock_later_ms, clock_told_us;
+    _Atomic(uint64_t) clock_told_us;
     atomic_bool deadlines_refused;
-    atomic_bool has_scoped, defers_renewals;
+    atomic_bool has_collections, is_catching_up;
     uint8_t apart[LINE_BYTES];
     /* These change with every commit, unlike what is above. */
     atomic_bool dirty;        /* some dirty list may not be empty */
@@ -149,10 +149,8 @@ static inline struct ends *keyspace_ends(const struct keyspace *k, const struct 
 static inline struct reader_view keyspace_view(const struct keyspace *k, const struct shard *s)
 {
     const uint64_t frozen = atomic_load_explicit(&s->frozen_clock, memory_order_relaxed);
-    return (struct reader_view){ k->replicas,
-                                 frozen ? frozen & ~CLOCK_FROZEN
-                                        : atomic_load_explicit(&k->clock_us, memory_order_relaxed),
-                                 atomic_load_explicit(&k->clock_later_ms, memory_order_relaxed) };
+    return (struct reader_view){ k->replicas, frozen ? frozen & ~CLOCK_FROZEN
+                                                     : atomic_load_explicit(&k->clock_us, memory_order_relaxed) };
 }
 
 /* What a read of the counter shows, and the commit that the reply has to wait for. A free cell does not exist. */
@@ -169,8 +167,8 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
 /* The same for a change that no reader sees. */
 void shard_resized(struct shard *s, const struct full *f, struct weight before);
 
-/* Queues the cell, a full one that has changed, for garbage collection. */
-void shard_list_untidy(const struct keyspace *k, struct shard *s, uint32_t number);
+/* Evaluates a counter again whose times are not fresh. False: there is no memory for that, and nothing has changed. */
+bool shard_pass(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by);
 
 /* After ERR_OK the next shard_open cannot fail. */
 MUST_USE enum err shard_open_reserve(struct shard *s);
@@ -196,7 +194,7 @@ MUST_USE enum err shard_create_empty(const struct keyspace *k, struct shard *s, 
  * shard_mark_dirty, or shard_settle if nothing came of it. */
 MUST_USE enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c,
                                   uint32_t own);
-/* The seq that an own entry begins at. Others may still speak of one that was dropped (tidy.h), and what is pending is
+/* The seq that an own entry begins at. Others may still speak of one that was dropped (gc.h), and what is pending is
  * later than that. */
 static inline uint64_t keyspace_seq_before(const struct keyspace *k, uint64_t seq)
 {

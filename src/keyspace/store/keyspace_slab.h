@@ -14,7 +14,7 @@
 
 /* The list of chunks is small enough to stay in the cache; what a shard has not filled yet is mostly not resident. */
 #define SLAB_CHUNK_CELLS ARENA_GROUP_CELLS
-#define CELL_TAIL_BYTES 24u
+#define CELL_TAIL_BYTES 16u
 
 struct slab_chunk {
     uint8_t *cells; /* NULL: none is there */

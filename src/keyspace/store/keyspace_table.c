@@ -20,6 +20,7 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "keyspace/store/cell_name.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -84,6 +85,37 @@ static inline uint32_t slot_number(const struct table *t, uint32_t slot)
     return slot & ((1u << t->cell_bits) - 1);
 }
 
+static inline bool cell_has_parts(const struct shard *s, const struct cell *c, const struct name_parts *name)
+{
+    if (cell_name_kind(c) != name->kind || !bytes_equal(cell_stored_bytes(c), name->field)) return false;
+    const struct collection *h = collection_of(s, c);
+    return h->db == name->db && bytes_equal(collection_key(h).name, name->key);
+}
+
+static bool cell_has_name(const struct shard *s, const struct cell *c, struct bytes name)
+{
+    struct name_parts parts;
+    return name_is_scoped(name) && name_parse(name, &parts) && cell_has_parts(s, c, &parts);
+}
+
+uint32_t table_find_member(const struct shard *s, uint64_t hash, const struct name_parts *name)
+{
+    const struct table *t = table_of(s, hash);
+    const uint32_t *slots = table_slots(t);
+    const uint32_t cap = table_cap(t), want = slot_of(t, hash, 0);
+    for (uint32_t at = table_home(cap, hash); slots[at] != 0; at = at + 1 < cap ? at + 1 : 0) {
+        const uint32_t number = slot_number(t, slots[at]);
+        if ((slots[at] ^ want) >> t->cell_bits == 0 && cell_has_parts(s, shard_cell(s, number), name)) return number;
+    }
+    return 0;
+}
+
+uint64_t shard_cell_hash(const struct shard *s, const struct cell *c)
+{
+    if (!cell_is_in_collection(c)) return keyspace_hash(s->keyspace, cell_stored_bytes(c));
+    return keyspace_hash_member(collection_of(s, c)->hash, cell_name_kind(c), cell_stored_bytes(c));
+}
+
 uint32_t table_find(const struct shard *s, uint64_t hash, struct bytes name)
 {
     const struct table *t = table_of(s, hash);
@@ -92,7 +124,8 @@ uint32_t table_find(const struct shard *s, uint64_t hash, struct bytes name)
     for (uint32_t at = table_home(cap, hash); slots[at] != 0; at = at + 1 < cap ? at + 1 : 0) {
         if ((slots[at] ^ want) >> t->cell_bits != 0) continue;
         uint32_t number = slot_number(t, slots[at]);
-        if (cell_is(shard_cell(s, number), hash, name)) return number;
+        const struct cell *c = shard_cell(s, number);
+        if (cell_is(c, hash, name) || (cell_is_in_collection(c) && cell_has_name(s, c, name))) return number;
     }
     return 0;
 }
@@ -137,10 +170,10 @@ void table_insert(struct shard *s, uint64_t hash, uint32_t number)
 }
 
 /* Moves the slot if it is, or is not, one of those that were pushed over the end. */
-static void table_move(const struct keyspace *k, struct shard *s, uint32_t at, bool is_pushed_over)
+static void table_move(struct shard *s, uint32_t at, bool is_pushed_over)
 {
     uint32_t number = slot_number(&s->before, table_slots(&s->before)[at]);
-    uint64_t hash = keyspace_hash(k, cell_name(shard_cell(s, number)));
+    uint64_t hash = shard_cell_hash(s, shard_cell(s, number));
     bool was_pushed_over = table_home(table_cap(&s->before), hash) > at;
     if (was_pushed_over == is_pushed_over) table_put(s, &s->table, hash, number);
 }
@@ -156,19 +189,19 @@ __attribute__((always_inline)) static inline void table_prefetch_step(const stru
 }
 
 /* Moves some slots, up to the end of a run. */
-static void table_step(const struct keyspace *k, struct shard *s, void **ret_retired)
+static void table_step(struct shard *s, void **ret_retired)
 {
     uint32_t *slots = table_slots(&s->before);
     const uint32_t cap = table_cap(&s->before), start = s->moved;
     table_prefetch_step(s);
     uint32_t at = start;
     for (; at < cap && (at - start < STEP_SLOTS || slots[at] != 0); at++) {
-        if (slots[at] != 0) table_move(k, s, at, false);
+        if (slots[at] != 0) table_move(s, at, false);
     }
     s->moved = at;
     table_zero(s, (uint64_t)at * table_cap(&s->table) / cap + 2);
     if (at < cap) return;
-    for (at = 0; slots[at] != 0; at++) table_move(k, s, at, true);
+    for (at = 0; slots[at] != 0; at++) table_move(s, at, true);
     table_set(&s->before, NULL, 1);
     s->table.is_growing = false;
     *ret_retired = slots;
@@ -210,13 +243,13 @@ enum err table_reserve(const struct keyspace *k, struct shard *s, void **ret_ret
     bool is_crowded = ((uint64_t)s->cells.used + 1) * 10 > (uint64_t)table_cap(&s->table) * 9;
     if (!s->table.is_growing) return is_crowded || FORCE(TABLE_GROWS) ? table_grow(k, s) : ERR_OK;
     REQUIRE(!is_crowded);
-    table_step(k, s, ret_retired);
+    table_step(s, ret_retired);
     return ERR_OK;
 }
 
-bool table_erase(const struct keyspace *k, struct shard *s, uint64_t hash, uint32_t number, void **ret_retired)
+bool table_erase(struct shard *s, uint64_t hash, uint32_t number, void **ret_retired)
 {
-    if (s->table.is_growing) table_step(k, s, ret_retired);
+    if (s->table.is_growing) table_step(s, ret_retired);
     if (s->table.is_growing) return false;
     const struct table *t = &s->table;
     uint32_t *slots = table_slots(t);
@@ -225,7 +258,7 @@ bool table_erase(const struct keyspace *k, struct shard *s, uint64_t hash, uint3
     while (slot_number(t, slots[gap]) != number) gap = gap + 1 < cap ? gap + 1 : 0;
     for (uint32_t at = gap + 1 < cap ? gap + 1 : 0; slots[at] != 0; at = at + 1 < cap ? at + 1 : 0) {
         const struct cell *c = shard_cell(s, slot_number(t, slots[at]));
-        const uint32_t home = table_home(cap, keyspace_hash(k, cell_name(c)));
+        const uint32_t home = table_home(cap, shard_cell_hash(s, c));
         const uint32_t from_home = at >= home ? at - home : at + cap - home;
         const uint32_t from_gap = at >= gap ? at - gap : at + cap - gap;
         if (from_home < from_gap) continue; /* it would stand before its home */

@@ -18,6 +18,10 @@ size_t table_bytes(const struct shard *s);
 
 /* 0 if there is no counter of this name. */
 uint32_t table_find(const struct shard *s, uint64_t hash, struct bytes name);
+/* The same for a member or a head, without composing its name. */
+uint32_t table_find_member(const struct shard *s, uint64_t hash, const struct name_parts *name);
+/* What keyspace_hash makes of the cell's name. */
+uint64_t shard_cell_hash(const struct shard *s, const struct cell *c);
 /* The first cell on the way whose tag is the hash's, which is nearly always the right one; no cell is looked at. */
 uint32_t table_guess(const struct shard *s, uint64_t hash);
 /* Before a new counter: goes on with growing, or begins to. After ERR_OK the next table_insert cannot fail.
@@ -27,12 +31,14 @@ MUST_USE enum err table_reserve(const struct keyspace *k, struct shard *s, void 
 void table_insert(struct shard *s, uint64_t hash, uint32_t number);
 
 /* The counter goes. False: not yet, since the table is growing; each call lets it go on. *ret_retired as above. */
-bool table_erase(const struct keyspace *k, struct shard *s, uint64_t hash, uint32_t number, void **ret_retired);
+bool table_erase(struct shard *s, uint64_t hash, uint32_t number, void **ret_retired);
 
+/* Never true of a member or a head. */
 static inline bool cell_is(const struct cell *c, uint64_t hash, struct bytes name)
 {
-    if (!cell_has_long_name(c)) return c->name_len == name.len && short_equal(c->name, name.ptr, name.len);
-    return c->name_long.hash == (uint32_t)hash && bytes_equal(cell_name(c), name);
+    if (c->name_len <= NAME_INLINE_MAX) return c->name_len == name.len && short_equal(c->name, name.ptr, name.len);
+    return c->name_len == NAME_IS_LONG && c->name_long.hash == (uint32_t)hash &&
+           bytes_equal(cell_stored_bytes(c), name);
 }
 
 /* As table_find, and quicker if it has that number; any will do. */

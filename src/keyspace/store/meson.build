@@ -3,6 +3,7 @@ keyspace_sources += files(
   'arena.c',
   'check.c',
   'counter.c',
+  'expiry_timer.c',
   'gc_queue.c',
   'in_place.c',
   'increment.c',
@@ -18,4 +19,5 @@ keyspace_sources += files(
   'placement.c',
   'seal.c',
   'serialized.c',
+  'write.c',
 )

@@ -2,15 +2,16 @@
 /* seal: how a pending own entry gets its sequence number and becomes durable, in each encoding. */
 #include "base/alloc.h"
 #include "crdt/reset.h"
+#include "keyspace/store/cell_name.h"
 #include "keyspace/store/in_place.h"
 
-size_t cell_sealed_bytes(const struct cell *c)
+size_t cell_sealed_bytes(const struct shard *s, const struct cell *c)
 {
     static struct extras some;
     struct entry entry = { 0 };
     if (cell_is_expanded(c)) entry.extras = c->full->shares[c->full->own].entry.extras;
     if ((cell_is_serialized(c) || (cell_is_expanded(c) && c->full->has_extras)) && !entry.extras) entry.extras = &some;
-    return block_put_bytes(cell_name(c), &entry);
+    return cell_block_bytes(s, c, &entry);
 }
 
 /* The own share of a serialized counter, as a commit would write it. */
@@ -63,7 +64,7 @@ enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry 
 {
     struct cell *c = shard_cell(s, number);
     if (cell_is_compact(c)) {
-        *ret_entry = (struct entry){ .seq = seq, .net = c->net };
+        *ret_entry = (struct entry){ .seq = seq, .net = c->net, .generation = c->generation };
         return ERR_OK;
     }
     if (cell_is_serialized(c)) {
@@ -86,17 +87,18 @@ enum err cell_seal(struct shard *s, uint32_t number, uint64_t seq, struct entry 
     return ERR_OK;
 }
 
-bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, int64_t *ret_net, uint64_t *ret_durable)
+bool cell_seal_plain(const struct shard *s, const struct cell *c, uint64_t seq, struct entry *ret_entry,
+                     uint64_t *ret_durable)
 {
     if (cell_is_compact(c)) {
-        *ret_net = c->net;
+        *ret_entry = (struct entry){ .seq = seq, .net = c->net, .generation = c->generation };
         *ret_durable = c->seq;
         return true;
     }
     struct sealed_share sealed;
     if (!cell_is_sum(c) || !sealed_share_init(&sealed, s, c, seq)) return false;
     if (sealed.share.entry.extras || sealed.place.from + sealed.len > sealed.place.to) return false;
-    *ret_net = (int64_t)sealed.share.entry.net;
+    *ret_entry = sealed.share.entry;
     *ret_durable = sealed.seq_durable;
     return true;
 }
@@ -148,12 +150,11 @@ struct replaced cell_publish(struct shard *s, struct cell *c, struct open_record
     return old;
 }
 
-bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, uint64_t seq, int64_t net,
+bool cell_publish_plain(const struct shard *s, struct cell *c, struct open_record *record, const struct entry *entry,
                         uint64_t *ret_superseded)
 {
     if (cell_is_expanded(c)) return false;
-    *ret_superseded = cell_is_serialized(c)
-                          ? serialized_publish(s, c, record, &(struct entry){ .seq = seq, .net = net }).seq
-                          : compact_publish(c, record, seq, net);
+    *ret_superseded = cell_is_serialized(c) ? serialized_publish(s, c, record, entry).seq
+                                            : compact_publish(c, record, entry->seq, (int64_t)entry->net);
     return true;
 }

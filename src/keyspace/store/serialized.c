@@ -1,32 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* All numbers are varints. Most are stored as a difference, modulo 2^64, from a number that is usually close.
  *
- *   times    since_ms, TTL * 4 + `enum ttl_kind`, [until_ms, expires_ms]
- *   share    replica * 2 + whether it has extras, seq, net, [extras]; never starts with a zero byte
- *   extras   a mask of `enum part`, and then the parts that the mask names */
+ *   times    since_ms, TTL * 4 + `enum ttl_unit`, [until_ms, expires_ms]
+ *   share    replica * 8 + `enum generation_form` * 2 + whether it has extras, seq, net, [generation], [extras].
+ *            It never starts with a zero byte
+ *   extras   a mask of `enum field`, and then the fields that the mask names */
 #include "keyspace/store/serialized.h"
 
 #include "base/varint.h"
 
 #include <string.h>
 
-enum ttl_kind { TTL_NONE, TTL_SECONDS, TTL_MILLISECONDS, TTL_EXPLICIT };
+enum ttl_unit { TTL_NONE, TTL_SECONDS, TTL_MILLISECONDS, TTL_EXPLICIT };
+enum generation_form { FORM_BASE, FORM_UNRECORDED, FORM_EXPLICIT };
 
 /* The first seven are the common ones, and share a byte. */
-enum part {
-    HAS_DUE = 1 << 0,
+enum field {
+    HAS_TTL = 1 << 0,
     HAS_ADD_SEQ = 1 << 1, /* otherwise it equals seq */
     HAS_SELF_BASE = 1 << 2,
     IS_CLEARED = 1 << 3, /* the self base equals seq and net */
     IS_AFTER = 1 << 4,
-    HAS_ASSIGNED = 1 << 5,
+    HAS_STAMP = 1 << 5,
     HAS_VALUE = 1 << 6,
-    HAS_OTHER_DUE = 1 << 7,      /* otherwise the share's replica set it, and it passes at until_ms */
-    HAS_OTHER_ASSIGNER = 1 << 8, /* otherwise it is the share's replica */
-    HAS_LATER = 1 << 9,
-    HAS_BASES = 1 << 10,
-    IS_FRESH = 1 << 11,
-    IS_OVER = 1 << 12,
+    HAS_CREATED = 1 << 7,
+    HAS_OTHER_TTL = 1 << 8, /* otherwise it begins at the base and passes at until_ms */
+    HAS_ENDED_TTL = 1 << 9,
+    HAS_PARTS = 1 << 10,
+    HAS_BASES = 1 << 11,
+    HAS_OTHER_ASSIGNER = 1 << 12,   /* otherwise it is the share's replica */
+    HAS_OTHER_GENERATION = 1 << 13, /* otherwise the value's is the entry's */
+    HAS_LEGACY = 1 << 14,
+    IS_EXEMPT = 1 << 15,
+    HAS_OBSERVED = 1 << 16,
+};
+
+/* Where the items of decoded lists go. */
+struct list_room {
+    struct replica_base *bases;
+    struct part *parts;
 };
 
 /* Makes both 0 and numbers just below seq small. It is its own inverse. */
@@ -35,10 +47,10 @@ static inline uint64_t seq_mirror(uint64_t value, uint64_t seq)
     return value == 0 || value == seq + 1 ? value : seq + 1 - value;
 }
 
-/* What a share's expiry time is usually close to. */
-static inline uint64_t times_near_ms(const struct counter_times *t)
+/* What the HLC times of a share are usually close to. */
+static inline uint64_t near_stamp(const struct share_place *p)
 {
-    return t->until_ms < DEADLINE_NEVER ? t->until_ms : t->since_ms;
+    return p->times.since_ms > 0 ? p->times.since_ms * 1000 : generation_born(p->base);
 }
 
 /* Writing */
@@ -63,17 +75,22 @@ static bool list_is_narrow(const struct base_list *list)
 
 static bool full_fits(const struct full *f)
 {
-    uint64_t bases = 0;
+    uint64_t bases = 0, parts = 0;
     if (f->count > SERIALIZED_SHARES_MAX || !net_is_narrow(f->shown)) return false;
     for (uint32_t i = 0; i < f->count; i++) {
         const struct entry *entry = &f->shares[i].entry;
         const struct extras *x = entry->extras;
         if (entry->seq == 0 || !net_is_narrow(entry->net)) return false;
         if (!x) continue;
-        if (!net_is_narrow(x->self_base.net) || !list_is_narrow(&x->bases) || !list_is_narrow(&x->later)) return false;
-        bases += (uint64_t)x->bases.count + x->later.count;
+        if (!net_is_narrow(x->self_base.net) || !list_is_narrow(&x->bases) || !list_is_narrow(&x->legacy.observed))
+            return false;
+        for (uint32_t p = 0; p < x->parts.count; p++) {
+            if (!net_is_narrow(x->parts.items[p].net)) return false;
+        }
+        bases += (uint64_t)x->bases.count + x->legacy.observed.count;
+        parts += x->parts.count;
     }
-    return bases <= SERIALIZED_BASES_MAX;
+    return bases <= SERIALIZED_BASES_MAX && parts <= SERIALIZED_PARTS_MAX;
 }
 
 static uint64_t list_head(const struct base_list *list)
@@ -94,91 +111,134 @@ static uint8_t *put_list(uint8_t *to, const struct base_list *list)
     return to;
 }
 
-static uint8_t *put_times(uint8_t *to, const struct counter_times *t)
+static uint8_t *put_times(uint8_t *to, const struct counter_times *t, generation_id base)
 {
     const uint64_t ttl_ms = t->until_ms - t->since_ms;
-    to = varint_put(to, t->since_ms);
-    if (t->until_ms == DEADLINE_NEVER && t->expires_ms == 0) return varint_put(to, TTL_NONE);
+    to = put_near(to, t->since_ms, generation_born(base) / 1000);
+    if (t->until_ms == EXPIRY_NEVER && t->expires_ms == 0) return varint_put(to, TTL_NONE);
     if (t->expires_ms != t->until_ms || ttl_ms > UINT64_MAX / 4)
         return varint_put(varint_put(varint_put(to, TTL_EXPLICIT), t->until_ms), t->expires_ms);
     return varint_put(to, ttl_ms % 1000 == 0 ? ttl_ms / 1000 * 4 + TTL_SECONDS : ttl_ms * 4 + TTL_MILLISECONDS);
 }
 
-static uint32_t parts_of(const struct counter_times *t, const struct share *share)
+static uint32_t assignment_fields(const struct share *share)
+{
+    const struct assignment *a = &share->entry.extras->assigned;
+    uint32_t fields = 0;
+    if (a->stamp.time > 0) fields |= a->stamp.replica == share->replica ? HAS_STAMP : HAS_STAMP | HAS_OTHER_ASSIGNER;
+    if (!a->has_value) return fields;
+    if (a->generation != share->entry.generation) fields |= HAS_OTHER_GENERATION;
+    return fields | HAS_VALUE | (a->created > 0 ? HAS_CREATED : 0);
+}
+
+static uint32_t fields_of(const struct share_place *p, const struct share *share)
 {
     const struct extras *x = share->entry.extras;
-    uint32_t parts = 0;
-    if (x->due.set.time || x->due.set.replica || x->due.at_ms) parts |= HAS_DUE;
-    if (parts && (x->due.set.replica != share->replica || x->due.at_ms != t->until_ms)) parts |= HAS_OTHER_DUE;
-    if (x->add_seq != share->entry.seq) parts |= HAS_ADD_SEQ;
+    const struct ttl *ttl = &x->ttls.current;
+    uint32_t fields = assignment_fields(share) | (x->after ? IS_AFTER : 0);
+    if (ttl->stamp > 0) fields |= ttl->since == p->base && ttl->at_ms == p->times.until_ms ? HAS_TTL : HAS_OTHER_TTL;
+    if (x->ttls.ended.stamp > 0) fields |= HAS_ENDED_TTL;
+    if (x->add_seq != share->entry.seq) fields |= HAS_ADD_SEQ;
     const bool is_cleared = x->self_base.seq == share->entry.seq && x->self_base.net == share->entry.net;
-    if (x->self_base.seq || x->self_base.net) parts |= is_cleared ? IS_CLEARED : HAS_SELF_BASE;
-    if (x->assigned.stamp.time || x->assigned.stamp.replica || x->assigned.value)
-        parts |= HAS_ASSIGNED | (x->assigned.stamp.replica != share->replica ? HAS_OTHER_ASSIGNER : 0);
-    if (x->assigned.has_value) parts |= HAS_VALUE;
-    if (list_head(&x->later)) parts |= HAS_LATER;
-    if (list_head(&x->bases)) parts |= HAS_BASES;
-    return parts | (x->after ? IS_AFTER : 0) | (x->fresh ? IS_FRESH : 0) | (x->is_over ? IS_OVER : 0);
+    if (x->self_base.seq || x->self_base.net) fields |= is_cleared ? IS_CLEARED : HAS_SELF_BASE;
+    if (x->parts.count > 0) fields |= HAS_PARTS;
+    if (list_head(&x->bases)) fields |= HAS_BASES;
+    if (x->legacy.set.time == 0) return fields;
+    return fields | HAS_LEGACY | (x->legacy.is_exempt ? IS_EXEMPT : 0) | (x->legacy.observed.count ? HAS_OBSERVED : 0);
 }
 
-static uint8_t *put_extras(uint8_t *to, const struct counter_times *t, const struct share *share)
+static uint8_t *put_ttl(uint8_t *to, const struct share_place *p, const struct ttl *ttl)
+{
+    to = put_near(put_near(to, ttl->since, p->base), ttl->stamp, generation_born(ttl->since));
+    return put_near(to, ttl->at_ms, ttl->stamp / 1000);
+}
+
+static uint8_t *put_parts(uint8_t *to, const struct share_place *p, const struct entry *entry)
+{
+    const struct part_list *parts = &entry->extras->parts;
+    to = varint_put(to, parts->count);
+    for (uint32_t i = 0; i < parts->count; i++) {
+        to = put_near(put_near(to, parts->items[i].generation, p->base), parts->items[i].seq, entry->seq);
+        to = put_net(to, parts->items[i].net);
+    }
+    return to;
+}
+
+static uint8_t *put_rare_fields(uint8_t *to, const struct share_place *p, const struct entry *entry, uint32_t fields)
+{
+    const struct extras *x = entry->extras;
+    if (fields & HAS_OTHER_TTL) to = put_ttl(to, p, &x->ttls.current);
+    if (fields & HAS_ENDED_TTL) to = put_ttl(to, p, &x->ttls.ended);
+    if (fields & HAS_PARTS) to = put_parts(to, p, entry);
+    if (fields & HAS_BASES) to = put_list(to, &x->bases);
+    if (fields & HAS_OTHER_ASSIGNER) to = varint_put(to, x->assigned.stamp.replica);
+    if (fields & HAS_OTHER_GENERATION) to = put_near(to, x->assigned.generation, p->base);
+    if (!(fields & HAS_LEGACY)) return to;
+    to = varint_put(put_near(to, x->legacy.set.time, near_stamp(p)), x->legacy.set.replica);
+    to = put_near(to, x->legacy.at_ms, x->legacy.set.time / 1000);
+    return fields & HAS_OBSERVED ? put_list(to, &x->legacy.observed) : to;
+}
+
+static uint8_t *put_extras(uint8_t *to, const struct share_place *p, const struct share *share)
 {
     const struct extras *x = share->entry.extras;
-    const uint64_t seq = share->entry.seq;
-    const uint32_t parts = parts_of(t, share);
-    to = varint_put(to, parts);
-    if (parts & HAS_DUE) to = put_near(to, x->due.set.time, t->since_ms * 1000);
-    if (parts & HAS_OTHER_DUE) to = put_near(varint_put(to, x->due.set.replica), x->due.at_ms, times_near_ms(t));
-    if (parts & HAS_ADD_SEQ) to = varint_put(to, seq_mirror(x->add_seq, seq));
-    if (parts & HAS_SELF_BASE) to = put_net(varint_put(to, x->self_base.seq), x->self_base.net);
-    if (parts & HAS_ASSIGNED) to = put_net(put_near(to, x->assigned.stamp.time, x->due.set.time), x->assigned.value);
-    if (parts & HAS_OTHER_ASSIGNER) to = varint_put(to, x->assigned.stamp.replica);
-    if (parts & HAS_LATER) to = put_list(to, &x->later);
-    return parts & HAS_BASES ? put_list(to, &x->bases) : to;
+    const uint32_t fields = fields_of(p, share);
+    to = varint_put(to, fields);
+    if (fields & HAS_TTL) to = put_near(to, x->ttls.current.stamp, near_stamp(p));
+    if (fields & HAS_ADD_SEQ) to = varint_put(to, seq_mirror(x->add_seq, share->entry.seq));
+    if (fields & HAS_SELF_BASE) to = put_net(varint_put(to, x->self_base.seq), x->self_base.net);
+    if (fields & HAS_STAMP) to = put_near(to, x->assigned.stamp.time, near_stamp(p));
+    if (fields & HAS_VALUE) to = put_net(to, x->assigned.value);
+    if (fields & HAS_CREATED) to = put_near(to, x->assigned.created, near_stamp(p));
+    return fields >= HAS_OTHER_TTL ? put_rare_fields(to, p, &share->entry, fields) : to;
 }
 
-static inline uint8_t *put_share(uint8_t *to, const struct counter_times *t, const struct share *share)
+static inline uint8_t *put_share(uint8_t *to, const struct share_place *p, const struct share *share)
 {
-    to = varint_put(to, (uint64_t)share->replica << 1 | (share->entry.extras != NULL));
+    const generation_id g = share->entry.generation;
+    const uint64_t form = g == p->base ? FORM_BASE : g == GENERATION_UNRECORDED ? FORM_UNRECORDED : FORM_EXPLICIT;
+    to = varint_put(to, (uint64_t)share->replica << 3 | form << 1 | (share->entry.extras != NULL));
     to = put_net(varint_put(to, share->entry.seq), share->entry.net);
-    return share->entry.extras ? put_extras(to, t, share) : to;
+    if (form == FORM_EXPLICIT) to = put_near(to, g, p->base);
+    return share->entry.extras ? put_extras(to, p, share) : to;
 }
 
-static bool extras_have_bases(const struct extras *x)
+static bool extras_have_lists(const struct extras *x)
 {
-    return x && (list_head(&x->bases) || list_head(&x->later));
+    return x && (list_head(&x->bases) || x->parts.count > 0 || x->legacy.observed.count > 0);
 }
 
 bool entry_fits_share(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    return net_is_narrow(entry->net) && (!x || (!extras_have_bases(x) && net_is_narrow(x->self_base.net)));
+    return net_is_narrow(entry->net) && (!x || (!extras_have_lists(x) && net_is_narrow(x->self_base.net)));
 }
 
 bool entry_is_summand(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    if (!entry_fits_share(entry) || (x && (x->due.set.time > 0 || x->is_over))) return false;
+    if (!entry_fits_share(entry) || extras_have_ttl(x) || generation_ends_by_itself(entry->generation)) return false;
     if (!x) return true;
-    return x->assigned.stamp.time > 0 ? x->assigned.has_value : x->self_base.seq > 0;
+    return extras_assign(x) ? x->assigned.has_value && !generation_ends_by_itself(x->assigned.generation)
+                            : x->self_base.seq > 0;
 }
 
-enum err serialized_write(const struct full *f, struct serialized_draft *ret_draft)
+enum err serialized_write(const struct full *f, generation_id base, struct serialized_draft *ret_draft)
 {
     REQUIRE(!f->open);
     if (!full_fits(f)) return ERR_TOO_LONG;
     struct serialized_draft *d = ret_draft;
-    const struct counter_times times = { f->since_ms, f->until_ms, f->expires_ms };
-    d->is_timed = f->since_ms > 0 || f->until_ms < DEADLINE_NEVER || f->expires_ms > 0;
+    const struct share_place place = { .times = { f->since_ms, f->until_ms, f->expires_ms }, .base = base };
+    d->is_timed = f->since_ms > 0 || f->until_ms < EXPIRY_NEVER || f->expires_ms > 0;
     d->is_sum = !d->is_timed;
-    d->has_bases = false;
-    uint8_t *to = d->is_timed ? put_times(d->bytes, &times) : d->bytes;
+    d->has_lists = false;
+    uint8_t *to = d->is_timed ? put_times(d->bytes, &place.times, base) : d->bytes;
     for (uint32_t i = 0, assigned = 0; i < f->count; i++) {
         const struct entry *entry = &f->shares[i].entry;
-        assigned += entry->extras && entry->extras->assigned.stamp.time > 0;
+        assigned += extras_assign(entry->extras);
         d->is_sum = d->is_sum && assigned <= 1 && entry_is_summand(entry);
-        d->has_bases |= extras_have_bases(entry->extras);
-        to = put_share(to, &times, &f->shares[i]);
+        d->has_lists |= extras_have_lists(entry->extras);
+        to = put_share(to, &place, &f->shares[i]);
         if (to > d->bytes + SERIALIZED_BYTES_MAX) return ERR_TOO_LONG;
     }
     if (to == d->bytes) *to++ = 0; /* padding, since a length of 0 means that a cell has no room */
@@ -196,9 +256,9 @@ static inline uint64_t get_near(const uint8_t **at, uint64_t near)
 static inline const uint8_t *get_times(struct serialized z, struct counter_times *t)
 {
     const uint8_t *at = z.bytes;
-    *t = (struct counter_times){ .until_ms = DEADLINE_NEVER };
+    *t = (struct counter_times){ .until_ms = EXPIRY_NEVER };
     if (!z.is_timed) return at;
-    t->since_ms = varint_get_trusted(&at);
+    t->since_ms = get_near(&at, generation_born(z.base) / 1000);
     const uint64_t ttl = varint_get_trusted(&at);
     if (ttl == TTL_EXPLICIT) {
         t->until_ms = varint_get_trusted(&at);
@@ -210,13 +270,13 @@ static inline const uint8_t *get_times(struct serialized z, struct counter_times
 }
 
 /* Takes the items from *room, which it advances. */
-static const uint8_t *get_list(const uint8_t *at, struct base_list *list, struct replica_base **room)
+static const uint8_t *get_list(const uint8_t *at, struct base_list *list, struct list_room *room)
 {
     REQUIRE(room);
     const uint64_t head = varint_get_trusted(&at);
-    *list = (struct base_list){ *room, (uint32_t)(head >> 2), head & 2, head & 1 };
+    *list = (struct base_list){ room->bases, (uint32_t)(head >> 2), head & 2, head & 1 };
     for (uint32_t i = 0; i < list->count; i++) {
-        struct replica_base *item = (*room)++;
+        struct replica_base *item = room->bases++;
         const uint64_t replica = varint_get_trusted(&at);
         item->replica = (uint32_t)(replica >> 1);
         item->base.seq = varint_get_trusted(&at);
@@ -227,45 +287,84 @@ static const uint8_t *get_list(const uint8_t *at, struct base_list *list, struct
     return at;
 }
 
-static const uint8_t *get_extras(const uint8_t *at, const struct counter_times *t, uint32_t replica, uint64_t seq,
-                                 int64_t net, struct extras *x, struct replica_base **room)
+static const uint8_t *get_parts(const uint8_t *at, const struct share_place *p, const struct entry *entry,
+                                struct list_room *room)
+{
+    REQUIRE(room);
+    struct part_list *parts = &entry->extras->parts;
+    *parts = (struct part_list){ room->parts, (uint32_t)varint_get_trusted(&at) };
+    for (uint32_t i = 0; i < parts->count; i++) {
+        struct part *part = room->parts++;
+        part->generation = get_near(&at, p->base);
+        part->seq = get_near(&at, entry->seq);
+        part->net = unzigzag(varint_get_trusted(&at));
+    }
+    return at;
+}
+
+static const uint8_t *get_ttl(const uint8_t *at, const struct share_place *p, struct ttl *ttl)
+{
+    ttl->since = get_near(&at, p->base);
+    ttl->stamp = get_near(&at, generation_born(ttl->since));
+    ttl->at_ms = get_near(&at, ttl->stamp / 1000);
+    return at;
+}
+
+static const uint8_t *get_rare_fields(const uint8_t *at, const struct share_place *p, const struct entry *entry,
+                                      uint64_t fields, struct list_room *room)
+{
+    struct extras *x = entry->extras;
+    if (fields & HAS_OTHER_TTL) at = get_ttl(at, p, &x->ttls.current);
+    if (fields & HAS_ENDED_TTL) at = get_ttl(at, p, &x->ttls.ended);
+    if (fields & HAS_PARTS) at = get_parts(at, p, entry, room);
+    if (fields & HAS_BASES) at = get_list(at, &x->bases, room);
+    if (fields & HAS_OTHER_ASSIGNER) x->assigned.stamp.replica = (uint32_t)varint_get_trusted(&at);
+    if (fields & HAS_OTHER_GENERATION) x->assigned.generation = get_near(&at, p->base);
+    if (!(fields & HAS_LEGACY)) return at;
+    x->legacy.set.time = get_near(&at, near_stamp(p));
+    x->legacy.set.replica = (uint32_t)varint_get_trusted(&at);
+    x->legacy.at_ms = get_near(&at, x->legacy.set.time / 1000);
+    x->legacy.is_exempt = fields & IS_EXEMPT;
+    return fields & HAS_OBSERVED ? get_list(at, &x->legacy.observed, room) : at;
+}
+
+static const uint8_t *get_extras(const uint8_t *at, const struct share_place *p, const struct share *share,
+                                 struct list_room *room)
 {
     static const struct extras none;
-    const uint64_t parts = varint_get_trusted(&at);
+    const struct entry *entry = &share->entry;
+    struct extras *x = entry->extras;
+    const uint64_t fields = varint_get_trusted(&at);
     *x = none;
-    x->after = parts & IS_AFTER;
-    x->fresh = parts & IS_FRESH;
-    x->is_over = parts & IS_OVER;
-    x->assigned.has_value = parts & HAS_VALUE;
-    if (parts & HAS_DUE) x->due = (struct deadline){ { get_near(&at, t->since_ms * 1000), replica }, t->until_ms };
-    if (parts & HAS_OTHER_DUE) {
-        x->due.set.replica = (uint32_t)varint_get_trusted(&at);
-        x->due.at_ms = get_near(&at, times_near_ms(t));
-    }
-    x->add_seq = parts & HAS_ADD_SEQ ? seq_mirror(varint_get_trusted(&at), seq) : seq;
-    if (parts & IS_CLEARED) x->self_base = (struct base){ seq, net };
-    if (parts & HAS_SELF_BASE) {
+    x->after = fields & IS_AFTER;
+    if (fields & HAS_TTL) x->ttls.current = (struct ttl){ p->base, get_near(&at, near_stamp(p)), p->times.until_ms };
+    x->add_seq = fields & HAS_ADD_SEQ ? seq_mirror(varint_get_trusted(&at), entry->seq) : entry->seq;
+    if (fields & IS_CLEARED) x->self_base = (struct base){ entry->seq, entry->net };
+    if (fields & HAS_SELF_BASE) {
         x->self_base.seq = varint_get_trusted(&at);
         x->self_base.net = unzigzag(varint_get_trusted(&at));
     }
-    if (parts & HAS_ASSIGNED) {
-        x->assigned.stamp = (struct stamp){ get_near(&at, x->due.set.time), replica };
+    if (fields & HAS_STAMP) x->assigned.stamp = (struct stamp){ get_near(&at, near_stamp(p)), share->replica };
+    if (fields & HAS_VALUE) {
+        x->assigned.has_value = true;
         x->assigned.value = unzigzag(varint_get_trusted(&at));
+        x->assigned.generation = entry->generation;
     }
-    if (parts & HAS_OTHER_ASSIGNER) x->assigned.stamp.replica = (uint32_t)varint_get_trusted(&at);
-    if (parts & HAS_LATER) at = get_list(at, &x->later, room);
-    return parts & HAS_BASES ? get_list(at, &x->bases, room) : at;
+    if (fields & HAS_CREATED) x->assigned.created = get_near(&at, near_stamp(p));
+    return fields >= HAS_OTHER_TTL ? get_rare_fields(at, p, entry, fields, room) : at;
 }
 
-static inline const uint8_t *get_share(const uint8_t *at, const struct counter_times *t, struct share *share,
-                                       struct extras *x, struct replica_base **room)
+static inline const uint8_t *get_share(const uint8_t *at, const struct share_place *p, struct share *share,
+                                       struct extras *x, struct list_room *room)
 {
-    const uint64_t tag = varint_get_trusted(&at);
-    share->replica = (uint32_t)(tag >> 1);
+    const uint64_t tag = varint_get_trusted(&at), form = tag >> 1 & 3;
+    share->replica = (uint32_t)(tag >> 3);
     share->entry.seq = varint_get_trusted(&at);
     share->entry.net = unzigzag(varint_get_trusted(&at));
+    share->entry.generation = form == FORM_BASE ? p->base : GENERATION_UNRECORDED;
+    if (form == FORM_EXPLICIT) share->entry.generation = get_near(&at, p->base);
     share->entry.extras = tag & 1 ? x : NULL;
-    return tag & 1 ? get_extras(at, t, share->replica, share->entry.seq, (int64_t)share->entry.net, x, room) : at;
+    return tag & 1 ? get_extras(at, p, share, room) : at;
 }
 
 static inline bool is_share_at(struct serialized z, const uint8_t *at)
@@ -287,11 +386,11 @@ bool serialized_starts_plain(struct serialized z)
 
 void serialized_read(struct serialized z, struct decoded_shares *ret_decoded)
 {
-    struct counter_times times;
-    struct replica_base *room = ret_decoded->bases;
+    struct share_place place = { .base = z.base };
+    struct list_room room = { ret_decoded->bases, ret_decoded->parts };
     uint32_t count = 0;
-    for (const uint8_t *at = get_times(z, &times); is_share_at(z, at); count++)
-        at = get_share(at, &times, &ret_decoded->shares[count], &ret_decoded->extras[count], &room);
+    for (const uint8_t *at = get_times(z, &place.times); is_share_at(z, at); count++)
+        at = get_share(at, &place, &ret_decoded->shares[count], &ret_decoded->extras[count], &room);
     ret_decoded->count = count;
 }
 
@@ -308,24 +407,25 @@ struct entry serialized_find(struct serialized z, uint32_t replica, struct extra
     struct share share;
     const uint8_t *at = get_times(z, &ret_place->times);
     uint32_t index = 0;
+    ret_place->base = z.base;
     for (; is_share_at(z, at); index++) {
         const uint8_t *seq = at;
         const uint64_t tag = varint_get_trusted(&seq);
-        if (tag >> 1 == replica) break;
-        at = tag & 1 ? get_share(at, &ret_place->times, &share, room, NULL) : skip_varint(skip_varint(seq));
+        if (tag >> 3 == replica) break;
+        at = tag & 7 ? get_share(at, ret_place, &share, room, NULL) : skip_varint(skip_varint(seq));
     }
     ret_place->index = index;
     ret_place->from = ret_place->to = (uint32_t)(at - z.bytes);
     if (!is_share_at(z, at)) return (struct entry){ 0 };
-    ret_place->to = (uint32_t)(get_share(at, &ret_place->times, &share, room, NULL) - z.bytes);
+    ret_place->to = (uint32_t)(get_share(at, ret_place, &share, room, NULL) - z.bytes);
     return share.entry;
 }
 
 uint32_t serialized_write_share(const struct share_place *place, const struct share *share,
                                 uint8_t ret_bytes[SERIALIZED_SHARE_BYTES_MAX])
 {
-    REQUIRE(!extras_have_bases(share->entry.extras));
-    return (uint32_t)(put_share(ret_bytes, &place->times, share) - ret_bytes);
+    REQUIRE(!extras_have_lists(share->entry.extras));
+    return (uint32_t)(put_share(ret_bytes, place, share) - ret_bytes);
 }
 
 uint32_t serialized_used(struct serialized z, const struct share_place *place)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* serialized: the stored encoding of every counter that does not fit in its cell, as a byte string. One writer with a
- * TTL takes about 20 bytes, and so do three writers without one. The bytes never leave the process.
+ * TTL takes about 12 bytes, and three writers without one take 15. The bytes never leave the process.
  *
  * The encoding is lossless. Readers decode onto the stack, which cannot fail. */
 #ifndef QUIPU_KEYSPACE_SERIALIZED_H
@@ -12,13 +12,15 @@
 #define SERIALIZED_BYTES_MAX ((1u << SERIALIZED_LEN_BITS) - 1)
 #define SERIALIZED_SHARES_MAX 32u
 #define SERIALIZED_BASES_MAX 96u
-#define SERIALIZED_SHARE_BYTES_MAX 150u /* without its bases */
-#define SERIALIZED_BASE_BYTES_MAX 50u
+#define SERIALIZED_PARTS_MAX 64u
+#define SERIALIZED_SHARE_BYTES_MAX 210u /* without its lists */
+#define SERIALIZED_ITEM_BYTES_MAX 50u   /* of a base or a part */
 
 struct serialized {
     uint8_t *bytes;
-    uint32_t len;  /* including any zero bytes of padding at the end */
-    bool is_timed; /* the times are stored; otherwise the clock does not matter */
+    uint32_t len;       /* including any zero bytes of padding at the end */
+    bool is_timed;      /* the times are stored; otherwise the clock does not matter */
+    generation_id base; /* what generations and times are stored relative to */
 };
 
 /* Those of struct full. */
@@ -30,36 +32,42 @@ struct counter_times {
 struct serialized_draft {
     uint32_t len;
     bool is_timed;
-    bool has_bases; /* some share has a list of them */
+    bool has_lists; /* some share has baselines or closed parts */
     bool is_sum;    /* every entry is a summand, and at most one assigns a value */
-    uint8_t bytes[SERIALIZED_BYTES_MAX + SERIALIZED_SHARE_BYTES_MAX + SERIALIZED_BASES_MAX * SERIALIZED_BASE_BYTES_MAX];
+    uint8_t bytes[SERIALIZED_BYTES_MAX + SERIALIZED_SHARE_BYTES_MAX +
+                  (SERIALIZED_BASES_MAX + SERIALIZED_PARTS_MAX) * SERIALIZED_ITEM_BYTES_MAX];
 };
 
 struct decoded_shares {
     struct share shares[SERIALIZED_SHARES_MAX];
     struct extras extras[SERIALIZED_SHARES_MAX];
     struct replica_base bases[SERIALIZED_BASES_MAX];
+    struct part parts[SERIALIZED_PARTS_MAX];
     uint32_t count;
 };
 
 /* Encodes the times and shares. ERR_TOO_LONG if the counter has an uncommitted share, a number beyond 64 bits,
  * or exceeds a limit above. */
-MUST_USE enum err serialized_write(const struct full *f, struct serialized_draft *ret_draft);
+MUST_USE enum err serialized_write(const struct full *f, generation_id base, struct serialized_draft *ret_draft);
 struct counter_times serialized_times(struct serialized z);
 /* Whether there are no times, and the first entry has no extras. */
 bool serialized_starts_plain(struct serialized z);
 void serialized_read(struct serialized z, struct decoded_shares *ret_decoded);
 
-/* --- Single shares, of a counter without lists of bases --- */
+/* --- Single shares, of a counter without lists --- */
 
 /* Where a share is in the bytes. If there is none, `from` and `to` are both the end of the last share. */
 struct share_place {
     uint32_t from, to;
     uint32_t index;
     struct counter_times times;
+    generation_id base;
 };
 
-#define SHARE_PLACE_UNTIMED ((const struct share_place){ .times.until_ms = DEADLINE_NEVER })
+static inline struct share_place share_place_untimed(generation_id base)
+{
+    return (struct share_place){ .times.until_ms = EXPIRY_NEVER, .base = base };
+}
 
 /* Whether serialized_write_share takes it. */
 bool entry_fits_share(const struct entry *entry);

@@ -60,10 +60,8 @@ static void start_pass(struct node *n, bool corrects)
 static void continue_pass(struct node *n)
 {
     struct corrector *c = &n->corrector;
-    bool has_ended = false;
     if (c->pass.corrects && barrier_poll_state(n, c->poll) == POLL_VOID) c->pass.corrects = false;
-    node_fail(n, duplicate_pass_step(n->keyspace, &c->pass, SUSPECTS_PER_STEP, &has_ended));
-    c->is_passing = !has_ended;
+    c->is_passing = !duplicate_pass_step(n->keyspace, &c->pass, SUSPECTS_PER_STEP);
     c->pass_at_ms = n->now_ms + c->pass.next / SUSPECTS_PER_PAUSE_MS;
 }
 

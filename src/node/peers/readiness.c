@@ -147,18 +147,6 @@ void readiness_detect_stall(struct node *n)
     r->own.rank = 0;
     r->has_changed = true;
     n->view_version++;
-    if (!n->ready || !keyspace_has_scoped(n->keyspace) || membership_is_alone(&n->members)) return;
-    r->renew_at_ms = n->now_ms + READY_AFTER_MS;
-    keyspace_defer_renewals(n->keyspace, true);
-}
-
-static void resume_renewals(struct node *n)
-{
-    struct readiness *r = &n->readiness;
-    if (r->renew_at_ms == 0 || (r->own.rank == 0 && n->now_ms < r->renew_at_ms)) return;
-    r->renew_at_ms = 0;
-    keyspace_defer_renewals(n->keyspace, false);
-    deadlines_follow(n);
 }
 
 void readiness_step(struct node *n, bool timed)
@@ -176,7 +164,7 @@ void readiness_step(struct node *n, bool timed)
         n->view_version++;
     }
     if (timed || r->view_version != view_version_of(n)) choose_primary(n);
-    resume_renewals(n);
+    keyspace_set_catching_up(n->keyspace, rank == 0 && !membership_is_alone(&n->members));
     if (timed || r->is_due || r->has_changed) send_status(n);
     r->is_due = r->has_changed = false;
 }

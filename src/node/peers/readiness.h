@@ -7,8 +7,7 @@
  *  (2) That rank is above all that it knows, so a returning node does not displace the primary.
  *  (3) It drops the rank when it is not ready, loses the majority or has stalled, and then has to catch up again.
  *  (4) A report ends with its link, so clients leave a crashed node before the peer timeout. It counts again while
- *      other members reach that peer, so that one broken link does not divide the clients.
- *  (5) After a stall its TTL counters may be outdated, so it defers the renewal of hashes until it has a rank. */
+ *      other members reach that peer, so that one broken link does not divide the clients. */
 #ifndef QUIPU_NODE_READINESS_H
 #define QUIPU_NODE_READINESS_H
 
@@ -18,7 +17,6 @@ struct readiness {
     struct member_status own;
     uint64_t step_ms;      /* of the last step */
     uint64_t resumed_us;   /* the end of the last stall */
-    uint64_t renew_at_ms;  /* when renewals resume at the latest (5); 0: not deferred */
     uint64_t view_version; /* for which own.primary was computed */
     bool has_majority;
     bool awaits_first_peer, is_refused; /* see membership.h */

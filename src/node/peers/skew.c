@@ -18,7 +18,6 @@
 
 #define SKEW_HEARTBEATS 3u
 #define SKEW_BIT_TOP 52 /* of the milliseconds looked through; more than a clock can be off */
-#define NOBODY_KNOWS_MS (1ull << SKEW_BIT_TOP)
 #define FOR_GOOD UINT64_MAX
 
 static uint32_t telling(const struct node *n)
@@ -83,7 +82,7 @@ static void time_holds(struct node *n, uint64_t now_ms)
     const struct skew *skew = &n->skew;
     const int64_t right_ms = skew->right_ms + (int64_t)now_ms;
     const int64_t offset_us = skew->until_ms > 0 ? (right_ms - (int64_t)n->wall_ms) * 1000 : 0;
-    keyspace_correct_clock(n->keyspace, offset_us, skew->later_ms, now_ms * 1000);
+    keyspace_correct_clock(n->keyspace, offset_us, now_ms * 1000);
     keyspace_set_clock(n->keyspace, n->wall_ms * 1000 + (uint64_t)offset_us);
 }
 
@@ -111,16 +110,6 @@ static bool is_to_hear_time(struct node *n)
     return is_about_to && !n->ready && telling(n) == 0 && n->now_ms - n->started_ms < n->heartbeat_ms;
 }
 
-/* What may have ended by the time of others must not take along what was counted since. What a peer said last goes on
- * when it is heard no more. */
-static uint64_t doubt_ms(const struct node *n, bool is_behind, int64_t ahead_ms)
-{
-    const uint64_t before_ms = n->skew.later_ms;
-    if (telling(n) > 0) return is_behind ? (uint64_t)-ahead_ms : 0;
-    if (!n->ready && !membership_is_alone(&n->members)) return NOBODY_KNOWS_MS;
-    return before_ms == NOBODY_KNOWS_MS ? 0 : before_ms;
-}
-
 void skew_judge(struct node *n)
 {
     struct skew *skew = &n->skew;
@@ -136,9 +125,6 @@ void skew_judge(struct node *n)
         skew->until_ms = FOR_GOOD;
     const bool is_held = skew->until_ms > 0;
     skew->right_ms = (int64_t)n->wall_ms - (int64_t)n->now_ms - ahead_ms;
-    const uint64_t before_ms = skew->later_ms;
-    skew->later_ms = doubt_ms(n, seems_off && !is_held && ahead_ms < 0, ahead_ms);
-    if (skew->later_ms < before_ms / 2) deadlines_follow(n);
     time_holds(n, n->now_ms);
     /* A clock that did not jump may have stood still with its machine, and be behind, but it did not get ahead. */
     const bool is_sure = skew->has_agreed && !is_held && ahead_ms > 0;

@@ -20,7 +20,6 @@ struct skew {
     uint64_t until_ms;  /* ... and holds instead of the clock's until then. 0: it does not */
     uint64_t jumped_ms; /* when the clock did, or this node stood still, last; 0: never */
     uint64_t judged_ms; /* the time by which deadlines were judged when this step began */
-    uint64_t later_ms;  /* nobody can tell whether it is not so much later */
 };
 /* At the beginning of a step, with n->now_ms and n->wall_ms still those of the last one. */
 void skew_tell(struct node *n, uint64_t now_ms, uint64_t wall_ms);

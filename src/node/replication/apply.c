@@ -95,8 +95,8 @@ static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint
     if (n->started && has_older)
         kept = older_select(older, older_count, entry->seq, replicas_trail(n->replicas, replica));
     while (older_count > kept) extras_free(older[--older_count].extras);
-    err = (n->started ? keyspace_merge : keyspace_join_older)(n->keyspace, replica, a->hashes[which], a->names[which],
-                                                              entry, older, older_count, &a->cells[which]);
+    err = keyspace_join_older(n->keyspace, replica, a->hashes[which], a->names[which], entry, older, older_count,
+                              &a->cells[which]);
     if (err == ERR_OK) return ERR_OK;
     for (uint32_t i = 0; i < older_count; i++) extras_free(older[i].extras);
     return err;

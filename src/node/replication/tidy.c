@@ -330,7 +330,6 @@ void tidy_step(struct node *n)
     /* Whatever may let more go; also that what resets saw was read again (fork.c). */
     work.round = 31 * (2 * work.spread.settled + work.may_drop + 1) + n->steps_at_ms + work.spread.contact_ms;
     work.round = 31 * work.round + (work.spread.past_ms < t->until_ms ? work.spread.past_ms : t->until_ms);
-    work.round = 31 * work.round + n->readiness.renew_at_ms;
     for (uint32_t i = 1; i < work.spread.count; i++)
         work.round = 31 * (31 * work.round + work.spread.stable[i]) + work.spread.floors[i];
     if (n->failed) return;

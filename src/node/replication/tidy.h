@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidy: when entries may go that say nothing any more (crdt/tidy.h): once all members have them, and this node knows
+/* tidy: when entries may go that say nothing any more (crdt/gc.h): once all members have them, and this node knows
  * what those wrote before. Private to src/node.
  *
  * Peers that know of this say so by an OPTION; while a member is there that does not, or is away and not excused

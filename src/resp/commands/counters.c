@@ -50,7 +50,7 @@ void reply_refused(struct resp_session *s, enum err err)
 
 void reply_value(struct resp_session *s, const struct seen *seen)
 {
-    if (seen->exists && !seen->is_hash) {
+    if (seen->exists && seen->type == KEY_COUNTER) {
         reply_bulk_integer(&s->reply, seen->value);
     } else {
         reply_null(&s->reply);

@@ -5,7 +5,8 @@
 #include "resp/commands/counter.h"
 
 /* The arguments after the key: names, or with has_values pairs of name and value. NULL after an error reply. */
-static struct field *fields_read(struct resp_session *s, const struct request *q, bool has_values, uint32_t *ret_count)
+static struct member_value *fields_read(struct resp_session *s, const struct request *q, bool has_values,
+                                        uint32_t *ret_count)
 {
     const uint32_t step = has_values ? 2 : 1, count = (q->argc - 2) / step;
     if (q->argc % step != 0) {
@@ -13,7 +14,7 @@ static struct field *fields_read(struct resp_session *s, const struct request *q
                      q->command->name);
         return NULL;
     }
-    struct field *fields = mem_alloc_zero(count, sizeof *fields);
+    struct member_value *fields = mem_alloc_zero(count, sizeof *fields);
     if (!fields) reply_refused(s, ERR_NOMEM);
     for (uint32_t i = 0; fields && i < count; i++) {
         fields[i].name = request_arg(q, 2 + i * step);
@@ -41,7 +42,7 @@ static bool write_fields(struct resp_session *s, const struct request *q, struct
     const bool is_set = write.kind == CHANGE_SET;
     uint32_t count;
     struct seen hash;
-    struct field *fields = fields_read(s, q, is_set, &count);
+    struct member_value *fields = fields_read(s, q, is_set, &count);
     if (!fields) return false;
     const enum err err = command_fields_write(&s->context, request_key(q), &write, fields, count, &hash);
     *ret_count = 0;
@@ -79,33 +80,33 @@ void hash_hmset(struct resp_session *s, const struct request *q)
 
 /* Reading some fields */
 
-static bool get_fields(struct resp_session *s, const struct request *q, struct field *fields, uint32_t count)
+static bool get_fields(struct resp_session *s, const struct request *q, struct member_value *fields, uint32_t count)
 {
     struct seen hash;
     return succeeded(s, command_fields_get(&s->context, request_key(q), fields, count, &hash));
 }
 
-static void reply_field(struct resp_session *s, const struct field *field)
+static void reply_field(struct resp_session *s, const struct member_value *field)
 {
     reply_value(s, &(struct seen){ .value = field->value, .exists = field->exists });
 }
 
 void hash_hget(struct resp_session *s, const struct request *q)
 {
-    struct field field = { .name = request_arg(q, 2) };
+    struct member_value field = { .name = request_arg(q, 2) };
     if (get_fields(s, q, &field, 1)) reply_field(s, &field);
 }
 
 void hash_hexists(struct resp_session *s, const struct request *q)
 {
-    struct field field = { .name = request_arg(q, 2) };
+    struct member_value field = { .name = request_arg(q, 2) };
     if (get_fields(s, q, &field, 1)) reply_integer(&s->reply, field.exists);
 }
 
 void hash_hmget(struct resp_session *s, const struct request *q)
 {
     uint32_t count;
-    struct field *fields = fields_read(s, q, false, &count);
+    struct member_value *fields = fields_read(s, q, false, &count);
     if (fields && get_fields(s, q, fields, count)) {
         reply_array(&s->reply, count);
         for (uint32_t i = 0; i < count; i++) reply_field(s, &fields[i]);
@@ -126,11 +127,11 @@ enum columns { NAMES, VALUES, NAMES_AND_VALUES };
 
 static void reply_all(struct resp_session *s, const struct request *q, enum columns columns)
 {
-    struct field_page page = { 0 };
+    struct member_page page = { 0 };
     struct seen hash;
     if (succeeded(s, command_fields_scan(&s->context, request_key(q), UINT32_MAX, &page, &hash))) {
         (columns == NAMES_AND_VALUES ? reply_map : reply_array)(&s->reply, page.count);
-        for (struct field field; field_page_next(&page, &field);) {
+        for (struct member_value field; member_page_next(&page, &field);) {
             if (columns != VALUES) reply_bulk(&s->reply, field.name);
             if (columns != NAMES) reply_bulk_integer(&s->reply, field.value);
         }

@@ -20,7 +20,7 @@ void keys_del(struct resp_session *s, const struct request *q)
 void keys_type(struct resp_session *s, const struct request *q)
 {
     struct seen seen;
-    if (key_see(s, q, &seen)) reply_status(&s->reply, seen.is_hash ? "hash" : seen.exists ? "string" : "none");
+    if (key_see(s, q, &seen)) reply_status(&s->reply, seen.exists ? key_types[seen.type].name : "none");
 }
 
 void keys_strlen(struct resp_session *s, const struct request *q)
@@ -38,7 +38,7 @@ void keys_encoding(struct resp_session *s, const struct request *q)
     struct seen seen;
     if (!succeeded(s, command_stat(&s->context, command_key(&s->context, name), &seen))) return;
     if (seen.exists) {
-        reply_bulk_text(&s->reply, seen.is_hash ? "hashtable" : "int");
+        reply_bulk_text(&s->reply, key_types[seen.type].encoding);
     } else {
         reply_null(&s->reply);
     }

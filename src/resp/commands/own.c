@@ -87,7 +87,7 @@ void quipu_explain(struct resp_session *s, const struct request *q)
     const struct bytes name = request_arg(q, 1);
     struct explanation e;
     if (!succeeded(s, command_explain(&s->context, request_key(q), &e))) return;
-    if (e.seen.is_hash) {
+    if (e.seen.type == KEY_HASH) {
         reply_refused(s, ERR_WRONG_TYPE);
     } else if (e.seen.exists) {
         put_explanation(s, name, &e);

@@ -27,7 +27,7 @@ static bool match_name(void *context, struct bytes name, const struct seen *seen
     struct matcher *m = context;
     if (m->names_left == 0 || sieve_is_tired(m->sieve)) return false;
     m->names_left--;
-    if (m->types & (seen->is_hash ? TYPE_HASH : TYPE_STRING)) sieve_match(m->sieve, name);
+    if (m->types & (seen->type == KEY_HASH ? TYPE_HASH : TYPE_STRING)) sieve_match(m->sieve, name);
     return true;
 }
 
@@ -138,16 +138,16 @@ void scan_scan(struct resp_session *s, const struct request *q)
 static enum err match_fields(struct resp_session *s, const struct request *q, const struct scan *scan)
 {
     struct sieve *sieve = &s->chore.sieve;
-    struct field_page page = { .cursor = scan->walk.cell };
+    struct member_page page = { .cursor = scan->walk.cell };
     int64_t left = scan->count < HSCAN_FIELDS_MIN ? HSCAN_FIELDS_MIN : scan->count;
     if (left > SCAN_CELLS_MAX) left = SCAN_CELLS_MAX;
     sieve->pattern = scan->pattern;
     enum err err;
     do {
         struct seen hash;
-        struct field field;
+        struct member_value field;
         err = command_fields_scan(&s->context, request_key(q), 1, &page, &hash);
-        if (err == ERR_OK && field_page_next(&page, &field)) sieve_match_field(sieve, field.name, field.value);
+        if (err == ERR_OK && member_page_next(&page, &field)) sieve_match_field(sieve, field.name, field.value);
     } while (err == ERR_OK && page.cursor > 0 && --left > 0 && !sieve_is_tired(sieve));
     s->chore.walk.cell = page.cursor;
     buffer_release(&page.bytes);
@@ -161,7 +161,7 @@ void scan_hscan(struct resp_session *s, const struct request *q)
     struct seen hash;
     if (!scan_begin(s, request_arg(q, 2), &scan)) return;
     if (!succeeded(s, command_peek(&s->context, request_key(q), &hash))) return;
-    if (hash.is_hash && !scan_read(s, q, true, &scan)) return;
+    if (hash.type == KEY_HASH && !scan_read(s, q, true, &scan)) return;
     const bool is_matched = succeeded(s, match_fields(s, q, &scan));
     if (is_matched && sieve_is_tired(&s->chore.sieve)) {
         chore_begin(s, scan_slice);

@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-struct part {
+struct archive_part {
     int fd; /* -1 once it was read */
     uint64_t written;
     struct tar_file file;
@@ -15,7 +15,7 @@ struct part {
 
 struct archive {
     const struct files *files;
-    struct part *parts;
+    struct archive_part *parts;
     uint32_t count, cap;
     enum err err; /* of the visitor, which cannot return one */
     uint64_t now_s, bytes;
@@ -33,12 +33,12 @@ static enum err add(struct archive *a, const char *name, const char *name_damage
 {
     if (a->count == a->cap) {
         const uint32_t cap = a->cap > 0 ? 2 * a->cap : 16;
-        struct part *parts = mem_resize(a->parts, cap * sizeof *parts);
+        struct archive_part *parts = mem_resize(a->parts, cap * sizeof *parts);
         if (!parts) return ERR_NOMEM;
         a->parts = parts;
         a->cap = cap;
     }
-    struct part part = { .file.changed_s = a->now_s };
+    struct archive_part part = { .file.changed_s = a->now_s };
     part.fd = files_descriptor(a->files, name, &part.file.bytes);
     if (part.fd == -ENOENT) part.fd = files_descriptor(a->files, name = name_damaged, &part.file.bytes);
     if (part.fd < 0) return err_of(-part.fd);
@@ -99,7 +99,7 @@ static size_t fitting(size_t len, uint64_t left)
 /* Of the current part; returns how much that was, 0 after an error. */
 static size_t read_some(struct archive *a, uint8_t *into, size_t len, enum err *ret_err)
 {
-    const struct part *part = &a->parts[a->current];
+    const struct archive_part *part = &a->parts[a->current];
     const uint64_t content_end = TAR_BLOCK_BYTES + part->written;
     if (a->at < TAR_BLOCK_BYTES) {
         uint8_t head[TAR_BLOCK_BYTES];
@@ -119,7 +119,7 @@ static size_t read_some(struct archive *a, uint8_t *into, size_t len, enum err *
 /* A file that was removed meanwhile takes room on the disk until it is closed. */
 static void end_part(struct archive *a)
 {
-    struct part *part = &a->parts[a->current++];
+    struct archive_part *part = &a->parts[a->current++];
     (void)close(part->fd); /* it was only read */
     part->fd = -1;
     a->at = 0;

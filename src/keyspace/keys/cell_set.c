@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/hash/cell_set.h"
+#include "keyspace/keys/cell_set.h"
 
 #include "base/alloc.h"
 

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "crdt/contents.h"
+
+#include "crdt/legacy/legacy_ttl.h"
+
+struct share *view_find(struct counter_view view, uint32_t replica)
+{
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].replica == replica) return &view.shares[i];
+    }
+    return NULL;
+}
+
+bool view_has_doubtful_base(struct counter_view view)
+{
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].entry.extras && view.shares[i].entry.extras->bases.has_parts) return true;
+    }
+    return false;
+}
+
+generation_id share_part_generation(struct counter_view view, uint32_t which, generation_id recorded)
+{
+    return recorded == GENERATION_UNRECORDED ? legacy_part_generation(view.shares, view.count, which) : recorded;
+}
+
+/* Iterating. The steps of a share are its closed parts, its open part and its value. */
+
+static uint32_t closed_count(const struct entry *entry)
+{
+    return entry->extras ? entry->extras->parts.count : 0;
+}
+
+static void enter_share(struct contents *c, uint32_t which)
+{
+    c->share = which;
+    c->step = 0;
+    if (which < c->view.count) c->base = shares_base(c->view.shares, c->view.count, which, &c->is_foreign);
+}
+
+/* A foreign base saw whole commits. The owner removes the parts that its own base covers, so it clears none here. */
+static bool is_cleared(const struct contents *c, uint64_t seq)
+{
+    return c->is_foreign && seq <= c->base.seq;
+}
+
+/* The net before the first increment of the part that no reset has observed. */
+static int128 net_before(const struct contents *c, const struct entry *entry, uint32_t part)
+{
+    const struct part *previous = part > 0 ? &entry->extras->parts.items[part - 1] : NULL;
+    if (previous && !is_cleared(c, previous->seq)) return previous->net;
+    return c->base.seq > 0 ? c->base.net : 0;
+}
+
+static inline bool take_part(const struct contents *c, uint32_t index, struct holding *ret_holding)
+{
+    const struct entry *entry = &c->view.shares[c->share].entry;
+    const bool is_open = index == closed_count(entry);
+    if (is_open && !entry_has_open_part(entry)) return false;
+    const struct part part =
+        is_open ? (struct part){ entry->generation, entry->extras ? entry->extras->add_seq : entry->seq, entry->net }
+                : entry->extras->parts.items[index];
+    if (part.generation == GENERATION_DISCARDED || is_cleared(c, part.seq)) return false;
+    *ret_holding = (struct holding){ .kind = is_open ? HOLDING_OPEN_PART : HOLDING_CLOSED_PART,
+                                     .share = c->share,
+                                     .part = index,
+                                     .generation = share_part_generation(c->view, c->share, part.generation),
+                                     .amount = part.net - net_before(c, entry, index),
+                                     .seq = part.seq };
+    return true;
+}
+
+static inline bool take_value(const struct contents *c, struct holding *ret_holding)
+{
+    const struct share *share = &c->view.shares[c->share];
+    if (!share->entry.extras || !share->entry.extras->assigned.has_value) return false;
+    const struct assignment *a = &share->entry.extras->assigned;
+    const uint64_t reset_at = c->latest_reset ? c->latest_reset->entry.extras->assigned.stamp.time : 0;
+    if (a->created > 0 ? a->created <= reset_at : share != c->latest_reset) return false;
+    *ret_holding = (struct holding){ .kind = HOLDING_VALUE, .share = c->share, .amount = a->value };
+    ret_holding->generation = a->generation == GENERATION_UNRECORDED
+                                  ? legacy_value_generation(c->view.shares, c->view.count, a->stamp.time)
+                                  : a->generation;
+    return true;
+}
+
+struct contents contents_of(const struct replicas *replicas, struct counter_view view)
+{
+    struct contents c = { .view = view, .latest_reset = shares_latest_reset(replicas, view.shares, view.count) };
+    enter_share(&c, 0);
+    return c;
+}
+
+bool contents_next(struct contents *c, struct holding *ret_holding)
+{
+    while (c->share < c->view.count) {
+        const uint32_t step = c->step++;
+        const bool is_part = step <= closed_count(&c->view.shares[c->share].entry);
+        const bool is_held = is_part ? take_part(c, step, ret_holding) : take_value(c, ret_holding);
+        if (!is_part) enter_share(c, c->share + 1);
+        if (is_held) return true;
+    }
+    return false;
+}
+
+/* Evaluating */
+
+struct lifetime counter_lifetime(const struct replicas *replicas, struct counter_view view, uint64_t wall_ms)
+{
+    struct lifetime l = { .holders = view.shares, .holders_count = view.count, .wall_ms = wall_ms, .now_ms = wall_ms };
+    bool has_legacy = false;
+    for (uint32_t i = 0; i < view.count; i++) {
+        const struct extras *x = view.shares[i].entry.extras;
+        lifetime_note_birth(&l, view.shares[i].entry.generation);
+        if (!x) continue;
+        lifetime_note_birth(&l, x->assigned.generation);
+        has_legacy |= extras_are_legacy(x);
+    }
+    if (has_legacy) legacy_counter_ttls(replicas, &l);
+    return l;
+}
+
+static bool value_precedes(const struct replicas *replicas, const struct share *a, const struct share *b)
+{
+    return stamp_is_later(replicas, (struct stamp){ b->entry.extras->assigned.created, b->replica },
+                          (struct stamp){ a->entry.extras->assigned.created, a->replica });
+}
+
+__attribute__((flatten)) struct evaluation counter_evaluate_for(const struct replicas *replicas,
+                                                                struct counter_view view, const struct lifetime *l,
+                                                                uint32_t which)
+{
+    struct evaluation e = { 0 };
+    const struct share *assigner = NULL;
+    struct contents c = contents_of(replicas, view);
+    for (struct holding h; contents_next(&c, &h);) {
+        const uint64_t end_ms = survey_add(&e.survey, l, h.generation);
+        if (end_ms <= l->now_ms) continue;
+        if (h.kind == HOLDING_OPEN_PART && h.share == which) e.open_end_ms = end_ms;
+        if (h.kind != HOLDING_VALUE)
+            e.value += h.amount;
+        else if (!assigner || value_precedes(replicas, &view.shares[h.share], assigner))
+            assigner = &view.shares[h.share];
+    }
+    e.is_assigned = assigner != NULL;
+    e.assigned = assigner ? assigner->entry.extras->assigned.value : 0;
+    e.value += e.assigned;
+    return e;
+}
+
+struct contribution share_contribution(struct counter_view view, uint32_t which, const struct lifetime *l)
+{
+    struct contribution sum = { 0 };
+    struct contents c = { .view = view };
+    enter_share(&c, which);
+    for (uint32_t index = 0; index <= closed_count(&view.shares[which].entry); index++) {
+        struct holding h;
+        if (!take_part(&c, index, &h) || !lifetime_is_live(l, h.generation)) continue;
+        sum.amount += h.amount;
+        sum.exists = true;
+    }
+    return sum;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* contents: what the entries of one counter hold, and what a read shows of that. A member of a collection is a counter
+ * here. Everything is a pure function of the shares, which are in any order with each replica at most once.
+ *
+ *  (1) A part is held unless a reset observed it or its owner discarded it.
+ *  (2) The value of the latest SET is held, and hides all earlier ones even after it has expired. So is the value of
+ *      every SET NX since the latest SET or DEL.
+ *  (3) What is held counts while its generation lives. Of several such values, the SET or the earliest SET NX counts.
+ *  (4) The counter exists if anything counts. */
+#ifndef QUIPU_CRDT_CONTENTS_H
+#define QUIPU_CRDT_CONTENTS_H
+
+#include "crdt/lifetime.h"
+
+struct counter_view {
+    struct share *shares;
+    uint32_t count;
+};
+
+/* The replica's share, or NULL. */
+struct share *view_find(struct counter_view view, uint32_t replica);
+
+/* Some baseline may be set aside (base_list_doubt) without a new evaluation of the counter. */
+bool view_has_doubtful_base(struct counter_view view);
+
+enum holding_kind { HOLDING_CLOSED_PART, HOLDING_OPEN_PART, HOLDING_VALUE };
+
+struct holding {
+    enum holding_kind kind;
+    uint32_t share;           /* its index */
+    uint32_t part;            /* the index of a closed part */
+    generation_id generation; /* neither unrecorded nor discarded */
+    int128 amount;
+    uint64_t seq; /* of a part's last increment */
+};
+
+/* An iterator over the holdings: share by share, with parts from the oldest and then the value. */
+struct contents {
+    struct counter_view view;
+    const struct share *latest_reset;
+    uint32_t share, step;
+    struct base base; /* of the current share */
+    bool is_foreign;
+};
+
+struct contents contents_of(const struct replicas *replicas, struct counter_view view);
+bool contents_next(struct contents *c, struct holding *ret_holding);
+
+/* The lifetime of a counter that is a key, and so has the TTL records in its own entries. */
+struct lifetime counter_lifetime(const struct replicas *replicas, struct counter_view view, uint64_t wall_ms);
+
+struct evaluation {
+    int128 value;
+    struct survey survey; /* the counter exists if survey_has_live */
+    bool is_assigned;     /* the value includes `assigned` */
+    int64_t assigned;
+    uint64_t open_end_ms; /* when the open part of the share that was asked about ends; 0: it does not count */
+};
+
+struct evaluation counter_evaluate_for(const struct replicas *replicas, struct counter_view view,
+                                       const struct lifetime *l, uint32_t which);
+
+static inline struct evaluation counter_evaluate(const struct replicas *replicas, struct counter_view view,
+                                                 const struct lifetime *l)
+{
+    return counter_evaluate_for(replicas, view, l, view.count);
+}
+
+struct contribution {
+    int128 amount;
+    bool exists;
+};
+/* The increments of view.shares[which] that count. */
+struct contribution share_contribution(struct counter_view view, uint32_t which, const struct lifetime *l);
+/* The generation of one of its parts, from the one that is recorded. */
+generation_id share_part_generation(struct counter_view view, uint32_t which, generation_id recorded);
+
+static inline generation_id share_open_generation(struct counter_view view, uint32_t which)
+{
+    return share_part_generation(view, which, view.shares[which].entry.generation);
+}
+
+#endif

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* generation: one life of a key, from a write to the absent key until its expiry. Every increment and value belongs to
+ * one (docs/design/EXPIRY.md).
+ *
+ * A generation is a number, and older ones are smaller:
+ *
+ *   0                    none recorded: written before format version 4 (legacy/legacy_ttl.h)
+ *   1                    discarded increments, which never count
+ *   2 .. 2^48 - 1        what legacy_ttl.h makes of 0: the Unix time in ms at which it expires, or the last for never
+ *   2^48 .. 2^63 - 1     2^48 + 2 * HLC time of its birth + `enum generation_origin` */
+#ifndef QUIPU_CRDT_GENERATION_H
+#define QUIPU_CRDT_GENERATION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+typedef uint64_t generation_id;
+
+#define GENERATION_UNRECORDED ((generation_id)0)
+#define GENERATION_DISCARDED ((generation_id)1)
+#define GENERATION_LEGACY_FIRST ((generation_id)2)
+#define GENERATION_LEGACY_PERSISTENT (GENERATION_FIRST - 1)
+#define GENERATION_FIRST ((generation_id)1 << 48)
+#define GENERATION_MAX ((generation_id)INT64_MAX)
+
+#define EXPIRY_NEVER UINT64_MAX
+
+/* What its creator knew. */
+enum generation_origin {
+    ORIGIN_WITHOUT_TTL, /* no TTL was running, so one that arrives later is concurrent */
+    ORIGIN_AFTER_TTL,   /* the TTL of a deleted or overwritten value was still running, and must not apply */
+};
+
+static inline generation_id generation_make(uint64_t born, enum generation_origin origin)
+{
+    const uint64_t born_max = (GENERATION_MAX - GENERATION_FIRST) / 2;
+    return GENERATION_FIRST + 2 * (born < born_max ? born : born_max) + origin;
+}
+
+static inline bool generation_is_legacy(generation_id g)
+{
+    return g < GENERATION_FIRST;
+}
+
+/* Every other generation needs a TTL record to end. */
+static inline bool generation_ends_by_itself(generation_id g)
+{
+    return g >= GENERATION_LEGACY_FIRST && g < GENERATION_LEGACY_PERSISTENT;
+}
+
+/* An HLC time, in microseconds; 0 for a legacy generation. */
+static inline uint64_t generation_born(generation_id g)
+{
+    return generation_is_legacy(g) ? 0 : (g - GENERATION_FIRST) / 2;
+}
+
+static inline enum generation_origin generation_origin(generation_id g)
+{
+    return (enum generation_origin)(g % 2);
+}
+
+/* One EXPIRE or PERSIST. It covers the generations from `since` on that were born up to `stamp`. */
+struct ttl {
+    generation_id since;
+    uint64_t stamp; /* HLC time; 0: there is no TTL */
+    uint64_t at_ms; /* Unix time, or EXPIRY_NEVER */
+};
+
+/* What one replica has said about the expiry of a key. */
+struct ttl_record {
+    struct ttl current;
+    struct ttl ended; /* its earlier TTLs, which have passed, as one range. Only with `current` */
+};
+
+#endif

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "crdt/lifetime.h"
+
+/* A total order, since two replicas, or two histories of one, can use the same timestamp. */
+static bool ttl_is_newer(const struct ttl *a, const struct ttl *b)
+{
+    if (a->stamp != b->stamp) return a->stamp > b->stamp;
+    return a->at_ms != b->at_ms ? a->at_ms > b->at_ms : a->since > b->since;
+}
+
+static uint32_t slots_count(const struct lifetime *l)
+{
+    return l->legacy_count + 2 * l->holders_count;
+}
+
+/* Legacy TTLs come first. NULL if the slot is empty. */
+static inline const struct ttl *ttl_at(const struct lifetime *l, uint32_t slot)
+{
+    if (slot < l->legacy_count) return &l->legacy[slot];
+    slot -= l->legacy_count;
+    const struct extras *x = l->holders[slot / 2].entry.extras;
+    const struct ttl *ttl = !x ? NULL : slot % 2 == 0 ? &x->ttls.current : &x->ttls.ended;
+    return ttl && ttl->stamp > 0 ? ttl : NULL;
+}
+
+static inline bool ttl_covers(const struct ttl *ttl, generation_id g)
+{
+    return ttl->stamp > 0 && ttl->since <= g && generation_born(g) <= ttl->stamp;
+}
+
+/* A persistent legacy entry has not adopted the TTL, so it was written after that had passed. */
+static bool legacy_ttl_covers(const struct ttl *ttl, generation_id g)
+{
+    return generation_is_legacy(g) && ttl->since <= g &&
+           (g != GENERATION_LEGACY_PERSISTENT || ttl->at_ms == EXPIRY_NEVER);
+}
+
+static inline const struct ttl *newer_of(const struct ttl *best, const struct ttl *ttl)
+{
+    return !best || ttl_is_newer(ttl, best) ? ttl : best;
+}
+
+/* Rule (1); or NULL. */
+static const struct ttl *covering_ttl(const struct lifetime *l, generation_id g)
+{
+    const struct ttl *newest = NULL;
+    for (uint32_t i = 0; i < l->holders_count; i++) {
+        const struct extras *x = l->holders[i].entry.extras;
+        if (x && ttl_covers(&x->ttls.current, g)) newest = newer_of(newest, &x->ttls.current);
+        if (x && ttl_covers(&x->ttls.ended, g)) newest = newer_of(newest, &x->ttls.ended);
+    }
+    for (uint32_t i = 0; i < l->legacy_count; i++) {
+        if (legacy_ttl_covers(&l->legacy[i], g)) newest = newer_of(newest, &l->legacy[i]);
+    }
+    return newest;
+}
+
+/* Rule (2). */
+static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g)
+{
+    if (generation_is_legacy(g)) return g == GENERATION_LEGACY_PERSISTENT ? EXPIRY_NEVER : g;
+    const uint64_t born = generation_born(g);
+    const uint64_t known_to = generation_origin(g) == ORIGIN_AFTER_TTL ? born : 0;
+    const struct ttl *oldest = NULL;
+    uint64_t end_ms = EXPIRY_NEVER;
+    for (uint32_t slot = 0; slot < slots_count(l); slot++) {
+        const struct ttl *ttl = ttl_at(l, slot);
+        if (!ttl || ttl->stamp <= known_to || (oldest && !ttl_is_newer(oldest, ttl))) continue;
+        const struct ttl *extension = covering_ttl(l, generation_make(ttl->stamp, ORIGIN_AFTER_TTL));
+        const uint64_t at_ms = (extension ? extension : ttl)->at_ms;
+        if (at_ms <= born / 1000) continue;
+        oldest = ttl;
+        end_ms = at_ms;
+    }
+    return end_ms;
+}
+
+uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g)
+{
+    REQUIRE(g >= GENERATION_LEGACY_FIRST);
+    const struct ttl *ttl = covering_ttl(l, g);
+    return ttl ? ttl->at_ms : uncovered_end_ms(l, g);
+}
+
+uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
+{
+    REQUIRE(g >= GENERATION_LEGACY_FIRST);
+    const struct ttl *ttl = covering_ttl(l, g);
+    const uint64_t end_ms = ttl ? ttl->at_ms : uncovered_end_ms(l, g);
+    if (end_ms <= l->now_ms) {
+        s->has_ended = true;
+        return end_ms;
+    }
+    if (!survey_has_live(s)) {
+        s->oldest = s->oldest_certain = GENERATION_MAX;
+        s->first_end_ms = EXPIRY_NEVER;
+    }
+    if (g < s->oldest) s->oldest = g;
+    if (g < s->oldest_certain && (ttl || generation_is_legacy(g))) s->oldest_certain = g;
+    if (end_ms < s->first_end_ms) s->first_end_ms = end_ms;
+    if (end_ms > s->last_end_ms || (end_ms == s->last_end_ms && g > s->longest)) {
+        s->longest = g;
+        s->last_end_ms = end_ms;
+    }
+    return end_ms;
+}
+
+generation_id lifetime_start(const struct lifetime *l, uint64_t stamp)
+{
+    bool runs = false;
+    for (uint32_t slot = 0; slot < slots_count(l) && !runs; slot++) {
+        const struct ttl *ttl = ttl_at(l, slot);
+        runs = ttl && ttl->at_ms > l->now_ms;
+    }
+    return generation_make(stamp, runs ? ORIGIN_AFTER_TTL : ORIGIN_WITHOUT_TTL);
+}
+
+/* The newest TTL that has passed, of `from` and those after it; or NULL. */
+static const struct ttl *newest_passed(const struct lifetime *l, const struct ttl *from)
+{
+    const struct ttl *newest = NULL;
+    for (uint32_t slot = l->legacy_count; slot < slots_count(l); slot++) {
+        const struct ttl *ttl = ttl_at(l, slot);
+        if (ttl && ttl->at_ms <= l->now_ms && !ttl_is_newer(from, ttl)) newest = newer_of(newest, ttl);
+    }
+    return newest;
+}
+
+/* The TTL that is replaced may cover writes that have not arrived, so its range stays covered. */
+struct ttl_record lifetime_record(const struct lifetime *l, const struct ttl_record *own, struct ttl ttl)
+{
+    REQUIRE(ttl.since >= GENERATION_LEGACY_FIRST && generation_born(ttl.since) <= ttl.stamp);
+    struct ttl_record record = { ttl, own->ended };
+    if (own->current.stamp == 0 || own->current.since >= ttl.since) return record;
+    const struct ttl *passed = newest_passed(l, &own->current);
+    if (!passed) {
+        record.current.since = own->current.since;
+        return record;
+    }
+    const bool had_ended = own->ended.stamp > 0;
+    record.ended = *newer_of(had_ended ? &own->ended : NULL, passed);
+    record.ended.since = had_ended && own->ended.since < own->current.since ? own->ended.since : own->current.since;
+    return record;
+}
+
+uint64_t lifetime_after_ms(const struct lifetime *l, uint64_t length_ms)
+{
+    /* Two writes in one microsecond can carry a birth into the next millisecond, which must not show in PTTL. */
+    return (l->now_ms > l->wall_ms + 1 ? l->now_ms : l->wall_ms) + length_ms;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lifetime: when each generation of a key ends. This is the whole expiry rule (docs/design/EXPIRY.md):
+ *
+ *  (1) A generation ends at the time of the newest TTL that covers it.
+ *  (2) If none does, it follows the oldest TTL that its creator did not know and that, with extensions, ends after its
+ *      birth. Otherwise it is persistent.
+ *  (3) A key's time is the later of the wall clock and the birth of its youngest generation, whose creator saw the
+ *      others end. A birth over KEY_TIME_AHEAD_MS_MAX in the future, or after its generation's end, comes from a
+ *      wrong clock and is ignored.
+ *
+ * Queries are pure functions of the TTL records and the time. */
+#ifndef QUIPU_CRDT_LIFETIME_H
+#define QUIPU_CRDT_LIFETIME_H
+
+#include "crdt/entry.h"
+
+#define KEY_TIME_AHEAD_MS_MAX 60000u
+#define LEGACY_TTLS_MAX 2u
+
+/* Zero-initialized, it has no TTL and its time is 0: every generation lives. */
+struct lifetime {
+    const struct share *holders; /* the entries with the key's TTL records; borrowed */
+    uint32_t holders_count;
+    uint32_t legacy_count;
+    struct ttl legacy[LEGACY_TTLS_MAX]; /* these cover only legacy generations */
+    uint64_t wall_ms, now_ms;
+};
+
+/* Unix time in ms, or EXPIRY_NEVER. `g` is neither unrecorded nor discarded. */
+uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g);
+
+/* Rule (3). Call it for the key's generations before any query that depends on the time. */
+static inline void lifetime_note_birth(struct lifetime *l, generation_id g)
+{
+    const uint64_t born_ms = generation_born(g) / 1000;
+    if (born_ms > l->now_ms && born_ms - l->wall_ms <= KEY_TIME_AHEAD_MS_MAX && lifetime_end_ms(l, g) > born_ms)
+        l->now_ms = born_ms;
+}
+
+static inline bool lifetime_is_live(const struct lifetime *l, generation_id g)
+{
+    return lifetime_end_ms(l, g) > l->now_ms;
+}
+
+/* The generations that hold something of a key, summarized. Zero-initialized is empty. */
+struct survey {
+    generation_id longest;        /* the live one that ends last, the youngest among equals; 0: none lives */
+    generation_id oldest;         /* of the live ones */
+    generation_id oldest_certain; /* the same, but without those whose own TTL may be yet to arrive */
+    uint64_t first_end_ms;        /* of the live ones */
+    uint64_t last_end_ms;
+    bool has_ended; /* some generation does not live */
+};
+
+/* Returns the generation's end. */
+uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g);
+
+static inline bool survey_has_live(const struct survey *s)
+{
+    return s->longest != 0;
+}
+
+/* What the key reports; 0: it is persistent or absent. */
+static inline uint64_t survey_expires_ms(const struct survey *s)
+{
+    return s->last_end_ms < EXPIRY_NEVER ? s->last_end_ms : 0;
+}
+
+/* When the passing of time next changes the survey. */
+static inline uint64_t survey_until_ms(const struct survey *s)
+{
+    return survey_has_live(s) ? s->first_end_ms : EXPIRY_NEVER;
+}
+
+/* --- For writers. `stamp` is later than every timestamp of the key. --- */
+
+generation_id lifetime_start(const struct lifetime *l, uint64_t stamp);
+/* The writer's record after it has set `ttl`. */
+struct ttl_record lifetime_record(const struct lifetime *l, const struct ttl_record *own, struct ttl ttl);
+/* When a TTL of that length, set now, ends. */
+uint64_t lifetime_after_ms(const struct lifetime *l, uint64_t length_ms);
+
+#endif

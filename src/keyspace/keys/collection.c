@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/keys/collection.h"
+
+#include "base/alloc.h"
+#include "crdt/legacy/legacy_ttl.h"
+
+static uint32_t set_count(const struct generation_set *set)
+{
+    uint32_t count = 0;
+    while (count < GROUP_GENERATIONS_MAX && set->items[count] != 0) count++;
+    return count;
+}
+
+/* The lifetime */
+
+struct lifetime collection_lifetime(const struct shard *s, const struct collection *h, struct reader_view by,
+                                    struct counter_room *room)
+{
+    const struct counter_view head = h->head > 0 ? shard_view(s, h->head, room) : (struct counter_view){ 0 };
+    struct lifetime l = {
+        .holders = head.shares, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
+    };
+    for (const struct group *group = h->groups; group; group = group->next) {
+        for (uint32_t i = set_count(&group->generations); i-- > 0;)
+            lifetime_note_birth(&l, group->generations.items[i]);
+    }
+    legacy_collection_ttls(by.replicas, &l);
+    return l;
+}
+
+struct survey collection_survey(const struct collection *h, const struct lifetime *l)
+{
+    struct survey survey = { 0 };
+    for (const struct group *group = h->groups; group; group = group->next) {
+        for (uint32_t i = set_count(&group->generations); i-- > 0;)
+            (void)survey_add(&survey, l, group->generations.items[i]);
+    }
+    return survey;
+}
+
+/* Sets of generations */
+
+static bool set_is_full(const struct generation_set *set)
+{
+    return set->items[GROUP_GENERATIONS_MAX - 1] != 0;
+}
+
+/* False if a generation did not fit; the youngest is then left out. */
+static bool set_add(struct generation_set *set, generation_id g)
+{
+    for (uint32_t i = 0; i < GROUP_GENERATIONS_MAX && g != 0; i++) {
+        const generation_id here = set->items[i];
+        if (here == g) return true;
+        if (here != 0 && here < g) continue;
+        set->items[i] = g;
+        g = here;
+    }
+    return g == 0;
+}
+
+/* With a lifetime, only the live generations. False if they did not fit. */
+static bool set_add_holdings(struct generation_set *set, struct contents contents, const struct lifetime *l)
+{
+    bool fits = true;
+    for (struct holding h; contents_next(&contents, &h);) {
+        if (!l || lifetime_is_live(l, h.generation)) fits &= set_add(set, h.generation);
+    }
+    return fits;
+}
+
+/* A set that leaves generations out is full. */
+static struct generation_set set_of(const struct shard *s, const struct collection *h, struct counter_view view,
+                                    struct reader_view by)
+{
+    const struct contents contents = contents_of(by.replicas, view);
+    struct generation_set all = { 0 }, chosen = { 0 };
+    if (set_add_holdings(&all, contents, NULL)) return all;
+    struct counter_room room;
+    const struct lifetime l = collection_lifetime(s, h, by, &room);
+    (void)set_add_holdings(&chosen, contents, &l);
+    for (uint32_t i = 0; i < GROUP_GENERATIONS_MAX && !set_is_full(&chosen); i++) (void)set_add(&chosen, all.items[i]);
+    return chosen;
+}
+
+/* Groups */
+
+static enum key_type member_type(const struct cell *member)
+{
+    return key_type_of_member(cell_name_kind(member));
+}
+
+static struct group *group_of(const struct collection *h, const struct cell *member)
+{
+    const struct cell_generation mark = cell_generation(member);
+    if (mark.kind == HOLDS_NOTHING) return NULL;
+    for (struct group *group = h->groups; group; group = group->next) {
+        const generation_id *items = group->generations.items;
+        const bool is_its = mark.kind == HOLDS_SEVERAL ? group->id == mark.group : items[0] == mark.only && !items[1];
+        if (is_its && key_types[group->type].member_kind == cell_name_kind(member)) return group;
+    }
+    return NULL;
+}
+
+const struct group *collection_group(const struct collection *h, const struct cell *member)
+{
+    return group_of(h, member);
+}
+
+/* A new one is empty. NULL without memory. */
+static struct group *group_for(struct key_index *x, struct collection *h, enum key_type type,
+                               const struct generation_set *set)
+{
+    uint32_t last_id = 0;
+    for (struct group *group = h->groups; group; group = group->next) {
+        if (group->type == type && memcmp(&group->generations, set, sizeof *set) == 0) return group;
+        if (group->id > last_id) last_id = group->id;
+    }
+    struct group *group = mem_alloc(sizeof *group);
+    if (!group) return NULL;
+    *group = (struct group){ .next = h->groups, .generations = *set, .id = last_id + 1, .type = type };
+    /* A member with several generations was written just now, and needs no sweep to be found. */
+    if (set->items[1] != 0) group->ended_count = GROUP_GENERATIONS_MAX;
+    h->groups = group;
+    x->heap_bytes += sizeof *group;
+    return group;
+}
+
+static void group_free(struct key_index *x, struct collection *h, struct group *group)
+{
+    struct group **link = &h->groups;
+    while (*link != group) link = &(*link)->next;
+    *link = group->next;
+    x->heap_bytes -= sizeof *group;
+    mem_free(group);
+}
+
+void collection_release(struct key_index *x, struct collection *h)
+{
+    while (h->groups) group_free(x, h, h->groups);
+}
+
+/* Counts the member in the group for its shares, and returns that; NULL if it holds nothing or memory ran out. */
+static struct group *group_enter(struct shard *s, struct collection *h, struct cell *member, struct counter_view view,
+                                 struct reader_view by)
+{
+    const struct generation_set set = set_of(s, h, view, by);
+    const bool holds = set.items[0] != 0;
+    struct group *group = holds ? group_for(shard_index(s->keyspace, s), h, member_type(member), &set) : NULL;
+    if (group) group->members++;
+    if (holds && !group) {
+        mem_forgive();
+        h->is_ungrouped = true;
+    }
+    struct cell_generation mark = { .kind = HOLDS_NOTHING };
+    if (holds) mark = (struct cell_generation){ HOLDS_ONE, .only = set.items[0] };
+    if (set.items[1] != 0) mark = (struct cell_generation){ HOLDS_SEVERAL, .group = group ? group->id : 0 };
+    cell_set_generation(member, mark);
+    return group;
+}
+
+static void regroup_all(struct shard *s, struct collection *h, struct reader_view by)
+{
+    collection_release(shard_index(s->keyspace, s), h);
+    h->is_ungrouped = false;
+    for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {
+        struct counter_room room;
+        (void)group_enter(s, h, shard_cell(s, number), shard_view(s, number, &room), by);
+    }
+}
+
+/* Evaluating */
+
+/* Adds the collection to its shard's totals, or with a sign of -1 takes it out. */
+static void tally(struct shard *s, struct collection *h, int sign)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    s->existing += (uint64_t)(sign * (int64_t)h->length);
+    if (sign > 0) h->has_live_head = h->head > 0 && h->length > 0;
+    if (h->has_live_head) x->live_heads += (uint32_t)sign;
+    if (collection_is_visible(h)) x->keys[h->db] += (uint32_t)sign;
+    if (collection_is_visible(h) && h->end_ms < EXPIRY_NEVER) x->volatile_keys[h->db] += (uint32_t)sign;
+}
+
+/* True if more of its generations have ended than before. */
+static bool group_evaluate(struct group *group, const struct lifetime *l, uint64_t key_end_ms)
+{
+    struct survey survey = { 0 };
+    uint32_t ended = 0;
+    for (uint32_t i = set_count(&group->generations); i-- > 0;)
+        ended += survey_add(&survey, l, group->generations.items[i]) <= l->now_ms;
+    group->end_ms = survey.last_end_ms;
+    if (!survey_has_live(&survey))
+        group->state = GROUP_ENDED;
+    else if (survey.has_ended || set_is_full(&group->generations))
+        group->state = GROUP_MIXED;
+    else
+        group->state = survey.first_end_ms == key_end_ms ? GROUP_CURRENT : GROUP_LIVE;
+    const bool has_more = ended > group->ended_count;
+    group->ended_count = (uint8_t)ended;
+    return has_more;
+}
+
+static void evaluate(struct shard *s, struct collection *h, struct reader_view by)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    struct counter_room room;
+    const struct lifetime l = collection_lifetime(s, h, by, &room);
+    const struct survey survey = collection_survey(h, &l);
+    uint32_t lengths[KEY_TYPES] = { 0 };
+    for (struct group *group = h->groups; group; group = group->next) {
+        if (group_evaluate(group, &l, survey.last_end_ms)) {
+            h->is_sweeping = true;
+            h->sweep = 0;
+        }
+        if (group->state != GROUP_ENDED) lengths[group->type] += group->members;
+    }
+    tally(s, h, -1);
+    h->length = 0;
+    for (uint8_t type = 0; type < KEY_TYPES && h->length == 0; type++) {
+        h->length = lengths[type];
+        if (h->length > 0) h->type = type;
+    }
+    h->end_ms = survey.last_end_ms;
+    h->since_ms = survey.has_ended ? view_ms(by) : 0;
+    h->until_ms = h->is_ungrouped ? 0 : survey_until_ms(&survey);
+    tally(s, h, 1);
+    ends_schedule(&x->timers, collection_number(x, h), collection_due_ms(h));
+}
+
+void collection_refresh(struct shard *s, struct collection *h, struct reader_view by)
+{
+    const struct keyspace *k = s->keyspace;
+    struct key_index *x = shard_index(k, s);
+    const uint32_t length = h->length;
+    if (h->is_ungrouped) regroup_all(s, h, by);
+    evaluate(s, h, by);
+    if (h->length == length || h->is_shadowed) return;
+    x->timers.passed += h->length == 0;
+    const uint32_t events = h->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
+    const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | collection_number(x, h));
+    if (feed_is_on(k->feed)) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)h->hash, events });
+}
+
+static bool is_counted(const struct collection *h, const struct group *group)
+{
+    return group && group->state != GROUP_ENDED && group->type == h->type;
+}
+
+void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by)
+{
+    struct collection *h = collection_of(s, member);
+    collection_update(s, h, by);
+    const uint32_t length = h->length;
+    struct group *from = group_of(h, member), *to = group_enter(s, h, member, view, by);
+    const bool has_new_group = to && to->members == 1;
+    if (from) from->members--;
+    if (from && from->members == 0) {
+        group_free(shard_index(s->keyspace, s), h, from);
+        evaluate(s, h, by);
+    } else if (has_new_group || h->is_ungrouped) {
+        evaluate(s, h, by);
+    } else if (is_counted(h, from) != is_counted(h, to)) {
+        tally(s, h, -1);
+        h->length = is_counted(h, to) ? length + 1 : length - 1;
+        tally(s, h, 1);
+    }
+    if (length == 0 && h->length > 0) h->is_new = feed_is_on(s->keyspace->feed);
+    if (length != h->length) h->was_emptied = h->length == 0;
+}
+
+void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed)
+{
+    tally(s, h, -1);
+    h->is_shadowed = is_shadowed;
+    tally(s, h, 1);
+}
+
+/* Reading */
+
+static void evaluate_member(const struct shard *s, const struct cell *member, struct reader_view by, struct seen *seen)
+{
+    struct counter_room room, head_room;
+    const struct lifetime l = collection_lifetime(s, collection_of(s, member), by, &head_room);
+    const struct evaluation e = counter_evaluate(by.replicas, cell_view(s, member, &room), &l);
+    seen->value = value_shown(e.value);
+    seen->exists = survey_has_live(&e.survey);
+    seen->expires_ms = survey_expires_ms(&e.survey);
+}
+
+void collection_see_member(struct shard *s, const struct cell *member, struct reader_view by, int64_t cached,
+                           struct seen *seen)
+{
+    struct collection *h = collection_of(s, member);
+    collection_update(s, h, by);
+    const struct group *group = group_of(h, member);
+    if (h->is_ungrouped || (group && group->state == GROUP_MIXED)) {
+        evaluate_member(s, member, by, seen);
+        return;
+    }
+    seen->exists = group && group->state != GROUP_ENDED;
+    seen->value = seen->exists ? cached : 0;
+    seen->expires_ms = seen->exists && group->end_ms < EXPIRY_NEVER ? group->end_ms : 0;
+}
+
+/* Invariants */
+
+static bool member_is_grouped(const struct shard *s, const struct cell *member, const struct group *group)
+{
+    struct counter_room room;
+    struct generation_set set = { 0 };
+    const struct counter_view view = cell_view(s, member, &room);
+    if (view_has_doubtful_base(view)) return true;
+    if (!set_add_holdings(&set, contents_of(s->keyspace->replicas, view), NULL))
+        return group && set_is_full(&group->generations);
+    return group ? memcmp(&set, &group->generations, sizeof set) == 0 : set.items[0] == 0;
+}
+
+const char *collection_check(const struct shard *s, const struct collection *h)
+{
+    const struct key_index *x = shard_index(s->keyspace, s);
+    if (collection_due_ms(h) < EXPIRY_NEVER && !ends_covers(&x->timers, collection_number(x, h), collection_due_ms(h)))
+        return "the expiry timer would miss a collection";
+    uint32_t length = 0, grouped = 0;
+    for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {
+        const struct cell *member = shard_cell(s, number);
+        if (!cell_is_member(member) || collection_of(s, member) != h) return "a collection lists a foreign cell";
+        const struct group *group = group_of(h, member);
+        if (!h->is_ungrouped && !member_is_grouped(s, member, group)) return "a member is in the wrong group";
+        grouped += group != NULL;
+        length += is_counted(h, group);
+    }
+    if (h->is_ungrouped) return NULL;
+    for (const struct group *group = h->groups; group; group = group->next) {
+        if (group->members == 0) return "a group is empty";
+        grouped -= group->members;
+    }
+    if (grouped != 0) return "a group has the wrong number of members";
+    return length == h->length ? NULL : "the length of a collection is not the number of its members";
+}

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* collection: a key that consists of members, such as a hash. It is derived from the stored counters, and is never
+ * stored or replicated itself. Private to the keyspace; call under the shard's lock.
+ *
+ * The members hold the data. One more stored counter, the head, holds the TTL records. A member's cell caches its value
+ * as if nothing had expired, and belongs to the group of the members with the same generations. So a new TTL, or the
+ * passing of one, only has to look at the groups.
+ *
+ *  (1) Every member that holds anything is counted in exactly one group, and no group is empty.
+ *  (2) The groups' states, `type`, `length` and `end_ms` hold from since_ms until the clock reaches until_ms.
+ *  (3) It exists for clients if a member does and no counter of the same name does.
+ *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection. */
+#ifndef QUIPU_KEYSPACE_COLLECTION_H
+#define QUIPU_KEYSPACE_COLLECTION_H
+
+#include "keyspace/keys/cell_set.h"
+#include "keyspace/store/counter.h"
+
+enum group_state {
+    GROUP_CURRENT, /* all its generations last as long as the key, so a write may add to any of them */
+    GROUP_LIVE,    /* all live */
+    GROUP_MIXED,   /* a member has to be evaluated to tell its value */
+    GROUP_ENDED,
+};
+
+#define GROUP_GENERATIONS_MAX 4u
+
+/* Ascending and padded with zeros. Of more than fit, it has the oldest live ones. */
+struct generation_set {
+    generation_id items[GROUP_GENERATIONS_MAX];
+};
+
+struct group {
+    struct group *next;
+    struct generation_set generations;
+    uint64_t end_ms; /* the latest of them */
+    uint32_t id, members;
+    enum key_type type;
+    uint8_t state;       /* enum group_state */
+    uint8_t ended_count; /* of its generations */
+};
+
+struct collection {
+    uint8_t *key;            /* NULL: this slot of the index is free */
+    uint64_t hash;           /* as in struct key_ref */
+    struct cell_set members; /* including deleted ones, until they are collected */
+    struct group *groups;
+    uint64_t since_ms, until_ms;
+    uint64_t end_ms; /* of the generation that lasts longest */
+    uint64_t commit; /* covers the local changes of length and TTL */
+    uint32_t head;   /* its cell, or 0 */
+    uint32_t length; /* members of `type` that exist */
+    uint32_t next;   /* in its bucket, or among the free ones */
+    uint32_t sweep;  /* the member after which the sweep continues */
+    uint16_t key_len;
+    uint8_t db;
+    uint8_t type;                     /* enum key_type */
+    bool has_live_head : 1;           /* as counted in the index */
+    bool is_shadowed : 1;             /* a counter of the same name exists */
+    bool is_sweeping : 1;             /* (4) */
+    bool is_ungrouped : 1;            /* an allocation failed, and (1) does not hold until the next update */
+    bool is_new : 1, was_emptied : 1; /* not yet reported to the change feed */
+};
+
+/* The collections of a shard, and the sizes of its databases. key_index.h maintains the table. */
+struct key_index {
+    struct collection *collections; /* numbered from 1; they move when one is added */
+    uint32_t *buckets;
+    uint32_t cap, used, count, free;
+    uint32_t members;    /* cells */
+    uint32_t live_heads; /* of collections with a length */
+    size_t heap_bytes;   /* keys and groups */
+    struct ends timers;  /* by the number of the collection */
+    uint32_t keys[DATABASES], volatile_keys[DATABASES];
+};
+
+static inline struct key_index *shard_index(const struct keyspace *k, const struct shard *s)
+{
+    return &k->indexes[s - k->shards];
+}
+
+/* Of a member or a head. */
+static inline struct collection *collection_of(const struct shard *s, const struct cell *c)
+{
+    return &shard_index(s->keyspace, s)->collections[cell_collection(c) - 1];
+}
+
+static inline uint32_t collection_number(const struct key_index *x, const struct collection *h)
+{
+    return (uint32_t)(h - x->collections) + 1;
+}
+
+static inline struct key_ref collection_key(const struct collection *h)
+{
+    return (struct key_ref){ bytes_of(h->key, h->key_len), h->hash, h->db };
+}
+
+static inline bool collection_is_visible(const struct collection *h)
+{
+    return h->length > 0 && !h->is_shadowed;
+}
+
+/* When the expiry timer has to look at it. */
+static inline uint64_t collection_due_ms(const struct collection *h)
+{
+    return h->is_sweeping ? 0 : h->until_ms;
+}
+
+/* Evaluates it again, after its head has changed or time has passed. Reports an expiry or a return to the feed. */
+void collection_refresh(struct shard *s, struct collection *h, struct reader_view by);
+
+/* Restores (1) and (2). Call it before reading anything but the key and the cells. */
+static inline void collection_update(struct shard *s, struct collection *h, struct reader_view by)
+{
+    if (view_ms(by) < h->since_ms || view_ms(by) >= h->until_ms) collection_refresh(s, h, by);
+}
+
+/* It borrows from *room, or from the head. */
+struct lifetime collection_lifetime(const struct shard *s, const struct collection *h, struct reader_view by,
+                                    struct counter_room *room);
+struct survey collection_survey(const struct collection *h, const struct lifetime *l);
+
+/* NULL if the member holds nothing. */
+const struct group *collection_group(const struct collection *h, const struct cell *member);
+/* What a read of the member shows; leaves `commit` alone. `cached` is its value as if nothing had expired. */
+void collection_see_member(struct shard *s, const struct cell *member, struct reader_view by, int64_t cached,
+                           struct seen *seen);
+/* Moves the member to the group for these shares, which it has now, and records that in its cell. */
+void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by);
+/* A counter of the same name has come to exist, or ceased to. */
+void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed);
+/* Frees its groups. */
+void collection_release(struct key_index *x, struct collection *h);
+
+/* NULL, or the invariant that is violated. */
+const char *collection_check(const struct shard *s, const struct collection *h);
+
+#endif

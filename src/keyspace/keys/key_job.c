@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/keys/key_job.h"
+
+#include "base/alloc.h"
+#include "keyspace/keys/open_key.h"
+#include "keyspace/keyspace_change.h"
+#include "keyspace/store/keyspace_held.h"
+
+#define STEP_MEMBERS 256u
+#define UNCOMMITTED_MEMBERS_MAX 2048u /* about 2 MB of working copies */
+
+enum phase { CLEARING_TARGET, COPYING, CLEARING_SOURCE, FINISHED };
+
+struct progress {
+    enum phase phase;
+    bool copies, moves;
+    enum key_type type;  /* of the members to copy */
+    uint64_t expires_ms; /* for the target once it has a member; then 0 */
+    uint32_t cursor;
+    uint64_t commit;
+};
+
+struct key_job {
+    struct keyspace *k;
+    struct key_ref from, to;
+    struct progress progress;
+    uint32_t uncommitted; /* members visited since a commit last took the changes */
+    uint8_t names[];
+};
+
+static const struct assign_request deletion = { .kind = ASSIGN_DELETE };
+
+static void depend_on(uint64_t *commit, uint64_t other)
+{
+    if (other > *commit) *commit = other;
+}
+
+/* Steps. The shards of both keys are locked. */
+
+/* Also what has expired, which a late extension would otherwise bring back. */
+static enum err delete_member(struct open_key *o, struct key_member *m)
+{
+    return cell_exists(shard_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
+}
+
+static enum err copy_member(struct progress *p, struct open_key *from, struct open_key *to, struct key_member *m)
+{
+    struct seen seen;
+    key_member_see(from, m, &seen);
+    depend_on(&p->commit, seen.commit);
+    enum err err = ERR_OK;
+    if (seen.exists && m->type == p->type) {
+        struct key_member copy = key_member_find(to, m->type, m->name);
+        err = key_member_assign(to, &copy, &(struct assign_request){ ASSIGN_KEEPING_TTL, seen.value, { TTL_KEEP, 0 } });
+        if (err == ERR_OK && p->expires_ms > 0) err = key_set_ttl(to, (struct ttl_request){ TTL_AT, p->expires_ms });
+        p->expires_ms = 0;
+    }
+    return err == ERR_OK && p->moves ? delete_member(from, m) : err;
+}
+
+static void next_phase(struct progress *p)
+{
+    if (p->phase != CLEARING_TARGET)
+        p->phase = FINISHED;
+    else if (p->copies)
+        p->phase = COPYING;
+    else
+        p->phase = p->moves ? CLEARING_SOURCE : FINISHED;
+}
+
+static enum err advance(struct progress *p, struct open_key *from, struct open_key *to, uint32_t members_max)
+{
+    enum err err = ERR_OK;
+    for (; err == ERR_OK && p->phase != FINISHED && members_max > 0; members_max--) {
+        struct open_key *o = p->phase == CLEARING_TARGET ? to : from;
+        struct key_member m;
+        if (!key_member_next(o, &p->cursor, &m))
+            next_phase(p);
+        else
+            err = p->phase == COPYING ? copy_member(p, from, to, &m) : delete_member(o, &m);
+    }
+    if (err != ERR_OK) p->phase = FINISHED;
+    if (from->collection > 0) depend_on(&p->commit, key_collection(from)->commit);
+    if (to->collection > 0) depend_on(&p->commit, key_collection(to)->commit);
+    return err;
+}
+
+static struct key_ref key_copy_to(const struct key_ref *key, uint8_t *room)
+{
+    return (struct key_ref){ bytes_of(memcpy(room, key->name.ptr, key->name.len), key->name.len), key->hash, key->db };
+}
+
+/* Does it all, or makes a job of it. */
+static enum err start(struct progress *p, struct open_key *from, struct open_key *to, struct key_job **ret_job)
+{
+    *ret_job = NULL;
+    if (!key_is_large(to) && !(key_is_large(from) && (p->copies || p->moves))) return advance(p, from, to, UINT32_MAX);
+    struct key_job *job = mem_alloc(sizeof *job + from->key.name.len + to->key.name.len);
+    if (!job) return ERR_NOMEM;
+    *job = (struct key_job){ .k = to->k, .progress = *p };
+    job->from = key_copy_to(&from->key, job->names);
+    job->to = key_copy_to(&to->key, job->names + from->key.name.len);
+    keyspace_begin_work(to->k);
+    *ret_job = job;
+    return ERR_OK;
+}
+
+enum err key_delete_members(struct open_key *o, struct key_job **ret_job)
+{
+    return start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, ret_job);
+}
+
+/* Two keys, locked in the order of their shards */
+
+struct key_pair {
+    struct open_key from, to;
+};
+
+static struct key_pair pair_lock(struct keyspace *k, const struct key_ref *from, const struct key_ref *to)
+{
+    struct shard *a = keyspace_shard(k, from->hash), *b = keyspace_shard(k, to->hash);
+    spinlock_take(a < b ? &a->lock : &b->lock);
+    if (a != b) spinlock_take(a < b ? &b->lock : &a->lock);
+    const struct reader_view by = keyspace_view(k, a);
+    return (struct key_pair){ key_open(k, from, by), key_open(k, to, by) };
+}
+
+static void pair_unlock(const struct key_pair *pair)
+{
+    if (pair->from.s != pair->to.s) spinlock_give(&pair->to.s->lock);
+    spinlock_give(&pair->from.s->lock);
+}
+
+/* Jobs */
+
+enum job_state key_job_state(struct key_job *job)
+{
+    if (job->progress.phase == FINISHED) return JOB_IS_DONE;
+    if (job->progress.commit < atomic_load(&job->k->next)) job->uncommitted = 0;
+    return job->uncommitted >= UNCOMMITTED_MEMBERS_MAX ? JOB_AWAITS_COMMIT : JOB_HAS_MORE;
+}
+
+enum err key_job_step(struct key_job *job)
+{
+    struct key_pair pair = pair_lock(job->k, &job->from, &job->to);
+    const enum err err = advance(&job->progress, &pair.from, &pair.to, STEP_MEMBERS);
+    pair_unlock(&pair);
+    job->uncommitted += STEP_MEMBERS;
+    return err;
+}
+
+uint64_t key_job_commit(const struct key_job *job)
+{
+    return job->progress.commit;
+}
+
+void key_job_free(struct key_job *job)
+{
+    if (job) keyspace_end_work(job->k);
+    mem_free(job);
+}
+
+enum err key_job_finish(struct key_job *job, uint64_t *commit)
+{
+    if (!job) return ERR_OK;
+    enum err err = ERR_OK;
+    while (job->progress.phase != FINISHED) {
+        spinlock_pause();
+        err = key_job_step(job);
+    }
+    depend_on(commit, job->progress.commit);
+    key_job_free(job);
+    return err;
+}
+
+/* Copying */
+
+static void see(const struct open_key *o, uint64_t *commit, struct seen *ret_seen)
+{
+    key_read(o, ret_seen);
+    depend_on(commit, ret_seen->commit);
+}
+
+static enum err copy_counter(struct key_pair *pair, const struct seen *source, bool moves)
+{
+    struct assign_request value = { ASSIGN_SET, source->value, { TTL_KEEP, 0 } };
+    if (source->expires_ms > 0) value.ttl = (struct ttl_request){ TTL_AT, source->expires_ms };
+    const enum err err = key_assign(&pair->to, &value);
+    return err == ERR_OK && moves ? key_assign(&pair->from, &deletion) : err;
+}
+
+static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uint64_t *commit, struct key_job **ret_job)
+{
+    struct seen source, target;
+    see(&pair->from, commit, &source);
+    see(&pair->to, commit, &target);
+    if (!source.exists) return ERR_NOT_FOUND;
+    if (target.exists && !copy->replaces) return ERR_EXISTS;
+    if (copy->from.db == copy->to.db && bytes_equal(copy->from.name, copy->to.name)) return ERR_OK;
+    enum err err = keyspace_may_write(pair->to.k);
+    if (err != ERR_OK) return err;
+    const bool is_collection = source.type != KEY_COUNTER;
+    if (!copy->moves && (is_collection || !target.exists) && held_is_full(pair->to.k)) return ERR_NOMEM;
+    struct progress p = { CLEARING_TARGET, is_collection, copy->moves, source.type, source.expires_ms, 0, 0 };
+    err = is_collection ? key_assign(&pair->to, &deletion) : copy_counter(pair, &source, copy->moves);
+    if (err == ERR_OK) err = start(&p, &pair->from, &pair->to, ret_job);
+    see(&pair->from, commit, &source);
+    see(&pair->to, commit, &target);
+    depend_on(commit, p.commit);
+    return err;
+}
+
+enum err keyspace_copy(struct keyspace *k, const struct key_copy *copy, uint64_t *ret_commit, struct key_job **ret_job)
+{
+    struct key_job *job = NULL;
+    struct key_pair pair = pair_lock(k, &copy->from, &copy->to);
+    *ret_commit = 0;
+    const enum err err = copy_key(copy, &pair, ret_commit, &job);
+    pair_unlock(&pair);
+    if (ret_job) *ret_job = job;
+    return err != ERR_OK || ret_job ? err : key_job_finish(job, ret_commit);
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* key_job: deleting and copying keys of any type. Any thread.
+ *
+ * Both are atomic on this node, except for a collection with thousands of members. That one is handled by a job, in
+ * slices, so that it stalls no other client. Each member is then deleted or moved atomically, and a concurrent write
+ * takes effect either before or after that. */
+#ifndef QUIPU_KEYSPACE_KEY_JOB_H
+#define QUIPU_KEYSPACE_KEY_JOB_H
+
+#include "keyspace/keyspace.h"
+
+struct key_job;
+
+enum job_state {
+    JOB_HAS_MORE,
+    JOB_AWAITS_COMMIT, /* a step would add to the memory that its uncommitted changes take; it may still be taken */
+    JOB_IS_DONE,
+};
+enum job_state key_job_state(struct key_job *job);
+/* About a millisecond of work. ERR_NOMEM ends the job, with a part of it done. */
+MUST_USE enum err key_job_step(struct key_job *job);
+/* What the reply waits for. */
+uint64_t key_job_commit(const struct key_job *job);
+/* NULL is fine. Until then the node neither leaves its cluster nor changes its replica id. */
+void key_job_free(struct key_job *job);
+/* Takes all remaining steps, raises *commit and frees the job. NULL is fine. */
+MUST_USE enum err key_job_finish(struct key_job *job, uint64_t *commit);
+
+/* Sets `to` to the value and TTL that `from` has on this node. */
+struct key_copy {
+    struct key_ref from, to;
+    bool replaces; /* otherwise ERR_EXISTS if `to` exists */
+    bool moves;    /* deletes `from`, unless it is `to` */
+};
+/* ERR_NOT_FOUND if `from` does not exist. *ret_commit is always set. With ret_job NULL it finishes any job itself;
+ * otherwise *ret_job is the remaining work, or NULL. */
+MUST_USE enum err keyspace_copy(struct keyspace *k, const struct key_copy *copy, uint64_t *ret_commit,
+                                struct key_job **ret_job);
+
+/* Private to the keyspace: deletes the members of an open key, or leaves that to *ret_job. */
+struct open_key;
+MUST_USE enum err key_delete_members(struct open_key *o, struct key_job **ret_job);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* key_type: what differs between the types of keys. A counter is one stored counter. Every other type is a collection:
+ * its members are stored counters, and the key layer opens, deletes, expires, copies, scans and digests them alike.
+ *
+ * If nodes concurrently create one key with different types, the type that is listed first hides the others. */
+#ifndef QUIPU_KEYSPACE_KEY_TYPE_H
+#define QUIPU_KEYSPACE_KEY_TYPE_H
+
+#include "crdt/name.h"
+
+enum key_type { KEY_COUNTER, KEY_HASH, KEY_TYPES };
+
+struct key_type_row {
+    const char *name, *encoding; /* as TYPE and OBJECT ENCODING report them */
+    enum name_kind member_kind;
+    uint32_t set_event, add_event, delete_event; /* `enum feed_event`, for a change of one member */
+};
+
+extern const struct key_type_row key_types[KEY_TYPES];
+
+/* `kind` is not that of a collection's head. */
+enum key_type key_type_of_member(enum name_kind kind);
+
+#endif

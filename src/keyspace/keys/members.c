@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/keys/members.h"
+
+#include "keyspace/keys/open_key.h"
+
+struct scan {
+    struct open_key key;
+    enum key_type type;
+    uint32_t cursor, visited;
+    uint64_t commit;
+};
+
+/* The next member that exists. After the last it returns false, and the cursor is 0. */
+static bool scan_next(struct scan *scan, struct member_value *ret_member)
+{
+    for (;;) {
+        struct key_member m;
+        struct seen seen;
+        if (++scan->visited % (KEY_ATOMIC_MEMBERS_MAX + 2) == 0) key_yield(&scan->key);
+        if (!key_member_next(&scan->key, &scan->cursor, &m)) return false;
+        key_member_see(&scan->key, &m, &seen);
+        if (seen.commit > scan->commit) scan->commit = seen.commit;
+        if (!seen.exists || m.type != scan->type) continue;
+        *ret_member = (struct member_value){ m.name, seen.value, true };
+        return true;
+    }
+}
+
+static enum err fill_page(struct scan *scan, uint32_t count_max, struct member_page *page)
+{
+    buffer_clear(&page->bytes);
+    page->read = page->count = 0;
+    for (struct member_value member; scan_next(scan, &member);) {
+        if (page->count == count_max) {
+            scan->cursor--; /* the next page starts with this member */
+            break;
+        }
+        buffer_string(&page->bytes, member.name);
+        buffer_u64(&page->bytes, (uint64_t)member.value);
+        page->count++;
+    }
+    page->cursor = scan->cursor;
+    return buffer_end(&page->bytes);
+}
+
+enum err keyspace_scan_members(struct keyspace *k, const struct key_ref *key, enum key_type type, uint32_t count_max,
+                               struct member_page *page, struct seen *ret_key)
+{
+    REQUIRE(count_max > 0);
+    struct scan scan = { .key = key_lock(k, key), .type = type, .cursor = page->cursor };
+    key_read(&scan.key, ret_key);
+    scan.commit = ret_key->commit;
+    if (!ret_key->exists) scan.cursor = UINT32_MAX; /* past the last member */
+    const enum err err = ret_key->exists && ret_key->type != type ? ERR_WRONG_TYPE : fill_page(&scan, count_max, page);
+    key_unlock(&scan.key);
+    ret_key->commit = scan.commit;
+    return err;
+}
+
+bool member_page_next(struct member_page *page, struct member_value *ret_member)
+{
+    if (page->read == page->bytes.len) return false;
+    struct reader r;
+    reader_init(&r, bytes_of(page->bytes.ptr + page->read, page->bytes.len - page->read));
+    ret_member->name = reader_string(&r, NAME_BYTES_MAX);
+    ret_member->value = (int64_t)reader_u64(&r);
+    ret_member->exists = true;
+    page->read = page->bytes.len - reader_left(&r);
+    return true;
+}
+
+void keyspace_fingerprint(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen)
+{
+    struct scan scan = { .key = key_lock(k, key) };
+    key_read(&scan.key, ret_seen);
+    if (ret_seen->exists && ret_seen->type != KEY_COUNTER) {
+        uint64_t sum = ret_seen->type;
+        scan.type = ret_seen->type;
+        scan.commit = ret_seen->commit;
+        for (struct member_value member; scan_next(&scan, &member);) {
+            const uint64_t pair[] = { keyspace_hash_key(k, member.name), (uint64_t)member.value };
+            sum ^= keyspace_hash_key(k, bytes_of(pair, sizeof pair));
+        }
+        ret_seen->value = (int64_t)sum;
+        ret_seen->commit = scan.commit;
+    }
+    key_unlock(&scan.key);
+}

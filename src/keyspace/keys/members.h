@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* members: scanning and digesting a key of any type. Any thread. Both are atomic on this node, except for a collection
+ * with thousands of members; each member is then read at a moment of its own. */
+#ifndef QUIPU_KEYSPACE_MEMBERS_H
+#define QUIPU_KEYSPACE_MEMBERS_H
+
+#include "keyspace/keyspace.h"
+
+struct member_value {
+    struct bytes name;
+    int64_t value;
+    bool exists; /* a result: after a read, or before a write */
+};
+
+/* A copy of some members. One that exists from the first page to the last is on exactly one of them. */
+struct member_page {
+    uint32_t cursor; /* 0 before the first page and after the last; any value is safe */
+    uint32_t count;
+    struct buffer bytes; /* the caller releases it, also after an error */
+    size_t read;
+};
+/* ERR_WRONG_TYPE if the key has another type. *ret_key describes the key; its commit covers the whole result. */
+MUST_USE enum err keyspace_scan_members(struct keyspace *k, const struct key_ref *key, enum key_type type,
+                                        uint32_t count_max, struct member_page *page, struct seen *ret_key);
+/* False after the last. The name is a view of the page. */
+bool member_page_next(struct member_page *page, struct member_value *ret_member);
+
+/* As keyspace_get, but the value of a collection is a checksum of its members. */
+void keyspace_fingerprint(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen);
+
+#endif

@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+keyspace_sources += files(
+  'cell_set.c',
+  'collection.c',
+  'key_index.c',
+  'key_job.c',
+  'key_type.c',
+  'members.c',
+  'open_key.c',
+)

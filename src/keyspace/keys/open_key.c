@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/keys/open_key.h"
+
+#include "base/alloc.h"
+#include "keyspace/store/keyspace_table.h"
+
+struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct reader_view by)
+{
+    struct open_key o = { .k = k, .s = keyspace_shard(k, key->hash), .by = by, .key = *key };
+    struct key_index *x = shard_index(k, o.s);
+    struct collection *h = x->count > 0 ? index_find(o.s, key) : NULL;
+    o.counter = key_find_counter(o.s, key);
+    if (h) {
+        o.collection = collection_number(x, h);
+        collection_update(o.s, h, by);
+    }
+    return o;
+}
+
+struct open_key key_lock(struct keyspace *k, const struct key_ref *key)
+{
+    struct shard *s = keyspace_shard(k, key->hash);
+    spinlock_take(&s->lock);
+    return key_open(k, key, keyspace_view(k, s));
+}
+
+void key_unlock(const struct open_key *o)
+{
+    spinlock_give(&o->s->lock);
+}
+
+void key_yield(struct open_key *o)
+{
+    const struct key_ref key = o->key;
+    key_unlock(o);
+    spinlock_pause();
+    *o = key_lock(o->k, &key);
+}
+
+void key_read(const struct open_key *o, struct seen *ret_seen)
+{
+    *ret_seen = (struct seen){ 0 };
+    if (o->counter > 0) shard_see(o->k, o->s, o->counter, o->by, ret_seen);
+    const struct collection *h = key_collection(o);
+    if (!h || ret_seen->exists) return;
+    if (h->commit > ret_seen->commit) ret_seen->commit = h->commit;
+    if (h->length == 0) return;
+    ret_seen->exists = true;
+    ret_seen->type = (enum key_type)h->type;
+    ret_seen->value = h->length;
+    ret_seen->expires_ms = h->end_ms < EXPIRY_NEVER ? h->end_ms : 0;
+}
+
+/* Writing */
+
+static enum err create_cell(struct open_key *o, const struct name_parts *name, uint64_t hash, uint32_t *ret_cell)
+{
+    struct name_buffer room;
+    void *retired = NULL;
+    const enum err err = shard_create_empty(o->k, o->s, hash, name_encode(name, room.bytes), ret_cell, &retired);
+    mem_free(retired);
+    if (err == ERR_OK && name->kind != NAME_COUNTER) o->collection = cell_collection(shard_cell(o->s, *ret_cell));
+    return err;
+}
+
+enum err key_reserve_counter(struct open_key *o)
+{
+    const struct name_parts name = { .db = o->key.db, .key = o->key.name };
+    return o->counter > 0 ? ERR_OK : create_cell(o, &name, o->key.hash, &o->counter);
+}
+
+enum err key_set_ttl(struct open_key *o, struct ttl_request ttl)
+{
+    if (o->counter > 0 && cell_exists(shard_cell(o->s, o->counter)))
+        return shard_set_ttl(o->k, o->s, o->counter, o->by, ttl);
+    uint32_t head = key_collection(o)->head;
+    const struct name_parts name = { NAME_HEAD, o->key.db, o->key.name, { 0 } };
+    const enum err err =
+        head > 0 ? ERR_OK : create_cell(o, &name, keyspace_hash_member(o->key.hash, NAME_HEAD, name.field), &head);
+    return err == ERR_OK ? shard_set_ttl(o->k, o->s, head, o->by, ttl) : err;
+}
+
+enum err key_assign(struct open_key *o, const struct assign_request *request)
+{
+    if (request->kind == ASSIGN_DELETE && (o->counter == 0 || !cell_exists(shard_cell(o->s, o->counter))))
+        return ERR_OK;
+    const enum err err = key_reserve_counter(o);
+    return err == ERR_OK ? shard_assign(o->k, o->s, o->counter, o->by, request) : err;
+}
+
+/* Members */
+
+static struct name_parts member_name(const struct open_key *o, const struct key_member *m)
+{
+    return (struct name_parts){ key_types[m->type].member_kind, o->key.db, o->key.name, m->name };
+}
+
+struct key_member key_member_find(const struct open_key *o, enum key_type type, struct bytes name)
+{
+    struct key_member m = { type, name, keyspace_hash_member(o->key.hash, key_types[type].member_kind, name), 0 };
+    const struct name_parts parts = member_name(o, &m);
+    if (o->collection > 0) m.cell = table_find_member(o->s, m.hash, &parts);
+    return m;
+}
+
+void key_member_see(const struct open_key *o, const struct key_member *m, struct seen *ret_seen)
+{
+    *ret_seen = (struct seen){ 0 };
+    if (m->cell > 0) shard_see(o->k, o->s, m->cell, o->by, ret_seen);
+}
+
+enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct seen *ret_seen)
+{
+    if (m->cell > 0) return shard_add_at(o->k, o->s, m->cell, 0, (struct bytes){ 0 }, delta, o->by, ret_seen, NULL);
+    const struct name_parts parts = member_name(o, m);
+    struct name_buffer room;
+    void *retired = NULL;
+    const uint32_t cell = shard_next_cell(o->s);
+    const enum err err =
+        shard_add_at(o->k, o->s, 0, m->hash, name_encode(&parts, room.bytes), delta, o->by, ret_seen, &retired);
+    mem_free(retired);
+    if (err != ERR_OK) return err;
+    m->cell = cell;
+    o->collection = cell_collection(shard_cell(o->s, cell));
+    return ERR_OK;
+}
+
+enum err key_member_assign(struct open_key *o, struct key_member *m, const struct assign_request *request)
+{
+    const struct name_parts parts = member_name(o, m);
+    const enum err err = m->cell > 0 ? ERR_OK : create_cell(o, &parts, m->hash, &m->cell);
+    return err == ERR_OK ? shard_assign(o->k, o->s, m->cell, o->by, request) : err;
+}
+
+bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member)
+{
+    *cursor = o->collection > 0 ? cell_set_next(&key_collection(o)->members, *cursor) : 0;
+    if (*cursor == 0) return false;
+    const struct cell *c = shard_cell(o->s, *cursor);
+    *ret_member = (struct key_member){ key_type_of_member(cell_name_kind(c)), cell_stored_bytes(c), 0, *cursor };
+    return true;
+}

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* open_key: one key of any type under its shard's lock. Private to the keyspace.
+ *
+ * The caller admits a write first (keyspace_may_write, the memory limit). A failed allocation may leave a write to
+ * several members applied to some of them. */
+#ifndef QUIPU_KEYSPACE_OPEN_KEY_H
+#define QUIPU_KEYSPACE_OPEN_KEY_H
+
+#include "keyspace/keys/key_index.h"
+#include "keyspace/store/write.h"
+
+/* A collection with more stored members than this is handled in slices, between which its shard's lock is free. */
+#define KEY_ATOMIC_MEMBERS_MAX 4096u
+
+/* Valid until the lock is released. */
+struct open_key {
+    struct keyspace *k;
+    struct shard *s;
+    struct reader_view by;
+    struct key_ref key;
+    uint32_t counter;    /* the cell of the plain counter, or 0 */
+    uint32_t collection; /* the number of the collection, or 0 */
+};
+
+/* The caller has locked the shard. */
+struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct reader_view by);
+/* These two take and release the lock. */
+struct open_key key_lock(struct keyspace *k, const struct key_ref *key);
+void key_unlock(const struct open_key *o);
+/* Lets other threads take the lock for a moment. */
+void key_yield(struct open_key *o);
+
+/* The key of the plain counter with this stored name and hash. */
+static inline struct key_ref key_of_counter(uint64_t hash, struct bytes stored)
+{
+    const struct name_parts parts = name_decode(stored);
+    return (struct key_ref){ parts.key, hash, parts.db };
+}
+
+/* NULL if there is none. It may move when another one is created. */
+static inline struct collection *key_collection(const struct open_key *o)
+{
+    return o->collection > 0 ? &shard_index(o->k, o->s)->collections[o->collection - 1] : NULL;
+}
+
+static inline bool key_is_large(const struct open_key *o)
+{
+    return o->collection > 0 && key_collection(o)->members.count > KEY_ATOMIC_MEMBERS_MAX;
+}
+
+/* What the key shows, whatever its type. */
+void key_read(const struct open_key *o, struct seen *ret_seen);
+/* Sets or removes the TTL of a key that exists, in constant time. */
+MUST_USE enum err key_set_ttl(struct open_key *o, struct ttl_request ttl);
+/* Writes the plain counter. Deleting one that does not exist does nothing. */
+MUST_USE enum err key_assign(struct open_key *o, const struct assign_request *request);
+/* Creates the plain counter's cell if there is none. */
+MUST_USE enum err key_reserve_counter(struct open_key *o);
+
+/* --- Members --- */
+
+struct key_member {
+    enum key_type type;
+    struct bytes name;
+    uint64_t hash;
+    uint32_t cell; /* 0: it has none */
+};
+
+struct key_member key_member_find(const struct open_key *o, enum key_type type, struct bytes name);
+void key_member_see(const struct open_key *o, const struct key_member *m, struct seen *ret_seen);
+MUST_USE enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct seen *ret_seen);
+MUST_USE enum err key_member_assign(struct open_key *o, struct key_member *m, const struct assign_request *request);
+/* Advances *cursor, which starts at 0, to the next stored member, whether or not it exists. After the last it returns
+ * false, and the cursor is 0. The name is valid until the next write to the shard. */
+bool key_member_next(const struct open_key *o, uint32_t *cursor, struct key_member *ret_member);
+
+#endif

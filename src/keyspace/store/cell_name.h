@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cell_name: the stored name of a cell. A member's cell has only its own part of it; the key is in its collection. */
+#ifndef QUIPU_KEYSPACE_CELL_NAME_H
+#define QUIPU_KEYSPACE_CELL_NAME_H
+
+#include "keyspace/keys/collection.h"
+
+/* The parts are views of the cell and the collection. */
+static inline struct name_parts cell_name_parts(const struct shard *s, const struct cell *c)
+{
+    if (!cell_is_in_collection(c)) return name_decode(cell_stored_bytes(c));
+    const struct collection *h = collection_of(s, c);
+    return (struct name_parts){ cell_name_kind(c), h->db, collection_key(h).name, cell_stored_bytes(c) };
+}
+
+/* A view of the cell or of *room. */
+static inline struct bytes cell_name(const struct shard *s, const struct cell *c, struct name_buffer *room)
+{
+    if (!cell_is_in_collection(c)) return cell_stored_bytes(c);
+    const struct name_parts parts = cell_name_parts(s, c);
+    return name_encode(&parts, room->bytes);
+}
+
+/* An upper bound for what block_put needs for this entry of the cell. */
+static inline size_t cell_block_bytes(const struct shard *s, const struct cell *c, const struct entry *entry)
+{
+    const size_t key = cell_is_in_collection(c) ? collection_of(s, c)->key_len + (size_t)NAME_OVERHEAD_MAX : 0;
+    return key + block_put_bytes(cell_stored_bytes(c), entry);
+}
+
+#endif

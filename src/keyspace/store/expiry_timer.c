@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* expiry_timer: lets keys expire that no client reads, so that they are not counted and their memory is freed. */
+#include "base/alloc.h"
+#include "keyspace/keys/key_index.h"
+#include "keyspace/store/keyspace_form.h"
+
+/* One of the shard's two expiry indexes. */
+struct timer {
+    struct ends *ends;
+    uint32_t last; /* the highest number in use */
+    uint64_t (*due_ms)(const struct shard *s, uint32_t number);
+    /* Takes at least 1 from *budget. False: it is still due, for lack of budget or memory. */
+    bool (*expire)(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget);
+};
+
+static uint64_t counter_due_ms(const struct shard *s, uint32_t number)
+{
+    return cell_times(s, shard_cell(s, number)).until_ms;
+}
+
+static bool counter_expire(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget)
+{
+    if (!shard_pass(s->keyspace, s, number, by)) return false;
+    --*budget;
+    return true;
+}
+
+static uint64_t collection_due(const struct shard *s, uint32_t number)
+{
+    return collection_due_ms(&shard_index(s->keyspace, s)->collections[number - 1]);
+}
+
+/* Only an owner can discard a part; other members are queued when their owner's entry arrives. */
+static enum err sweep_member(struct shard *s, const struct collection *h, uint32_t number)
+{
+    struct cell *c = shard_cell(s, number);
+    const struct group *group = collection_group(h, c);
+    struct counter_room room;
+    if (!group || group->state < GROUP_MIXED || !view_find(cell_view(s, c, &room), shard_own(s))) return ERR_OK;
+    if (cell_is_compact(c) && shard_spill(s, c) != ERR_OK) return ERR_NOMEM;
+    gc_queue_add(s, number);
+    shard_fold(s->keyspace, s, number);
+    return ERR_OK;
+}
+
+static bool collection_expire(struct shard *s, uint32_t number, struct reader_view by, uint32_t *budget)
+{
+    struct collection *h = index_at(shard_index(s->keyspace, s), number);
+    collection_update(s, h, by);
+    for (--*budget; h->is_sweeping && *budget > 0; --*budget) {
+        const uint32_t member = cell_set_next(&h->members, h->sweep);
+        if (member > 0 && sweep_member(s, h, member) != ERR_OK) {
+            mem_forgive();
+            return false;
+        }
+        h->sweep = member;
+        h->is_sweeping = member > 0;
+    }
+    return collection_due_ms(h) > view_ms(by);
+}
+
+/* False: it ran out of *budget or of memory. */
+static bool expire_bucket(struct shard *s, const struct timer *t, uint32_t first, struct reader_view by,
+                          uint32_t *budget)
+{
+    const uint32_t before = *budget;
+    uint64_t earliest_ms = EXPIRY_NEVER;
+    for (uint32_t number = first; number < first + ENDS_BUCKET_CELLS && number <= t->last; number++) {
+        uint64_t due_ms = t->due_ms(s, number);
+        if (due_ms <= view_ms(by)) {
+            if (*budget == 0 || !t->expire(s, number, by, budget)) return false;
+            due_ms = t->due_ms(s, number);
+        }
+        if (due_ms < earliest_ms) earliest_ms = due_ms;
+    }
+    if (*budget == before) --*budget; /* a scan takes about as long as an expiry */
+    ends_correct(t->ends, first, earliest_ms);
+    return true;
+}
+
+static void expire_due(struct shard *s, const struct timer *t, struct reader_view by, uint32_t *budget)
+{
+    while (*budget > 0) {
+        const uint32_t first = ends_due(t->ends, view_ms(by));
+        if (first == 0 || !expire_bucket(s, t, first, by, budget)) break;
+    }
+}
+
+uint32_t shard_end_due(const struct keyspace *k, struct shard *s, uint32_t cells_max)
+{
+    const struct reader_view by = keyspace_view(k, s);
+    struct key_index *x = shard_index(k, s);
+    uint32_t budget = cells_max;
+    expire_due(s, &(struct timer){ keyspace_ends(k, s), s->cells.used, counter_due_ms, counter_expire }, by, &budget);
+    expire_due(s, &(struct timer){ &x->timers, x->used, collection_due, collection_expire }, by, &budget);
+    shard_arrange(k, s);
+    return cells_max - budget;
+}

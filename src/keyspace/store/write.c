@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/store/write.h"
+
+#include "crdt/reset.h"
+#include "keyspace/keys/collection.h"
+
+/* The key as it is before a write. Large: do not initialize it. */
+struct key_state {
+    struct lifetime lifetime;
+    struct survey survey;
+    uint64_t stamp; /* for the write: later than every timestamp of the cell and its key */
+    struct counter_room room;
+};
+
+/* A peer whose clock is years ahead spoils the order for the keys that it touched, and for no others. */
+static uint64_t stamp_after(struct reader_view by, uint64_t latest)
+{
+    if (by.now_us > latest) return by.now_us;
+    return latest < UINT64_MAX ? latest + 1 : latest;
+}
+
+static uint64_t collection_latest_stamp(const struct collection *h, const struct lifetime *l)
+{
+    uint64_t latest = shares_latest_stamp(l->holders, l->holders_count);
+    for (const struct group *group = h->groups; group; group = group->next) {
+        for (uint32_t i = 0; i < GROUP_GENERATIONS_MAX; i++) {
+            const uint64_t born = generation_born(group->generations.items[i]);
+            if (born > latest) latest = born;
+        }
+    }
+    return latest;
+}
+
+static void key_state_init(struct key_state *state, const struct shard *s, const struct cell *c,
+                           struct counter_view view, struct reader_view by)
+{
+    uint64_t latest = shares_latest_stamp(view.shares, view.count);
+    if (cell_is_in_collection(c)) {
+        const struct collection *h = collection_of(s, c);
+        state->lifetime = collection_lifetime(s, h, by, &state->room);
+        state->survey = collection_survey(h, &state->lifetime);
+        const uint64_t of_key = collection_latest_stamp(h, &state->lifetime);
+        if (of_key > latest) latest = of_key;
+    } else {
+        state->lifetime = counter_lifetime(by.replicas, view, view_ms(by));
+        state->survey = counter_evaluate(by.replicas, view, &state->lifetime).survey;
+    }
+    state->stamp = stamp_after(by, latest);
+}
+
+static generation_id start_generation(struct key_state *state)
+{
+    const generation_id g = lifetime_start(&state->lifetime, state->stamp);
+    lifetime_note_birth(&state->lifetime, g);
+    return g;
+}
+
+static generation_id join_generation(struct key_state *state)
+{
+    return survey_has_live(&state->survey) ? state->survey.longest : start_generation(state);
+}
+
+generation_id shard_first_generation(struct shard *s, const struct cell *c, struct reader_view by)
+{
+    if (!cell_is_in_collection(c)) return generation_make(by.now_us, ORIGIN_WITHOUT_TTL);
+    struct key_state state;
+    collection_update(s, collection_of(s, c), by);
+    key_state_init(&state, s, c, (struct counter_view){ 0 }, by);
+    return join_generation(&state);
+}
+
+/* The record after a TTL that covers `g`, which is about to live, and the generations that already do. */
+static struct ttl_record record_with(const struct shard *s, const struct key_state *state, const struct entry *own,
+                                     generation_id g, struct ttl_request request)
+{
+    static const struct ttl_record none;
+    struct ttl ttl = { g, state->stamp, request.ms };
+    if (request.kind == TTL_AFTER) ttl.at_ms = lifetime_after_ms(&state->lifetime, request.ms);
+    if (survey_has_live(&state->survey)) {
+        const bool is_behind = atomic_load_explicit(&s->keyspace->is_catching_up, memory_order_relaxed);
+        const generation_id oldest = is_behind ? state->survey.oldest_certain : state->survey.oldest;
+        if (oldest < ttl.since) ttl.since = oldest;
+    }
+    return lifetime_record(&state->lifetime, own->extras ? &own->extras->ttls : &none, ttl);
+}
+
+/* TTLs */
+
+enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                       struct ttl_request ttl)
+{
+    struct own_change own;
+    struct key_state state;
+    enum err err = shard_begin_own(k, s, number, by, &own);
+    if (err != ERR_OK) return err;
+    key_state_init(&state, s, shard_cell(s, number), own.view, by);
+    const struct ttl_record record = record_with(s, &state, own.entry, join_generation(&state), ttl);
+    err = entry_renew(own.entry, own.seq_open);
+    if (err == ERR_OK) own.entry->extras->ttls = record;
+    own.has_changed = err == ERR_OK;
+    shard_end_own(k, s, number, &own);
+    return err;
+}
+
+/* Assignments */
+
+static enum err entry_create(struct entry *own, uint64_t seq_open, struct assignment assigned)
+{
+    const enum err err = entry_renew(own, seq_open);
+    if (err != ERR_OK) return err;
+    assigned.created = assigned.stamp.time;
+    assigned.stamp = own->extras->assigned.stamp;
+    own->extras->assigned = assigned;
+    if (!entry_has_open_part(own)) own->generation = assigned.generation;
+    return ERR_OK;
+}
+
+enum err own_assign(const struct shard *s, uint32_t number, const struct own_change *change, struct entry *entry,
+                    const struct assign_request *request)
+{
+    struct key_state state;
+    const struct counter_view view = change->view;
+    key_state_init(&state, s, shard_cell(s, number), view, change->by);
+    struct assignment assigned = { .stamp = { state.stamp, view.shares[view.count - 1].replica } };
+    const bool sets_ttl = request->ttl.kind != TTL_KEEP;
+    if (request->kind != ASSIGN_DELETE) {
+        assigned.has_value = true;
+        assigned.value = request->value;
+        assigned.generation =
+            request->kind == ASSIGN_SET && !sets_ttl ? start_generation(&state) : join_generation(&state);
+    }
+    struct ttl_record record;
+    if (sets_ttl) record = record_with(s, &state, entry, assigned.generation, request->ttl);
+    const enum err err = request->kind == ASSIGN_IF_ABSENT
+                             ? entry_create(entry, change->seq_open, assigned)
+                             : entry_observe_reset(entry, change->seq_open, view.shares, view.count - 1, &assigned);
+    if (err == ERR_OK && sets_ttl) entry->extras->ttls = record;
+    return err;
+}
+
+enum err shard_assign(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                      const struct assign_request *request)
+{
+    struct own_change own;
+    enum err err = shard_begin_own(k, s, number, by, &own);
+    if (err != ERR_OK) return err;
+    err = own_assign(s, number, &own, own.entry, request);
+    own.has_changed = err == ERR_OK;
+    shard_end_own(k, s, number, &own);
+    return err;
+}
+
+/* Increments */
+
+/* The own open part is as good as any generation that ends with it, and needs no new part. */
+static generation_id prefer_own(const struct own_change *own, const struct lifetime *l, generation_id g)
+{
+    if (own->entry->generation == g || !entry_has_open_part(own->entry)) return g;
+    const generation_id open = share_open_generation(own->view, own->view.count - 1);
+    const bool is_held = share_contribution(own->view, own->view.count - 1, l).exists;
+    return is_held && lifetime_end_ms(l, open) == lifetime_end_ms(l, g) ? open : g;
+}
+
+static enum err may_add(const struct own_change *own, const struct lifetime *l, int128 delta)
+{
+    const int128 value = counter_evaluate(own->by.replicas, own->view, l).value + delta, net = own->entry->net + delta;
+    if (net > NET_MAX || net < -NET_MAX) return ERR_RANGE;
+    /* Several nodes together can leave the range; steps back towards it are taken. */
+    return (value > INT64_MAX && delta > 0) || (value < INT64_MIN && delta < 0) ? ERR_RANGE : ERR_OK;
+}
+
+static enum err own_add(const struct shard *s, struct key_state *state, struct own_change *own, int128 delta,
+                        const struct add_request *request)
+{
+    generation_id g = request->generation ? request->generation : join_generation(state);
+    const bool has_many_parts = own->entry->extras && own->entry->extras->parts.count >= CLOSED_PARTS_GOAL;
+    if (survey_has_live(&state->survey) && (!request->generation || has_many_parts))
+        g = prefer_own(own, &state->lifetime, g);
+    const bool sets_ttl = request->ttl.kind != TTL_KEEP;
+    struct ttl_record record;
+    if (sets_ttl) record = record_with(s, state, own->entry, g, request->ttl);
+    enum err err = sets_ttl ? entry_renew(own->entry, own->seq_open) : ERR_OK;
+    own->has_changed = sets_ttl && err == ERR_OK;
+    if (err == ERR_OK) err = entry_enter(own->view, own->seq_open, g, &state->lifetime);
+    if (err != ERR_OK) return err;
+    own->has_changed = true;
+    if (sets_ttl) own->entry->extras->ttls = record;
+    return entry_add(own->entry, own->seq_open, delta);
+}
+
+enum err shard_add_general(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                           const struct add_request *request)
+{
+    struct own_change own;
+    struct key_state state;
+    enum err err = shard_begin_own(k, s, number, by, &own);
+    if (err != ERR_OK) return err;
+    key_state_init(&state, s, shard_cell(s, number), own.view, by);
+    err = may_add(&own, &state.lifetime, request->delta);
+    if (err == ERR_OK) err = own_add(s, &state, &own, request->delta, request);
+    shard_end_own(k, s, number, &own);
+    return err;
+}
+
+/* Drains */
+
+enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, bool subtracts,
+                           int64_t *ret_amount)
+{
+    struct own_change own;
+    struct key_state state;
+    enum err err = shard_begin_own(k, s, number, by, &own);
+    if (err != ERR_OK) return err;
+    key_state_init(&state, s, shard_cell(s, number), own.view, by);
+    const int128 total =
+        shares_local(by.replicas, own.view, own.view.shares[own.view.count - 1].replica, &state.lifetime).amount;
+    const int64_t amount = value_shown(total);
+    if (!subtracts && amount == total) {
+        err = shares_drain(by.replicas, own.view, own.seq_open, &state.lifetime);
+        own.has_changed = err == ERR_OK;
+    } else if (amount != 0) { /* what does not fit in a reply stays */
+        err = own_add(s, &state, &own, -(int128)amount, &(struct add_request){ 0 });
+    }
+    shard_end_own(k, s, number, &own);
+    if (err == ERR_OK) *ret_amount = amount;
+    return err;
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* write: clients' writes to one stored counter, by the rules of crdt/lifetime.h. The cell is a plain counter, a member
+ * or, for a TTL, a head. Under the shard's lock. After an error, no reader sees a difference.
+ *
+ *  (1) A write joins the live generation of its key that lasts longest, and starts one if none lives.
+ *  (2) A SET without a TTL always starts one, which leaves concurrent increments with their TTL.
+ *  (3) A TTL covers all live generations. While the node catches up, it leaves out those that no TTL covers yet,
+ *      except the one that a write would join: they may have ended by a TTL that is still in transit. */
+#ifndef QUIPU_KEYSPACE_WRITE_H
+#define QUIPU_KEYSPACE_WRITE_H
+
+#include "keyspace/store/counter.h"
+
+enum ttl_kind { TTL_KEEP, TTL_AT, TTL_AFTER };
+
+struct ttl_request {
+    enum ttl_kind kind;
+    uint64_t ms; /* a Unix time or EXPIRY_NEVER; or a length */
+};
+
+enum assign_kind {
+    ASSIGN_DELETE,
+    ASSIGN_SET,         /* without a TTL, unless the request has one */
+    ASSIGN_KEEPING_TTL, /* SET KEEPTTL, HSET */
+    ASSIGN_IF_ABSENT,   /* the caller has found it absent. It resets nothing, and yields to a value that was not seen */
+};
+
+struct assign_request {
+    enum assign_kind kind;
+    int64_t value;
+    struct ttl_request ttl;
+};
+
+struct add_request {
+    int64_t delta;
+    struct ttl_request ttl;
+    generation_id generation; /* to add to, even if it has ended; 0: rule (1) */
+};
+
+MUST_USE enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                                struct ttl_request ttl);
+MUST_USE enum err shard_assign(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                               const struct assign_request *request);
+/* The same within a change, applied to `entry`: the own one, or a copy. */
+MUST_USE enum err own_assign(const struct shard *s, uint32_t number, const struct own_change *change,
+                             struct entry *entry, const struct assign_request *request);
+/* The general path of an increment. ERR_RANGE if it would overflow. */
+MUST_USE enum err shard_add_general(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                                    const struct add_request *request);
+/* Takes out this node's increments that count. `subtracts` leaves them in place and adds their negative instead. */
+MUST_USE enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                                    bool subtracts, int64_t *ret_amount);
+/* Rule (1) for a cell that was created just now. */
+generation_id shard_first_generation(struct shard *s, const struct cell *c, struct reader_view by);
+
+#endif
