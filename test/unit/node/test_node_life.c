@@ -328,8 +328,7 @@ static void test_an_entry_that_fills_a_frame_ends_its_link(void **state)
     struct block_writer writer;
     struct block_head head = { .kind = BLOCK_DELTA, .replica = peer_id(3), .nonce = 7 };
     struct extras extras = { .add_seq = 1, .bases = { .items = bases, .count = count } };
-    extras.due = (struct deadline){ { 1, bases[0].replica }, 1 };
-    extras.later = extras.bases;
+    extras.legacy = (struct legacy_ttl){ .set = { 1, bases[0].replica }, .at_ms = 1, .observed = extras.bases };
     struct entry entry = { .seq = 1, .net = 5, .extras = &extras };
     block_begin(&writer, &body, &head);
     block_put(&writer, many, bytes_of_text("theirs"), &entry);
@@ -524,7 +523,7 @@ static void test_no_seq_is_given_before_the_boot_is_on_disk(void **state)
     }
     const struct id128 id = peer_id(2);
     assert_ok(replicas_intern(w.node->replicas, &id, &peer));
-    struct extras expire = { .due = { .set = { 1700000000000000u, peer }, .at_ms = 1700000060000u } };
+    struct extras expire = { .legacy = { .set = { 1700000000000000u, peer }, .at_ms = 1700000060000u } };
     recover_entry(w.node, RECORD_OWN, 1, &(struct entry){ .seq = 1, .net = 1 });
     recover_entry(w.node, RECORD_PEER, 2, &(struct entry){ .seq = 1, .extras = &expire });
     assert_ok(lone_begin(&w));
