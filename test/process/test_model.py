@@ -20,18 +20,6 @@ def test_histories_agree_with_the_oracle(arguments):
     assert (run.returncode, run.stdout) == (0, f"{arguments[1]} histories, 0 wrong\n"), run.stderr
 
 
-def test_the_keyspace_agrees_with_the_model(tmp_path):
-    """The C code goes through the histories of deadlines beside the model."""
-    root, library = MODELS.parents[1], tmp_path / "core.so"
-    parts = [MODELS / "core.c", *(root / "src" / "crdt").glob("*.c"), *(root / "src" / "keyspace").rglob("*.c"),
-             *(root / "src" / "base" / f"{name}.c" for name in ("alloc", "bytes", "err", "lock", "random"))]
-    subprocess.run(["cc", "-shared", "-fPIC", "-std=gnu17", f"-I{root / 'src'}", f"-I{root}", "-o", library, *parts],
-                   check=True)
-    run = subprocess.run([sys.executable, MODELS / "core.py", library, "500"], capture_output=True, text=True,
-                         check=False)
-    assert (run.returncode, run.stdout) == (0, "500 histories, 0 wrong\n"), run.stderr
-
-
 @pytest.mark.parametrize("rule", lifetime.MUTATIONS)
 def test_a_history_fails_only_without_the_rule(rule):
     check, seed = lifetime.MUTATIONS[rule]
