@@ -219,13 +219,18 @@ static bool selects_live(const void *lifetime, generation_id g)
     return lifetime_is_live(lifetime, g);
 }
 
+static bool has_only_ended_parts(struct counter_view view, uint32_t which, const struct lifetime *l)
+{
+    return !share_contribution(view, which, l).exists && share_contribution(view, which, &(struct lifetime){ 0 }).exists;
+}
+
 enum err shares_drain(const struct replicas *replicas, struct counter_view view, uint64_t seq_open,
                       const struct lifetime *l)
 {
     struct entry draft, *own = &view.shares[view.count - 1].entry;
     enum err err = draft_begin(own, seq_open, &draft);
     for (uint32_t i = 0; i + 1 < view.count && err == ERR_OK; i++) {
-        if (share_is_former(replicas, &view.shares[i]) && share_contribution(view, i, l).exists)
+        if (share_is_former(replicas, &view.shares[i]) && !has_only_ended_parts(view, i, l))
             err = bases_observe(&draft.extras->bases, &view.shares[i], 1);
     }
     if (err == ERR_OK) err = discard_parts(view, &draft, selects_live, l);
