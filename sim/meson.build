@@ -8,6 +8,7 @@ core_forced = static_library('core_forced',
 
 sim_sources = files(
   'cell.c',
+  'dump.c',
   'report.c',
   'run.c',
 )

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/application/history.h"
 
+#include "sim/dump.h"
 #include "sim/world/world.h"
 
 #include <inttypes.h>
@@ -74,6 +75,7 @@ static void expect(const struct reading *r, bool holds, const char *check, const
 {
     if (holds) return;
     print_history(r->h, r->node);
+    dump_key(r->h->client->sim, r->h->key.name);
     key_view_print("the reply", r->view);
     oracle_fail(r->h->client->sim, r->node, check, "%s: %s", r->h->key.name, problem);
 }

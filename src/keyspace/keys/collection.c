@@ -4,13 +4,6 @@
 #include "base/alloc.h"
 #include "crdt/legacy/legacy_ttl.h"
 
-static uint32_t set_count(const struct generation_set *set)
-{
-    uint32_t count = 0;
-    while (count < GROUP_GENERATIONS_MAX && set->items[count] != 0) count++;
-    return count;
-}
-
 /* The lifetime */
 
 struct lifetime collection_lifetime(const struct shard *s, const struct collection *h, struct reader_view by,
@@ -21,8 +14,7 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
         .holders = head.shares, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
     };
     for (const struct group *group = h->groups; group; group = group->next) {
-        for (uint32_t i = set_count(&group->generations); i-- > 0;)
-            lifetime_note_birth(&l, group->generations.items[i]);
+        for (uint32_t i = 0; i < group->count; i++) lifetime_note_birth(&l, group->generations[i]);
     }
     legacy_collection_ttls(by.replicas, &l);
     return l;
@@ -32,54 +24,59 @@ struct survey collection_survey(const struct collection *h, const struct lifetim
 {
     struct survey survey = { 0 };
     for (const struct group *group = h->groups; group; group = group->next) {
-        for (uint32_t i = set_count(&group->generations); i-- > 0;)
-            (void)survey_add(&survey, l, group->generations.items[i]);
+        for (uint32_t i = 0; i < group->count; i++) (void)survey_add(&survey, l, group->generations[i]);
     }
     return survey;
 }
 
 /* Sets of generations */
 
-static bool set_is_full(const struct generation_set *set)
+#define FEW_GENERATIONS 8u
+
+/* The generations of a member, ascending. Do not copy it. */
+struct generation_set {
+    generation_id *items; /* `few`, or allocated */
+    uint32_t count;
+    generation_id few[FEW_GENERATIONS];
+};
+
+static void set_add(struct generation_set *set, generation_id g)
 {
-    return set->items[GROUP_GENERATIONS_MAX - 1] != 0;
+    uint32_t at = set->count;
+    while (at > 0 && set->items[at - 1] > g) at--;
+    if (at > 0 && set->items[at - 1] == g) return;
+    for (uint32_t i = set->count++; i > at; i--) set->items[i] = set->items[i - 1];
+    set->items[at] = g;
 }
 
-/* False if a generation did not fit; the youngest is then left out. */
-static bool set_add(struct generation_set *set, generation_id g)
+/* Without memory it has only FEW_GENERATIONS, and returns false. */
+static bool set_init(struct generation_set *set, const struct replicas *replicas, struct counter_view view)
 {
-    for (uint32_t i = 0; i < GROUP_GENERATIONS_MAX && g != 0; i++) {
-        const generation_id here = set->items[i];
-        if (here == g) return true;
-        if (here != 0 && here < g) continue;
-        set->items[i] = g;
-        g = here;
-    }
-    return g == 0;
-}
-
-/* With a lifetime, only the live generations. False if they did not fit. */
-static bool set_add_holdings(struct generation_set *set, struct contents contents, const struct lifetime *l)
-{
-    bool fits = true;
+    set->items = set->few;
+    set->count = 0;
+    struct contents contents = contents_of(replicas, view);
     for (struct holding h; contents_next(&contents, &h);) {
-        if (!l || lifetime_is_live(l, h.generation)) fits &= set_add(set, h.generation);
+        if (set->count == FEW_GENERATIONS && set->items == set->few) {
+            size_t most = 0;
+            for (uint32_t i = 0; i < view.count; i++)
+                most += 2 + (view.shares[i].entry.extras ? view.shares[i].entry.extras->parts.count : 0);
+            generation_id *items = mem_alloc(most * sizeof *items);
+            if (!items) return false;
+            set->items = memcpy(items, set->few, sizeof set->few);
+        }
+        set_add(set, h.generation);
     }
-    return fits;
+    return true;
 }
 
-/* A set that leaves generations out is full. */
-static struct generation_set set_of(const struct shard *s, const struct collection *h, struct counter_view view,
-                                    struct reader_view by)
+static void set_release(struct generation_set *set)
 {
-    const struct contents contents = contents_of(by.replicas, view);
-    struct generation_set all = { 0 }, chosen = { 0 };
-    if (set_add_holdings(&all, contents, NULL)) return all;
-    struct counter_room room;
-    const struct lifetime l = collection_lifetime(s, h, by, &room);
-    (void)set_add_holdings(&chosen, contents, &l);
-    for (uint32_t i = 0; i < GROUP_GENERATIONS_MAX && !set_is_full(&chosen); i++) (void)set_add(&chosen, all.items[i]);
-    return chosen;
+    if (set->items != set->few) mem_free(set->items);
+}
+
+static bool set_is_of(const struct generation_set *set, const struct group *group)
+{
+    return set->count == group->count && memcmp(set->items, group->generations, set->count * sizeof *set->items) == 0;
 }
 
 /* Groups */
@@ -94,8 +91,8 @@ static struct group *group_of(const struct collection *h, const struct cell *mem
     const struct cell_generation mark = cell_generation(member);
     if (mark.kind == HOLDS_NOTHING) return NULL;
     for (struct group *group = h->groups; group; group = group->next) {
-        const generation_id *items = group->generations.items;
-        const bool is_its = mark.kind == HOLDS_SEVERAL ? group->id == mark.group : items[0] == mark.only && !items[1];
+        const bool is_its = mark.kind == HOLDS_SEVERAL ? group->id == mark.group
+                                                       : group->count == 1 && group->generations[0] == mark.only;
         if (is_its && key_types[group->type].member_kind == cell_name_kind(member)) return group;
     }
     return NULL;
@@ -106,22 +103,28 @@ const struct group *collection_group(const struct collection *h, const struct ce
     return group_of(h, member);
 }
 
+static size_t group_bytes(const struct group *group)
+{
+    return sizeof *group + group->count * sizeof *group->generations;
+}
+
 /* A new one is empty. NULL without memory. */
 static struct group *group_for(struct key_index *x, struct collection *h, enum key_type type,
                                const struct generation_set *set)
 {
     uint32_t last_id = 0;
     for (struct group *group = h->groups; group; group = group->next) {
-        if (group->type == type && memcmp(&group->generations, set, sizeof *set) == 0) return group;
+        if (group->type == type && set_is_of(set, group)) return group;
         if (group->id > last_id) last_id = group->id;
     }
-    struct group *group = mem_alloc(sizeof *group);
+    struct group *group = mem_alloc(sizeof *group + set->count * sizeof *set->items);
     if (!group) return NULL;
-    *group = (struct group){ .next = h->groups, .generations = *set, .id = last_id + 1, .type = type };
+    *group = (struct group){ .next = h->groups, .id = last_id + 1, .count = set->count, .type = type };
+    memcpy(group->generations, set->items, set->count * sizeof *set->items);
     /* A member with several generations was written just now, and needs no sweep to be found. */
-    if (set->items[1] != 0) group->ended_count = GROUP_GENERATIONS_MAX;
+    if (set->count > 1) group->ended_count = set->count;
     h->groups = group;
-    x->heap_bytes += sizeof *group;
+    x->heap_bytes += group_bytes(group);
     return group;
 }
 
@@ -130,7 +133,7 @@ static void group_free(struct key_index *x, struct collection *h, struct group *
     struct group **link = &h->groups;
     while (*link != group) link = &(*link)->next;
     *link = group->next;
-    x->heap_bytes -= sizeof *group;
+    x->heap_bytes -= group_bytes(group);
     mem_free(group);
 }
 
@@ -140,31 +143,39 @@ void collection_release(struct key_index *x, struct collection *h)
 }
 
 /* Counts the member in the group for its shares, and returns that; NULL if it holds nothing or memory ran out. */
-static struct group *group_enter(struct shard *s, struct collection *h, struct cell *member, struct counter_view view,
-                                 struct reader_view by)
+static struct group *group_enter(struct shard *s, struct collection *h, const struct cell *member,
+                                 struct counter_view view, struct cell_generation *ret_mark)
 {
-    const struct generation_set set = set_of(s, h, view, by);
-    const bool holds = set.items[0] != 0;
-    struct group *group = holds ? group_for(shard_index(s->keyspace, s), h, member_type(member), &set) : NULL;
+    struct generation_set set;
+    struct group *group = NULL;
+    const bool is_complete = set_init(&set, s->keyspace->replicas, view);
+    if (is_complete && set.count > 0) group = group_for(shard_index(s->keyspace, s), h, member_type(member), &set);
     if (group) group->members++;
-    if (holds && !group) {
+    if (set.count > 0 && !group) {
         mem_forgive();
         h->is_ungrouped = true;
     }
-    struct cell_generation mark = { .kind = HOLDS_NOTHING };
-    if (holds) mark = (struct cell_generation){ HOLDS_ONE, .only = set.items[0] };
-    if (set.items[1] != 0) mark = (struct cell_generation){ HOLDS_SEVERAL, .group = group ? group->id : 0 };
-    cell_set_generation(member, mark);
+    *ret_mark = (struct cell_generation){ HOLDS_SEVERAL, .group = group ? group->id : 0 };
+    if (set.count == 0) *ret_mark = (struct cell_generation){ .kind = HOLDS_NOTHING };
+    if (set.count == 1) *ret_mark = (struct cell_generation){ HOLDS_ONE, .only = set.items[0] };
+    set_release(&set);
     return group;
 }
 
-static void regroup_all(struct shard *s, struct collection *h, struct reader_view by)
+/* Only the ids of groups change in the cells, whose serialized entries are relative to any other mark. */
+static void regroup_all(struct shard *s, struct collection *h)
 {
     collection_release(shard_index(s->keyspace, s), h);
     h->is_ungrouped = false;
     for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {
+        struct cell *member = shard_cell(s, number);
         struct counter_room room;
-        (void)group_enter(s, h, shard_cell(s, number), shard_view(s, number, &room), by);
+        struct cell_generation mark = cell_generation(member);
+        struct share only = { .entry = { .seq = 1, .generation = mark.only } };
+        if (mark.kind == HOLDS_ONE) (void)group_enter(s, h, member, (struct counter_view){ &only, 1 }, &mark);
+        if (mark.kind != HOLDS_SEVERAL) continue;
+        const struct group *group = group_enter(s, h, member, cell_view(s, member, &room), &mark);
+        cell_set_generation(member, (struct cell_generation){ HOLDS_SEVERAL, .group = group ? group->id : 0 });
     }
 }
 
@@ -186,17 +197,16 @@ static bool group_evaluate(struct group *group, const struct lifetime *l, uint64
 {
     struct survey survey = { 0 };
     uint32_t ended = 0;
-    for (uint32_t i = set_count(&group->generations); i-- > 0;)
-        ended += survey_add(&survey, l, group->generations.items[i]) <= l->now_ms;
+    for (uint32_t i = 0; i < group->count; i++) ended += survey_add(&survey, l, group->generations[i]) <= l->now_ms;
     group->end_ms = survey.last_end_ms;
     if (!survey_has_live(&survey))
         group->state = GROUP_ENDED;
-    else if (survey.has_ended || set_is_full(&group->generations))
+    else if (survey.has_ended)
         group->state = GROUP_MIXED;
     else
         group->state = survey.first_end_ms == key_end_ms ? GROUP_CURRENT : GROUP_LIVE;
     const bool has_more = ended > group->ended_count;
-    group->ended_count = (uint8_t)ended;
+    group->ended_count = ended;
     return has_more;
 }
 
@@ -232,7 +242,7 @@ void collection_refresh(struct shard *s, struct collection *h, struct reader_vie
     const struct keyspace *k = s->keyspace;
     struct key_index *x = shard_index(k, s);
     const uint32_t length = h->length;
-    if (h->is_ungrouped) regroup_all(s, h, by);
+    if (h->is_ungrouped) regroup_all(s, h);
     evaluate(s, h, by);
     if (h->length == length || h->is_shadowed) return;
     x->timers.passed += h->length == 0;
@@ -251,7 +261,9 @@ void collection_regroup(struct shard *s, struct cell *member, struct counter_vie
     struct collection *h = collection_of(s, member);
     collection_update(s, h, by);
     const uint32_t length = h->length;
-    struct group *from = group_of(h, member), *to = group_enter(s, h, member, view, by);
+    struct cell_generation mark;
+    struct group *from = group_of(h, member), *to = group_enter(s, h, member, view, &mark);
+    cell_set_generation(member, mark);
     const bool has_new_group = to && to->members == 1;
     if (from) from->members--;
     if (from && from->members == 0) {
@@ -307,12 +319,13 @@ void collection_see_member(struct shard *s, const struct cell *member, struct re
 static bool member_is_grouped(const struct shard *s, const struct cell *member, const struct group *group)
 {
     struct counter_room room;
-    struct generation_set set = { 0 };
+    struct generation_set set;
     const struct counter_view view = cell_view(s, member, &room);
-    if (view_has_doubtful_base(view)) return true;
-    if (!set_add_holdings(&set, contents_of(s->keyspace->replicas, view), NULL))
-        return group && set_is_full(&group->generations);
-    return group ? memcmp(&set, &group->generations, sizeof set) == 0 : set.items[0] == 0;
+    const bool is_complete = set_init(&set, s->keyspace->replicas, view);
+    const bool matches = group ? set_is_of(&set, group) : set.count == 0;
+    set_release(&set);
+    if (!is_complete) mem_forgive();
+    return matches || !is_complete || view_has_doubtful_base(view);
 }
 
 const char *collection_check(const struct shard *s, const struct collection *h)

@@ -23,21 +23,14 @@ enum group_state {
     GROUP_ENDED,
 };
 
-#define GROUP_GENERATIONS_MAX 4u
-
-/* Ascending and padded with zeros. Of more than fit, it has the oldest live ones. */
-struct generation_set {
-    generation_id items[GROUP_GENERATIONS_MAX];
-};
-
 struct group {
     struct group *next;
-    struct generation_set generations;
-    uint64_t end_ms; /* the latest of them */
+    uint64_t end_ms; /* the latest of its generations */
     uint32_t id, members;
+    uint32_t count, ended_count; /* of its generations */
     enum key_type type;
-    uint8_t state;       /* enum group_state */
-    uint8_t ended_count; /* of its generations */
+    enum group_state state;
+    generation_id generations[]; /* ascending */
 };
 
 struct collection {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/receipts/duplicates.h"
 
+#include "crdt/reset.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/keyspace_table.h"
 #include "keyspace/store/write.h"
@@ -90,16 +91,39 @@ static void sum_excess(struct examination *e, uint32_t suspect, struct counter_v
     };
 }
 
-/* False if the write was refused; the next pass tries again. */
+/* The generation for a correction that is due in `g`; 0 if it has to wait. A receipt names only a commit, so the
+ * correction must be in the first part that its commit adds to. The own open part serves if it ends with `g`, and is
+ * taken if the counter is busy or already has many parts. */
+static generation_id correction_generation(const struct shard *s, uint32_t number, struct reader_view by,
+                                           generation_id g)
+{
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, number, &room);
+    const struct share *own = view_find(view, atomic_load_explicit(&s->keyspace->own, memory_order_relaxed));
+    if (!own) return g;
+    const struct part_list parts = own->entry.extras ? own->entry.extras->parts : (struct part_list){ 0 };
+    const bool is_busy = shard_cell(s, number)->open != 0;
+    if (is_busy && parts.count > 0 && parts.items[parts.count - 1].seq == own->entry.seq) return 0;
+    if (!entry_has_open_part(&own->entry) || (!is_busy && parts.count < CLOSED_PARTS_GOAL)) return g;
+    const struct lifetime l = counter_lifetime(by.replicas, view, view_ms(by));
+    const generation_id open = share_open_generation(view, (uint32_t)(own - view.shares));
+    if (is_busy && open != own->entry.generation && open != GENERATION_LEGACY_PERSISTENT) return 0;
+    if (lifetime_end_ms(&l, open) == lifetime_end_ms(&l, g)) return open;
+    return is_busy ? 0 : g;
+}
+
+/* False if the write has to wait or was refused; the next pass tries again. */
 static bool correct(struct keyspace *k, struct shard *s, struct counter_name name, uint32_t number,
                     const struct examination *e)
 {
+    const struct add_request request = { .delta = e->correction.delta,
+                                         .generation = correction_generation(s, number, e->by, e->generation) };
+    if (request.generation == 0) return false;
     uint32_t ref;
     spinlock_take(&e->r->lock);
     enum err err = receipts_add_pending(e->r, name, &e->correction, &ref);
     spinlock_give(&e->r->lock);
     if (err != ERR_OK) return false;
-    const struct add_request request = { .delta = e->correction.delta, .generation = e->generation };
     err = keyspace_may_write(k);
     if (err == ERR_OK) err = shard_add_general(k, s, number, e->by, &request);
     receipt_conclude(k, s, name, ref, err == ERR_OK);

@@ -35,16 +35,18 @@ bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_
     return seq <= log->seq_max && seq <= (entry_seq > 0 ? entry_seq : log->collected);
 }
 
-/* The part that holds the entry's increment with this seq. If one commit added to several, the last of them. */
-static generation_id recorded_generation(const struct entry *entry, uint64_t seq)
+/* The part that holds the increment. If its commit added to several, a correction is in the first (duplicates.c), and
+ * any other increment is taken to be in the last. */
+static generation_id recorded_generation(const struct entry *entry, const struct receipt_data *data)
 {
     const struct part_list parts = entry->extras ? entry->extras->parts : (struct part_list){ 0 };
     const bool has_open_part = entry_has_open_part(entry);
     uint32_t at = 0;
-    while (at < parts.count && parts.items[at].seq < seq) at++;
-    if (has_open_part && (at == parts.count || entry->extras->add_seq == seq)) return entry->generation;
-    while (at + 1 < parts.count && parts.items[at + 1].seq == seq) at++;
-    return at < parts.count ? parts.items[at].generation : GENERATION_DISCARDED;
+    while (at < parts.count && parts.items[at].seq < data->seq) at++;
+    if (at == parts.count) return has_open_part ? entry->generation : GENERATION_DISCARDED;
+    if (data->is_correction) return parts.items[at].generation;
+    while (at + 1 < parts.count && parts.items[at + 1].seq == data->seq) at++;
+    return has_open_part && entry->extras->add_seq == data->seq ? entry->generation : parts.items[at].generation;
 }
 
 generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct counter_view view)
@@ -56,7 +58,7 @@ generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct 
     const struct base base = shares_base(view.shares, view.count, which, &is_foreign);
     const struct receipt_data data = receipt_read(r, ref);
     if (base.seq > data.seq || (base.seq == data.seq && (is_foreign || data.tag != baseline_tag(base)))) return 0;
-    const generation_id g = share_part_generation(view, which, recorded_generation(&share->entry, data.seq));
+    const generation_id g = share_part_generation(view, which, recorded_generation(&share->entry, &data));
     return g != GENERATION_DISCARDED ? g : 0;
 }
 

@@ -23,10 +23,8 @@ static uint64_t collection_latest_stamp(const struct collection *h, const struct
 {
     uint64_t latest = shares_latest_stamp(l->holders, l->holders_count);
     for (const struct group *group = h->groups; group; group = group->next) {
-        for (uint32_t i = 0; i < GROUP_GENERATIONS_MAX; i++) {
-            const uint64_t born = generation_born(group->generations.items[i]);
-            if (born > latest) latest = born;
-        }
+        const uint64_t born = generation_born(group->generations[group->count - 1]);
+        if (born > latest) latest = born;
     }
     return latest;
 }
@@ -173,9 +171,7 @@ static enum err own_add(const struct shard *s, struct key_state *state, struct o
                         const struct add_request *request)
 {
     generation_id g = request->generation ? request->generation : join_generation(state);
-    const bool has_many_parts = own->entry->extras && own->entry->extras->parts.count >= CLOSED_PARTS_GOAL;
-    if (survey_has_live(&state->survey) && (!request->generation || has_many_parts))
-        g = prefer_own(own, &state->lifetime, g);
+    if (!request->generation && survey_has_live(&state->survey)) g = prefer_own(own, &state->lifetime, g);
     const bool sets_ttl = request->ttl.kind != TTL_KEEP;
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, state, own->entry, g, request->ttl);

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/dump.h"
+
+#include "crdt/replicas.h"
+#include "sim/world/world.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+struct dump {
+    const struct replicas *replicas;
+    struct bytes key;
+    uint64_t now_ms;
+};
+
+/* Times are in ms from now. */
+static double from_now(const struct dump *d, uint64_t time_us)
+{
+    return (double)(int64_t)(time_us - d->now_ms * 1000) / 1000;
+}
+
+static void print_generation(const struct dump *d, generation_id g)
+{
+    if (generation_is_legacy(g))
+        fprintf(stderr, "g#%" PRIu64, g);
+    else
+        fprintf(stderr, "g%.3f%s", from_now(d, generation_born(g)),
+                generation_origin(g) == ORIGIN_AFTER_TTL ? "*" : "");
+}
+
+static void print_ttl(const struct dump *d, const char *label, const struct ttl *ttl)
+{
+    if (ttl->stamp == 0) return;
+    fprintf(stderr, "; %s ", label);
+    print_generation(d, ttl->since);
+    fprintf(stderr, " to %.3f", from_now(d, ttl->stamp));
+    if (ttl->at_ms < EXPIRY_NEVER) fprintf(stderr, " at %.0f", from_now(d, ttl->at_ms * 1000));
+}
+
+static void print_extras(const struct dump *d, const struct extras *x)
+{
+    fprintf(stderr, "; added at %" PRIu64 "%s", x->add_seq, x->after ? ", open" : "");
+    if (x->self_base.seq > 0)
+        fprintf(stderr, "; self base %" PRIu64 "=%" PRIx64, x->self_base.seq, (uint64_t)x->self_base.net);
+    for (const struct part *p = x->parts.items; x->parts.count > 0 && p < x->parts.items + x->parts.count; p++) {
+        fprintf(stderr, "; part %" PRIu64 "=%" PRIx64 " ", p->seq, (uint64_t)p->net);
+        print_generation(d, p->generation);
+    }
+    if (x->assigned.stamp.time > 0) fprintf(stderr, "; reset at %.3f", from_now(d, x->assigned.stamp.time));
+    if (x->assigned.has_value) {
+        fprintf(stderr, "; value %" PRIx64 "%s ", (uint64_t)x->assigned.value, x->assigned.created > 0 ? " NX" : "");
+        print_generation(d, x->assigned.generation);
+    }
+    for (uint32_t i = 0; i < x->bases.count; i++) {
+        const struct replica_base *b = &x->bases.items[i];
+        if (b->boot == 0)
+            fprintf(stderr, "; base for %02x %" PRIu64, replicas_id(d->replicas, b->replica)->bytes[0], b->base.seq);
+    }
+    print_ttl(d, "TTL", &x->ttls.current);
+    print_ttl(d, "ended", &x->ttls.ended);
+}
+
+static void print_counter(void *context, const struct visit *visit)
+{
+    const struct dump *d = context;
+    const struct name_parts name = name_decode(visit->name);
+    for (uint32_t i = 0; i < visit->count && bytes_equal(name.key, d->key); i++) {
+        const struct entry *entry = &visit->shares[i].entry;
+        fprintf(stderr, "  %s%.*s replica %02x: %" PRIu64 "=%" PRIx64 " ", name.kind == NAME_HEAD ? "head" : "",
+                (int)name.field.len, name.field.len > 0 ? (const char *)name.field.ptr : "",
+                replicas_id(d->replicas, visit->shares[i].replica)->bytes[0], entry->seq, (uint64_t)entry->net);
+        print_generation(d, entry->generation);
+        if (entry->extras) print_extras(d, entry->extras);
+        fprintf(stderr, "\n");
+    }
+}
+
+void dump_key(struct sim *s, const char *key)
+{
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        if (!sim_is_up(s, node)) continue;
+        struct node *n = sim_node(s, node);
+        struct dump d = { node_replicas(n), bytes_of_text(key), sim_wall_ms(s, 0) };
+        struct walk walk = { 0 };
+        fprintf(stderr, "n%u holds of %s (amounts in hex):\n", node, key);
+        while (keyspace_walk(node_keyspace(n), &walk, 1024, print_counter, &d)) continue;
+    }
+}

@@ -1,0 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* dump: prints the durable entries of one key on every node, to explain a failure. No oracle judges by them. */
+#ifndef QUIPU_SIM_DUMP_H
+#define QUIPU_SIM_DUMP_H
+
+struct sim;
+
+void dump_key(struct sim *s, const char *key);
+
+#endif
