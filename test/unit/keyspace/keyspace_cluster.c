@@ -96,7 +96,7 @@ static void hear_block(struct node *n, uint32_t from, const struct block *block)
         const uint64_t hash = keyspace_hash(n->keyspace, found);
         enum err err;
         mem_fail_at(n->fails);
-        while ((err = keyspace_merge(n->keyspace, from + 1, hash, found, &entry, NULL, 0, &cell)) == ERR_NOMEM)
+        while ((err = keyspace_join_older(n->keyspace, from + 1, hash, found, &entry, NULL, 0, &cell)) == ERR_NOMEM)
             continue;
         mem_fail_at(0);
         assert_ok(err);

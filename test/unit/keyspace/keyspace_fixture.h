@@ -85,12 +85,12 @@ static inline struct seen add(struct fixture *f, const char *name, int64_t delta
     return seen;
 }
 
-/* Takes extras over, as keyspace_join does. */
+/* Takes extras over, as keyspace_join does. The increments belong to a generation born at time 0. */
 static inline enum err try_join(struct fixture *f, uint32_t replica, const char *name, uint64_t seq, int128 net,
                                 struct extras *extras)
 {
     struct bytes bytes = bytes_of_text(name);
-    struct entry entry = { .seq = seq, .net = net, .extras = extras };
+    struct entry entry = { .seq = seq, .net = net, .extras = extras, .generation = GENERATION_FIRST };
     cell_ref cell;
     enum err err = keyspace_join(f->keyspace, replica, hash_of(f, bytes), bytes, &entry, &cell);
     if (err != ERR_OK) extras_free(entry.extras);

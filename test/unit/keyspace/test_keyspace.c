@@ -469,7 +469,7 @@ static void test_a_walk_during_growth_visits_each_counter_that_was_there_once(vo
     assert_int_equal(keyspace_count(f->keyspace), (uint64_t)added);
 }
 
-static void test_a_counter_with_a_short_name_costs_at_most_48_bytes(void **state)
+static void test_a_counter_with_a_short_name_costs_at_most_56_bytes(void **state)
 {
     struct fixture *f = *state; /* 4 shards */
     char name[24];
@@ -479,7 +479,7 @@ static void test_a_counter_with_a_short_name_costs_at_most_48_bytes(void **state
         add(f, name, 1);
         if (i % 256 == 0) commit_all(f);
     }
-    assert_in_range(keyspace_bytes(f->keyspace) - empty, 40 * 40000, 48 * 40000);
+    assert_in_range(keyspace_bytes(f->keyspace) - empty, 48 * 40000, 56 * 40000);
 }
 
 #define story(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
@@ -553,7 +553,7 @@ int main(void)
         story(test_writes_are_refused_and_taken_again),
         story(test_names_of_every_length_are_told_apart),
         story(test_a_walk_during_growth_visits_each_counter_that_was_there_once),
-        story(test_a_counter_with_a_short_name_costs_at_most_48_bytes),
+        story(test_a_counter_with_a_short_name_costs_at_most_56_bytes),
         cmocka_unit_test(test_names_that_crowd_the_end_of_the_table_are_all_found),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

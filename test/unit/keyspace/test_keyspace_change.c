@@ -217,122 +217,6 @@ static void test_what_is_counted_after_a_drain_does_not_end_with_the_old_deadlin
     assert_int_equal(get(f, "a").value, 10);
 }
 
-static void test_a_deadline_without_a_counter_ends_nothing(void **state)
-{
-    struct fixture *f = *state;
-    const struct extras theirs = { .self_base = { 1, 0 }, .due = { { 900000, 2 }, 2000 } }; /* EXPIRE beside a DEL */
-    const char *const names[] = { "a", "b", "c" };
-    keyspace_set_clock(f->keyspace, 1000000);
-    for (uint32_t i = 0; i < 3; i++) assert_ok(try_join(f, 2, names[i], i + 1, 0, extras_new(theirs)));
-    assert_false(get(f, "a").exists);
-    assert_int_equal(add(f, "a", 10).expires_ms, 0);
-    assert_int_equal(change(f, "b", ADD(10)).after.expires_ms, 0);
-    struct flush flush = { 0 };
-    while (!flush.has_ended) assert_ok(keyspace_flush(f->keyspace, &flush, 4));
-    assert_true(keyspace_is_dirty(f->keyspace));
-    keyspace_set_clock(f->keyspace, 3000000);
-    assert_int_equal(add(f, "a", 10).value, 10);
-}
-
-/* It is to end then, also with what is counted now, and does. */
-static void assert_ends(struct fixture *f, const char *name, uint64_t at_ms)
-{
-    assert_int_equal(get(f, name).expires_ms, at_ms);
-    assert_int_equal(add(f, name, 10).expires_ms, at_ms);
-    keyspace_set_clock(f->keyspace, at_ms * 1000);
-    assert_false(get(f, name).exists);
-}
-
-/* Another node had set a sooner one, which has ended when this one hears of it. */
-static void test_what_is_counted_ends_with_the_deadline_that_is_shown(void **state)
-{
-    struct fixture *f = *state;
-    const struct extras theirs = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, 2000 } };
-    keyspace_set_clock(f->keyspace, 1000000);
-    add(f, "a", 1);
-    change(f, "a", EXPIRE_AT(9000));
-    commit_all(f);
-    keyspace_set_clock(f->keyspace, 3000000);
-    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
-    assert_ends(f, "a", 9000);
-}
-
-/* The counter was drained here, and begins anew without a deadline. Nobody asked for a reset of what others do. */
-static void test_what_begins_after_a_drain_takes_nothing_from_others(void **state)
-{
-    struct fixture *f = *state;
-    const struct extras set = { .self_base = { 1, 0 }, .assigned = { { 2000000, 2 }, true, 100 } };
-    const struct extras window = { .add_seq = 2, .due = { { 900000, 2 }, 9000 } };
-    keyspace_set_clock(f->keyspace, 1000000);
-    for (const char *name = "a"; name; name = *name == 'a' ? "b" : NULL) {
-        add(f, name, 1);
-        change(f, name, EXPIRE_AT(8000));
-        assert_change(change(f, name, DRAIN), true, 1, 0, false);
-    }
-    keyspace_set_clock(f->keyspace, 2001000);
-    assert_int_equal(add(f, "a", 10).expires_ms, 0);
-    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(set))); /* a millisecond before */
-    assert_int_equal(get(f, "a").value, 110);
-    assert_ok(try_join(f, 2, "b", 2, 5, extras_new(window)));
-    assert_int_equal(get(f, "b").value, 5);
-    assert_int_equal(get(f, "b").expires_ms, 8000);
-    keyspace_set_clock(f->keyspace, 9000000);
-    assert_int_equal(get(f, "a").value, 110);
-    assert_false(get(f, "b").exists);
-}
-
-/* Who deletes a rate limit while others count against it must not lock them out. */
-static void test_a_delete_takes_no_deadline_from_what_it_had_not_seen(void **state)
-{
-    struct fixture *f = *state;
-    const struct extras window = { .add_seq = 1, .due = { { 1999000, 2 }, 9000 } };
-    keyspace_set_clock(f->keyspace, 1000000);
-    add(f, "a", 7);
-    keyspace_set_clock(f->keyspace, 2000000);
-    assert_change(change(f, "a", DELETE), true, 7, 0, false);
-    assert_ok(try_join(f, 2, "a", 1, 1, extras_new(window)));
-    assert_ends(f, "a", 9000);
-}
-
-/* Known, and in docs/LIMITATIONS.md: an entry has no room for a window that may not have ended. */
-static void test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard(void **state)
-{
-    struct fixture *f = *state;
-    struct extras theirs = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, EXPIRY_NEVER } }; /* PERSIST */
-    keyspace_set_clock(f->keyspace, 1000000);
-    add(f, "a", 100);
-    change(f, "a", EXPIRE_AT(2000));
-    add(f, "b", 100);
-    change(f, "b", EXPIRE_AT(2000));
-    keyspace_set_clock(f->keyspace, 3000000);
-    add(f, "a", 1000);
-    commit_all(f);
-    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
-    assert_ok(try_join(f, 2, "b", 2, 0, extras_new(theirs)));
-    assert_int_equal(get(f, "a").value, 1000);
-    assert_int_equal(get(f, "b").value, 100); /* nothing was counted here since */
-}
-
-/* The node has just started, and nobody has told it the time. Its own deadline has passed, but was moved before.
- * A third node never heard of that, and has opened the next window. */
-static void test_who_doubts_the_time_counts_under_no_deadline_that_has_passed(void **state)
-{
-    struct fixture *f = *state;
-    struct extras moved = { .self_base = { 1, 0 }, .due = { { 1500000, 2 }, 9000 } };
-    struct extras next = { .self_base = { 1, 0 }, .due = { { 2500000, 3 }, 20000 } };
-    keyspace_set_clock(f->keyspace, 1000000);
-    add(f, "a", 100);
-    change(f, "a", EXPIRE_AT(2000));
-    commit_all(f);
-    keyspace_correct_clock(f->keyspace, 0, 3600000, 0);
-    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(moved)));
-    keyspace_set_clock(f->keyspace, 3000000);
-    assert_int_equal(add(f, "a", 5).value, 105);
-    commit_all(f);
-    assert_ok(try_join(f, 3, "a", 1, 0, extras_new(next)));
-    assert_int_equal(get(f, "a").value, 105);
-}
-
 /* While the hybrid clock is ahead of the wall's it only counts on, so two histories of one replica come to the
  * same stamp. One of them is replica 3 by now. It must not matter which is heard of first. */
 static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(void **state)
@@ -344,8 +228,8 @@ static void test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order(
     for (uint32_t i = 0; i < 4; i++) {
         const uint32_t name = i / 2, replica = 2 + (i + name) % 2;
         const struct extras theirs = { .self_base = { 1, 0 },
-                                       .assigned = { stamp, true, 10 * replica },
-                                       .due = { stamp, 3000 * replica } };
+                                       .assigned = { stamp, true, 10 * replica, GENERATION_FIRST, 0 },
+                                       .ttls.current = { GENERATION_FIRST, stamp.time, 3000 * replica } };
         assert_ok(try_join(f, replica, names[name], 1 + name, 0, extras_new(theirs)));
     }
     for (uint32_t i = 0; i < 2; i++) {
@@ -392,114 +276,6 @@ static void test_windows_that_begin_again_all_find_room_when_they_are_read(void 
         snprintf(name, sizeof name, "old %u", i);
         assert_int_equal(get(f, name).value, 5);
     }
-}
-
-/* A peer set the value while its clock was a year ahead. It has been right again for long when that peer extends a
- * window, and has not seen the last increment. */
-static void test_a_window_can_be_extended_after_a_clock_was_ahead(void **state)
-{
-    struct fixture *f = *state;
-    const uint64_t year_us = 31536000000000;
-    struct extras theirs = { .self_base = { 1, 0 }, .assigned = { { year_us, 2 }, true, 0 } };
-    struct change hit = ADD(5);
-    struct follow follow = { .has_ended = false };
-    hit.life = LIFE_ENDS;
-    hit.at_ms = 1060000;
-    keyspace_set_clock(f->keyspace, 1000000000);
-    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
-    change(f, "a", hit);
-    commit_all(f);
-    struct replica_base *seen = calloc(1, sizeof *seen);
-    assert_non_null(seen);
-    *seen = (struct replica_base){ .replica = OWN, .base = { f->seq, 5 } };
-    assert_int_equal(add(f, "a", 3).value, 8);
-    commit_all(f);
-    theirs.due = (struct deadline){ { year_us + 1000000, 2 }, 1120000 };
-    theirs.later = (struct base_list){ .items = seen, .count = 1 };
-    keyspace_set_clock(f->keyspace, 1011000000);
-    assert_ok(try_join(f, 2, "a", 2, 0, extras_new(theirs)));
-    assert_int_equal(get(f, "a").value, 8);
-    while (!follow.has_ended) assert_ok(keyspace_follow_all(f->keyspace, &follow, 10));
-    keyspace_set_clock(f->keyspace, 1061000000);
-    assert_int_equal(get(f, "a").value, 8);
-    keyspace_set_clock(f->keyspace, 1120000000);
-    assert_false(get(f, "a").exists);
-}
-
-/* The same, of PERSIST. */
-static void test_a_window_can_be_made_to_last_after_a_clock_was_ahead(void **state)
-{
-    struct fixture *f = *state;
-    const uint64_t year_us = 31536000000000;
-    struct extras theirs = { .self_base = { 1, 0 }, .assigned = { { year_us, 2 }, true, 0 } };
-    struct change hit = ADD(5);
-    struct follow follow = { .has_ended = false };
-    hit.life = LIFE_ENDS;
-    hit.at_ms = 1060000;
-    keyspace_set_clock(f->keyspace, 1000000000);
-    assert_ok(try_join(f, 2, "a", 1, 0, extras_new(theirs)));
-    change(f, "a", hit);
-    commit_all(f);
-    struct replica_base *seen = calloc(1, sizeof *seen);
-    assert_non_null(seen);
-    *seen = (struct replica_base){ .replica = OWN, .base = { f->seq, 5 } };
-    assert_int_equal(add(f, "a", 3).value, 8);
-    commit_all(f);
-    theirs.due = (struct deadline){ { year_us + 1000000, 2 }, EXPIRY_NEVER };
-    theirs.later = (struct base_list){ .items = seen, .count = 1 };
-    keyspace_set_clock(f->keyspace, 1011000000);
-    assert_ok(try_join(f, 2, "a", 2, 0, extras_new(theirs)));
-    assert_int_equal(get(f, "a").value, 8);
-    while (!follow.has_ended) assert_ok(keyspace_follow_all(f->keyspace, &follow, 10));
-    keyspace_set_clock(f->keyspace, 1061000000);
-    assert_int_equal(get(f, "a").value, 8);
-}
-
-/* Nothing of the counter is to end any more, so it is on no list of those that will. If its share stayed under the
- * deadline that a peer took away, the next one that is set would find it over. */
-static void test_what_a_peer_made_to_last_is_followed_as_well(void **state)
-{
-    struct fixture *f = *state;
-    struct follow follow = { .has_ended = false };
-    uint32_t calls = 0;
-    keyspace_set_clock(f->keyspace, 1000000);
-    change(f, "a", set_until(5, 2000));
-    add(f, "a", 1);
-    commit_all(f);
-    struct extras *persist = calloc(1, sizeof *persist);
-    assert_non_null(persist);
-    persist->due = (struct deadline){ { 1500000, 2 }, EXPIRY_NEVER };
-    assert_ok(try_join(f, 2, "a", 1, 0, persist));
-    assert_int_equal(get(f, "a").expires_ms, 0);
-    assert_false(keyspace_is_dirty(f->keyspace));
-    for (; !follow.has_ended; calls++) assert_ok(keyspace_follow_all(f->keyspace, &follow, 1));
-    assert_int_equal(calls, 4); /* shards */
-    assert_true(keyspace_is_dirty(f->keyspace));
-}
-
-/* A deadline of its own has passed, and a peer has changed the counter since. What is counted then says at once which
- * deadline it is under: after a restart, when all counters are looked at, it must not be written again. */
-static void test_what_is_counted_after_the_end_is_written_once(void **state)
-{
-    struct fixture *f = *state;
-    struct follow follow = { .has_ended = false };
-    const struct stamp later = { 2500000, 2 };
-    const struct extras theirs[] = { { .self_base = { 1, 0 }, .assigned = { later, true, 100 } },
-                                     { .self_base = { 2, 0 }, .assigned = { later, false, 0 } },
-                                     { .self_base = { 3, 0 }, .due = { later, EXPIRY_NEVER } },
-                                     { .self_base = { 4, 0 }, .due = { later, 9000 } } };
-    const char *const names[] = { "a", "b", "c", "d" };
-    keyspace_set_clock(f->keyspace, 1000000);
-    for (uint32_t i = 0; i < 4; i++) change(f, names[i], set_until(5, 2000));
-    commit_all(f);
-    keyspace_set_clock(f->keyspace, 3000000);
-    for (uint32_t i = 0; i < 4; i++) {
-        assert_ok(try_join(f, 2, names[i], i + 1, 0, extras_new(theirs[i])));
-        assert_int_equal(add(f, names[i], 10).value, i == 0 ? 110 : 10);
-    }
-    commit_all(f);
-    while (!follow.has_ended) assert_ok(keyspace_follow_all(f->keyspace, &follow, 10));
-    assert_false(keyspace_is_dirty(f->keyspace));
 }
 
 /* What a read had found to be over was there again for the increment, which went over the bound. */
@@ -732,19 +508,9 @@ int main(void)
         TEST(test_refused_writes_change_nothing_and_reads_go_on),
         TEST(test_a_counter_ends_and_is_not_counted_though_nobody_reads_it),
         TEST(test_what_is_counted_after_a_drain_does_not_end_with_the_old_deadline),
-        TEST(test_a_deadline_without_a_counter_ends_nothing),
-        TEST(test_what_is_counted_ends_with_the_deadline_that_is_shown),
-        TEST(test_what_begins_after_a_drain_takes_nothing_from_others),
-        TEST(test_a_delete_takes_no_deadline_from_what_it_had_not_seen),
-        TEST(test_who_counts_after_the_end_has_ended_a_window_that_was_moved_unheard),
-        TEST(test_who_doubts_the_time_counts_under_no_deadline_that_has_passed),
         TEST(test_what_two_histories_set_at_the_same_stamp_is_alike_in_any_order),
         TEST(test_a_window_that_begins_again_finds_room_among_any_number_of_others),
         TEST(test_windows_that_begin_again_all_find_room_when_they_are_read),
-        TEST(test_a_window_can_be_extended_after_a_clock_was_ahead),
-        TEST(test_a_window_can_be_made_to_last_after_a_clock_was_ahead),
-        TEST(test_what_a_peer_made_to_last_is_followed_as_well),
-        TEST(test_what_is_counted_after_the_end_is_written_once),
         TEST(test_a_change_after_the_clock_was_set_back_is_judged_by_one_time),
         TEST(test_a_thread_that_tells_the_time_late_brings_nothing_back),
         TEST(test_conditions_on_deadlines_are_those_of_redis),

@@ -43,23 +43,23 @@ static void test_entries_that_do_not_stay_are_taken_out(void **state)
     fixture_release(f);
 }
 
-static struct extras *under(struct deadline due, uint64_t add_seq)
+static struct extras *with_ttl(struct ttl ttl, uint64_t add_seq)
 {
     struct extras *extras = malloc(sizeof *extras);
     assert_non_null(extras);
-    *extras = (struct extras){ .add_seq = add_seq, .due = due };
+    *extras = (struct extras){ .add_seq = add_seq, .ttls.current = ttl };
     return extras;
 }
 
-/* Two nodes had counted in one window, and the share of who set it goes. */
+/* Two nodes have counted and set the TTL, and the entry of one is removed. */
 static void test_what_stays_ends_with_its_window(void **state)
 {
     (void)state;
     struct fixture f;
-    const struct deadline due = { { 1000000, OTHER }, 2000 };
+    const struct ttl ttl = { GENERATION_FIRST, 1000000, 2000 };
     assert_ok(fixture_new(1, &f));
-    assert_ok(try_join(&f, FORMER, "a", 5, 7, under(due, 5)));
-    assert_ok(try_join(&f, OTHER, "a", 7, 10, under(due, 1)));
+    assert_ok(try_join(&f, FORMER, "a", 5, 7, with_ttl(ttl, 5)));
+    assert_ok(try_join(&f, OTHER, "a", 7, 10, with_ttl(ttl, 1)));
     assert_ok(keyspace_drop(f.keyspace, all_but_others_above_5, NULL));
     assert_int_equal(get(&f, "a").value, 7);
     keyspace_set_clock(f.keyspace, 2000000);

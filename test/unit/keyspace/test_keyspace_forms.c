@@ -41,7 +41,7 @@ static void check_full(struct full *f, struct reader_view by)
 {
     if (!full_is_fresh(f, by)) return;
     const struct full kept = *f;
-    full_refresh(f, by);
+    (void)full_refresh(f, ROLE_COUNTER, by);
     assert_true(kept.shown == f->shown && kept.exists == f->exists);
     assert_true(kept.expires_ms == f->expires_ms && kept.until_ms == f->until_ms);
     *f = kept;

@@ -41,11 +41,11 @@ static struct seen model_see(struct model *m, const struct model_counter *c, con
         const struct entry *entry = i == OWN ? own : &c->entries[i];
         if (entry->seq > 0) shares[count++] = (struct share){ i, *entry };
     }
-    *ret_exact = shares_value(m->f.replicas, shares, count);
+    const struct evaluation e =
+        counter_evaluate(m->f.replicas, (struct counter_view){ shares, count }, &(struct lifetime){ 0 });
+    *ret_exact = e.value;
     uint64_t commit = c->dirty ? m->f.commit + 1 : c->in_flight > 0 ? c->commit : 0;
-    return (struct seen){ .value = value_shown(*ret_exact),
-                          .exists = shares_exist(m->f.replicas, shares, count),
-                          .commit = commit };
+    return (struct seen){ .value = value_shown(*ret_exact), .exists = survey_has_live(&e.survey), .commit = commit };
 }
 
 static struct seen model_get(struct model *m, const struct model_counter *c)
@@ -203,7 +203,6 @@ static struct extras *random_extras(struct model *m, const struct model_counter 
         extras->after = random_below(random, 2);
     }
     if (random_below(random, 3) == 0) {
-        /* Odd, as of SET and DEL: this model has no expiry. */
         extras->assigned = (struct assignment){ .stamp = { 1 + 2 * random_below(random, 9), replica } };
         extras->assigned.has_value = random_below(random, 2);
         if (extras->assigned.has_value) extras->assigned.value = random_delta(random) / 1000;
@@ -213,17 +212,26 @@ static struct extras *random_extras(struct model *m, const struct model_counter 
     for (uint32_t i = 1; i <= REPLICAS; i++) {
         uint64_t seen = c->entries[i].seq;
         if (i == replica || seen == 0 || random_below(random, 2)) continue;
-        if (random_below(random, 2)) seen = 1 + random_below(random, seen);
-        struct base base = { seen, net_seen_at(i, seen) };
+        if (i != OWN && random_below(random, 2)) seen = 1 + random_below(random, seen);
+        struct base base = { seen, i == OWN ? c->entries[OWN].net : net_seen_at(i, seen) };
         extras->bases.items[extras->bases.count++] = (struct replica_base){ .replica = i, .base = base };
     }
     return extras;
+}
+
+/* The own entry gets further increments, so its net must agree with the increments that it says it has. */
+static void make_consistent(struct entry *entry)
+{
+    struct extras *x = entry->extras;
+    if (x->after && x->add_seq < x->self_base.seq) x->add_seq = x->self_base.seq;
+    if (!entry_has_open_part(entry)) entry->net = x->self_base.net;
 }
 
 static void step_join(struct model *m, struct model_counter *c, uint32_t replica, uint64_t seq)
 {
     struct extras *extras = random_below(&m->random, 4) ? NULL : random_extras(m, c, replica, seq), *copy;
     struct entry entry = { .seq = seq, .net = random_net(&m->random), .extras = extras };
+    if (extras && replica == OWN) make_consistent(&entry);
     assert_ok(extras_copy(extras, &copy));
     if (replica == OWN) { /* at recovery, from this node's own disk */
         replicas_raise_known(m->f.replicas, OWN, seq, 1);

@@ -13,6 +13,8 @@
 #include "keyspace/keyspace_change.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/store/counter.h"
+#include "keyspace/store/keyspace_table.h"
 
 #include <stdio.h>
 
@@ -213,6 +215,16 @@ static void step_add(struct world *w, struct node *n, uint32_t name)
     n->counters[name].own.ids |= (id_set)1 << id;
 }
 
+/* The timestamp also follows the births of generations, which the oracle does not know. */
+static uint64_t own_reset_time(const struct node *n, uint32_t name)
+{
+    const uint64_t hash = keyspace_hash(n->keyspace, name_of(name));
+    const struct shard *s = keyspace_shard(n->keyspace, hash);
+    struct counter_room room;
+    const struct counter_view view = shard_view(s, table_find(s, hash, name_of(name)), &room);
+    return view_find(view, n->replica_of[n->index])->entry.extras->assigned.stamp.time;
+}
+
 static void step_reset(struct world *w, struct node *n, uint32_t name, bool has_value)
 {
     struct counter *c = &n->counters[name];
@@ -222,9 +234,9 @@ static void step_reset(struct world *w, struct node *n, uint32_t name, bool has_
     if (!call(w, n, name, &change, &changed)) return;
     assert_int_equal(changed.done, has_value || existed);
     if (!changed.done) return;
-    const uint64_t latest = known_assigned(c).time;
-    const uint64_t time = n->clock > latest ? n->clock : latest + 1;
-    c->own.assigned = (struct assigned){ time | 1, n->index, has_value, 0 }; /* odd, as it is no deadline */
+    const uint64_t time = own_reset_time(n, name);
+    assert_true(time > known_assigned(c).time && time >= n->clock);
+    c->own.assigned = (struct assigned){ time, n->index, has_value, 0 };
     if (has_value) c->own.assigned.value = change.amount;
     c->own.observed |= known_ids(c);
 }

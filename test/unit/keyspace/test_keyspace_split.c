@@ -605,7 +605,7 @@ static struct extras *extras_of(uint64_t add_seq, uint64_t base_seq, int128 base
     x->add_seq = add_seq;
     x->self_base = (struct base){ base_seq, base_net };
     x->after = base_seq > 0 && add_seq > base_seq;
-    x->assigned = (struct assignment){ { 1000, OWN }, true, 3 };
+    x->assigned = (struct assignment){ { 1000, OWN }, true, 3, GENERATION_FIRST, 0 };
     x->bases = (struct base_list){ .items = mem_alloc(sizeof(struct replica_base)), .count = 1 };
     assert_non_null(x->bases.items);
     x->bases.items[0] = (struct replica_base){ .replica = HELD, .base = { 1, 4 } };
@@ -623,7 +623,7 @@ static struct shares split_with_reset(uint64_t reset_seq, int128 reset_net, bool
     keyspace_set_own(f.keyspace, 3);
     assert_ok(trail_extend(replicas_trail(f.replicas, OWN), 0, 1));
     assert_ok(trail_extend(replicas_trail(f.replicas, OWN), 10, 2));
-    join(&f, HELD, "n", 1, 9);
+    join(&f, HELD, "n", 2, 9);
     bool is_before = reset_seq <= 8 && early;
     struct entry older = { .seq = 8, .net = 10, .extras = is_before ? extras_of(8, reset_seq, reset_net) : NULL };
     struct entry entry = { .seq = 12, .net = 15, .extras = extras_of(12, reset_seq, reset_net) };

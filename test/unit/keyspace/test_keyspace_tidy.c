@@ -148,19 +148,15 @@ static void test_live_counters_leave_the_gc_queue_until_they_expire(void **state
     fixture_release(&f);
 }
 
-/* The only foreign entry: a deadline, and what its setter had seen of the own share. */
-static void join_deadline(struct fixture *f, uint64_t seq, uint64_t at_ms, struct base seen)
+static void join_ttl(struct fixture *f, uint64_t seq, uint64_t at_ms)
 {
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
-    x->due = (struct deadline){ .set = { .time = 1000000 + seq, .replica = FOREIGN }, .at_ms = at_ms };
-    x->later.items = mem_alloc(sizeof *x->later.items);
-    assert_non_null(x->later.items);
-    x->later.items[x->later.count++] = (struct replica_base){ .replica = OWN, .base = seen };
+    x->ttls.current = (struct ttl){ GENERATION_FIRST, 1000000 + seq, at_ms };
     assert_ok(try_join(f, FOREIGN, "a", seq, 0, x));
 }
 
-static void test_what_a_deadline_has_cleared_stays_until_its_setter_says_so(void **state)
+static void test_expired_increments_stay_while_an_extension_can_arrive(void **state)
 {
     (void)state;
     struct fixture f;
@@ -168,11 +164,18 @@ static void test_what_a_deadline_has_cleared_stays_until_its_setter_says_so(void
     keyspace_set_clock(f.keyspace, 1000000);
     add(&f, "a", 5);
     commit_all(&f);
-    join_deadline(&f, 1, 2000, (struct base){ f.seq, 5 });
+    join_ttl(&f, 1, 2000);
     keyspace_set_clock(f.keyspace, 3000000);
     assert_false(get(&f, "a").exists);
-    assert_int_equal(tidy_alone(&f), 0);
-    join_deadline(&f, 2, EXPIRY_NEVER, (struct base){ f.seq, 5 }); /* it had been moved in time */
+    const uint64_t stable[] = { 0, f.seq, 1 };
+    struct tidying t = { .spread = { .stable = stable, .count = 3, .settled = f.seq, .past_ms = 1999 },
+                         .round = 1,
+                         .cells_max = 10,
+                         .may_drop = true };
+    assert_ok(keyspace_tidy(f.keyspace, &t));
+    assert_int_equal(t.written + t.dropped, 0);
+    assert_int_equal(t.until_ms, 2000);
+    join_ttl(&f, 2, EXPIRY_NEVER);
     assert_int_equal(get(&f, "a").value, 5);
     fixture_release(&f);
 }
@@ -445,7 +448,7 @@ int main(void)
         cmocka_unit_test(test_drained_counter_stays_until_all_that_was_written_before_is_known),
         cmocka_unit_test(test_ended_counter_goes_too),
         cmocka_unit_test(test_live_counters_leave_the_gc_queue_until_they_expire),
-        cmocka_unit_test(test_what_a_deadline_has_cleared_stays_until_its_setter_says_so),
+        cmocka_unit_test(test_expired_increments_stay_while_an_extension_can_arrive),
         cmocka_unit_test(test_a_deadline_stays_until_all_know_what_took_its_place),
         cmocka_unit_test(test_others_are_found_while_counters_come_and_go),
         cmocka_unit_test(test_list_goes_on_after_its_counters_went),

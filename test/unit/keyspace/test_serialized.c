@@ -33,15 +33,35 @@ static struct base_list random_list(uint32_t count)
     return list;
 }
 
+static generation_id generation(void)
+{
+    return number() & GENERATION_MAX;
+}
+
+static struct ttl random_ttl(void)
+{
+    return coin() ? (struct ttl){ generation(), number() | 1, number() } : (struct ttl){ 0 };
+}
+
+static struct part_list random_parts(uint32_t count)
+{
+    const struct part_list parts = { count > 0 ? mem_alloc(count * sizeof *parts.items) : NULL, count };
+    for (uint32_t i = 0; i < count; i++) parts.items[i] = (struct part){ generation(), number(), (int64_t)number() };
+    return parts;
+}
+
 static struct extras *random_extras(void)
 {
     struct extras *x = mem_alloc(sizeof *x);
-    *x = (struct extras){ .add_seq = number(), .after = coin(), .fresh = coin(), .is_over = coin() };
+    *x = (struct extras){ .add_seq = number(), .after = coin() };
     x->self_base = (struct base){ number(), (int64_t)number() };
-    x->assigned = (struct assignment){ { number(), (uint32_t)number() }, coin(), (int64_t)number() };
-    x->due = (struct deadline){ { number(), (uint32_t)number() }, number() };
+    if (coin()) x->assigned = (struct assignment){ { 0 }, true, (int64_t)number(), generation(), number() };
+    if (coin()) x->assigned.stamp = (struct stamp){ number() | 1, (uint32_t)number() };
+    x->ttls = (struct ttl_record){ random_ttl(), random_ttl() };
+    x->parts = random_parts(2u * coin());
     x->bases = random_list(coin());
-    x->later = random_list(2u * coin());
+    if (coin()) x->legacy = (struct legacy_ttl){ { number() | 1, (uint32_t)number() }, number(), coin(), { 0 } };
+    if (x->legacy.set.time > 0 && coin()) x->legacy.observed = random_list(2);
     return x;
 }
 
@@ -53,8 +73,9 @@ static struct full *random_counter(uint32_t count)
     };
     if (coin()) f->until_ms = f->expires_ms = f->since_ms + number() * (coin() ? 1000 : 1);
     while (f->count < count)
-        f->shares[f->count++] = (struct share){ (uint32_t)number() | 1,
-                                                { number() | 1, coin() ? random_extras() : NULL, (int64_t)number() } };
+        f->shares[f->count++] =
+            (struct share){ (uint32_t)number() | 1,
+                            { number() | 1, coin() ? random_extras() : NULL, (int64_t)number(), generation() } };
     return f;
 }
 
@@ -73,11 +94,15 @@ static void assert_same_extras(const struct extras *a, const struct extras *b)
 {
     assert_true(!a == !b);
     if (!a || !b) return;
-    SAME(add_seq), SAME(after), SAME(fresh), SAME(is_over), SAME(self_base.seq), SAME(self_base.net);
+    SAME(add_seq), SAME(after), SAME(self_base.seq), SAME(self_base.net);
     SAME(assigned.stamp.time), SAME(assigned.stamp.replica), SAME(assigned.has_value), SAME(assigned.value);
-    SAME(due.set.time), SAME(due.set.replica), SAME(due.at_ms);
+    SAME(assigned.generation), SAME(assigned.created), SAME(parts.count);
+    for (uint32_t i = 0; i < a->parts.count; i++)
+        SAME(parts.items[i].generation), SAME(parts.items[i].seq), SAME(parts.items[i].net);
+    assert_memory_equal(&a->ttls, &b->ttls, sizeof a->ttls);
+    SAME(legacy.set.time), SAME(legacy.set.replica), SAME(legacy.at_ms), SAME(legacy.is_exempt);
     assert_same_list(&a->bases, &b->bases);
-    assert_same_list(&a->later, &b->later);
+    assert_same_list(&a->legacy.observed, &b->legacy.observed);
 }
 
 /* Frees the counter. */
@@ -85,16 +110,18 @@ static enum err round_trip(struct full *a)
 {
     struct serialized_draft draft;
     struct decoded_shares decoded, *b = &decoded;
-    const enum err err = serialized_write(a, &draft);
+    const generation_id base = coin() ? a->shares[0].entry.generation : generation();
+    const enum err err = serialized_write(a, base, &draft);
     if (err == ERR_OK) {
-        const struct serialized z = { draft.bytes, draft.len, draft.is_timed };
+        const struct serialized z = { draft.bytes, draft.len, draft.is_timed, base };
         const struct counter_times times = serialized_times(z);
         assert_true(times.since_ms == a->since_ms && times.until_ms == a->until_ms &&
                     times.expires_ms == a->expires_ms);
         serialized_read(z, b);
         SAME(count);
         for (uint32_t i = 0; i < a->count; i++) {
-            SAME(shares[i].replica), SAME(shares[i].entry.seq), SAME(shares[i].entry.net);
+            SAME(shares[i].replica), SAME(shares[i].entry.seq), SAME(shares[i].entry.net),
+                SAME(shares[i].entry.generation);
             assert_same_extras(a->shares[i].entry.extras, b->shares[i].entry.extras);
         }
     }
@@ -113,7 +140,7 @@ static struct full *counter_with_bases(uint32_t count)
     struct full *f = full_new(1);
     f->shares[f->count++] = (struct share){ 1, { .seq = 1, .extras = mem_alloc_zero(1, sizeof(struct extras)) } };
     f->shares[0].entry.extras->bases = random_list(1);
-    f->shares[0].entry.extras->later = random_list(count - 1);
+    f->shares[0].entry.extras->legacy = (struct legacy_ttl){ .set = { 1, 1 }, .observed = random_list(count - 1) };
     return f;
 }
 
@@ -123,11 +150,21 @@ static void test_what_does_not_fit_is_refused(void **state)
     assert_int_equal(round_trip(random_counter(SERIALIZED_SHARES_MAX + 1)), ERR_TOO_LONG);
     assert_ok(round_trip(counter_with_bases(SERIALIZED_BASES_MAX)));
     assert_int_equal(round_trip(counter_with_bases(SERIALIZED_BASES_MAX + 1)), ERR_TOO_LONG);
-    for (uint32_t i = 0; i < 5; i++) {
+    for (uint32_t count = SERIALIZED_PARTS_MAX; count <= SERIALIZED_PARTS_MAX + 1; count++) {
+        struct full *f = counter_with_bases(2);
+        f->shares[0].entry.extras->parts = random_parts(count);
+        assert_err(round_trip(f), count > SERIALIZED_PARTS_MAX ? ERR_TOO_LONG : ERR_OK);
+    }
+    for (uint32_t i = 0; i < 6; i++) {
         struct full *f = counter_with_bases(2);
         struct extras *x = f->shares[0].entry.extras;
-        int128 *nets[] = { &f->shown, &f->shares[0].entry.net, &x->self_base.net, &x->bases.items->base.net,
-                           &x->later.items->base.net };
+        x->parts = random_parts(1);
+        int128 *nets[] = { &f->shown,
+                           &f->shares[0].entry.net,
+                           &x->self_base.net,
+                           &x->bases.items->base.net,
+                           &x->legacy.observed.items->base.net,
+                           &x->parts.items->net };
         *nets[i] = (int128)INT64_MAX + 1;
         assert_int_equal(round_trip(f), ERR_TOO_LONG);
     }

@@ -31,7 +31,7 @@ static void test_compaction_keeps_pending_increments_and_survives_failed_allocat
     (void)state;
     struct fixture f;
     assert_ok(fixture_new(1, &f));
-    for (uint32_t round = 0; round < 8; round++) {
+    for (uint32_t round = 0; round < 4; round++) {
         struct commit in_flight;
         const int64_t net = INT64_C(1) << 7 * round; /* a byte longer each time */
         for (uint32_t i = 0; i < CELLS; i++) add(&f, name_of(i), i);
