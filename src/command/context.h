@@ -28,6 +28,7 @@ struct command_context {
     lock_set section;            /* the keys of the atomic section */
     uint64_t wait_commit;        /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms; /* when a wait for the initial sync last timed out */
+    struct key_job *jobs;        /* what the last write has left to do (jobs.h); usually NULL */
     struct blocked blocked;
     struct barrier_wait barrier;
 };

@@ -2,6 +2,7 @@
 #include "command/counter.h"
 
 #include "base/alloc.h"
+#include "command/jobs.h"
 
 static struct key stored_key(const struct command_context *c, struct key key, struct name_buffer *room)
 {
@@ -24,6 +25,13 @@ enum err command_add_encoded(const struct command_context *c, struct bytes name,
     return keyspace_add(c->service->keyspace, key.hash, key.name, delta, ret_seen);
 }
 
+static inline enum err conclude_write(struct command_context *c, enum err err, struct key_job *jobs)
+{
+    if (err != ERR_OK) command_audit_refusal(c, err);
+    const enum err adopted = jobs ? command_adopt_jobs(c, jobs) : ERR_OK;
+    return err != ERR_OK ? err : adopted;
+}
+
 enum err command_apply_once(struct command_context *c, struct key key, const struct change *change,
                             const struct request_id *id, struct changed *ret_changed)
 {
@@ -31,9 +39,12 @@ enum err command_apply_once(struct command_context *c, struct key key, const str
     if (err != ERR_OK) return err;
     struct name_buffer room;
     key = stored_key(c, key, &room);
-    err = id ? keyspace_add_once(c->service->keyspace, key.hash, key.name, change, *id, ret_changed)
-             : keyspace_change(c->service->keyspace, key.hash, key.name, change, ret_changed);
-    if (err != ERR_OK) command_audit_refusal(c, err);
+    struct change sliced = *change;
+    sliced.leaves_job = true;
+    err = id ? keyspace_add_once(c->service->keyspace, key.hash, key.name, &sliced, *id, ret_changed)
+             : keyspace_change(c->service->keyspace, key.hash, key.name, &sliced, ret_changed);
+    err = conclude_write(c, err, ret_changed->job);
+    ret_changed->job = NULL;
     if (ret_changed->done && change->kind == CHANGE_ADD)
         stats_add(c->service->stats, ret_changed->is_replay ? STAT_replays : STAT_increments, 1);
     c->has_replay |= ret_changed->is_replay;
@@ -80,11 +91,12 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     for (uint32_t i = 0; err == ERR_OK && i < count; i++) err = command_check_key(c, RIGHT_WRITE, items[i].name);
     if (err != ERR_OK) return err;
     struct named_amount *stored = with_stored_names(c->db, items, count);
-    err = stored ? keyspace_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit) : ERR_NOMEM;
+    struct key_job *jobs = NULL;
+    err = stored ? keyspace_start_set_all(c->service->keyspace, stored, count, if_absent, ret_done, &commit, &jobs)
+                 : ERR_NOMEM;
     mem_free(stored);
-    if (err != ERR_OK) command_audit_refusal(c, err);
     command_depend_on(c, commit);
-    return err;
+    return conclude_write(c, err, jobs);
 }
 
 enum err command_copy(struct command_context *c, const struct copy_request *request)
@@ -96,10 +108,10 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     uint64_t commit = 0;
     enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
-    if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit, NULL);
-    if (err != ERR_OK) command_audit_refusal(c, err);
+    struct key_job *job = NULL;
+    if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit, &job);
     command_depend_on(c, commit);
-    return err;
+    return conclude_write(c, err, job);
 }
 
 enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* counter: reading and changing counters for a client, under the rules of context.h. Each operation fails with the
- * errors of command_check_key and of the keyspace function that it wraps; after an error nothing has changed. */
+ * errors of command_check_key and of the keyspace function that it wraps; after an error nothing has changed.
+ * A write that replaces a large collection leaves jobs in the context (jobs.h). */
 #ifndef QUIPU_COMMAND_COUNTER_H
 #define QUIPU_COMMAND_COUNTER_H
 

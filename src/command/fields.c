@@ -22,21 +22,6 @@ enum err command_fields_get(struct command_context *c, struct key key, struct me
     return err;
 }
 
-enum err command_fields_scan(struct command_context *c, struct key key, uint32_t count_max, struct member_page *page,
-                             struct seen *ret_hash)
-{
-    const struct key_ref ref = command_key_ref(c, key);
-    enum err err = command_check_key(c, RIGHT_READ, key.name);
-    if (err != ERR_OK) return err;
-    const bool is_first_page = page->cursor == 0;
-    err = keyspace_scan_members(c->service->keyspace, &ref, KEY_HASH, count_max, page, ret_hash);
-    command_depend_on(c, ret_hash->commit);
-    if (!is_first_page) return err;
-    command_record_read(c, ret_hash);
-    command_record_lookup(c, ret_hash->exists);
-    return err;
-}
-
 static enum err record_write(struct command_context *c, enum err err, const struct seen *seen, uint32_t increments)
 {
     if (err != ERR_OK) command_audit_refusal(c, err);

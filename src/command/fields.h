@@ -9,8 +9,6 @@
 
 MUST_USE enum err command_fields_get(struct command_context *c, struct key key, struct member_value *fields,
                                      uint32_t count, struct seen *ret_hash);
-MUST_USE enum err command_fields_scan(struct command_context *c, struct key key, uint32_t count_max,
-                                      struct member_page *page, struct seen *ret_hash);
 MUST_USE enum err command_fields_write(struct command_context *c, struct key key, const struct field_write *write,
                                        struct member_value *fields, uint32_t count, struct seen *ret_hash);
 MUST_USE enum err command_field_add(struct command_context *c, struct key key, struct bytes field, int64_t delta,

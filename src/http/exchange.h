@@ -3,7 +3,7 @@
 #ifndef QUIPU_HTTP_EXCHANGE_H
 #define QUIPU_HTTP_EXCHANGE_H
 
-#include "command/counter.h"
+#include "command/listing.h"
 #include "command/loading.h"
 #include "command/status.h"
 #include "http/answer.h"
@@ -35,13 +35,14 @@ struct exchange {
     struct bytes field_segment; /* the {field}, likewise */
     struct answer *answer;
     struct ack_option *ack;
-    handler *finish;        /* set by exchange_block: the answer comes later */
-    bool preconditions_met; /* a batch has tested them for all its counters, in its atomic section */
-    bool needs_data;        /* set by the router: the request depends on existing values */
-    bool is_fresh;          /* set by the router: the request takes the read barrier */
-    bool is_deferred;       /* set by exchange_is_loaded: the handler runs again later */
-    bool streams;           /* set by a finish whose answer has a body that comes in parts, by backup_take */
-    struct watch *watch;    /* set by the handler whose answer has no end */
+    struct listing *listing; /* the session's, for an answer that takes several turns */
+    handler *finish;         /* set by exchange_block: the answer comes later */
+    bool preconditions_met;  /* a batch has tested them for all its counters, in its atomic section */
+    bool needs_data;         /* set by the router: the request depends on existing values */
+    bool is_fresh;           /* set by the router: the request takes the read barrier */
+    bool is_deferred;        /* set by exchange_is_loaded: the handler runs again later */
+    bool streams;            /* set by a finish whose answer has a body that comes in parts, by backup_take */
+    struct watch *watch;     /* set by the handler whose answer has no end */
 };
 
 handler original_ping, original_peers, original_join, original_increment, original_count;
@@ -59,7 +60,7 @@ bool ack_read(struct exchange *x);
 void ack_begin(struct exchange *x);
 
 /* `started` is the result of a blocking call (command/blocked.h). Answers with its error, or has the session call
- * finish once the result is ready. */
+ * finish once the result is ready. That may block again. */
 void exchange_block(struct exchange *x, enum err started, handler *finish);
 /* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
 bool exchange_is_loaded(struct exchange *x);

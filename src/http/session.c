@@ -7,7 +7,9 @@
 #include "http/session.h"
 
 #include "base/alloc.h"
+#include "base/buffer_move.h"
 #include "command/audit.h"
+#include "command/jobs.h"
 #include "command/loading.h"
 #include "http/credentials.h"
 #include "http/exchange.h"
@@ -28,6 +30,7 @@ enum phase {
     PHASE_CHUNKS,
     PHASE_TRAILER,
     PHASE_DEFERRED, /* the request is complete, and waits for the initial sync or a read barrier */
+    PHASE_JOBS,     /* the request is executed, except for the jobs that it left */
     PHASE_WAIT,     /* the request is complete, its answer comes later */
     PHASE_STREAM,   /* the last answer, whose body comes in parts */
     PHASE_WATCH,    /* the last answer, which has no end */
@@ -51,6 +54,7 @@ struct http_session {
     struct credentials credentials;
     struct answer answer;
     struct ack_option ack;
+    struct listing listing;
     handler *finish; /* in PHASE_WAIT */
     struct watch *watch;
     struct date date;
@@ -74,12 +78,19 @@ void http_session_free(struct http_session *s)
 {
     if (!s) return;
     blocked_cancel(&s->context.blocked);
+    command_release_jobs(&s->context);
+    listing_release(&s->listing);
     watch_free(s->watch);
     request_release(&s->request);
     habit_release(&s->habit);
     answer_release(&s->answer);
     credentials_release(&s->credentials);
     mem_free(s);
+}
+
+bool http_session_has_begun(const struct http_session *s)
+{
+    return s->context.jobs != NULL;
 }
 
 bool http_session_in_head(const struct http_session *s)
@@ -114,6 +125,7 @@ static struct exchange session_exchange(struct http_session *s)
         .is_unchecked = s->credentials.is_unchecked,
         .answer = &s->answer,
         .ack = &s->ack,
+        .listing = &s->listing,
     };
 }
 
@@ -143,7 +155,10 @@ static void session_answer(struct http_session *s, struct feeding *f)
         .old_version = s->request.old_version,
         .date = &s->date,
     };
+    const bool moves_body = !frame.without_body && a->body.len >= BUFFER_MOVE_BYTES_MIN;
+    frame.without_body |= moves_body;
     answer_write(a, &frame, f->out);
+    if (moves_body) buffer_move(f->out, &s->answer.body);
     stats_add(s->context.service->stats, STAT_http_requests, 1);
     if (a->status >= 400) stats_add(s->context.service->stats, STAT_http_errors, 1);
     if (s->context.service->responses) response_counts_add(s->context.service->responses, s->request.method, a);
@@ -196,6 +211,28 @@ static void audit(const struct http_session *s)
     command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, r->body.len > 0 ? 2 : 1);
 }
 
+static void session_conclude(struct http_session *s, const struct exchange *x, struct feeding *f)
+{
+    s->finish = x->finish;
+    if (x->finish)
+        s->phase = PHASE_WAIT;
+    else
+        session_answer(s, f);
+}
+
+static void session_run_jobs(struct http_session *s, struct feeding *f)
+{
+    enum err err = command_step_jobs(&s->context);
+    if (err == ERR_PARTIAL && blocked_yield(&s->context.blocked, s->context.service) == ERR_OK) {
+        s->phase = PHASE_JOBS;
+        return;
+    }
+    if (err == ERR_PARTIAL) err = command_finish_jobs(&s->context);
+    struct exchange x = session_exchange(s);
+    if (exchange_succeeded(&x, err)) ack_begin(&x);
+    session_conclude(s, &x, f);
+}
+
 /* The request is complete. */
 static void session_execute(struct http_session *s, struct feeding *f)
 {
@@ -214,17 +251,17 @@ static void session_execute(struct http_session *s, struct feeding *f)
         session_defer(s, f);
         return;
     }
+    if (s->context.jobs) {
+        session_run_jobs(s, f);
+        return;
+    }
     if (handle) ack_begin(&x);
     /* An unauthenticated connection has a time limit, which would cut a kept-alive probe off in mid-request. */
     if (handle && http_session_is_stranger(s)) s->answer.close = true;
-    if (x.watch) {
+    if (x.watch)
         session_watch(s, x.watch, f);
-    } else if (x.finish) {
-        s->finish = x.finish;
-        s->phase = PHASE_WAIT;
-    } else {
-        session_answer(s, f);
-    }
+    else
+        session_conclude(s, &x, f);
 }
 
 /* Before a body comes: for a client that asks, and where not everybody may send one. False: it was told no, and whether
@@ -392,13 +429,21 @@ static bool step_deferred(struct http_session *s, struct feeding *f)
     return true;
 }
 
+static bool step_jobs(struct http_session *s, struct feeding *f)
+{
+    f->result.wait = f->result.works = !s->context.blocked.is_ready;
+    if (f->result.wait) return false;
+    session_run_jobs(s, f);
+    return true;
+}
+
 static bool step_wait(struct http_session *s, struct feeding *f)
 {
     f->result.wait = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
     struct exchange x = session_exchange(s);
     s->finish(&x);
-    session_answer(s, f);
+    session_conclude(s, &x, f);
     if (!x.streams) return true;
     f->result.close = false;
     s->phase = PHASE_STREAM;
@@ -438,6 +483,8 @@ static bool session_step(struct http_session *s, struct feeding *f)
         return step_trailer(s, f);
     case PHASE_DEFERRED:
         return step_deferred(s, f);
+    case PHASE_JOBS:
+        return step_jobs(s, f);
     case PHASE_WAIT:
         return step_wait(s, f);
     case PHASE_STREAM:
@@ -456,8 +503,8 @@ static bool session_step(struct http_session *s, struct feeding *f)
  * then, and what was sent behind it would be left lying. */
 static bool session_yields(const struct http_session *s, const struct feeding *f, size_t out_bytes)
 {
-    const bool must_say =
-        s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_WAIT || s->phase == PHASE_STREAM;
+    const bool must_say = s->phase == PHASE_LOGIN || s->phase == PHASE_DEFERRED || s->phase == PHASE_JOBS ||
+                          s->phase == PHASE_WAIT || s->phase == PHASE_STREAM;
     if (must_say || s->phase == PHASE_WATCH || f->result.consumed == 0) return false;
     return f->result.consumed >= FEED_BYTES_MAX || out_bytes >= FEED_OUT_BYTES;
 }

@@ -20,6 +20,8 @@ MUST_USE struct http_session *http_session_new(const struct service *service, co
 bool http_session_is_stranger(const struct http_session *s);
 /* Whether a reload has removed or changed the user who logged in on it. */
 bool http_session_is_revoked(const struct http_session *s);
+/* A write is under way that has to be fed to its end, even if the client has gone. */
+bool http_session_has_begun(const struct http_session *s);
 void http_session_free(struct http_session *s); /* NULL is fine; cancels what is under way */
 
 /* As resp_session_feed. */

@@ -186,9 +186,10 @@ static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t c
     return err;
 }
 
-enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
-                          bool *ret_done, uint64_t *ret_commit)
+enum err keyspace_start_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
+                                bool *ret_done, uint64_t *ret_commit, struct key_job **ret_jobs)
 {
+    *ret_jobs = NULL;
     struct setting *settings = mem_alloc_zero(count, sizeof *settings);
     if (!settings) return ERR_NOMEM;
     for (uint32_t i = 0; i < count; i++) {
@@ -208,12 +209,18 @@ enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, 
     for (uint32_t i = 0; i < count; i++) {
         if (i + 1 == count || settings[i].shard != settings[i + 1].shard) spinlock_give(&settings[i].shard->lock);
     }
-    for (uint32_t i = 0; i < count; i++) {
-        const enum err finished = key_job_finish(settings[i].job, &commit);
-        if (err == ERR_OK) err = finished;
-    }
+    for (uint32_t i = 0; i < count; i++) key_job_push(ret_jobs, settings[i].job);
     mem_free(settings);
     *ret_done = done;
     *ret_commit = commit;
     return err;
+}
+
+enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
+                          bool *ret_done, uint64_t *ret_commit)
+{
+    struct key_job *jobs;
+    const enum err err = keyspace_start_set_all(k, items, count, if_absent, ret_done, ret_commit, &jobs);
+    const enum err finished = key_job_finish(jobs, ret_commit);
+    return err != ERR_OK ? err : finished;
 }

@@ -81,6 +81,10 @@ struct named_amount {
 };
 MUST_USE enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
                                    bool *ret_done, uint64_t *ret_commit);
+/* The same, but it leaves the large collections that it replaces to the list *ret_jobs, also after an error. */
+MUST_USE enum err keyspace_start_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count,
+                                         bool if_absent, bool *ret_done, uint64_t *ret_commit,
+                                         struct key_job **ret_jobs);
 
 /* FLUSHALL: deletes each counter that exists, in slices, while others are served. A counter that is made meanwhile may
  * stay. Zero-initialised is the beginning; call it until it has ended. What is refused is refused by the first call,

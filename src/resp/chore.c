@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "base/buffer_move.h"
 #include "command/admin.h"
+#include "command/jobs.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
 #include "resp/shared.h"
@@ -31,6 +33,33 @@ void chore_begin(struct resp_session *s, chore_slice *slice)
     s->pause.waits = true;
 }
 
+static bool jobs_slice(struct resp_session *s)
+{
+    const enum err err = command_step_jobs(&s->context);
+    if (err == ERR_PARTIAL) return false;
+    if (succeeded(s, err)) buffer_move(s->reply.out, &s->chore.reply);
+    return true;
+}
+
+/* The first slice runs in the same call of the session as the handler, so nothing of the reply has been sent. */
+static bool hold_reply_slice(struct resp_session *s)
+{
+    struct chore *c = &s->chore;
+    struct buffer *out = s->reply.out;
+    if (out->len > c->reply_at) {
+        buffer_bytes(&c->reply, bytes_of(out->ptr + c->reply_at, out->len - c->reply_at));
+        out->len = c->reply_at;
+    }
+    c->slice = jobs_slice;
+    return false;
+}
+
+void chore_begin_jobs(struct resp_session *s)
+{
+    s->chore.reply_at = s->reply.out->len;
+    chore_begin(s, hold_reply_slice);
+}
+
 bool chore_go_on(struct resp_session *s)
 {
     struct chore *c = &s->chore;
@@ -56,6 +85,9 @@ void chore_release(struct resp_session *s)
     struct chore *c = &s->chore;
     if (c->turns) s->service->ops->turns_end(c->turns);
     command_flush_end(&s->context, &c->flush);
+    command_release_jobs(&s->context);
+    buffer_release(&c->reply);
+    listing_release(&c->listing);
     buffer_release(&c->pattern);
     sieve_release(&c->sieve);
     slow_drop(c->slow);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* chore: a command that takes long (FLUSHALL, KEYS, PUBSUB CHANNELS), done in slices. What its client sent behind it
- * waits; others are served after each slice. Private to resp. */
+/* chore: a command that takes long (FLUSHALL, KEYS, DEL of a large hash), done in slices. What its client sent behind
+ * it waits; others are served after each slice. Private to resp. */
 #ifndef QUIPU_RESP_CHORE_H
 #define QUIPU_RESP_CHORE_H
 
 #include "base/bytes.h"
-#include "node/counters.h"
+#include "command/listing.h"
 #include "resp/sieve.h"
 
+struct member_format;
 struct resp_session;
 struct slow;
 
@@ -22,14 +23,22 @@ struct chore {
     uint32_t home;    /* through channels */
     struct sieve sieve;
     struct buffer pattern; /* the sieve's */
-    struct slow *slow;     /* for the log, if the slices take long; NULL: nobody is interested */
-    uint64_t us;           /* that they took */
+    struct buffer reply;   /* what is written of it so far */
+    size_t reply_at;       /* where the handler began a reply that waits for jobs */
+    struct listing listing;
+    const struct member_format *format;
+    uint64_t members;  /* in `reply` */
+    struct slow *slow; /* for the log, if the slices take long; NULL: nobody is interested */
+    uint64_t us;       /* that they took */
 };
 
 /* Keeps a pattern for the sieve. False after an error reply. */
 bool chore_look_for(struct resp_session *s, struct bytes pattern);
 /* The session pauses. What the slices need is in s->chore already; arguments of the command are gone by then. */
 void chore_begin(struct resp_session *s, chore_slice *slice);
+/* Call after a write that has left jobs (command/jobs.h), and before writing its reply. The reply is held back until
+ * they are done, and replaced if one fails. */
+void chore_begin_jobs(struct resp_session *s);
 /* True when it is over. */
 bool chore_go_on(struct resp_session *s);
 void chore_release(struct resp_session *s);

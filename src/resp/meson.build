@@ -6,6 +6,7 @@ resp_sources = files(
   'consistency.c',
   'loading.c',
   'locking.c',
+  'members_reply.c',
   'parser.c',
   'reply.c',
   'session.c',

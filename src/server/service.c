@@ -142,6 +142,12 @@ static void *service_await_clear(void *worker, const atomic_bool *flag, uint32_t
     return loading_wait_start(worker_loop(worker), flag, timeout_ms, done, context);
 }
 
+static void service_commit(void *server)
+{
+    struct server *s = server;
+    node_thread_note_dirty(s->node_thread);
+}
+
 static void service_stop(void *server)
 {
     struct server *s = server;
@@ -193,6 +199,7 @@ const struct service_ops server_service_ops = {
     .waker_wake = waker_wake,
     .waker_free = waker_free,
     .alone = worker_serve_alone,
+    .commit = service_commit,
     .stop = service_stop,
     .end_killed = service_end_killed,
 };

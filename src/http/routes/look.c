@@ -4,7 +4,7 @@
  * A cursor says where the list goes on, and nothing is kept for it. A page ends when it is full, but also when much was
  * looked at and little fitted: it may be short, or empty, with more behind it. Counters lie in another order in each
  * process, so a cursor bears the mark of the one that it is from. */
-#include "command/fields.h"
+#include "command/listing.h"
 #include "command/scan.h"
 #include "http/exchange.h"
 #include "http/query.h"
@@ -121,40 +121,79 @@ void route_list_hashes(struct exchange *x)
     list_keys(x, true);
 }
 
-static void write_hash(struct page *page, struct bytes name, const struct seen *hash, struct member_page *fields)
+/* The fields of a hash */
+
+/* These two return false if they have answered with an error. */
+static bool hash_is_read(struct exchange *x, enum err err, const struct seen *hash)
 {
-    struct buffer *body = &page->exchange->answer->body;
-    buffer_u8(body, '{');
-    hash_write(body, name, hash);
-    buffer_text(body, ",\"fields\":[");
-    for (struct member_value field; member_page_next(fields, &field);) {
-        buffer_text(body, page->count++ > 0 ? ",{" : "{");
+    if (!exchange_succeeded(x, err)) return false;
+    if (!hash->exists) answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such hash");
+    return hash->exists;
+}
+
+static bool begin_hash(struct exchange *x, enum err err, struct bytes name, const struct seen *hash)
+{
+    if (!hash_is_read(x, err, hash)) return false;
+    buffer_u8(&x->answer->body, '{');
+    hash_write(&x->answer->body, name, hash);
+    buffer_text(&x->answer->body, ",\"fields\":[");
+    return true;
+}
+
+static void write_fields(struct buffer *body, struct member_page *fields)
+{
+    for (struct member_value field; !body->failed && member_page_next(fields, &field);) {
+        buffer_text(body, body->ptr[body->len - 1] == '[' ? "{" : ",{");
         counter_write(body, field.name, &(struct seen){ .value = field.value });
         buffer_u8(body, '}');
     }
-    page->scan.cursor.cell = fields->cursor;
-    page_end(page, fields->cursor > 0);
 }
 
-/* All fields at one instant, unless the client asks for pages. */
+static void read_next_fields(struct exchange *x);
+
+static void go_on_listing(struct exchange *x, bool is_read)
+{
+    if (is_read) write_fields(&x->answer->body, &x->listing->page);
+    if (is_read && listing_has_more(x->listing))
+        exchange_block(x, blocked_yield(&x->context->blocked, x->service), read_next_fields);
+    else if (is_read)
+        buffer_text(&x->answer->body, "]}");
+    if (!x->finish) listing_release(x->listing);
+}
+
+static void read_next_fields(struct exchange *x)
+{
+    go_on_listing(x, hash_is_read(x, command_list_next(x->context, x->listing), &x->listing->key));
+}
+
+static void read_page_of_fields(struct exchange *x, struct key key, struct page *page)
+{
+    struct seen hash;
+    struct member_page fields = { .cursor = page->scan.cursor.cell };
+    const enum err err = command_scan_members(x->context, key, KEY_HASH, (uint32_t)page->limit, &fields, &hash);
+    if (begin_hash(x, err, key.name, &hash)) {
+        write_fields(&x->answer->body, &fields);
+        page->scan.cursor.cell = fields.cursor;
+        page_end(page, fields.cursor > 0);
+    }
+    buffer_release(&fields.bytes);
+}
+
+/* All fields, unless the client asks for pages. */
 void route_hash_get(struct exchange *x)
 {
     struct page page = { .limit = PAGE_LIMIT_MAX, .exchange = x };
     struct name name;
-    struct seen hash;
     uint32_t times;
     if (!exchange_counter(x, x->segment, false, &name) || !page_read(x, &page)) return;
-    const bool is_paged = query_find(x->request->query, bytes_of_text("limit"), &times).len > 0;
-    const uint32_t count_max = is_paged ? (uint32_t)page.limit : UINT32_MAX;
     const struct key key = command_lock_key(x->context, bytes_of(name.ptr, name.len));
-    struct member_page fields = { .cursor = page.scan.cursor.cell };
-    if (exchange_succeeded(x, command_fields_scan(x->context, key, count_max, &fields, &hash))) {
-        if (hash.exists)
-            write_hash(&page, key.name, &hash, &fields);
-        else
-            answer_fail(x->answer, FAULT_NOT_FOUND, "there is no such hash");
+    if (query_find(x->request->query, bytes_of_text("limit"), &times).len > 0) {
+        read_page_of_fields(x, key, &page);
+        return;
     }
-    buffer_release(&fields.bytes);
+    x->listing->page.cursor = page.scan.cursor.cell;
+    const enum err err = command_list_first(x->context, key, KEY_HASH, x->listing);
+    go_on_listing(x, begin_hash(x, err, key.name, &x->listing->key));
 }
 
 /* Explain */

@@ -22,6 +22,7 @@ struct progress {
 
 struct key_job {
     struct keyspace *k;
+    struct key_job *next;
     struct key_ref from, to;
     struct progress progress;
     uint32_t uncommitted; /* members visited since a commit last took the changes */
@@ -107,6 +108,9 @@ static enum err start(struct progress *p, struct open_key *from, struct open_key
 
 enum err key_delete_members(struct open_key *o, struct key_job **ret_job)
 {
+    const struct collection *h = key_collection(o);
+    *ret_job = NULL;
+    if (h && !h->groups && !h->is_ungrouped) return ERR_OK; /* only tombstones */
     return start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, ret_job);
 }
 
@@ -154,22 +158,33 @@ uint64_t key_job_commit(const struct key_job *job)
     return job->progress.commit;
 }
 
-void key_job_free(struct key_job *job)
+void key_job_push(struct key_job **list, struct key_job *jobs)
 {
-    if (job) keyspace_end_work(job->k);
+    if (!jobs) return;
+    struct key_job *last = jobs;
+    while (last->next) last = last->next;
+    last->next = *list;
+    *list = jobs;
+}
+
+void key_job_pop(struct key_job **list)
+{
+    struct key_job *job = *list;
+    *list = job->next;
+    keyspace_end_work(job->k);
     mem_free(job);
 }
 
 enum err key_job_finish(struct key_job *job, uint64_t *commit)
 {
-    if (!job) return ERR_OK;
     enum err err = ERR_OK;
-    while (job->progress.phase != FINISHED) {
-        spinlock_pause();
-        err = key_job_step(job);
+    for (; job; key_job_pop(&job)) {
+        while (err == ERR_OK && job->progress.phase != FINISHED) {
+            spinlock_pause();
+            err = key_job_step(job);
+        }
+        depend_on(commit, job->progress.commit);
     }
-    depend_on(commit, job->progress.commit);
-    key_job_free(job);
     return err;
 }
 

@@ -21,9 +21,11 @@ enum job_state key_job_state(struct key_job *job);
 MUST_USE enum err key_job_step(struct key_job *job);
 /* What the reply waits for. */
 uint64_t key_job_commit(const struct key_job *job);
-/* NULL is fine. Until then the node neither leaves its cluster nor changes its replica id. */
-void key_job_free(struct key_job *job);
-/* Takes all remaining steps, raises *commit and frees the job. NULL is fine. */
+/* Jobs form lists, of which the functions above see the first. These add a list (NULL is fine), and free the first.
+ * While a job exists, the node neither leaves its cluster nor changes its replica id. */
+void key_job_push(struct key_job **list, struct key_job *jobs);
+void key_job_pop(struct key_job **list);
+/* Takes all remaining steps of a list, without waiting for commits, raises *commit and frees it. NULL is fine. */
 MUST_USE enum err key_job_finish(struct key_job *job, uint64_t *commit);
 
 /* Sets `to` to the value and TTL that `from` has on this node. */

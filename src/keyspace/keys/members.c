@@ -10,13 +10,12 @@ struct scan {
     uint64_t commit;
 };
 
-/* The next member that exists. After the last it returns false, and the cursor is 0. */
+/* The next member that exists. False after the last, and then the cursor is 0, or when the slice is used up. */
 static bool scan_next(struct scan *scan, struct member_value *ret_member)
 {
-    for (;;) {
+    while (scan->visited++ <= KEY_ATOMIC_MEMBERS_MAX) {
         struct key_member m;
         struct seen seen;
-        if (++scan->visited % (KEY_ATOMIC_MEMBERS_MAX + 2) == 0) key_yield(&scan->key);
         if (!key_member_next(&scan->key, &scan->cursor, &m)) return false;
         key_member_see(&scan->key, &m, &seen);
         if (seen.commit > scan->commit) scan->commit = seen.commit;
@@ -24,6 +23,7 @@ static bool scan_next(struct scan *scan, struct member_value *ret_member)
         *ret_member = (struct member_value){ m.name, seen.value, true };
         return true;
     }
+    return false;
 }
 
 static enum err fill_page(struct scan *scan, uint32_t count_max, struct member_page *page)
@@ -69,17 +69,28 @@ bool member_page_next(struct member_page *page, struct member_value *ret_member)
     return true;
 }
 
+static uint64_t digest_slice(struct scan *scan)
+{
+    uint64_t sum = 0;
+    scan->visited = 0;
+    for (struct member_value member; scan_next(scan, &member);) {
+        const uint64_t pair[] = { keyspace_hash_key(scan->key.k, member.name), (uint64_t)member.value };
+        sum ^= keyspace_hash_key(scan->key.k, bytes_of(pair, sizeof pair));
+    }
+    return sum;
+}
+
 void keyspace_fingerprint(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen)
 {
     struct scan scan = { .key = key_lock(k, key) };
     key_read(&scan.key, ret_seen);
     if (ret_seen->exists && ret_seen->type != KEY_COUNTER) {
-        uint64_t sum = ret_seen->type;
         scan.type = ret_seen->type;
         scan.commit = ret_seen->commit;
-        for (struct member_value member; scan_next(&scan, &member);) {
-            const uint64_t pair[] = { keyspace_hash_key(k, member.name), (uint64_t)member.value };
-            sum ^= keyspace_hash_key(k, bytes_of(pair, sizeof pair));
+        uint64_t sum = ret_seen->type ^ digest_slice(&scan);
+        while (scan.cursor > 0) {
+            key_yield(&scan.key);
+            sum ^= digest_slice(&scan);
         }
         ret_seen->value = (int64_t)sum;
         ret_seen->commit = scan.commit;

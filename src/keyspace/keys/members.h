@@ -12,7 +12,8 @@ struct member_value {
     bool exists; /* a result: after a read, or before a write */
 };
 
-/* A copy of some members. One that exists from the first page to the last is on exactly one of them. */
+/* A copy of some members. One that exists from the first page to the last is on exactly one of them. A page
+ * of a large collection takes bounded work, so it may be short or empty with more behind it. */
 struct member_page {
     uint32_t cursor; /* 0 before the first page and after the last; any value is safe */
     uint32_t count;

@@ -83,7 +83,7 @@ enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name,
         err = ERR_OK;
     }
     spinlock_give(&s->lock);
-    return ret_changed->job ? changed_finish(ret_changed) : err;
+    return ret_changed->job && !change->leaves_job ? changed_finish(ret_changed) : err;
 }
 
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id)

@@ -146,7 +146,7 @@ static bool set_all(struct resp_session *s, const struct request *q, bool if_abs
     if (!items_read(s, q, &items)) return false;
     const enum err err = command_set_all(&s->context, items, q->argc / 2, if_absent, ret_is_done);
     mem_free(items);
-    return succeeded(s, err);
+    return succeeded(s, await_jobs(s, err));
 }
 
 void assign_mset(struct resp_session *s, const struct request *q)

@@ -84,6 +84,7 @@ void client_note(struct resp_session *s, const struct command *c)
     memory += card->introduction.name.cap + card->introduction.library.cap + card->introduction.library_version.cap;
     if (s->transaction) memory += transaction_bytes(s->transaction);
     if (s->ears) memory += ears_bytes(s->ears);
+    memory += s->chore.reply.cap;
     atomic_store_explicit(&card->db, s->context.db, memory_order_relaxed);
     atomic_store_explicit(&card->command, c, memory_order_relaxed);
     atomic_store_explicit(&card->active_ms, status_clock_ms(s->service), memory_order_relaxed);

@@ -14,6 +14,12 @@ static inline bool succeeded(struct resp_session *s, enum err err)
     if (err != ERR_OK) reply_refused(s, err);
     return err == ERR_OK;
 }
+/* Call between a write that may replace a collection and its reply. Returns the write's result. */
+MUST_USE static inline enum err await_jobs(struct resp_session *s, enum err err)
+{
+    if (s->context.jobs) chore_begin_jobs(s);
+    return err;
+}
 /* In Redis's words, without the ERR that it begins with, unless it has a code of its own. */
 const char *refusal_text(enum err err);
 /* The value, or null where there is no counter. */

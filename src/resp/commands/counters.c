@@ -99,7 +99,7 @@ bool counter_see(struct resp_session *s, const struct request *q, struct seen *r
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,
                     struct changed *ret_changed)
 {
-    return succeeded(s, command_apply(&s->context, request_key(q), change, ret_changed));
+    return succeeded(s, await_jobs(s, command_apply(&s->context, request_key(q), change, ret_changed)));
 }
 
 static inline void counter_add(struct resp_session *s, const struct request *q, int64_t delta)

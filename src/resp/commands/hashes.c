@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "command/fields.h"
 #include "resp/commands/counter.h"
+#include "resp/members_reply.h"
 
 /* The arguments after the key: names, or with has_values pairs of name and value. NULL after an error reply. */
 static struct member_value *fields_read(struct resp_session *s, const struct request *q, bool has_values,
@@ -123,33 +124,36 @@ void hash_hlen(struct resp_session *s, const struct request *q)
 
 /* Reading all fields */
 
-enum columns { NAMES, VALUES, NAMES_AND_VALUES };
-
-static void reply_all(struct resp_session *s, const struct request *q, enum columns columns)
+static void write_name(struct reply *r, const struct member_value *field)
 {
-    struct member_page page = { 0 };
-    struct seen hash;
-    if (succeeded(s, command_fields_scan(&s->context, request_key(q), UINT32_MAX, &page, &hash))) {
-        (columns == NAMES_AND_VALUES ? reply_map : reply_array)(&s->reply, page.count);
-        for (struct member_value field; member_page_next(&page, &field);) {
-            if (columns != VALUES) reply_bulk(&s->reply, field.name);
-            if (columns != NAMES) reply_bulk_integer(&s->reply, field.value);
-        }
-    }
-    buffer_release(&page.bytes);
+    reply_bulk(r, field->name);
+}
+
+static void write_value(struct reply *r, const struct member_value *field)
+{
+    reply_bulk_integer(r, field->value);
+}
+
+static void write_pair(struct reply *r, const struct member_value *field)
+{
+    write_name(r, field);
+    write_value(r, field);
 }
 
 void hash_hgetall(struct resp_session *s, const struct request *q)
 {
-    reply_all(s, q, NAMES_AND_VALUES);
+    static const struct member_format format = { KEY_HASH, reply_map, write_pair };
+    reply_members(s, request_key(q), &format);
 }
 
 void hash_hkeys(struct resp_session *s, const struct request *q)
 {
-    reply_all(s, q, NAMES);
+    static const struct member_format format = { KEY_HASH, reply_array, write_name };
+    reply_members(s, request_key(q), &format);
 }
 
 void hash_hvals(struct resp_session *s, const struct request *q)
 {
-    reply_all(s, q, VALUES);
+    static const struct member_format format = { KEY_HASH, reply_array, write_value };
+    reply_members(s, request_key(q), &format);
 }

@@ -88,7 +88,8 @@ void counter_increx(struct resp_session *s, const struct request *q)
     if (!increx_read(s, q, &x)) return;
     struct changed changed;
     const struct request_id id = x.has_id ? request_id_of(x.id) : (struct request_id){ 0 };
-    enum err err = command_apply_once(&s->context, request_key(q), &x.change, x.has_id ? &id : NULL, &changed);
+    enum err err =
+        await_jobs(s, command_apply_once(&s->context, request_key(q), &x.change, x.has_id ? &id : NULL, &changed));
     if (err == ERR_RANGE) {
         reply_error(&s->reply, "ERR applied increment would overflow");
         return;

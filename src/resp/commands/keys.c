@@ -3,18 +3,28 @@
 #include "command/admin.h"
 #include "resp/commands/counter.h"
 
+static bool is_named_before(const struct request *q, uint32_t index)
+{
+    for (uint32_t i = 1; i < index; i++) {
+        if (bytes_equal(request_arg(q, i), request_arg(q, index))) return true;
+    }
+    return false;
+}
+
 void keys_del(struct resp_session *s, const struct request *q)
 {
     if (!names_are_sound(s, q, 1, 1)) return;
     const struct change change = { .kind = CHANGE_DELETE, .any_type = true };
     int64_t count = 0;
-    for (uint32_t i = 1; i < q->argc; i++) {
-        struct changed changed;
-        const struct key key = command_key(&s->context, request_arg(q, i));
-        if (!succeeded(s, command_apply(&s->context, key, &change, &changed))) return;
-        count += changed.done;
+    enum err err = ERR_OK;
+    for (uint32_t i = 1; err == ERR_OK && i < q->argc; i++) {
+        struct changed changed = { 0 };
+        const struct key_job *jobs = s->context.jobs;
+        err = command_apply(&s->context, command_key(&s->context, request_arg(q, i)), &change, &changed);
+        /* A large collection exists until its job has run. */
+        count += changed.done && (s->context.jobs == jobs || !is_named_before(q, i));
     }
-    reply_integer(&s->reply, count);
+    if (succeeded(s, await_jobs(s, err))) reply_integer(&s->reply, count);
 }
 
 void keys_type(struct resp_session *s, const struct request *q)
@@ -58,7 +68,7 @@ static void rename_key(struct resp_session *s, const struct request *q, bool rep
     struct copy_request request = copy_request_of(s, q);
     request.moves = true;
     request.replaces = replaces;
-    const enum err err = command_copy(&s->context, &request);
+    const enum err err = await_jobs(s, command_copy(&s->context, &request));
     if (err == ERR_NOT_FOUND)
         reply_error(&s->reply, "ERR no such key");
     else if (err != ERR_OK && err != ERR_EXISTS)
@@ -96,7 +106,7 @@ void keys_copy(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "ERR source and destination objects are the same");
         return;
     }
-    const enum err err = command_copy(&s->context, &request);
+    const enum err err = await_jobs(s, command_copy(&s->context, &request));
     if (err == ERR_NOT_FOUND || err == ERR_EXISTS || succeeded(s, err)) reply_integer(&s->reply, err == ERR_OK);
 }
 

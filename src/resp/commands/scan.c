@@ -2,7 +2,7 @@
 /* Which keys and fields there are: SCAN, HSCAN, KEYS and RANDOMKEY. */
 #include "command/scan.h"
 #include "base/random.h"
-#include "command/fields.h"
+#include "command/listing.h"
 #include "resp/commands/counter.h"
 #include "resp/sieve.h"
 
@@ -146,9 +146,9 @@ static enum err match_fields(struct resp_session *s, const struct request *q, co
     do {
         struct seen hash;
         struct member_value field;
-        err = command_fields_scan(&s->context, request_key(q), 1, &page, &hash);
+        err = command_scan_members(&s->context, request_key(q), KEY_HASH, 1, &page, &hash);
         if (err == ERR_OK && member_page_next(&page, &field)) sieve_match_field(sieve, field.name, field.value);
-    } while (err == ERR_OK && page.cursor > 0 && --left > 0 && !sieve_is_tired(sieve));
+    } while (err == ERR_OK && page.cursor > 0 && page.count > 0 && --left > 0 && !sieve_is_tired(sieve));
     s->chore.walk.cell = page.cursor;
     buffer_release(&page.bytes);
     return err;

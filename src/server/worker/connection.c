@@ -59,6 +59,7 @@ static void on_closed(uv_handle_t *handle)
 /* What has begun is done whole, though nobody reads of it any more. */
 static bool has_begun(const struct connection *c)
 {
+    if (c->protocol == PROTOCOL_HTTP) return http_session_has_begun(c->session.http);
     return c->protocol == PROTOCOL_RESP && resp_session_has_begun(c->session.resp);
 }
 
@@ -70,10 +71,10 @@ void connection_close(struct connection *c)
     connections_charge(c, 0);
     connections_unwait(c);
     connections_unsilence(c);
-    if (has_begun(c))
-        resp_session_abandon(c->session.resp);
-    else
+    if (!has_begun(c))
         session_free(c);
+    else if (c->protocol == PROTOCOL_RESP)
+        resp_session_abandon(c->session.resp);
     uv_close((uv_handle_t *)&c->tcp, on_closed);
 }
 

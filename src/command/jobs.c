@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/jobs.h"
+
+#include "base/lock.h"
+#include "command/audit.h"
+#include "command/key_locks.h"
+
+/* About five seconds. A disk that is full or hangs must not block a worker for good. */
+#define COMMIT_PAUSES_MAX 50000u
+
+static bool awaits_commit(const struct command_context *c)
+{
+    return c->jobs && key_job_state(c->jobs) == JOB_AWAITS_COMMIT;
+}
+
+static enum err step(struct command_context *c)
+{
+    if (!c->is_atomic) key_locks_take(c->service, LOCKS_ALL);
+    const enum err err = key_job_step(c->jobs);
+    if (!c->is_atomic) key_locks_release(c->service);
+    command_depend_on(c, key_job_commit(c->jobs));
+    if (err != ERR_OK) command_audit_refusal(c, err);
+    if (key_job_state(c->jobs) == JOB_IS_DONE) key_job_pop(&c->jobs);
+    while (err != ERR_OK && c->jobs) key_job_pop(&c->jobs);
+    return c->jobs ? ERR_PARTIAL : err;
+}
+
+enum err command_step_jobs(struct command_context *c)
+{
+    if (!c->jobs) return ERR_OK;
+    if (!awaits_commit(c)) return step(c);
+    key_locks_release(c->service);
+    spinlock_pause(); /* the event loop does not sleep between turns, and the commit needs a core */
+    return ERR_PARTIAL;
+}
+
+enum err command_finish_jobs(struct command_context *c)
+{
+    const struct service *service = c->service;
+    enum err err = ERR_OK;
+    for (uint32_t pauses = 0; c->jobs; spinlock_pause()) { /* the node thread needs the shard's lock too */
+        if (!awaits_commit(c)) {
+            pauses = 0;
+        } else if (service->ops->commit && pauses < COMMIT_PAUSES_MAX) {
+            if (pauses++ == 0) service->ops->commit(service->server);
+            continue;
+        }
+        err = step(c);
+    }
+    return err;
+}
+
+enum err command_adopt_jobs(struct command_context *c, struct key_job *jobs)
+{
+    key_job_push(&c->jobs, jobs);
+    return c->is_atomic ? command_finish_jobs(c) : ERR_OK;
+}
+
+void command_release_jobs(struct command_context *c)
+{
+    const enum err err = command_finish_jobs(c);
+    (void)err; /* step has logged it */
+}

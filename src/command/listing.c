@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "command/listing.h"
+
+enum err command_scan_members(struct command_context *c, struct key key, enum key_type type, uint32_t count_max,
+                              struct member_page *page, struct seen *ret_key)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    enum err err = command_check_key(c, RIGHT_READ, key.name);
+    if (err != ERR_OK) return err;
+    const bool is_first_page = page->cursor == 0;
+    err = keyspace_scan_members(c->service->keyspace, &ref, type, count_max, page, ret_key);
+    command_depend_on(c, ret_key->commit);
+    if (!is_first_page) return err;
+    command_record_read(c, ret_key);
+    command_record_lookup(c, ret_key->exists);
+    return err;
+}
+
+enum err command_list_first(struct command_context *c, struct key key, enum key_type type, struct listing *l)
+{
+    const enum err err = command_scan_members(c, key, type, UINT32_MAX, &l->page, &l->key);
+    if (err != ERR_OK || !listing_has_more(l)) return err;
+    l->hash = key.hash;
+    l->type = type;
+    buffer_bytes(&l->name, key.name);
+    return buffer_end(&l->name);
+}
+
+enum err command_list_next(struct command_context *c, struct listing *l)
+{
+    REQUIRE(listing_has_more(l));
+    key_locks_take(c->service, command_lock_of(c, l->hash));
+    return command_scan_members(c, (struct key){ buffer_view(&l->name), l->hash }, l->type, UINT32_MAX, &l->page,
+                                &l->key);
+}
+
+void listing_release(struct listing *l)
+{
+    buffer_release(&l->name);
+    buffer_release(&l->page.bytes);
+    *l = (struct listing){ 0 };
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* listing: reading all members of a collection of any type, one page per turn of the event loop. A collection that
+ * is not large (keyspace/keys/members.h) has one page, and is read atomically. */
+#ifndef QUIPU_COMMAND_LISTING_H
+#define QUIPU_COMMAND_LISTING_H
+
+#include "command/counter.h"
+
+/* Starts as zeroes. */
+struct listing {
+    struct buffer name; /* of the key, once there is a second page */
+    uint64_t hash;
+    enum key_type type;
+    struct member_page page; /* the latest */
+    struct seen key;         /* as of that page. If it does not exist any more, the earlier pages are void */
+};
+
+/* These read the first and the next page. Errors are those of command_scan_members. */
+MUST_USE enum err command_list_first(struct command_context *c, struct key key, enum key_type type, struct listing *l);
+MUST_USE enum err command_list_next(struct command_context *c, struct listing *l);
+static inline bool listing_has_more(const struct listing *l)
+{
+    return l->page.cursor > 0;
+}
+void listing_release(struct listing *l);
+
+/* One page. Errors are those of command_check_key and keyspace_scan_members. */
+MUST_USE enum err command_scan_members(struct command_context *c, struct key key, enum key_type type,
+                                       uint32_t count_max, struct member_page *page, struct seen *ret_key);
+
+#endif
