@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/keyspace/keyspace_cluster.h"
 
+#include "keyspace/receipts/receipts.h"
+
 void cluster_start(struct node *n, uint32_t index, int64_t skew_us)
 {
     *n = (struct node){ .index = index, .skew_us = skew_us };
@@ -94,9 +96,13 @@ static void hear_block(struct node *n, uint32_t from, const struct block *block)
     while (block_next(&r, n->replicas, &found, &entry) == ERR_OK) {
         cell_ref cell = CELL_REF_NONE;
         const uint64_t hash = keyspace_hash(n->keyspace, found);
+        struct entry older[BLOCK_OLDER_MAX];
+        uint32_t count = 0;
+        assert_ok(block_older(&r, n->replicas, older, &count));
         enum err err;
         mem_fail_at(n->fails);
-        while ((err = keyspace_join_older(n->keyspace, from + 1, hash, found, &entry, NULL, 0, &cell)) == ERR_NOMEM)
+        while ((err = keyspace_join_older(n->keyspace, from + 1, hash, found, &entry, older, count, &cell)) ==
+               ERR_NOMEM)
             continue;
         mem_fail_at(0);
         assert_ok(err);
@@ -144,4 +150,76 @@ void cluster_tidy(const struct cluster *c, struct node *n)
     } while (err == ERR_NOMEM || (err == ERR_OK && t.more));
     mem_fail_at(0);
     assert_ok(err);
+}
+
+void cluster_start_all(struct cluster *c, uint32_t count)
+{
+    *c = (struct cluster){ .count = count, .now_us = UINT64_C(1800000000000000) };
+    for (uint32_t i = 0; i < count; i++) {
+        struct node *n = &c->nodes[i];
+        cluster_start(n, i, 0);
+        keyspace_receipts(n->keyspace)->own_writer = *replicas_id(n->replicas, i + 1);
+        keyspace_receipts(n->keyspace)->own_nonce = i + 1;
+        keyspace_limit_ids(n->keyspace, ID_WINDOW_MS_DEFAULT, ID_MEMORY_DEFAULT);
+    }
+    c->empty_bytes = keyspace_bytes(c->nodes[0].keyspace);
+}
+
+void cluster_commit(struct cluster *c, struct node *n)
+{
+    cluster_take(c, n, ++c->commits);
+    cluster_publish_all(n);
+}
+
+static void hear_all_of(const struct cluster *c, struct node *n, const struct node *other)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        const uint32_t count = i == other->index ? other->published_count : other->heard[i];
+        if (i != n->index && count > 0) cluster_hear(n, &c->nodes[i], c->nodes[i].published[count - 1]->step);
+    }
+    cluster_ask(c, n, other);
+    keyspace_set_catching_up(n->keyspace, false);
+}
+
+void cluster_sync_pair(struct cluster *c, struct node *a, struct node *b)
+{
+    cluster_commit(c, a);
+    cluster_commit(c, b);
+    hear_all_of(c, a, b);
+    hear_all_of(c, b, a);
+}
+
+void cluster_sync(struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->count; i++) cluster_commit(c, &c->nodes[i]);
+    for (uint32_t i = 0; i < c->count * c->count; i++) {
+        if (i % c->count != i / c->count) hear_all_of(c, &c->nodes[i % c->count], &c->nodes[i / c->count]);
+    }
+}
+
+void cluster_check(const struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        const char *violation = keyspace_check(c->nodes[i].keyspace);
+        if (violation) fail_msg("node %u: %s", i, violation);
+    }
+}
+
+bool cluster_flush_frees_everything(struct cluster *c)
+{
+    struct flush flush = { 0 };
+    cluster_sync(c);
+    while (!flush.has_ended) assert_ok(keyspace_flush(c->nodes[0].keyspace, &flush, 1000));
+    c->now_us += UINT64_C(3600000000);
+    bool is_empty = false;
+    for (uint32_t round = 0; round < 30 && !is_empty; round++) {
+        cluster_sync(c);
+        is_empty = true;
+        for (uint32_t i = 0; i < c->count; i++) {
+            cluster_tidy(c, &c->nodes[i]);
+            is_empty &= keyspace_bytes(c->nodes[i].keyspace) == c->empty_bytes;
+        }
+        cluster_check(c);
+    }
+    return is_empty;
 }

@@ -13,7 +13,7 @@
 #include "keyspace/merge/keyspace_tidy.h"
 
 #define NODES_MAX 4u
-#define BLOCKS_MAX 256u
+#define BLOCKS_MAX 1024u
 #define FLIGHTS_MAX 3u
 
 struct block {
@@ -48,6 +48,8 @@ struct cluster {
     struct node nodes[NODES_MAX];
     uint32_t count;
     uint64_t now_us;
+    uint32_t commits;     /* by cluster_commit */
+    uint64_t empty_bytes; /* of a node, by cluster_start_all */
 };
 
 /* All know each other, node i as replica i + 1. */
@@ -64,5 +66,18 @@ void cluster_hear(struct node *n, const struct node *from, uint32_t step);
 /* What the other has heard of all; cluster_tidy goes by that. */
 void cluster_ask(const struct cluster *c, struct node *n, const struct node *other);
 void cluster_tidy(const struct cluster *c, struct node *n);
+
+/* --- Whole operations --- */
+
+/* With equal clocks, at a time of this century. */
+void cluster_start_all(struct cluster *c, uint32_t count);
+void cluster_commit(struct cluster *c, struct node *n);
+/* The nodes commit, and exchange all that they have, including what came from others. That ends catching up. */
+void cluster_sync_pair(struct cluster *c, struct node *a, struct node *b);
+void cluster_sync(struct cluster *c);
+/* Asserts the invariants of every node. */
+void cluster_check(const struct cluster *c);
+/* Runs FLUSHALL, lets an hour pass and collects garbage. True if every node is back at its initial size. */
+bool cluster_flush_frees_everything(struct cluster *c);
 
 #endif

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 # Nodes that are a keyspace each, of either core.
-keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', include_directories: root,
-  dependencies: [cmocka])
+keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', 'keyspace_script.c',
+  include_directories: root, dependencies: [cmocka])
 
 unit_tests = {
   'collector': { 'link': keyspace, 'threaded': false },
+  'expiry': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'keys': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'like_redis': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'keyspace_change': { 'link': keyspace, 'threaded': false },

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "test/unit/keyspace/keyspace_script.h"
+
+#include "keyspace/hash/fields.h"
+#include "keyspace/receipts/batch.h"
+#include "keyspace/receipts/duplicates.h"
+
+#include <stdio.h>
+
+#define NONE INT64_MIN
+
+struct player {
+    struct cluster cluster;
+    enum key_type type;
+    bool collects, has_split;
+    uint64_t fork;
+    const char *script, *step; /* for messages */
+};
+
+struct step {
+    char words[4][16];
+    const char *verb, *field;
+    int64_t number;
+};
+
+static bool is(const char *word, const char *text)
+{
+    return strcmp(word, text) == 0;
+}
+
+static struct node *node_named(struct player *p, const char *name)
+{
+    assert_in_range(name[0], 'a', 'c');
+    return &p->cluster.nodes[name[0] - 'a'];
+}
+
+static struct key_ref key_on(const struct node *n)
+{
+    return key_in_db(bytes_of_text("k"), keyspace_hash_key(n->keyspace, bytes_of_text("k")), 0);
+}
+
+static void expect(const struct player *p, const struct node *n, int64_t actual, int64_t expected)
+{
+    if (actual == expected) return;
+    fail_msg("%s%s, node %c: %lld at \"%.30s\" in \"%s\"", key_types[p->type].name, p->collects ? " with GC" : "",
+             'a' + n->index, (long long)actual, p->step, p->script);
+}
+
+/* Writes */
+
+static struct changed change(const struct node *n, struct change what)
+{
+    const struct key_ref key = key_on(n);
+    struct changed changed;
+    what.any_type = true;
+    assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &what, &changed));
+    return changed;
+}
+
+static void write_value(const struct player *p, const struct node *n, const struct step *s, struct field_write write)
+{
+    const struct key_ref key = key_on(n);
+    struct member_value field = { .name = bytes_of_text(s->field), .value = s->number };
+    struct seen seen;
+    if (write.kind == CHANGE_ADD && p->type == KEY_HASH)
+        assert_ok(keyspace_field_add(n->keyspace, &key, field.name, s->number, &seen));
+    else if (write.kind == CHANGE_ADD)
+        assert_ok(keyspace_add(n->keyspace, key.hash, key.name, s->number, &seen));
+    else if (p->type == KEY_HASH)
+        assert_ok(keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &seen));
+    else
+        (void)change(n, (struct change){ write.kind, s->number, .life = LIFE_FOREVER, .conditions = write.conditions });
+}
+
+static void add_once(const struct node *n, int64_t amount)
+{
+    const struct change add = { .kind = CHANGE_ADD, .amount = amount, .lower = INT64_MIN, .upper = INT64_MAX };
+    const struct key_ref key = key_on(n);
+    struct changed changed;
+    assert_ok(keyspace_add_once(n->keyspace, key.hash, key.name, &add, (struct request_id){ 1, 1 }, &changed));
+    assert_false(changed.is_replay);
+}
+
+static bool is_replicated(const void *context, uint32_t replica, uint64_t seq)
+{
+    (void)context, (void)replica, (void)seq;
+    return true;
+}
+
+static void correct(struct player *p, const struct node *n)
+{
+    struct receipts *r = keyspace_receipts(n->keyspace);
+    for (uint32_t i = 0; i < p->cluster.count; i++) {
+        struct receipts *theirs = keyspace_receipts(p->cluster.nodes[i].keyspace);
+        struct buffer batch = { 0 };
+        struct batch_extent extent;
+        uint64_t position = 0;
+        if (theirs != r && theirs->own && receipt_batch_write(theirs, theirs->own, &position, &batch))
+            assert_ok(receipt_batch_merge(n->keyspace, buffer_view(&batch), keyspace_clock_ms(n->keyspace), &extent));
+        buffer_release(&batch);
+    }
+    for (uint32_t i = 0; i < r->logs_count; i++) {
+        r->logs[i]->replica = replicas_find(n->replicas, &r->logs[i]->writer);
+        r->logs[i]->seq_max = UINT64_MAX;
+    }
+    struct duplicate_pass pass = { .corrects = true, .is_replicated = is_replicated };
+    assert_true(duplicate_pass_step(n->keyspace, &pass, UINT32_MAX));
+    expect(p, n, (int64_t)keyspace_id_stats(n->keyspace).corrected, 1);
+}
+
+/* False if the step is not a write. */
+static bool play_write(struct player *p, struct node *n, const struct step *s)
+{
+    if (is(s->verb, "add"))
+        write_value(p, n, s, (struct field_write){ .kind = CHANGE_ADD });
+    else if (is(s->verb, "set") || is(s->verb, "nx"))
+        write_value(p, n, s, (struct field_write){ CHANGE_SET, .conditions = is(s->verb, "nx") ? IF_ABSENT : 0 });
+    else if (is(s->verb, "hdel"))
+        write_value(p, n, &(struct step){ .field = s->words[2] }, (struct field_write){ .kind = CHANGE_DELETE });
+    else if (is(s->verb, "setex"))
+        (void)change(n, (struct change){ CHANGE_SET, s->number, .life = LIFE_LASTS,
+                                         .at_ms = 1000 * strtoull(s->field, NULL, 10) });
+    else if (is(s->verb, "del"))
+        (void)change(n, (struct change){ .kind = CHANGE_DELETE });
+    else if (is(s->verb, "expire"))
+        (void)change(n, (struct change){ CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 1000 * (uint64_t)s->number });
+    else if (is(s->verb, "persist"))
+        (void)change(n, (struct change){ CHANGE_LIFE, .life = LIFE_FOREVER });
+    else if (is(s->verb, "drain"))
+        expect(p, n, change(n, (struct change){ .kind = CHANGE_DRAIN }).applied, s->number);
+    else if (is(s->verb, "once"))
+        add_once(n, s->number);
+    else if (is(s->verb, "correct"))
+        correct(p, n);
+    else
+        return false;
+    return true;
+}
+
+/* Reads */
+
+static int64_t read_number(const struct player *p, const struct node *n, const struct step *s)
+{
+    const struct key_ref key = key_on(n);
+    struct member_value field = { .name = bytes_of_text(s->field) };
+    struct seen seen;
+    uint64_t volatile_keys;
+    keyspace_get(n->keyspace, key.hash, key.name, &seen);
+    expect(p, n, (int64_t)keyspace_count_keys(n->keyspace, 0, &volatile_keys), seen.exists);
+    expect(p, n, (int64_t)volatile_keys, seen.expires_ms > 0);
+    if (is(s->verb, "ttl"))
+        return seen.expires_ms > 0 ? (int64_t)(seen.expires_ms - keyspace_clock_ms(n->keyspace) + 500) / 1000 : NONE;
+    assert_true(is(s->verb, "get") || is(s->verb, "len"));
+    if (is(s->verb, "len") || p->type == KEY_COUNTER) return seen.exists ? seen.value : NONE;
+    assert_ok(keyspace_fields_get(n->keyspace, &key, &field, 1, &seen));
+    return field.exists ? field.value : NONE;
+}
+
+/* Replication */
+
+static void backup(struct player *p, const struct node *n)
+{
+    p->fork = n->seq;
+    for (uint32_t i = 0; i < p->cluster.count; i++) {
+        struct trail *trail = replicas_trail(p->cluster.nodes[i].replicas, n->index + 1);
+        assert_ok(trail_extend(trail, 0, 4));
+        assert_ok(trail_extend(trail, p->fork, 5));
+    }
+}
+
+static void split(struct player *p, const struct node *n)
+{
+    cluster_sync(&p->cluster);
+    for (uint32_t i = 0; i < p->cluster.count; i++)
+        assert_ok(keyspace_split(p->cluster.nodes[i].keyspace, n->index + 1, p->fork, NODES_MAX));
+    keyspace_set_own(n->keyspace, NODES_MAX);
+    p->has_split = true;
+}
+
+static void play_on_node(struct player *p, struct node *n, const struct step *s)
+{
+    if (is(s->verb, "skew")) n->skew_us = s->number * 1000000;
+    (void)cluster_wake(&p->cluster, n);
+    if (is(s->verb, "hears")) {
+        const struct node *from = node_named(p, s->words[2]);
+        cluster_hear(n, from, from->published[n->heard[from->index]]->step);
+        keyspace_set_catching_up(n->keyspace, true);
+    } else if (is(s->verb, "backup")) {
+        backup(p, n);
+    } else if (is(s->verb, "split")) {
+        split(p, n);
+    } else if (play_write(p, n, s)) {
+        cluster_commit(&p->cluster, n);
+    } else if (!is(s->verb, "skew")) {
+        expect(p, n, read_number(p, n, s), s->number);
+    }
+}
+
+static void play_step(struct player *p, const struct step *s)
+{
+    struct cluster *c = &p->cluster;
+    c->now_us += 10;
+    if (is(s->words[0], "wait")) {
+        c->now_us += 1000000 * strtoull(s->words[1], NULL, 10);
+    } else if (is(s->words[0], "sync") && s->words[1][0]) {
+        cluster_sync_pair(c, node_named(p, s->words[1]), node_named(p, s->words[2]));
+    } else if (is(s->words[0], "sync")) {
+        cluster_sync(c);
+    } else if (is(s->words[0], "all")) {
+        for (uint32_t i = 0; i < c->count; i++) play_on_node(p, &c->nodes[i], s);
+    } else {
+        play_on_node(p, node_named(p, s->words[0]), s);
+    }
+    for (uint32_t i = 0; i < c->count && p->collects && !p->has_split; i++) {
+        (void)cluster_wake(c, &c->nodes[i]);
+        cluster_tidy(c, &c->nodes[i]);
+    }
+    cluster_check(c);
+}
+
+static void play(struct player *p)
+{
+    cluster_start_all(&p->cluster, 3);
+    for (p->step = p->script; *p->step;) {
+        struct step s = { 0 };
+        const size_t len = strcspn(p->step, ";");
+        assert_true(sscanf(p->step, " %15[^; ] %15[^; ] %15[^; ] %15[^; ]", s.words[0], s.words[1], s.words[2],
+                           s.words[3]) > 0);
+        s.verb = s.words[1];
+        s.number = is(s.words[2], "-") ? NONE : strtoll(s.words[2], NULL, 10);
+        s.field = s.words[3][0] ? s.words[3] : "f";
+        play_step(p, &s);
+        p->step += len + (p->step[len] == ';');
+    }
+    if (!p->has_split && !cluster_flush_frees_everything(&p->cluster))
+        fail_msg("%s: memory remains after \"%s\"", key_types[p->type].name, p->script);
+    cluster_release(&p->cluster);
+}
+
+void script_play(enum key_type type, const char *script)
+{
+    play(&(struct player){ .type = type, .script = script });
+    play(&(struct player){ .type = type, .script = script, .collects = true });
+}

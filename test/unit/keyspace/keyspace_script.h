@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Scripts for three nodes, a, b and c, that write one key. Nodes exchange writes only where a script says so. Steps are
+ * separated by semicolons, and times are in seconds.
+ *
+ *   wait S                  time passes
+ *   sync [X Y]              all nodes, or these two, exchange what they know
+ *   X add|set|nx N [F]      INCRBY, SET, SET NX; for a hash HINCRBY, HSET, HSETNX of the field F, by default "f"
+ *   X setex N S, X hdel F   SET EX, HDEL
+ *   X del, X persist, X expire S
+ *   X once N, X correct     an increment with a fixed id; the node receives all receipts and corrects duplicates
+ *   X skew S                its clock is that much ahead
+ *   X hears Y               it receives Y's next write, and is catching up until its next sync
+ *   X backup, X split       a history begins that may diverge; all nodes move that to a new replica, which ends writes
+ *
+ * These assert a result. X may be "all", and N may be "-" for none.
+ *
+ *   X get N [F], X ttl S, X len N, X drain N */
+#ifndef QUIPU_TEST_UNIT_KEYSPACE_SCRIPT_H
+#define QUIPU_TEST_UNIT_KEYSPACE_SCRIPT_H
+
+#include "test/unit/keyspace/keyspace_cluster.h"
+
+/* Plays it twice: without garbage collection, and with it after every step. Then deletes the key, and asserts that all
+ * memory is collected. */
+void script_play(enum key_type type, const char *script);
+
+#endif
