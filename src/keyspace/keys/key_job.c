@@ -13,9 +13,9 @@ enum phase { CLEARING_TARGET, COPYING, CLEARING_SOURCE, FINISHED };
 
 struct progress {
     enum phase phase;
-    bool copies, moves;
+    bool copies, moves, has_copied;
     enum key_type type;  /* of the members to copy */
-    uint64_t expires_ms; /* for the target once it has a member; then 0 */
+    uint64_t expires_ms; /* of the source, as in struct seen */
     uint32_t cursor;
     uint64_t commit;
 };
@@ -44,18 +44,26 @@ static enum err delete_member(struct open_key *o, struct key_member *m)
     return cell_exists(shard_cell(o->s, m->cell)) ? key_member_assign(o, m, &deletion) : ERR_OK;
 }
 
+/* Between the steps of a job, the target can expire, get another type, or keep its old TTL through a write. */
+static enum err write_copy(struct progress *p, struct open_key *to, const struct key_member *m, int64_t value)
+{
+    struct seen target;
+    key_read(to, &target);
+    if (target.exists ? target.type != p->type : p->expires_ms > 0 && p->expires_ms <= view_ms(to->by)) return ERR_OK;
+    const bool sets_ttl = (!p->has_copied || !target.exists) && target.expires_ms != p->expires_ms;
+    struct key_member copy = key_member_find(to, m->type, m->name);
+    const enum err err = key_member_assign(to, &copy, &(struct assign_request){ ASSIGN_KEEPING_TTL, value, { 0 } });
+    p->has_copied = true;
+    if (err != ERR_OK || !sets_ttl) return err;
+    return key_set_ttl(to, (struct ttl_request){ TTL_AT, p->expires_ms > 0 ? p->expires_ms : EXPIRY_NEVER });
+}
+
 static enum err copy_member(struct progress *p, struct open_key *from, struct open_key *to, struct key_member *m)
 {
     struct seen seen;
     key_member_see(from, m, &seen);
     depend_on(&p->commit, seen.commit);
-    enum err err = ERR_OK;
-    if (seen.exists && m->type == p->type) {
-        struct key_member copy = key_member_find(to, m->type, m->name);
-        err = key_member_assign(to, &copy, &(struct assign_request){ ASSIGN_KEEPING_TTL, seen.value, { TTL_KEEP, 0 } });
-        if (err == ERR_OK && p->expires_ms > 0) err = key_set_ttl(to, (struct ttl_request){ TTL_AT, p->expires_ms });
-        p->expires_ms = 0;
-    }
+    const enum err err = seen.exists && m->type == p->type ? write_copy(p, to, m, seen.value) : ERR_OK;
     return err == ERR_OK && p->moves ? delete_member(from, m) : err;
 }
 
@@ -216,7 +224,8 @@ static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uin
     if (err != ERR_OK) return err;
     const bool is_collection = source.type != KEY_COUNTER;
     if (!copy->moves && (is_collection || !target.exists) && held_is_full(pair->to.k)) return ERR_NOMEM;
-    struct progress p = { CLEARING_TARGET, is_collection, copy->moves, source.type, source.expires_ms, 0, 0 };
+    struct progress p = { CLEARING_TARGET, is_collection, copy->moves, .type = source.type,
+                          .expires_ms = source.expires_ms };
     err = is_collection ? key_assign(&pair->to, &deletion) : copy_counter(pair, &source, copy->moves);
     if (err == ERR_OK) err = start(&p, &pair->from, &pair->to, ret_job);
     see(&pair->from, commit, &source);
