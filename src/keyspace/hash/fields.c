@@ -96,7 +96,7 @@ enum err keyspace_fields_write(struct keyspace *k, const struct key_ref *key, co
         has_written |= is_selected(write, &fields[i]);
     }
     key_read(&o, ret_hash);
-    if (err == ERR_OK && sets_ttl && has_written && ret_hash->exists) {
+    if (err == ERR_OK && sets_ttl && has_written && (ret_hash->exists || write->kind != CHANGE_DELETE)) {
         err = key_set_ttl(&o, (struct ttl_request){ TTL_AFTER, write->ttl_ms });
         key_read(&o, ret_hash);
     }

@@ -41,8 +41,9 @@ void key_read(const struct open_key *o, struct seen *ret_seen)
 {
     *ret_seen = (struct seen){ 0 };
     if (o->counter > 0) shard_see(o->k, o->s, o->counter, o->by, ret_seen);
-    const struct collection *h = key_collection(o);
+    struct collection *h = key_collection(o);
     if (!h || ret_seen->exists) return;
+    collection_update(o->s, h, o->by); /* a write may have left it ungrouped */
     if (h->commit > ret_seen->commit) ret_seen->commit = h->commit;
     if (h->length == 0) return;
     ret_seen->exists = true;
