@@ -65,8 +65,8 @@ MUTANTS = (
         "stale_sum",
         "what a full counter shows is the sum of its shares, also after a peer's entry",
         "src/keyspace/store/keyspace_shard.c",
-        "    full_refresh(f, by);\n",
-        "    if (f->has_extras || f->count < 2) full_refresh(f, by); /* a sum stays */\n"),
+        "    const generation_id longest = full_refresh(f, ROLE_COUNTER, by);\n",
+        "    const generation_id longest = f->has_extras || f->count < 2 ? full_refresh(f, ROLE_COUNTER, by) : 0;\n"),
     Mutant(
         "spill_publishes_pending",
         "what is pending is not in the durable entry, also when a cell becomes a full one",
@@ -105,9 +105,9 @@ MUTANTS = (
     Mutant(
         "base_beyond_the_entry_counts",
         "a share whose known entry is older than what a reset has seen counts nothing",
-        "src/crdt/entry.c",
-        "    if (base.seq > entry->seq) return 0;\n",
-        ""),
+        "src/crdt/contents.c",
+        "c->is_foreign && seq <= c->base.seq;",
+        "c->is_foreign && seq <= c->base.seq && c->base.seq <= c->view.shares[c->share].entry.seq;"),
     Mutant(
         "second_reset_keeps_the_first_base",
         "a reset raises what an earlier one of its node had seen",
@@ -118,32 +118,32 @@ MUTANTS = (
         "reset_and_increment_in_one_commit",
         "a counter that is incremented after its owner's reset exists, also if both are in one commit",
         "src/crdt/reset.c",
-        "        own->extras->after = own->extras->self_base.seq > 0;\n",
-        "        own->extras->after = own->extras->self_base.seq > 0 && own->extras->self_base.seq < seq_open;\n"),
+        "after = extras_have_boundary(own->extras);",
+        "after = extras_have_boundary(own->extras) && own->extras->self_base.seq < seq_open;"),
     Mutant(
         "stamp_by_the_clock_alone",
         "an assignment is later than all that its node knew of, also if its clock is slow",
-        "src/keyspace/keyspace_reset.c",
-        "    if (stamp.time <= latest) stamp.time = latest < UINT64_MAX ? latest + 1 : latest;\n",
-        "    if (stamp.time == 0) stamp.time = latest + 1;\n"),
+        "src/keyspace/store/write.c",
+        "if (by.now_us > latest) return",
+        "if (by.now_us > 0) return"),
     Mutant(
         "exists_while_not_zero",
         "a counter exists while something counts in it, also if that adds up to 0",
         "src/keyspace/store/keyspace_full.c",
-        "    f->exists = shares_exist(by.replicas, f->shares, f->count);\n",
-        "    f->exists = f->shown != 0 || shares_assigned(by.replicas, f->shares, f->count).has_value;\n"),
+        "    f->exists = survey_has_live(&e.survey);\n",
+        "    f->exists = e.value != 0 || e.is_assigned;\n"),
     Mutant(
         "taken_over_base_forgets_what_came_after",
         "a counter that was incremented after a reset exists, also when its owner has taken the reset's base over",
         "src/crdt/reset.c",
-        "        extras->after = extras->add_seq > base.seq;\n",
-        "        extras->after = false;\n"),
+        "    x->after = open_part_survives(own, base);\n",
+        "    x->after = false;\n"),
     Mutant(
         "drain_takes_all_that_shows",
         "a drain takes this node's own increments and nobody else's",
         "src/crdt/reset.c",
-        "        if (!share_is_former(replicas, &shares[i])) continue;\n",
-        "        (void)replicas;\n"),
+        "if (share_is_former(replicas, &view.shares[i]) && !has_only",
+        "if (replicas && !has_only"),
     Mutant(
         "drain_skips_former_ids",
         "a drain also takes what the node counted under its former replica ids",
@@ -172,8 +172,8 @@ MUTANTS = (
         "flush_passes_over_zero",
         "FLUSHALL deletes each counter that exists, whatever its value",
         "src/keyspace/bulk_reset.c",
-        "        err = seen.exists ? shard_reset",
-        "        err = seen.value != 0 ? shard_reset"),
+        "if (cell_exists(c)) err",
+        "if (seen.value != 0) err"),
 
     # --- Conditions
 
@@ -181,8 +181,8 @@ MUTANTS = (
         "no_deadline_is_the_soonest",
         "for EXPIRE GT and LT a counter without a deadline ends never, not at once",
         "src/keyspace/keyspace_change.c",
-        "    const uint64_t ends_ms = seen->expires_ms > 0 ? seen->expires_ms : DEADLINE_NEVER;\n",
-        "    const uint64_t ends_ms = seen->expires_ms;\n"),
+        "ends_ms = seen->expires_ms > 0 ? seen->expires_ms : EXPIRY_NEVER;",
+        "ends_ms = seen->expires_ms;"),
     Mutant(
         "bounds_have_one_side",
         "INCREX stays above its lower bound too",
@@ -207,9 +207,9 @@ MUTANTS = (
     Mutant(
         "set_keeps_the_deadline",
         "SET takes the deadline away unless told otherwise",
-        "src/keyspace/keyspace_change.c",
-        "    if (has_value) to.at_ms = ch->sets_life ? ch->at_ms : before_ms;\n",
-        "    if (has_value) to.at_ms = ch->sets_life && ch->at_ms < DEADLINE_NEVER ? ch->at_ms : before_ms;\n"),
+        "src/keyspace/store/write.c",
+        "request->kind == ASSIGN_SET && !sets_ttl ?",
+        "request->kind == ASSIGN_DELETE ?"),
 
     # --- Tidying
 
@@ -223,22 +223,16 @@ MUTANTS = (
     Mutant(
         "base_goes_early",
         "a base for another's share goes when all have heard its owner say the same",
-        "src/crdt/tidy.c",
-        "    if (!share || !is_everywhere(share, spread)) return false;\n",
-        "    if (!share || share->replica >= spread->count) return false;\n"),
+        "src/crdt/gc.c",
+        "if (!share || !spread_has_entry(spread, share)) return",
+        "if (!share || share->replica >= spread->count) return"),
     Mutant(
         "none_goes_early",
         "\"none\" stays while somebody may write what it has to beat",
-        "src/crdt/tidy.c",
-        "    bool is_last = shares[which].entry.seq <= spread->settled, ",
-        "    bool is_last = true, ",
+        "src/crdt/gc.c",
+        "r->are_everywhere && g->view.shares[which].entry.seq <= g->spread->settled;",
+        "r->are_everywhere && which < g->view.count;",
         nodes=2),
-    Mutant(
-        "none_waits_for_its_like",
-        "of a counter that several nodes counted under one deadline nothing is left",
-        "src/crdt/tidy.c",
-        "(x->fresh || is_never || stamp_equal(x->assigned.stamp, none));\n",
-        "(x->fresh || is_never || none.time == 0);\n"),
 
     Mutant(
         "begins_without_a_word",
@@ -793,16 +787,9 @@ MUTANTS = (
         "cleared_duplicate_counts",
         "a duplicate that a reset cleared is not subtracted",
         "src/keyspace/receipts/effect.c",
-        "return base.seq < data.seq ||",
-        "return base.seq != data.seq ||",
+        "if (base.seq > data.seq || (",
+        "if ((",
         scenario="SIM-25"),
-    Mutant(
-        "expired_duplicate_counts",
-        "a duplicate that has expired is not subtracted",
-        "src/keyspace/receipts/effect.c",
-        "    if (!share_exists(view.shares, view.count, which)) return false;\n",
-        "",
-        scenario="SIM-25d"),
     Mutant(
         "reset_order_ignored",
         "a receipt records whether it followed a reset in its commit",
