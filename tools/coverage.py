@@ -49,7 +49,7 @@ PARSERS = {
     "src/cli/transfer/shard_map.c": ["import"],
     "src/cluster/frame.c": ["frame", "lz4"],
     "src/cluster/message.c": ["frame"],
-    "src/crdt/block.c": ["block"],
+    "src/crdt/block_read.c": ["block"],
     "src/http/credentials.c": ["http"],
     "src/http/grammar.c": ["http"],
     "src/http/idempotency_key.c": ["receipts"],

@@ -547,7 +547,7 @@ MUTANTS = (
     Mutant(
         "base_is_not_checked",
         "a block of another history is refused: its base is the boot that wrote what is here",
-        "src/crdt/block.c",
+        "src/crdt/block_read.c",
         "seq == head->from ? head->base : head->nonce);\n",
         "seq == head->from ? 0 : head->nonce); /* it goes on from here */\n",
         always=FORKS),

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 crdt_sources = files(
   'bases.c',
-  'block.c',
+  'block_read.c',
+  'block_write.c',
   'contents.c',
   'entry.c',
   'gc.c',

@@ -1,0 +1,444 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reading blocks, in two steps: parse checks all of an entry and keeps views; build takes in ids and asks for memory,
+ * which damaged bytes therefore never do. A plain entry (entry.h) has a fast path. */
+#include "base/alloc.h"
+#include "base/little_endian.h"
+#include "base/varint.h"
+#include "crdt/block_format.h"
+#include "crdt/replicas.h"
+
+#define ENTRY_BYTES_MIN 5 /* step, name length, name, flags, net */
+#define BASE_BYTES_MIN 18 /* id, seq, net */
+#define PART_BYTES_MIN 3  /* generation, seq, net */
+
+/* A list that was found sound, still as bytes. */
+struct parsed_list {
+    struct reader items;
+    uint32_t count;
+};
+
+struct parsed {
+    struct bytes name;
+    struct entry entry;   /* without extras */
+    unsigned fields;      /* 0: compact, and what follows is not set */
+    struct extras extras; /* without lists and without the replicas of its stamps */
+    struct id128 assigned_by, legacy_by;
+    struct parsed_list bases, observed, closed;
+    bool has_wide_part; /* with a net beyond half the range */
+    struct parsed_list older;
+};
+
+static void reader_expect(struct reader *in, bool holds)
+{
+    if (!holds) in->failed = true;
+}
+
+static int128 reader_net(struct reader *in)
+{
+    int128 net = reader_signed(in);
+    reader_expect(in, is_net(net));
+    return net;
+}
+
+/* An item of a list, and the last base so far, to which steps belong. */
+struct list_item {
+    struct id128 id, base_id;
+    struct base base;
+    uint64_t boot;
+};
+
+static void read_item(struct reader *in, struct list_item *item)
+{
+    item->id = reader_id(in);
+    item->base.seq = reader_varint(in);
+    item->base.net = reader_net(in);
+    item->boot = id128_is_zero(&item->base_id) ? 0 : base_step_boot(&item->base_id, &item->id);
+    if (item->boot == 0) item->base_id = item->id;
+}
+
+static struct parsed_list parse_list(struct reader *in, const struct id128 *owner)
+{
+    uint64_t count = reader_varint(in);
+    reader_expect(in, count > 0 && count <= reader_left(in) / BASE_BYTES_MIN);
+    struct parsed_list list = { *in, (uint32_t)count };
+    struct list_item item = { .boot = 0 };
+    struct base base = { 0 };
+    for (uint64_t i = 0; i < count && !in->failed; i++) {
+        const struct id128 before = item.id;
+        read_item(in, &item);
+        reader_expect(in, item.base.seq > 0 && !id128_equal(&item.id, owner));
+        reader_expect(in, memcmp(before.bytes, item.id.bytes, sizeof before.bytes) < 0);
+        reader_expect(in, item.boot == 0 || is_step_sound(item.base, base));
+        if (item.boot == 0) base = item.base;
+    }
+    return list;
+}
+
+static uint64_t parse_seq_back(struct reader *in, uint64_t seq, uint64_t back_min, uint64_t seq_min)
+{
+    uint64_t back = reader_varint(in);
+    reader_expect(in, back >= back_min && back <= seq - seq_min);
+    return seq - back;
+}
+
+static uint64_t parse_stamp(struct reader *in, const struct id128 *owner, bool is_by_id, struct id128 *ret_by)
+{
+    uint64_t time = reader_varint(in);
+    *ret_by = is_by_id ? reader_id(in) : *owner;
+    reader_expect(in, time > 0);
+    reader_expect(in, !is_by_id || (!id128_equal(ret_by, owner) && !id128_is_zero(ret_by)));
+    return time;
+}
+
+static int64_t parse_value(struct reader *in)
+{
+    const int128 value = reader_signed(in);
+    reader_expect(in, net_is_narrow(value));
+    return (int64_t)value;
+}
+
+/* A difference from `near`, whose result must be from min to max. */
+static uint64_t parse_near(struct reader *in, uint64_t near, uint64_t min, uint64_t max)
+{
+    const int128 step = reader_signed(in);
+    reader_expect(in, step >= (int128)min - near && step <= (int128)max - near);
+    return in->failed ? min : (uint64_t)(near + step);
+}
+
+static struct ttl parse_ttl(struct reader *in, const struct entry *entry)
+{
+    struct ttl ttl = { .since = parse_near(in, entry->generation, GENERATION_LEGACY_FIRST, GENERATION_MAX) };
+    const bool overflows = __builtin_add_overflow(generation_born(ttl.since), reader_varint(in), &ttl.stamp);
+    reader_expect(in, !overflows && ttl.stamp > 0);
+    ttl.at_ms = reader_varint(in) - 1;
+    return ttl;
+}
+
+static struct part read_closed_part(struct reader *in, const struct entry *entry)
+{
+    struct part part = { .generation = parse_near(in, entry->generation, 0, GENERATION_MAX) };
+    part.seq = parse_seq_back(in, entry->seq, 0, 1);
+    part.net = reader_net(in);
+    return part;
+}
+
+static void parse_closed_parts(struct reader *in, struct parsed *p)
+{
+    const uint64_t count = reader_varint(in);
+    reader_expect(in, count > 0 && count <= reader_left(in) / PART_BYTES_MIN);
+    p->closed = (struct parsed_list){ *in, (uint32_t)count };
+    for (uint64_t i = 0, seq = 0; i < count && !in->failed; i++) {
+        const struct part part = read_closed_part(in, &p->entry);
+        reader_expect(in, part.seq >= seq);
+        seq = part.seq;
+        p->has_wide_part |= !is_net_within(part.net, NET_MAX / 2);
+    }
+}
+
+/* The fields of format version 4. */
+static void parse_lifetime(struct reader *in, struct parsed *p)
+{
+    struct extras *x = &p->extras;
+    const generation_id near = p->entry.generation;
+    if (p->fields & EXTRA_VALUE_GENERATION)
+        x->assigned.generation = parse_near(in, near, GENERATION_LEGACY_FIRST, GENERATION_MAX);
+    if (p->fields & EXTRA_CREATED) x->assigned.created = parse_near(in, generation_born(near), 1, UINT64_MAX);
+    if (p->fields & EXTRA_CLOSED_PARTS) parse_closed_parts(in, p);
+    if (p->fields & EXTRA_TTL) x->ttls.current = parse_ttl(in, &p->entry);
+    if (p->fields & EXTRA_TTL_ENDED) x->ttls.ended = parse_ttl(in, &p->entry);
+}
+
+static void parse_extras(struct reader *in, const struct id128 *owner, struct parsed *p)
+{
+    const uint64_t seq = p->entry.seq;
+    struct extras *x = &p->extras;
+    p->extras = (struct extras){ 0 };
+    p->has_wide_part = false;
+    p->bases = p->observed = p->closed = (struct parsed_list){ .count = 0 };
+    p->fields = reader_u16(in);
+    reader_expect(in, p->fields != 0 && fields_meant(p->fields) == p->fields);
+    x->after = p->fields & EXTRA_AFTER;
+    x->assigned.has_value = p->fields & EXTRA_VALUE;
+    x->legacy.is_exempt = p->fields & EXTRA_LEGACY_EXEMPT;
+    x->add_seq = p->fields & EXTRA_ADD_SEQ ? parse_seq_back(in, seq, 1, 0) : seq;
+    if (p->fields & EXTRA_SELF_BASE) {
+        x->self_base.seq = parse_seq_back(in, seq, 0, 1);
+        x->self_base.net = reader_net(in);
+    }
+    if (p->fields & EXTRA_ASSIGNED)
+        x->assigned.stamp.time = parse_stamp(in, owner, p->fields & EXTRA_ASSIGNED_BY, &p->assigned_by);
+    if (p->fields & EXTRA_VALUE) x->assigned.value = parse_value(in);
+    if (p->fields & EXTRA_LEGACY_TTL) {
+        x->legacy.set.time = parse_stamp(in, owner, p->fields & EXTRA_LEGACY_TTL_BY, &p->legacy_by);
+        x->legacy.at_ms = reader_varint(in) - 1;
+    }
+    if (p->fields & EXTRA_BASES) p->bases = parse_list(in, owner);
+    if (p->fields & EXTRA_LEGACY_OBSERVED) p->observed = parse_list(in, owner);
+    parse_lifetime(in, p);
+}
+
+static uint64_t parse_seq(struct reader *in, const struct block_head *head, uint64_t seq_last)
+{
+    int128 step = reader_signed(in);
+    bool in_range = step >= -(int128)UINT64_MAX && step <= UINT64_MAX;
+    int128 seq = in_range ? seq_last + step : 0;
+    int128 above = head->kind == BLOCK_DELTA ? seq_last : head->from;
+    reader_expect(in, seq > above && seq <= head->to);
+    return (uint64_t)seq;
+}
+
+static void parse_version(struct reader *in, const struct id128 *owner, uint8_t flags, struct parsed *p)
+{
+    p->entry.net = reader_net(in);
+    if (flags & FLAG_GENERATION) {
+        p->entry.generation = reader_u64(in);
+        reader_expect(in, is_recorded(p->entry.generation));
+    }
+    p->fields = 0;
+    if (!in->failed && flags & FLAG_EXTRAS) parse_extras(in, owner, p);
+}
+
+/* Reads one more version, older than the one of *seq, which becomes its own. */
+static void parse_older(struct reader *in, const struct id128 *owner, uint64_t *seq, struct parsed *p)
+{
+    *seq = parse_seq_back(in, *seq, 1, 1);
+    p->entry = (struct entry){ .seq = *seq };
+    uint8_t flags = reader_u8(in);
+    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_GENERATION)) == 0);
+    parse_version(in, owner, flags, p);
+}
+
+static bool parsed_is_half(const struct parsed *p)
+{
+    return is_half(&p->entry, p->fields ? &p->extras : NULL) && !(p->fields && p->has_wide_part);
+}
+
+static struct parsed_list parse_versions(struct reader *in, const struct id128 *owner, uint64_t seq)
+{
+    uint8_t count = reader_u8(in);
+    reader_expect(in, count > 0 && count <= BLOCK_OLDER_MAX);
+    struct parsed_list list = { *in, count };
+    struct parsed older;
+    for (uint8_t i = 0; i < count && !in->failed; i++) {
+        parse_older(in, owner, &seq, &older);
+        reader_expect(in, parsed_is_half(&older));
+    }
+    return list;
+}
+
+/* Turns a name in a block into the stored name. False if it is not valid. */
+static inline bool name_from_block(struct bytes *name, uint8_t flags)
+{
+    if (flags & FLAG_SCOPED) return name_is_scoped(*name) && name_is_well_formed(*name);
+    if (name->len == 0 || name->len > NAME_BYTES_MAX) return false;
+    if (name_is_encoded(*name)) *name = bytes_of(name->ptr - 1, name->len + 1); /* with its escape: see name.h */
+    return true;
+}
+
+static enum err parse_entry(struct reader *in, const struct block_head *head, uint64_t seq_last, struct parsed *p)
+{
+    p->entry = (struct entry){ .seq = parse_seq(in, head, seq_last) };
+    p->name = reader_string(in, STORED_NAME_BYTES_MAX);
+    uint8_t flags = reader_u8(in);
+    reader_expect(in, (flags & ~(FLAG_EXTRAS | FLAG_OLDER | FLAG_SCOPED | FLAG_GENERATION)) == 0 &&
+                          name_from_block(&p->name, flags));
+    parse_version(in, &head->replica, flags, p);
+    p->older = (struct parsed_list){ .count = 0 };
+    if (!in->failed && flags & FLAG_OLDER) {
+        reader_expect(in, parsed_is_half(p));
+        p->older = parse_versions(in, &head->replica, p->entry.seq);
+    }
+    return in->failed ? ERR_CORRUPT : ERR_OK;
+}
+
+enum err block_open(struct block_reader *r, struct bytes block)
+{
+    struct block_head *head = &r->head;
+    struct reader in;
+    reader_init(&in, block);
+    uint8_t kind = reader_u8(&in);
+    head->kind = (enum block_kind)kind;
+    head->replica = reader_id(&in);
+    head->nonce = reader_u64(&in);
+    head->base = reader_u64(&in);
+    head->firm = reader_u64(&in);
+    head->pledged = reader_u64(&in);
+    head->from = reader_u64(&in);
+    head->to = reader_u64(&in);
+    head->count = reader_u32(&in);
+    reader_expect(&in, (kind == BLOCK_DELTA || kind == BLOCK_SNAPSHOT) && !id128_is_zero(&head->replica));
+    reader_expect(&in, kind == BLOCK_DELTA || head_is_bare(head));
+    reader_expect(&in, head->from <= head->to && head->count <= reader_left(&in) / ENTRY_BYTES_MIN);
+    if (in.failed) return ERR_CORRUPT;
+    reader_init(&r->rest, bytes_of(in.ptr, reader_left(&in))); /* a copy of `in` defeats store forwarding */
+    r->seq_last = head->from;
+    r->left = head->count;
+    r->older_count = 0;
+    return ERR_OK;
+}
+
+bool block_fits(const struct block_head *head, const struct trail *trail, uint64_t seq)
+{
+    return !nonces_differ(trail_nonce_at(trail, seq), seq == head->from ? head->base : head->nonce);
+}
+
+/* False: there is none, or it is not plain, or not sound. Nothing was read then, and parse_entry has the last word. */
+static inline bool read_plain(struct block_reader *r, struct bytes *ret_name, struct entry *ret_entry)
+{
+    const uint8_t *at = r->rest.ptr, *const end = r->rest.end;
+    uint64_t step, len, net, seq;
+    if (r->left == 0 || r->rest.failed || !varint_get(&at, end, &step) || !varint_get(&at, end, &len)) return false;
+    if (len >= (size_t)(end - at) || at[len] & ~(FLAG_SCOPED | FLAG_GENERATION)) return false;
+    struct bytes name = bytes_of(at, len);
+    if (!name_from_block(&name, at[len])) return false;
+    const bool has_generation = at[len] & FLAG_GENERATION;
+    at += len + 1;
+    if (!varint_get(&at, end, &net) || __builtin_add_overflow(r->seq_last, unzigzag(step), &seq)) return false;
+    if (seq <= (r->head.kind == BLOCK_DELTA ? r->seq_last : r->head.from) || seq > r->head.to) return false;
+    generation_id generation = GENERATION_UNRECORDED;
+    if (has_generation) {
+        if ((size_t)(end - at) < sizeof generation) return false;
+        generation = little_endian_load(at, sizeof generation);
+        if (!is_recorded(generation)) return false;
+        at += sizeof generation;
+    }
+    r->rest.ptr = at;
+    r->seq_last = seq;
+    r->left--;
+    r->older_count = 0;
+    *ret_name = name;
+    *ret_entry = (struct entry){ .seq = seq, .net = unzigzag(net), .generation = generation };
+    return true;
+}
+
+void block_skip_plain(struct block_reader *r)
+{
+    struct bytes name;
+    struct entry entry;
+    while (read_plain(r, &name, &entry)) continue;
+}
+
+/* Parses the next entry and moves on; ERR_STALE at the end. */
+static enum err block_parse(struct block_reader *r, struct parsed *p)
+{
+    if (r->left == 0) return reader_end(&r->rest) == ERR_OK ? ERR_STALE : ERR_CORRUPT;
+    enum err err = parse_entry(&r->rest, &r->head, r->seq_last, p);
+    if (err != ERR_OK) return err;
+    r->seq_last = p->entry.seq;
+    r->left--;
+    return ERR_OK;
+}
+
+static enum err build_list(struct parsed_list parsed, struct replicas *replicas, struct base_list *ret_list)
+{
+    if (parsed.count == 0) return ERR_OK;
+    struct replica_base *items = mem_alloc(parsed.count * sizeof *items);
+    if (!items) return ERR_NOMEM;
+    struct base_list list = { items, parsed.count, .has_steps = false };
+    struct list_item item = { .boot = 0 };
+    for (uint32_t i = 0; i < parsed.count; i++) {
+        read_item(&parsed.items, &item);
+        items[i] = (struct replica_base){ .boot = item.boot, .base = item.base };
+        enum err err = replicas_intern(replicas, &item.base_id, &items[i].replica);
+        if (err != ERR_OK) {
+            mem_free(items);
+            return err;
+        }
+        list.has_steps |= item.boot != 0;
+    }
+    base_list_sort(&list);
+    *ret_list = list;
+    return ERR_OK;
+}
+
+static enum err build_closed_parts(const struct parsed *p, struct part_list *ret_parts)
+{
+    struct reader in = p->closed.items;
+    struct part *items = mem_alloc(p->closed.count * sizeof *items);
+    if (!items) return ERR_NOMEM;
+    for (uint32_t i = 0; i < p->closed.count; i++) items[i] = read_closed_part(&in, &p->entry);
+    *ret_parts = (struct part_list){ items, p->closed.count };
+    return ERR_OK;
+}
+
+static enum err build_fields(const struct parsed *p, struct replicas *replicas, struct extras *x)
+{
+    enum err err = ERR_OK;
+    if (p->fields & EXTRA_ASSIGNED) err = replicas_intern(replicas, &p->assigned_by, &x->assigned.stamp.replica);
+    if (err == ERR_OK && p->fields & EXTRA_LEGACY_TTL)
+        err = replicas_intern(replicas, &p->legacy_by, &x->legacy.set.replica);
+    if (err == ERR_OK) err = build_list(p->bases, replicas, &x->bases);
+    if (err == ERR_OK) err = build_list(p->observed, replicas, &x->legacy.observed);
+    if (err == ERR_OK && p->closed.count > 0) err = build_closed_parts(p, &x->parts);
+    return err;
+}
+
+static enum err build_extras(const struct parsed *p, struct replicas *replicas, struct extras **ret_extras)
+{
+    struct extras *extras = mem_alloc(sizeof *extras);
+    if (!extras) return ERR_NOMEM;
+    *extras = p->extras;
+    enum err err = build_fields(p, replicas, extras);
+    if (err != ERR_OK) {
+        extras_free(extras);
+        return err;
+    }
+    *ret_extras = extras;
+    return ERR_OK;
+}
+
+static enum err read_any(struct block_reader *r, struct replicas *replicas, struct bytes *ret_name,
+                         struct entry *ret_entry)
+{
+    const struct reader rest = r->rest;
+    const uint64_t seq_last = r->seq_last;
+    struct parsed p;
+    enum err err = block_parse(r, &p);
+    if (err == ERR_OK && p.fields != 0) {
+        err = build_extras(&p, replicas, &p.entry.extras);
+        if (err != ERR_OK) { /* it can be asked for again */
+            r->rest = rest;
+            r->seq_last = seq_last;
+            r->left++;
+        }
+    }
+    if (err != ERR_OK) return err;
+    r->older = p.older.items;
+    r->older_count = p.older.count;
+    *ret_name = p.name;
+    *ret_entry = p.entry;
+    return ERR_OK;
+}
+
+enum err block_next(struct block_reader *r, struct replicas *replicas, struct bytes *ret_name, struct entry *ret_entry)
+{
+    return read_plain(r, ret_name, ret_entry) ? ERR_OK : read_any(r, replicas, ret_name, ret_entry);
+}
+
+enum err block_older(const struct block_reader *r, struct replicas *replicas, struct entry ret_older[BLOCK_OLDER_MAX],
+                     uint32_t *ret_count)
+{
+    struct reader in = r->older;
+    uint64_t seq = r->seq_last;
+    for (uint32_t i = 0; i < r->older_count; i++) {
+        struct parsed p;
+        parse_older(&in, &r->head.replica, &seq, &p);
+        enum err err = p.fields != 0 ? build_extras(&p, replicas, &p.entry.extras) : ERR_OK;
+        if (err != ERR_OK) {
+            while (i > 0) extras_free(ret_older[--i].extras);
+            return err;
+        }
+        ret_older[i] = p.entry;
+    }
+    *ret_count = r->older_count;
+    return ERR_OK;
+}
+
+enum err block_check(struct bytes block)
+{
+    struct block_reader r;
+    enum err err = block_open(&r, block);
+    struct parsed p;
+    while (err == ERR_OK) err = block_parse(&r, &p);
+    return err == ERR_STALE ? ERR_OK : err;
+}
