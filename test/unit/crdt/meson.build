@@ -3,7 +3,11 @@ unit_tests = {
   'bases': { 'link': keyspace, 'threaded': false },
   'block': { 'link': keyspace, 'threaded': false },
   'block_damage': { 'link': keyspace, 'threaded': false },
+  'contents': { 'link': keyspace, 'threaded': false },
   'entry': { 'link': keyspace, 'threaded': false },
+  'gc': { 'link': keyspace, 'threaded': false },
+  'legacy_ttl': { 'link': keyspace, 'threaded': false },
+  'lifetime': { 'link': keyspace, 'threaded': false },
   'replicas': { 'link': keyspace, 'threaded': true },
   'trail': { 'link': keyspace, 'threaded': false },
 }

@@ -69,19 +69,60 @@ static struct base_list random_list(struct sample *s)
     return list;
 }
 
+static generation_id random_generation(struct sample *s)
+{
+    return GENERATION_LEGACY_FIRST + number_up_to(s, GENERATION_MAX - GENERATION_LEGACY_FIRST);
+}
+
+static struct ttl random_ttl(struct sample *s)
+{
+    struct ttl ttl = { .since = random_generation(s), .at_ms = coin(s) ? EXPIRY_NEVER : number_up_to(s, UINT64_MAX) };
+    const uint64_t stamp_min = generation_born(ttl.since) > 0 ? generation_born(ttl.since) : 1;
+    ttl.stamp = stamp_min + number_up_to(s, UINT64_MAX - stamp_min);
+    return ttl;
+}
+
+static struct assignment random_assignment(struct sample *s, uint32_t own)
+{
+    struct assignment a = { .stamp = random_stamp(s, own) };
+    if (coin(s)) return a;
+    if (coin(s)) a.generation = random_generation(s);
+    if (a.generation != GENERATION_UNRECORDED && coin(s)) a.created = 1 + number_up_to(s, UINT64_MAX - 1);
+    if (a.created > 0 && coin(s)) a.stamp.time = 0;
+    if (a.created == 0 && a.stamp.time == 0) a.stamp.time = 1;
+    a.has_value = true;
+    a.value = (int64_t)random_u64(&s->random);
+    return a;
+}
+
+static struct part_list random_parts(struct sample *s, uint64_t seq)
+{
+    struct part_list parts = { .count = 1 + (uint32_t)number_up_to(s, 11) };
+    parts.items = mem_alloc(parts.count * sizeof *parts.items);
+    assert_non_null(parts.items);
+    for (uint32_t i = parts.count; i-- > 0;) {
+        seq -= number_up_to(s, seq - 1);
+        parts.items[i] = (struct part){ coin(s) ? random_generation(s) : coin(s), seq, random_net(s) };
+    }
+    return parts;
+}
+
 static struct extras *random_extras(struct sample *s, uint64_t seq, uint32_t own)
 {
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
     x->add_seq = coin(s) ? seq : number_up_to(s, seq);
     x->after = coin(s);
-    x->fresh = coin(s);
+    x->legacy.is_exempt = coin(s);
     if (coin(s)) x->self_base = (struct base){ number_up_to(s, seq), random_net(s) };
-    if (coin(s)) x->assigned = (struct assignment){ random_stamp(s, own), coin(s), (int64_t)random_u64(&s->random) };
-    if (coin(s))
-        x->due = (struct deadline){ random_stamp(s, own), coin(s) ? EXPIRY_NEVER : number_up_to(s, UINT64_MAX) };
+    if (coin(s)) x->assigned = random_assignment(s, own);
+    if (coin(s)) x->legacy.set = random_stamp(s, own);
+    x->legacy.at_ms = coin(s) ? EXPIRY_NEVER : number_up_to(s, UINT64_MAX);
     if (coin(s)) x->bases = random_list(s);
-    if (coin(s)) x->later = random_list(s);
+    if (coin(s)) x->legacy.observed = random_list(s);
+    if (coin(s)) x->parts = random_parts(s, seq);
+    if (coin(s)) x->ttls.current = random_ttl(s);
+    if (x->ttls.current.stamp > 0 && coin(s)) x->ttls.ended = random_ttl(s);
     return x;
 }
 
@@ -108,6 +149,7 @@ static struct bytes random_name(struct sample *s, uint8_t *room)
 static struct entry random_entry(struct sample *s, uint64_t seq, uint32_t own)
 {
     struct entry entry = { .seq = seq, .net = random_net(s) };
+    if (coin(s)) entry.generation = random_generation(s);
     if (coin(s)) entry.extras = random_extras(s, seq, own);
     return entry;
 }
@@ -192,6 +234,7 @@ static void assert_older_reads_as(const struct block_reader *r, struct replicas 
     assert_int_equal(count, v->count);
     for (uint32_t i = 0; i < count; i++) {
         assert_true(older[i].seq == v->older[i].seq && older[i].net == v->older[i].net);
+        assert_int_equal(older[i].generation, v->older[i].generation);
         assert_same_extras(older[i].seq, older[i].extras, v->older[i].extras);
         extras_free(older[i].extras);
     }
@@ -212,6 +255,7 @@ static void assert_reads_as(struct bytes block, struct replicas *replicas, const
         assert_ok(block_next(&r, replicas, &name, &entry));
         assert_true(bytes_equal(name, bytes_of(b->names[i], b->name_bytes[i])));
         assert_true(entry.seq == b->entries[i].seq && entry.net == b->entries[i].net);
+        assert_int_equal(entry.generation, b->entries[i].generation);
         assert_same_extras(entry.seq, entry.extras, b->entries[i].extras);
         extras_free(entry.extras);
         assert_older_reads_as(&r, replicas, &b->versions[i]);
@@ -314,7 +358,7 @@ static const uint8_t example[] = {
     0x02, 0x00, 0x00, 0x00,                                     /* two entries */
     0x02, 0x04, 0x68, 0x69, 0x74, 0x73, 0x00, 0x0a,             /* seq +1, "hits", compact, net 5 */
     0x04, 0x06, 0x76, 0x69, 0x73, 0x69, 0x74, 0x73, 0x03, 0x05, /* seq +2, "visits", extras and older, net -3 */
-    0x6b, 0x02,                                                 /* parts */
+    0x6b, 0x02,                                                 /* fields */
     0x04,                                                       /* add_seq 43 - 4 */
     0x00, 0x05,                                                 /* self base: seq 43 - 0, net -3 */
     0xe8, 0x07, 0xc8, 0x01,                                     /* assigned at 1,000: 100 */
@@ -339,8 +383,8 @@ static void test_example_of_the_manual_holds(void **state)
 
     struct replica_base base = { .replica = other, .base = { 7, 12 } };
     struct extras extras = { .add_seq = 39, .self_base = { 43, -3 }, .bases = { .items = &base, .count = 1 } };
-    extras.assigned = (struct assignment){ { 1000, own }, true, 100 };
-    extras.due = (struct deadline){ { 1000, own }, EXPIRY_NEVER };
+    extras.assigned = (struct assignment){ { 1000, own }, true, .value = 100 };
+    extras.legacy = (struct legacy_ttl){ { 1000, own }, .at_ms = EXPIRY_NEVER };
     const struct entry hits = { .seq = 41, .net = 5 }, visits = { .seq = 43, .net = -3, .extras = &extras };
     const struct entry before = { .seq = 39, .net = -3 };
     struct block_head head = { .kind = BLOCK_DELTA, .replica = own_id, .nonce = 0x1122334455667788, .from = 40 };
@@ -360,6 +404,38 @@ static void test_example_of_the_manual_holds(void **state)
     replicas_free(replicas);
 }
 
+/* An entry with every field of format version 4. Generations and the time of a SET NX are relative to the entry's. */
+static void test_generations_have_a_fixed_encoding(void **state)
+{
+    (void)state;
+    static const uint8_t expected[] = {
+        0x0a, 0x01, 'n',  0x09, 0x0e,                   /* seq +5, "n", extras and a generation, net 7 */
+        0xc8, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x00, /* born at 100 */
+        0x24, 0xf8,                                     /* fields */
+        0x06, 0x00, 0x02,                               /* value 3, of the same generation, created at 100 + 1 */
+        0x01, 0x27, 0x03, 0x08,                         /* one closed part: generation -20, seq 5 - 3, net 4 */
+        0x00, 0x05, 0x00,                               /* TTL: since the same generation, at 100 + 5, never */
+        0x27, 0x01, 0x0a,                               /* ended: since generation -20, at 90 + 1, at 9 ms */
+    };
+    const generation_id older = generation_make(90, ORIGIN_WITHOUT_TTL), g = generation_make(100, ORIGIN_WITHOUT_TTL);
+    struct part part = { older, 2, 4 };
+    struct extras extras = { .add_seq = 5, .after = true, .parts = { &part, 1 } };
+    extras.assigned = (struct assignment){ .has_value = true, .value = 3, .generation = g, .created = 101 };
+    extras.ttls = (struct ttl_record){ { g, 105, EXPIRY_NEVER }, { older, 91, 9 } };
+    struct replicas *replicas = replicas_made();
+    const struct block_head head = head_of(BLOCK_DELTA, 0, 0);
+    struct buffer out = { 0 };
+    struct block_writer w;
+    block_begin(&w, &out, &head);
+    block_put(&w, replicas, bytes_of_text("n"), &(struct entry){ 5, &extras, 7, g });
+    block_end(&w, 5);
+    assert_int_equal(out.len, BLOCK_HEAD_BYTES + sizeof expected);
+    assert_memory_equal(out.ptr + BLOCK_HEAD_BYTES, expected, sizeof expected);
+    assert_ok(assert_corrupt_or_canonical(buffer_view(&out)));
+    buffer_release(&out);
+    replicas_free(replicas);
+}
+
 /* --- Size, memory and promises --- */
 
 static void test_compact_entry_has_no_byte_to_spare(void **state)
@@ -367,7 +443,7 @@ static void test_compact_entry_has_no_byte_to_spare(void **state)
     (void)state;
     struct replicas *replicas = replicas_made();
     struct block_head head = head_of(BLOCK_DELTA, 1000000, 0);
-    struct extras quiet = { .add_seq = 1000002, .after = true, .fresh = true };
+    struct extras quiet = { .add_seq = 1000002, .after = true, .legacy.is_exempt = true };
     struct buffer out = { 0 };
     struct block_writer w;
     block_begin(&w, &out, &head);
@@ -581,7 +657,7 @@ static void assert_base_refused(uint32_t replica, uint64_t seq, int128 net)
 {
     struct replica_base item = { .replica = replica, .base = { seq, net } };
     assert_extras_refused((struct extras){ .bases = { .items = &item, .count = 1 } });
-    assert_extras_refused((struct extras){ .due = { { 1, 1 }, 1 }, .later = { .items = &item, .count = 1 } });
+    assert_extras_refused((struct extras){ .legacy = { { 1, 1 }, 1, .observed = { .items = &item, .count = 1 } } });
 }
 
 static void test_writer_is_not_given_extras_that_cannot_be(void **state)
@@ -597,13 +673,28 @@ static void test_writer_is_not_given_extras_that_cannot_be(void **state)
     assert_extras_refused((struct extras){ .add_seq = 13 });
     assert_extras_refused((struct extras){ .self_base = { 13, 0 } });
     assert_extras_refused((struct extras){ .self_base = { 12, NET_MAX + 1 } });
-    assert_extras_refused((struct extras){ .due = { { 5, REPLICA_NONE }, 9 } });
+    assert_extras_refused((struct extras){ .legacy = { { 5, REPLICA_NONE }, .at_ms = 9 } });
     assert_extras_refused((struct extras){ .assigned = { .stamp = { 5, REPLICA_NONE } } });
     assert_base_refused(REPLICA_NONE, 1, 1);
     assert_base_refused(2, 0, 1);
     assert_base_refused(2, 1, NET_MAX + 1);
     struct replica_base twice[] = { base, base };
     assert_extras_refused((struct extras){ .bases = { .items = twice, .count = 2 } });
+}
+
+static void test_writer_aborts_on_generations_that_the_reader_would_refuse(void **state)
+{
+    (void)state;
+    MISUSE(first.generation, GENERATION_DISCARDED);
+    MISUSE(second.generation, GENERATION_DISCARDED);
+    MISUSE(older[0].generation, GENERATION_MAX + 1);
+    assert_extras_refused((struct extras){ .assigned = { { 5, 1 }, true, .generation = GENERATION_DISCARDED } });
+    assert_extras_refused((struct extras){ .assigned = { .has_value = true, .created = 5 } });
+    assert_extras_refused((struct extras){ .ttls.current = { GENERATION_UNRECORDED, 5, 9 } });
+    assert_extras_refused((struct extras){ .ttls.current = { generation_make(6, ORIGIN_WITHOUT_TTL), 5, 9 } });
+    struct part parts[] = { { GENERATION_FIRST, 5, 1 }, { GENERATION_FIRST, 4, 1 }, { GENERATION_FIRST, 13, 1 } };
+    assert_extras_refused((struct extras){ .parts = { parts, 2 } });
+    assert_extras_refused((struct extras){ .parts = { parts + 2, 1 } });
 }
 
 /* What a step says came before its boot, and what the boot wrote, are nets of the right age. */
@@ -650,6 +741,7 @@ int main(void)
         cmocka_unit_test(test_block_cut_anywhere_is_corrupt),
         cmocka_unit_test(test_any_flipped_bit_is_corrupt_or_canonical),
         cmocka_unit_test(test_example_of_the_manual_holds),
+        cmocka_unit_test(test_generations_have_a_fixed_encoding),
         cmocka_unit_test(test_compact_entry_has_no_byte_to_spare),
         cmocka_unit_test(test_room_reserved_is_room_enough),
         cmocka_unit_test(test_every_failed_allocation_is_reported),
@@ -657,6 +749,7 @@ int main(void)
         cmocka_unit_test(test_more_ids_than_there_is_room_for_are_refused),
         cmocka_unit_test(test_writer_is_not_given_nonsense),
         cmocka_unit_test(test_writer_is_not_given_extras_that_cannot_be),
+        cmocka_unit_test(test_writer_aborts_on_generations_that_the_reader_would_refuse),
         cmocka_unit_test(test_writer_is_not_given_steps_that_cannot_be),
         cmocka_unit_test(test_writer_is_not_given_a_base_for_its_own_share),
     };

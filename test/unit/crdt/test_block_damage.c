@@ -51,7 +51,7 @@ static void test_entry_must_be_within_its_bounds(void **state)
     DAMAGED("\x0a\0\0\x84\1");     /* no name */
     DAMAGED("\x8a\0\1n\0\4");      /* step longer than needed */
     DAMAGED("\x0a\x81\0n\0\4");    /* name length longer than needed */
-    DAMAGED("\x0a\1n\4\4");        /* unknown flag */
+    DAMAGED("\x0a\1n\x10\4");      /* unknown flag */
     DAMAGED("\x0a\1n\0\4\0");      /* one byte too many */
     DAMAGED("\x0a\1n\0\x84\0");    /* net longer than needed */
     SOUND("\x0a\1n\0" NET_EDGE);   /* the largest net */
@@ -132,11 +132,11 @@ static void test_name_has_at_most_its_limit(void **state)
     }
 }
 
-static void test_extras_have_only_parts_that_say_something(void **state)
+static void test_extras_have_only_fields_that_say_something(void **state)
 {
     (void)state;
-    DAMAGED_EXTRAS("\0\0");                  /* no part */
-    DAMAGED_EXTRAS("\1\x08\1");              /* an unknown part */
+    DAMAGED_EXTRAS("\0\0");                  /* no field */
+    DAMAGED_EXTRAS("\1\x08\1");              /* a value's generation, without a value */
     DAMAGED_EXTRAS("\4\0");                  /* after, without a self base */
     DAMAGED_EXTRAS("\5\0\1");                /* the same with an add_seq */
     DAMAGED_EXTRAS("\x20\0\2");              /* a value, unassigned */
@@ -192,6 +192,74 @@ static void test_lists_are_in_the_order_of_ids(void **state)
     SOUND_EXTRAS("\0\2\1" ID1 "\1" NET_EDGE);
     DAMAGED_EXTRAS("\0\2\1" ID1 "\1" NET_OVER);
     DAMAGED_EXTRAS("\0\2\xff\xff\xff\xff\xff\xff\xff\xff\xff\1" ID1 "\1\2"); /* 2^64 - 1 of them */
+}
+
+#define BORN_0 "\0\0\0\0\0\0\1\0"                            /* GENERATION_FIRST */
+#define MAX_SIGNED "\xfe\xff\xff\xff\xff\xff\xff\xff\xff\1"  /* 2^63 - 1 */
+#define OVER_SIGNED "\x80\x80\x80\x80\x80\x80\x80\x80\x80\2" /* 2^63 */
+#define MAX_VARINT "\xff\xff\xff\xff\xff\xff\xff\xff\xff\1"  /* 2^64 - 1 */
+
+static void test_generation_is_within_its_range(void **state)
+{
+    (void)state;
+    SOUND("\x0a\1n\x08\4" BORN_0);
+    SOUND("\x0a\1n\x08\4\2\0\0\0\0\0\0\0");
+    SOUND("\x0a\1n\x08\4\xff\xff\xff\xff\xff\xff\xff\x7f");
+    DAMAGED("\x0a\1n\x08\4\0\0\0\0\0\0\0\0");   /* unrecorded: not written */
+    DAMAGED("\x0a\1n\x08\4\1\0\0\0\0\0\0\0");   /* discarded */
+    DAMAGED("\x0a\1n\x08\4\0\0\0\0\0\0\0\x80"); /* 2^63 */
+    DAMAGED("\x0a\1n\x08\4\0\0\0\0\0\0\1");     /* truncated */
+    SOUND_OLDER("\1\1\x08\2" BORN_0);
+    DAMAGED_OLDER("\1\1\x08\2\1\0\0\0\0\0\0\0");
+}
+
+static void test_value_has_a_recorded_generation_if_set_nx_wrote_it(void **state)
+{
+    (void)state;
+    SOUND_EXTRAS("\x28\x08\1\2\4");   /* a SET, in generation 2 */
+    DAMAGED_EXTRAS("\x28\x08\1\2\2"); /* discarded */
+    DAMAGED_EXTRAS("\x28\x08\1\2\0"); /* unrecorded: not written */
+    SOUND_EXTRAS("\x28\x08\1\2" MAX_SIGNED);
+    DAMAGED_EXTRAS("\x28\x08\1\2" OVER_SIGNED);
+    SOUND_EXTRAS("\x20\x18\2\4\2");   /* a SET NX at 1 */
+    SOUND_EXTRAS("\x28\x18\1\2\4\4"); /* after a DEL */
+    DAMAGED_EXTRAS("\x20\x18\2\4\0"); /* at 0 */
+    DAMAGED_EXTRAS("\x20\x18\2\4\1"); /* at -1 */
+    DAMAGED_EXTRAS("\x20\x10\2\2");   /* without a generation */
+    DAMAGED_EXTRAS("\0\x18\4\2");     /* without a value */
+}
+
+static void test_closed_parts_do_not_fall_in_seq(void **state)
+{
+    (void)state;
+    SOUND_EXTRAS("\0\x20\1\4\0\2");
+    SOUND_EXTRAS("\4\x20\1\4\0\2");           /* and an increment after it */
+    SOUND_EXTRAS("\0\x20\2\0\x0e\2\2\x0e\2"); /* unrecorded and discarded, both of seq 1 */
+    DAMAGED_EXTRAS("\0\x20\2\4\1\2\4\2\2");   /* seq 14, then 13 */
+    DAMAGED_EXTRAS("\0\x20\1\4\x0f\2");       /* seq 0 */
+    DAMAGED_EXTRAS("\0\x20\1\1\0\2");         /* generation -1 */
+    DAMAGED_EXTRAS("\0\x20\1" OVER_SIGNED "\0\2");
+    DAMAGED_EXTRAS("\0\x20\0");       /* an empty list */
+    DAMAGED_EXTRAS("\0\x20\2\4\0\2"); /* one is missing */
+    DAMAGED_EXTRAS("\0\x20" MAX_VARINT "\4\0\2");
+    SOUND_EXTRAS("\0\x20\1\4\0" NET_EDGE);
+    DAMAGED_EXTRAS("\0\x20\1\4\0" NET_OVER);
+    SOUND_OLDER("\1\1\1\2\0\x20\1\4\0" HALF_EDGE);
+    DAMAGED_OLDER("\1\1\1\2\0\x20\1\4\0" HALF_OVER);
+    DAMAGED("\x0a\1n\3\4\0\x20\1\4\0" HALF_OVER "\1\1\0\2"); /* of an entry with older versions */
+}
+
+static void test_ttl_has_a_generation_and_a_timestamp(void **state)
+{
+    (void)state;
+    SOUND_EXTRAS("\0\x40\4\1\0");
+    DAMAGED_EXTRAS("\0\x40\4\0\0"); /* timestamp 0 */
+    DAMAGED_EXTRAS("\0\x40\2\1\0"); /* since the discarded generation */
+    SOUND_EXTRAS("\0\x40\4" MAX_VARINT MAX_VARINT);
+    DAMAGED_EXTRAS("\0\x40" MAX_SIGNED MAX_VARINT "\0"); /* the timestamp overflows */
+    SOUND_EXTRAS("\0\xc0\4\2\0\4\1\5");
+    DAMAGED_EXTRAS("\0\xc0\4\2\0\4\0\5");
+    DAMAGED_EXTRAS("\0\x80\4\1\5"); /* an ended one alone */
 }
 
 /* Three entries; their steps are from 10: +1, +2, then what the case says. */
@@ -324,10 +392,14 @@ int main(void)
         cmocka_unit_test(test_older_versions_fall_in_seq_and_are_few),
         cmocka_unit_test(test_an_entry_has_at_most_so_many_older_versions),
         cmocka_unit_test(test_name_has_at_most_its_limit),
-        cmocka_unit_test(test_extras_have_only_parts_that_say_something),
+        cmocka_unit_test(test_extras_have_only_fields_that_say_something),
         cmocka_unit_test(test_seqs_of_extras_are_not_above_the_entry),
         cmocka_unit_test(test_stamps_have_a_time_and_an_id_only_of_others),
         cmocka_unit_test(test_lists_are_in_the_order_of_ids),
+        cmocka_unit_test(test_generation_is_within_its_range),
+        cmocka_unit_test(test_value_has_a_recorded_generation_if_set_nx_wrote_it),
+        cmocka_unit_test(test_closed_parts_do_not_fall_in_seq),
+        cmocka_unit_test(test_ttl_has_a_generation_and_a_timestamp),
         cmocka_unit_test(test_delta_only_rises_and_a_snapshot_may_fall),
         cmocka_unit_test(test_head_must_be_sound),
         cmocka_unit_test(test_seq_reaches_all_64_bits),

@@ -30,7 +30,41 @@ static struct pair pair_new(void)
 
 static struct assignment assign(uint64_t time, uint32_t replica, bool has_value, int64_t value)
 {
-    return (struct assignment){ { time, replica }, has_value, value };
+    return (struct assignment){ { time, replica }, has_value, .value = value };
+}
+
+/* No counter in this file has a TTL. */
+static const struct lifetime persistent;
+
+static struct evaluation evaluate(const struct replicas *replicas, struct share *shares, uint32_t count)
+{
+    return counter_evaluate(replicas, (struct counter_view){ shares, count }, &persistent);
+}
+
+static int128 shares_value(const struct replicas *replicas, struct share *shares, uint32_t count)
+{
+    return evaluate(replicas, shares, count).value;
+}
+
+static bool shares_exist(const struct replicas *replicas, struct share *shares, uint32_t count)
+{
+    const struct evaluation e = evaluate(replicas, shares, count);
+    return survey_has_live(&e.survey);
+}
+
+static int128 shares_part(struct share *shares, uint32_t count, uint32_t which)
+{
+    return share_contribution((struct counter_view){ shares, count }, which, &persistent).amount;
+}
+
+/* Returns whether the entry changed. */
+static bool takes_over(struct entry *own, uint64_t seq_open, uint32_t replica, const struct share *others,
+                       uint32_t count)
+{
+    const struct base before = own->extras ? own->extras->self_base : (struct base){ 0 };
+    const uint64_t seq = own->seq;
+    assert_ok(entry_take_over(own, seq_open, replica, others, count));
+    return own->seq != seq || (own->extras && own->extras->self_base.seq != before.seq);
 }
 
 static void test_untouched_counter_is_nothing(void **state)
@@ -39,7 +73,7 @@ static void test_untouched_counter_is_nothing(void **state)
     struct pair p = pair_new();
     assert_true(shares_value(p.replicas, NULL, 0) == 0);
     assert_false(shares_exist(p.replicas, NULL, 0));
-    assert_int_equal(shares_assigned(p.replicas, NULL, 0).stamp.time, 0);
+    assert_null(shares_latest_reset(p.replicas, NULL, 0));
     replicas_free(p.replicas);
 }
 
@@ -127,19 +161,15 @@ static void test_owner_takes_a_base_over_once(void **state)
     struct share high = { p.high, { .seq = 4, .net = 7 } }, low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &high, 1, &none));
-    bool changed = false;
-    assert_ok(entry_take_over(&high.entry, 5, p.high, &low, 1, &changed));
-    assert_true(changed);
+    assert_true(takes_over(&high.entry, 5, p.high, &low, 1));
     entry_seal(&high.entry, 5, 6);
     assert_int_equal(high.entry.extras->add_seq, 4);
     assert_false(shares_exist(p.replicas, (struct share[]){ high, low }, 2));
     assert_false(shares_exist(p.replicas, &high, 1)); /* now without low's copy */
-    assert_ok(entry_take_over(&high.entry, 7, p.high, &low, 1, &changed));
-    assert_false(changed);
+    assert_false(takes_over(&high.entry, 7, p.high, &low, 1));
     assert_ok(entry_add(&high.entry, 7, 1));
     entry_seal(&high.entry, 7, 8);
-    assert_ok(entry_take_over(&high.entry, 9, p.high, &low, 1, &changed));
-    assert_false(changed);
+    assert_false(takes_over(&high.entry, 9, p.high, &low, 1));
     assert_int_equal(high.entry.seq, 8);
     assert_true(shares_value(p.replicas, &high, 1) == 1);
     extras_free(high.entry.extras);
@@ -156,17 +186,14 @@ static void test_take_over_knows_what_came_after(void **state)
     struct share low = { p.low, { 0 } };
     struct assignment none = assign(1, p.low, false, 0);
     assert_ok(entry_observe_reset(&low.entry, 1, &seen, 1, &none));
-    bool changed = false;
-    assert_ok(entry_take_over(&high.entry, 7, p.high, &low, 1, &changed));
-    assert_true(changed);
+    assert_true(takes_over(&high.entry, 7, p.high, &low, 1));
     entry_seal(&high.entry, 7, 7);
     assert_true(shares_value(p.replicas, &high, 1) == 2);
     assert_true(shares_exist(p.replicas, &high, 1));
 
     none.stamp.time++;
     assert_ok(entry_observe_reset(&low.entry, 2, &high, 1, &none)); /* and is gone when low resets again */
-    assert_ok(entry_take_over(&high.entry, 8, p.high, &low, 1, &changed));
-    assert_true(changed);
+    assert_true(takes_over(&high.entry, 8, p.high, &low, 1));
     assert_true(shares_value(p.replicas, &high, 1) == 0);
     assert_false(shares_exist(p.replicas, &high, 1));
     extras_free(high.entry.extras);
@@ -193,9 +220,7 @@ static void test_base_from_the_future_is_not_taken_over(void **state)
     struct extras extras = { .add_seq = 1, .bases = { .items = &future, .count = 1 } };
     struct share low = { p.low, { .seq = 1, .net = 1, .extras = &extras } };
     struct entry high = { .seq = 4, .net = 7 };
-    bool changed = true;
-    assert_ok(entry_take_over(&high, 5, p.high, &low, 1, &changed));
-    assert_false(changed);
+    assert_false(takes_over(&high, 5, p.high, &low, 1));
     assert_null(high.extras);
     replicas_free(p.replicas);
 }
@@ -225,8 +250,8 @@ static void test_none_wins_at_the_same_stamp(void **state)
     struct extras a = { .assigned = assign(5, p.low, true, 10) }, b = { .assigned = assign(5, p.low, false, 0) };
     struct share shares[] = { { p.low, { .seq = 1, .extras = &a } }, { p.high, { .seq = 1, .extras = &b } } };
     struct share turned[] = { shares[1], shares[0] };
-    assert_false(shares_assigned(p.replicas, shares, 2).has_value);
-    assert_false(shares_assigned(p.replicas, turned, 2).has_value);
+    assert_false(evaluate(p.replicas, shares, 2).is_assigned);
+    assert_false(evaluate(p.replicas, turned, 2).is_assigned);
     replicas_free(p.replicas);
 }
 
@@ -268,17 +293,18 @@ static struct extras *extras_with_everything(void)
 {
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     assert_non_null(x);
-    *x = (struct extras){ .add_seq = 3, .after = true, .self_base = { 2, 20 }, .fresh = true };
-    x->assigned = assign(5, 1, true, 10);
-    x->due = (struct deadline){ { 6, 2 }, 1000 };
-    x->bases.items = mem_alloc_zero(2, sizeof *x->bases.items);
-    x->later.items = mem_alloc_zero(1, sizeof *x->later.items);
-    assert_true(x->bases.items && x->later.items);
+    *x = (struct extras){ .add_seq = 3, .after = true, .self_base = { 2, 20 } };
+    x->assigned = (struct assignment){ { 5, 1 }, true, 10, GENERATION_FIRST, 6 };
+    x->ttls = (struct ttl_record){ { GENERATION_FIRST + 2, 8, 2000 }, { GENERATION_FIRST, 7, 1000 } };
+    x->legacy = (struct legacy_ttl){ { 6, 2 }, 1000, .is_exempt = true };
+    x->bases = (struct base_list){ mem_alloc_zero(2, sizeof *x->bases.items), .count = 2 };
+    x->legacy.observed = (struct base_list){ mem_alloc_zero(1, sizeof *x->bases.items), .count = 1 };
+    x->parts = (struct part_list){ mem_alloc(sizeof *x->parts.items), 1 };
+    assert_true(x->bases.items && x->legacy.observed.items && x->parts.items);
     x->bases.items[0] = (struct replica_base){ .replica = 1, .base = { 7, 70 } };
     x->bases.items[1] = (struct replica_base){ .replica = 4, .base = { 8, 80 } };
-    x->later.items[0] = (struct replica_base){ .replica = 4, .base = { 9, 90 } };
-    x->bases.count = 2;
-    x->later.count = 1;
+    x->legacy.observed.items[0] = (struct replica_base){ .replica = 4, .base = { 9, 90 } };
+    x->parts.items[0] = (struct part){ GENERATION_FIRST, 3, 25 };
     return x;
 }
 
@@ -321,23 +347,33 @@ static void test_extras_differ_in_any_field(void **state)
     ASSERT_TELLS(assigned.stamp.replica, 2);
     ASSERT_TELLS(assigned.has_value, false);
     ASSERT_TELLS(assigned.value, 11);
-    ASSERT_TELLS(due.set.time, 7);
-    ASSERT_TELLS(due.set.replica, 1);
-    ASSERT_TELLS(due.at_ms, 1001);
-    ASSERT_TELLS(fresh, false);
+    ASSERT_TELLS(legacy.set.time, 7);
+    ASSERT_TELLS(legacy.set.replica, 1);
+    ASSERT_TELLS(legacy.at_ms, 1001);
+    ASSERT_TELLS(legacy.is_exempt, false);
     ASSERT_TELLS(bases.count, 1);
     ASSERT_TELLS(bases.items[0].replica, 2);
     ASSERT_TELLS(bases.items[0].base.seq, 1);
-    ASSERT_TELLS(later.items[0].base.net, 1);
+    ASSERT_TELLS(legacy.observed.items[0].base.net, 1);
+    ASSERT_TELLS(assigned.generation, GENERATION_MAX);
+    ASSERT_TELLS(assigned.created, 0);
+    ASSERT_TELLS(parts.count, 0);
+    ASSERT_TELLS(parts.items[0].generation, GENERATION_DISCARDED);
+    ASSERT_TELLS(parts.items[0].seq, 2);
+    ASSERT_TELLS(parts.items[0].net, 26);
+    ASSERT_TELLS(ttls.current.since, GENERATION_FIRST);
+    ASSERT_TELLS(ttls.current.stamp, 9);
+    ASSERT_TELLS(ttls.current.at_ms, 2001);
+    ASSERT_TELLS(ttls.ended.stamp, 0);
 }
 
 static void test_what_says_nothing_makes_no_difference(void **state)
 {
     (void)state;
     struct extras plain = { .add_seq = 3 };
-    struct extras noisy = { .add_seq = 3, .after = true, .fresh = true, .self_base = { 0, 4 } };
+    struct extras noisy = { .add_seq = 3, .after = true, .legacy.is_exempt = true, .self_base = { 0, 4 } };
     noisy.assigned.value = 8;
-    noisy.due.at_ms = 9;
+    noisy.legacy.at_ms = 9;
     assert_true(extras_equal(&plain, &noisy));
 }
 
@@ -371,7 +407,7 @@ static enum err reset_over(void *context)
         assert_int_equal(own.extras->bases.items[0].base.seq, 7);
         assert_int_equal(own.extras->bases.items[1].base.seq, 30);
         assert_int_equal(own.extras->bases.items[2].base.seq, 60);
-        assert_int_equal(own.extras->later.count, 0);
+        assert_int_equal(own.extras->parts.count, 0);
     } else {
         assert_ptr_equal(own.extras, before);
         assert_int_equal(own.seq, 3);
@@ -385,9 +421,8 @@ static enum err take_over(void *context)
 {
     struct share other = { 5, { .seq = 3, .extras = context } };
     struct entry own = { .seq = 9, .net = 90 };
-    bool changed = false;
-    enum err err = entry_take_over(&own, 10, 4, &other, 1, &changed);
-    assert_int_equal(changed, err == ERR_OK);
+    enum err err = entry_take_over(&own, 10, 4, &other, 1);
+    assert_int_equal(own.seq, err == ERR_OK ? 10 : 9);
     assert_int_equal(own.extras != NULL, err == ERR_OK);
     extras_free(own.extras);
     return err;
@@ -397,7 +432,7 @@ static void test_without_memory_nothing_changes(void **state)
 {
     (void)state;
     struct extras *x = extras_with_everything();
-    assert_int_equal(each_allocation_fails(copy_and_free, x), 3);
+    assert_int_equal(each_allocation_fails(copy_and_free, x), 4);
     assert_true(each_allocation_fails(reset_over, x) >= 6);
     assert_int_equal(each_allocation_fails(take_over, x), 1);
     extras_free(x);
@@ -483,6 +518,10 @@ static void node_add(struct history *h, struct node *n)
 {
     static const int deltas[] = { -3, -1, 1, 2, 5 };
     int delta = deltas[draw(h, 5)];
+    struct share own = { n->replica, n->own };
+    const generation_id g = generation_make(1 + draw(h, 3), ORIGIN_WITHOUT_TTL); /* parts must not change the sum */
+    assert_ok(entry_enter((struct counter_view){ &own, 1 }, n->seq_open, g, &persistent));
+    n->own = own.entry;
     assert_ok(entry_add(&n->own, n->seq_open, delta));
     n->ids |= (uint64_t)1 << h->increments;
     h->deltas[h->increments++] = delta;
@@ -516,7 +555,7 @@ static void node_commit(struct history *h, struct node *n)
     n->dirty = false;
     assert_true(n->published_count < PUBLISHED_MAX);
     struct version *v = &n->published[n->published_count++];
-    *v = (struct version){ { .seq = n->own.seq, .net = n->own.net }, n->ids };
+    *v = (struct version){ { .seq = n->own.seq, .net = n->own.net, .generation = n->own.generation }, n->ids };
     assert_ok(extras_copy(n->own.extras, &v->entry.extras));
 }
 
@@ -530,9 +569,7 @@ static void node_hear(struct history *h, struct node *n, uint32_t owner, uint32_
     if (!h->takes_over) return;
     struct share others[NODES_MAX];
     uint32_t count = node_others(h, n, others);
-    bool changed = false;
-    assert_ok(entry_take_over(&n->own, n->seq_open, n->replica, others, count, &changed));
-    n->dirty |= changed;
+    n->dirty |= takes_over(&n->own, n->seq_open, n->replica, others, count);
 }
 
 static void history_step(struct history *h)
@@ -567,11 +604,10 @@ static void history_run(struct history *h)
 /* Two rules that are wrong, to show that the histories would tell. */
 enum rule { RULE_RIGHT, RULE_SELF_WINS_TIES, RULE_EXISTS_BY_SEQ };
 
-static int128 value_by_rule(const struct history *h, const struct share *shares, uint32_t count, enum rule rule)
+static int128 value_by_rule(const struct history *h, struct share *shares, uint32_t count, enum rule rule)
 {
     if (rule != RULE_SELF_WINS_TIES) return shares_value(h->replicas, shares, count);
-    struct assignment assigned = shares_assigned(h->replicas, shares, count);
-    int128 value = assigned.has_value ? assigned.value : 0;
+    int128 value = evaluate(h->replicas, shares, count).assigned;
     for (uint32_t i = 0; i < count; i++) {
         const struct entry *e = &shares[i].entry;
         struct base base = shares_foreign_base(shares, count, &shares[i]);
@@ -581,10 +617,10 @@ static int128 value_by_rule(const struct history *h, const struct share *shares,
     return value;
 }
 
-static bool exists_by_rule(const struct history *h, const struct share *shares, uint32_t count, enum rule rule)
+static bool exists_by_rule(const struct history *h, struct share *shares, uint32_t count, enum rule rule)
 {
     if (rule != RULE_EXISTS_BY_SEQ) return shares_exist(h->replicas, shares, count);
-    bool exists = shares_assigned(h->replicas, shares, count).has_value;
+    bool exists = evaluate(h->replicas, shares, count).is_assigned;
     for (uint32_t i = 0; i < count; i++) {
         bool is_foreign;
         exists |= shares[i].entry.seq > shares_base(shares, count, i, &is_foreign).seq;
