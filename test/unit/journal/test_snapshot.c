@@ -527,9 +527,14 @@ static void test_snapshot_without_the_segments_behind_it_is_damage(void **state)
     (void)state;
     char snapshot[STORAGE_NAME_MAX], segment[STORAGE_NAME_MAX];
     struct disk *disk = disk_with_snapshot(snapshot);
-    while (find_segment(disk, segment)) disk_delete(disk, segment);
-    assert_int_equal(expect_hole(disk, "journal-0000000000000004", 0), COUNTERS);
-    disk_delete(disk, "last-segment-0000000000000004");
+    char last[STORAGE_NAME_MAX] = "", marker[STORAGE_NAME_MAX];
+    while (find_segment(disk, segment)) {
+        disk_delete(disk, segment);
+        memcpy(last, segment, sizeof last);
+    }
+    assert_int_equal(expect_hole(disk, last, 0), COUNTERS);
+    snprintf(marker, sizeof marker, "last-segment-%.16s", last + 8);
+    disk_delete(disk, marker);
     memcpy(segment, "journal-", 8);
     memcpy(segment + 8, snapshot + 9, 17); /* the one that the snapshot stands before */
     assert_int_equal(expect_hole(disk, segment, 0), COUNTERS);

@@ -506,26 +506,25 @@ static void recover_entry(struct node *n, uint8_t kind, uint8_t replica, const s
     buffer_release(&body);
 }
 
-/* A peer's EXPIRE got to the disk, and the process ended before it went by that itself. */
+/* The key expired while the node was down, so garbage collection rewrites the own entry right after the start. */
 static void test_no_seq_is_given_before_the_boot_is_on_disk(void **state)
 {
     (void)state;
     struct lone before = { .now_ms = 0 }, w = { .now_ms = 0 };
     struct record records[IDENTITY_RECORDS_MAX];
-    uint32_t count, peer;
+    uint32_t count;
     assert_ok(lone_start(&before, LONE_NAME, NULL, 1));
     records_identity(before.node, records, &count, false);
     struct node_options options = lone_options(&w, LONE_NAME, NULL, 9);
+    options.tidies = true;
     assert_ok(node_new(&options, &w.node));
     for (uint32_t k = 0; k < count; k++) {
         assert_ok(node_recover(w.node, records[k].kind, bytes_of(records[k].bytes->ptr, records[k].bytes->len)));
         shared_drop(records[k].bytes);
     }
-    const struct id128 id = peer_id(2);
-    assert_ok(replicas_intern(w.node->replicas, &id, &peer));
-    struct extras expire = { .legacy = { .set = { 1700000000000000u, peer }, .at_ms = 1700000060000u } };
-    recover_entry(w.node, RECORD_OWN, 1, &(struct entry){ .seq = 1, .net = 1 });
-    recover_entry(w.node, RECORD_PEER, 2, &(struct entry){ .seq = 1, .extras = &expire });
+    const generation_id g = generation_make(1000, ORIGIN_WITHOUT_TTL);
+    struct extras expired = { .add_seq = 1, .ttls.current = { g, 1001, 2 } };
+    recover_entry(w.node, RECORD_OWN, 1, &(struct entry){ .seq = 1, .extras = &expired, .net = 1, .generation = g });
     assert_ok(lone_begin(&w));
     assert_ok(lone_run_ms(&w, 1000));
     assert_int_equal(w.append_of[RECORD_BOOT], 1);

@@ -659,11 +659,11 @@ static void test_who_goes_by_others_time_follows_their_deadlines(void **state)
     sim_free(s);
 }
 
-/* A hypervisor stops one of two machines for five minutes, its clocks with it. Meanwhile a window ends on the other
- * one. The resumed node increments the old value: that increment lasts for at least one more TTL of real time. */
-static void stopped_by_hypervisor(uint32_t nodes, bool persists, int64_t final_value)
+/* A hypervisor stops one machine for five minutes, its clocks with it. Meanwhile the key gets a TTL and expires. The
+ * resumed node increments the old value, and that increment expires with it. The next one starts a new key. */
+static void stopped_by_hypervisor(uint32_t nodes)
 {
-    struct sim *s = cluster_of(nodes, 2); /* the fallback TTL arrives in time for only half of all seeds */
+    struct sim *s = cluster(nodes);
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_ok(sim_add(s, 1, "quota", 1));
     sim_run_ms(s, 10000);
@@ -675,25 +675,21 @@ static void stopped_by_hypervisor(uint32_t nodes, bool persists, int64_t final_v
     assert_ok(sim_add(s, 1, "quota", 5));
     assert_int_equal(sim_value(s, 1, "quota"), 7);
     sim_run_ms(s, 59000);
-    assert_int_equal(sim_value(s, 0, "quota"), 5);
-    if (persists) change(s, 0, "quota", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER });
+    assert_int_equal(sim_value(s, 0, "quota"), 0);
     sim_wall_offset(s, 1, 0);
     sim_run_ms(s, 60000);
-    for (uint32_t i = 0; i < nodes; i++) assert_int_equal(sim_value(s, i, "quota"), final_value);
+    for (uint32_t i = 0; i < nodes; i++) assert_int_equal(sim_value(s, i, "quota"), 0);
+    assert_ok(sim_add(s, 1, "quota", 3));
+    sim_run_ms(s, 120000);
+    for (uint32_t i = 0; i < nodes; i++) assert_int_equal(sim_value(s, i, "quota"), 3);
     sim_free(s);
 }
 
-static void test_who_was_stopped_counts_into_no_window_that_ended_meanwhile(void **state)
+static void test_a_paused_node_does_not_revive_an_expired_key(void **state)
 {
     (void)state;
-    stopped_by_hypervisor(3, false, 0); /* the fallback TTL ends it */
-    stopped_by_hypervisor(3, true, 5);
-}
-
-static void test_who_was_stopped_of_two_counts_into_no_window_that_ended_meanwhile(void **state)
-{
-    (void)state;
-    stopped_by_hypervisor(2, false, 5); /* one peer cannot correct the clock, so there is no fallback TTL */
+    stopped_by_hypervisor(3);
+    stopped_by_hypervisor(2); /* one peer cannot correct the clock */
 }
 
 /* Nobody is there to say otherwise, so it is done at once, not at the next heartbeat. */
@@ -731,8 +727,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_node_alone_goes_by_its_clock_when_that_is_set),
         cmocka_unit_test(test_of_two_nodes_the_one_that_starts_with_a_clock_ahead_sets_no_deadlines),
-        cmocka_unit_test(test_who_was_stopped_counts_into_no_window_that_ended_meanwhile),
-        cmocka_unit_test(test_who_was_stopped_of_two_counts_into_no_window_that_ended_meanwhile),
+        cmocka_unit_test(test_a_paused_node_does_not_revive_an_expired_key),
         cmocka_unit_test(test_who_goes_by_others_time_follows_their_deadlines),
         cmocka_unit_test(test_a_clock_that_jumped_while_nobody_was_heard_has_not_agreed),
         cmocka_unit_test(test_a_peer_that_hangs_keeps_nobody_from_setting_deadlines),

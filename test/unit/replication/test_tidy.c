@@ -290,9 +290,8 @@ static void miss_that_it_lasts(struct pair *p)
     assert_ok(pair_start(p, 1));
 }
 
-/* The same, but "none" has the value's own stamp: the second node counts after the end, without having heard that the
- * counter was made to last. */
-static void test_a_value_goes_that_had_ended_where_it_was_not_known_to_last(void **state)
+/* The second node counts and drains after the expiry, without having heard of the PERSIST. That clears nothing else. */
+static void test_a_drain_spares_a_value_that_only_seemed_expired(void **state)
 {
     (void)state;
     struct pair p;
@@ -304,7 +303,8 @@ static void test_a_value_goes_that_had_ended_where_it_was_not_known_to_last(void
     advance(&p, 1000);
     p.is_cut = false;
     pair_settle(&p);
-    assert_int_equal(pair_value(&p, 0, 0), 0);
+    for (uint32_t i = 0; i < 2; i++) assert_int_equal(pair_value(&p, i, 0), 1003);
+    change_one(&p, 1, 0, CHANGE_DELETE);
     wait_for_bytes(&p, first);
     pair_free(&p);
 }
@@ -532,7 +532,7 @@ int main(void)
         cmocka_unit_test(test_nothing_goes_between_a_snapshot_that_failed_and_the_next),
         cmocka_unit_test(test_a_counter_that_was_deleted_while_it_was_made_to_last_goes),
         cmocka_unit_test(test_a_counter_that_was_deleted_while_it_was_to_end_goes_at_once),
-        cmocka_unit_test(test_a_value_goes_that_had_ended_where_it_was_not_known_to_last),
+        cmocka_unit_test(test_a_drain_spares_a_value_that_only_seemed_expired),
         cmocka_unit_test(test_who_was_away_does_not_end_what_was_made_to_last),
         cmocka_unit_test(test_random_stories_end_with_nothing),
         cmocka_unit_test(test_nothing_goes_while_a_peer_keeps_versions_from_before),

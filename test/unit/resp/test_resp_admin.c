@@ -147,7 +147,7 @@ static void test_what_a_counter_takes(void **state)
     (void)state;
     struct talk *t = talk_new();
     assert_answer(t, "MEMORY USAGE a\r\n", "$-1\r\n");
-    assert_answer(t, "INCR a\r\nMEMORY USAGE a\r\n", ":1\r\n:44\r\n");
+    assert_answer(t, "INCR a\r\nMEMORY USAGE a\r\n", ":1\r\n:52\r\n");
     assert_int_equal(ask(t, bytes_of_text("EXPIRE a 100\r\nMEMORY USAGE a SAMPLES 0\r\n")).len,
                      strlen(":1\r\n:123\r\n"));
     assert_answer(t, "MEMORY USAGE a SAMPLES -1\r\nMEMORY USAGE a FOO 1\r\n",
