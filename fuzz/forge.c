@@ -23,7 +23,7 @@ struct id128 forge_id(struct random *r)
 struct bytes forge_name(struct random *r, char into[16])
 {
     static const uint8_t longest[NAME_BYTES_MAX];
-    /* Two fields and the TTL counter of the hash "a", a counter in database 1, and an escaped key. */
+    /* Two fields and the head of the hash "a", a counter in database 1, and an escaped key. */
     static const char *const encoded[] = { "\220\1af\365", "\220\1a\365", "\240a\365", "\201a\365", "\1\365" };
     if (one_in(r, 8)) return bytes_of_text(encoded[random_below(r, sizeof encoded / sizeof *encoded)]);
     if (one_in(r, 64)) return bytes_of(longest, NAME_BYTES_MAX - random_below(r, 2));
@@ -69,20 +69,82 @@ static void forge_bases(struct random *r, uint32_t owner, uint32_t replicas, str
     }
 }
 
+#define CLOCK_US UINT64_C(1700000000000000) /* where the clock of most targets starts */
+
+static uint64_t forge_time_us(struct random *r)
+{
+    if (one_in(r, 32)) return UINT64_MAX - random_below(r, 2);
+    return one_in(r, 4) ? 1 + random_below(r, 9) : CLOCK_US + 500000 * random_below(r, 8);
+}
+
+static generation_id forge_recorded_generation(struct random *r)
+{
+    if (one_in(r, 8)) return one_in(r, 2) ? GENERATION_LEGACY_PERSISTENT : CLOCK_US / 1000 + random_below(r, 4000);
+    return generation_make(forge_time_us(r), one_in(r, 4) ? ORIGIN_AFTER_TTL : ORIGIN_WITHOUT_TTL);
+}
+
+generation_id forge_generation(struct random *r)
+{
+    return one_in(r, 4) ? GENERATION_UNRECORDED : forge_recorded_generation(r);
+}
+
+static struct ttl forge_ttl(struct random *r)
+{
+    struct ttl ttl = { forge_recorded_generation(r), forge_time_us(r), EXPIRY_NEVER };
+    if (ttl.stamp < generation_born(ttl.since)) ttl.stamp = generation_born(ttl.since);
+    if (!one_in(r, 4)) ttl.at_ms = forge_time_us(r) / 1000;
+    return ttl;
+}
+
+/* Of a SET, a DEL, a SET NX, or nothing. */
+static struct assignment forge_assignment(struct random *r, uint32_t replicas)
+{
+    struct assignment a = { .has_value = one_in(r, 2) };
+    const bool is_created = a.has_value && one_in(r, 3);
+    if (!is_created || one_in(r, 2)) a.stamp = forge_stamp(r, replicas);
+    if (!a.has_value) return a;
+    a.value = (int64_t)random_u64(r) >> random_below(r, 64);
+    a.generation = is_created ? forge_recorded_generation(r) : forge_generation(r);
+    a.created = is_created ? forge_time_us(r) : 0;
+    return a;
+}
+
+/* Their seqs do not fall, and are from 1 to seq_max. */
+static struct part_list forge_parts(struct random *r, uint64_t seq_max)
+{
+    struct part_list parts = { .count = 1 + (uint32_t)random_below(r, one_in(r, 8) ? 12 : 3) };
+    parts.items = mem_alloc(parts.count * sizeof *parts.items);
+    REQUIRE(parts.items);
+    for (uint32_t i = parts.count; i-- > 0;) {
+        seq_max -= random_below(r, seq_max < 3 ? seq_max : 3);
+        const generation_id g = one_in(r, 6) ? GENERATION_DISCARDED : forge_generation(r);
+        parts.items[i] = (struct part){ g, seq_max, forge_net(r) };
+    }
+    return parts;
+}
+
+static void forge_legacy_ttl(struct random *r, uint32_t owner, uint32_t replicas, struct legacy_ttl *ret_ttl)
+{
+    ret_ttl->set = forge_stamp(r, replicas);
+    ret_ttl->at_ms = one_in(r, 2) ? EXPIRY_NEVER : forge_time_us(r) / 1000;
+    ret_ttl->is_exempt = one_in(r, 4);
+    if (one_in(r, 2)) forge_bases(r, owner, replicas, &ret_ttl->observed);
+}
+
 struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint32_t replicas)
 {
-    if (seq == 0 || !one_in(r, 3)) return NULL;
+    if (seq == 0 || one_in(r, 2)) return NULL;
     struct extras *x = mem_alloc_zero(1, sizeof *x);
     REQUIRE(x);
     x->add_seq = one_in(r, 2) ? seq : random_below(r, seq);
     if (one_in(r, 2)) x->self_base = (struct base){ 1 + random_below(r, seq), forge_net(r) };
     x->after = one_in(r, 2);
-    if (one_in(r, 2)) x->assigned = (struct assignment){ forge_stamp(r, replicas), one_in(r, 2), 0 };
-    if (x->assigned.has_value) x->assigned.value = (int64_t)random_u64(r) >> random_below(r, 64);
-    if (one_in(r, 3)) x->due = (struct deadline){ forge_stamp(r, replicas), one_in(r, 2) ? EXPIRY_NEVER : 1234 };
-    x->fresh = one_in(r, 4);
+    if (one_in(r, 2)) x->assigned = forge_assignment(r, replicas);
     if (one_in(r, 2)) forge_bases(r, owner, replicas, &x->bases);
-    if (one_in(r, 4)) forge_bases(r, owner, replicas, &x->later);
+    if (one_in(r, 3)) x->parts = forge_parts(r, seq);
+    if (one_in(r, 2)) x->ttls.current = forge_ttl(r);
+    if (x->ttls.current.stamp > 0 && one_in(r, 3)) x->ttls.ended = forge_ttl(r);
+    if (one_in(r, 4)) forge_legacy_ttl(r, owner, replicas, &x->legacy);
     return x;
 }
 
@@ -117,6 +179,8 @@ void forge_block(struct random *r, bool is_snapshot, struct buffer *out)
         struct entry entry = { .seq = seq + 1 + (one_in(r, 4) ? random_below(r, 3) : 0), .net = forge_net(r) };
         struct entry older[2] = { { .seq = entry.seq - 1, .net = 7 }, { .seq = entry.seq / 2, .net = -3 } };
         uint32_t older_count = one_in(r, 3) ? (entry.seq > 4) + (uint32_t)(entry.seq > 1) : 0;
+        entry.generation = forge_generation(r);
+        older[0].generation = forge_generation(r);
         if (older_count > 0)
             entry.net %= 1000000;
         else

@@ -16,7 +16,9 @@ struct id128 forge_id(struct random *r);
 struct bytes forge_name(struct random *r, char into[16]);
 uint64_t forge_seq(struct random *r);
 int128 forge_net(struct random *r);
-/* Extras as an owner's resets, assignments and deadlines leave them, and sometimes nonsense that has a sound form.
+/* Unrecorded, legacy, or born near the start of time or near the clock of most targets. */
+generation_id forge_generation(struct random *r);
+/* Extras as an owner's resets, assignments and TTLs leave them, and sometimes nonsense that has a sound form.
  * Replicas are named by indices from 1 to `replicas`, not by `owner`. NULL is an answer. */
 struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint32_t replicas);
 /* A whole block of up to eight entries, some with older versions; is_snapshot: else a delta. */

@@ -6,6 +6,9 @@
  * has. Everything else is worked out anew at every look: what an entry says, which older versions go with it, what the
  * counter's value is, up to where all is held. A split moves the end of one history to another.
  *
+ * Of a local write, the model takes from the keyspace the generation that an increment joined, or the pending entry
+ * after any other change, and checks what the client then reads.
+ *
  * The fuzzer plays all other owners. As in life an entry comes in any order and any number of times, with the older
  * versions that its sender's loose boots asked for; and a boot may have been split off elsewhere before it is here. */
 #include "base/alloc.h"
@@ -16,9 +19,13 @@
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "fuzz/history.h"
+#include "fuzz/operations_names.h"
+#include "fuzz/peer_write.h"
+#include "keyspace/hash/fields.h"
 #include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/store/counter.h"
+#include "keyspace/store/keyspace_table.h"
 
-#define NAMES 12u
 #define REPLICAS_FIRST 4u /* the others are boots that were split off */
 #define REPLICAS 12u
 #define FLIGHTS 3u
@@ -58,7 +65,8 @@ struct world {
     uint32_t count, own;        /* count: one past the last replica */
     struct flight flights[FLIGHTS];
     uint32_t flights_first, flights_count;
-    uint64_t commit, clock, nonce; /* the last ones */
+    uint64_t commit, nonce; /* the last ones */
+    uint64_t now_us;
     enum err refused;
     struct walk walk;   /* a pass that other calls come between */
     uint64_t starve_at; /* of each call that asks for memory, this request fails */
@@ -73,22 +81,17 @@ struct world {
         mem_fail_at(0);                                                                                                \
     } while (false)
 
-/* Some fit into a cell, some do not; all end with what tells them apart. */
-static struct bytes name_of(uint32_t which)
+static struct key_ref hash_key(const struct world *w)
 {
-    static char names[NAMES][64];
-    size_t len = 1 + which * 5;
-    memset(names[which], 'n', len);
-    names[which][len - 1] = (char)('a' + which);
-    return fence_copy(0, bytes_of(names[which], len));
+    const struct bytes key = bytes_of_text(HASH_KEY);
+    return key_in_db(key, keyspace_hash_key(w->keyspace, key), 0);
 }
 
-static uint32_t which_of(struct bytes name)
+/* Every write gets a time of its own, so no timestamp is ahead of the clock. */
+static void advance_clock(struct world *w, uint64_t by_us)
 {
-    uint32_t which = (uint32_t)(name.ptr[name.len - 1] - 'a');
-    REQUIRE(which < NAMES);
-    REQUIRE(bytes_equal(name, name_of(which)));
-    return which;
+    w->now_us += by_us;
+    keyspace_set_clock(w->keyspace, w->now_us);
 }
 
 static const struct entry *entry_of(const struct world *w, uint32_t replica, uint32_t which, uint64_t seq)
@@ -115,21 +118,6 @@ static uint32_t shares_of(const struct world *w, const struct counter *c, struct
     return count;
 }
 
-/* With this own entry. */
-static struct seen model_see(const struct world *w, const struct counter *c, const struct entry *own, int128 *ret_exact)
-{
-    struct share shares[REPLICAS + 1];
-    uint32_t count = shares_of(w, c, shares), at = 0;
-    while (at < count && shares[at].replica != w->own) at++;
-    if (at == count && own->seq > 0) count++;
-    if (own->seq > 0) shares[at] = (struct share){ w->own, *own };
-    *ret_exact = shares_value(w->replicas, shares, count);
-    uint64_t commit = c->dirty ? w->commit + 1 : c->in_flight > 0 ? c->commit : 0;
-    return (struct seen){ .value = value_shown(*ret_exact),
-                          .exists = shares_exist(w->replicas, shares, count),
-                          .commit = commit };
-}
-
 /* Its extras stay where they are. */
 static struct entry own_of(const struct world *w, const struct counter *c)
 {
@@ -138,11 +126,60 @@ static struct entry own_of(const struct world *w, const struct counter *c)
     return seq > 0 ? *entry_of(w, w->own, (uint32_t)(c - w->counters), seq) : (struct entry){ 0 };
 }
 
+/* A counter and the key that it belongs to. It borrows the model's extras. */
+struct key_view {
+    struct share shares[NAMES - FIELD_FIRST][REPLICAS + 1];
+    struct counter_view view;
+    struct lifetime lifetime;
+    struct survey survey; /* of the key */
+    uint32_t length;      /* its counters that exist */
+};
+
+/* The writer's share is the last. Of the other replicas, `missed` has a bit for each that is left out. */
+static struct counter_view view_of(const struct world *w, uint32_t which, uint32_t writer, uint32_t missed,
+                                   struct share ret_shares[REPLICAS + 1])
+{
+    const struct counter *c = &w->counters[which];
+    uint32_t all = shares_of(w, c, ret_shares), count = 0;
+    for (uint32_t i = 0; i < all; i++) {
+        const uint32_t replica = ret_shares[i].replica;
+        if (replica != writer && !(missed >> replica & 1)) ret_shares[count++] = ret_shares[i];
+    }
+    const struct write *last = history_at(&w->histories[writer], which, UINT64_MAX);
+    const struct entry entry = writer == w->own ? own_of(w, c) : last ? last->entry : (struct entry){ 0 };
+    ret_shares[count++] = (struct share){ writer, entry };
+    return (struct counter_view){ ret_shares, count };
+}
+
+static void key_view_init(struct key_view *key, const struct world *w, uint32_t which, uint32_t writer, uint32_t missed)
+{
+    const uint32_t first = which < FIELD_FIRST ? which : FIELD_FIRST, last = which < FIELD_FIRST ? which : HEAD;
+    struct counter_view views[NAMES];
+    for (uint32_t i = first; i <= last; i++) views[i] = view_of(w, i, writer, missed, key->shares[i - first]);
+    key->view = views[which];
+    key->lifetime = counter_lifetime(w->replicas, views[last], w->now_us / 1000);
+    key->survey = (struct survey){ 0 };
+    key->length = 0;
+    for (uint32_t i = first; i <= last; i++) {
+        struct contents contents = contents_of(w->replicas, views[i]);
+        bool exists = false;
+        for (struct holding h; contents_next(&contents, &h);)
+            exists |= survey_add(&key->survey, &key->lifetime, h.generation) > key->lifetime.now_ms;
+        key->length += exists;
+    }
+}
+
 static struct seen model_get(const struct world *w, const struct counter *c)
 {
-    int128 exact;
-    const struct entry own = own_of(w, c);
-    return model_see(w, c, &own, &exact);
+    struct key_view key;
+    key_view_init(&key, w, (uint32_t)(c - w->counters), w->own, 0);
+    const struct evaluation e = counter_evaluate(w->replicas, key.view, &key.lifetime);
+    return (struct seen){ .value = value_shown(e.value),
+                          .exists = survey_has_live(&e.survey),
+                          .expires_ms = survey_expires_ms(&e.survey),
+                          .commit = c->dirty           ? w->commit + 1
+                                    : c->in_flight > 0 ? c->commit
+                                                       : 0 };
 }
 
 static void own_replace(struct counter *c, struct entry by)
@@ -155,11 +192,34 @@ static void require_seen(struct seen got, struct seen want)
 {
     REQUIRE(got.value == want.value);
     REQUIRE(got.exists == want.exists);
+    REQUIRE(got.expires_ms == want.expires_ms);
     REQUIRE(got.commit == want.commit);
+}
+
+static void check_hash(struct world *w)
+{
+    struct member_value fields[HEAD - FIELD_FIRST];
+    struct key_view want;
+    struct seen hash;
+    const struct key_ref key = hash_key(w);
+    for (uint32_t i = FIELD_FIRST; i < HEAD; i++) fields[i - FIELD_FIRST].name = own_name_of(i);
+    REQUIRE(keyspace_fields_get(w->keyspace, &key, fields, HEAD - FIELD_FIRST, &hash) == ERR_OK);
+    key_view_init(&want, w, HEAD, w->own, 0);
+    REQUIRE(hash.exists == (want.length > 0) && hash.value == want.length);
+    REQUIRE(hash.expires_ms == survey_expires_ms(&want.survey));
+    for (uint32_t i = FIELD_FIRST; i < HEAD; i++) {
+        const struct seen field = model_get(w, &w->counters[i]);
+        REQUIRE(fields[i - FIELD_FIRST].value == field.value && fields[i - FIELD_FIRST].exists == field.exists);
+        REQUIRE(hash.commit >= field.commit);
+    }
 }
 
 static void check_counter(struct world *w, uint32_t which)
 {
+    if (which >= FIELD_FIRST) {
+        check_hash(w);
+        return;
+    }
     struct seen seen;
     struct bytes name = name_of(which);
     keyspace_get(w->keyspace, keyspace_hash(w->keyspace, name), name, &seen);
@@ -235,8 +295,7 @@ static void check_all(struct world *w)
 static bool is_plain(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
-    return !x || (x->add_seq == entry->seq && x->self_base.seq == 0 && x->assigned.stamp.time == 0 &&
-                  x->due.set.time == 0 && x->bases.count == 0);
+    return !x || extras_equal(x, &(struct extras){ .add_seq = entry->seq });
 }
 
 /* They go when their boot is firm; test_bases.c has what comes of them. */
@@ -255,9 +314,10 @@ static void require_version(const struct world *w, uint32_t replica, uint32_t wh
     const struct entry *want = entry_of(w, replica, which, seq);
     REQUIRE(got->seq == seq);
     REQUIRE(got->net == want->net);
+    REQUIRE(got->generation == want->generation);
     struct entry plain = entry_copy(got);
     if (plain.extras) drop_steps(&plain.extras->bases);
-    if (plain.extras) drop_steps(&plain.extras->later);
+    if (plain.extras) drop_steps(&plain.extras->legacy.observed);
     REQUIRE(plain.extras ? extras_equal(plain.extras, want->extras) : is_plain(want));
     extras_free(plain.extras);
 }
@@ -348,29 +408,127 @@ static int64_t read_delta(struct world *w)
     return dice < 192 ? (int64_t)dice - 128 : (int64_t)reader_u64(&w->in);
 }
 
-static void call_add(struct world *w, uint32_t which)
+/* The own entry in the keyspace, with everything pending. The caller owns its extras. */
+static struct entry stored_own_entry(const struct world *w, uint32_t which)
+{
+    const struct bytes name = name_of(which);
+    const uint64_t hash = keyspace_hash(w->keyspace, name);
+    struct shard *s = keyspace_shard(w->keyspace, hash);
+    struct counter_room room;
+    const struct share *own = view_find(shard_view(s, table_find(s, hash, name), &room), w->own);
+    REQUIRE(own);
+    return entry_copy(&own->entry);
+}
+
+/* An increment joins a generation that lasts longest, or else starts one. */
+static void model_add(struct world *w, uint32_t which, struct key_view *key, int64_t delta)
 {
     struct counter *c = &w->counters[which];
-    struct bytes name = name_of(which);
-    int64_t delta = read_delta(w);
-    int128 exact;
-    const struct entry present = own_of(w, c);
-    struct entry own = entry_copy(&present);
-    REQUIRE(entry_add(&own, own.seq + !c->dirty, delta) == ERR_OK);
-    model_see(w, c, &own, &exact);
+    const struct entry stored = stored_own_entry(w, which);
+    extras_free(stored.extras);
+    if (survey_has_live(&key->survey))
+        REQUIRE(lifetime_end_ms(&key->lifetime, stored.generation) == key->survey.last_end_ms);
+    else
+        REQUIRE(stored.generation == lifetime_start(&key->lifetime, w->now_us));
+    struct entry *own = &key->view.shares[key->view.count - 1].entry;
+    const uint64_t seq_open = own->seq + !c->dirty;
+    *own = entry_copy(own);
+    REQUIRE(entry_enter(key->view, seq_open, stored.generation, &key->lifetime) == ERR_OK);
+    REQUIRE(entry_add(own, seq_open, delta) == ERR_OK);
+    own_replace(c, *own);
+    c->dirty = true;
+}
+
+static void call_add(struct world *w, uint32_t which)
+{
+    if (which == HEAD) which = FIELD_FIRST;
+    const struct bytes name = name_of(which);
+    const struct key_ref hash = hash_key(w);
+    const int64_t delta = read_delta(w);
+    struct key_view key;
+    key_view_init(&key, w, which, w->own, 0);
+    const int128 exact = counter_evaluate(w->replicas, key.view, &key.lifetime).value + delta;
     struct seen seen;
     enum err err;
-    PATIENTLY(w, err, keyspace_add(w->keyspace, keyspace_hash(w->keyspace, name), name, delta, &seen));
+    PATIENTLY(w, err,
+              is_field(which) ? keyspace_field_add(w->keyspace, &hash, own_name_of(which), delta, &seen)
+                              : keyspace_add(w->keyspace, keyspace_hash(w->keyspace, name), name, delta, &seen));
     bool leaves_range = (exact > INT64_MAX && delta > 0) || (exact < INT64_MIN && delta < 0);
     REQUIRE(err == (w->refused != ERR_OK ? w->refused : leaves_range ? ERR_RANGE : ERR_OK));
-    if (err == ERR_OK) {
-        own_replace(c, own);
-        c->dirty = true;
+    if (err == ERR_OK) model_add(w, which, &key, delta);
+    if (err == ERR_OK) REQUIRE(seen.value == value_shown(exact));
+    if (w->refused == ERR_OK && !is_field(which)) require_seen(seen, model_get(w, &w->counters[which]));
+    check_counter(w, which);
+}
+
+static void model_adopt(struct world *w, uint32_t which)
+{
+    own_replace(&w->counters[which], stored_own_entry(w, which));
+    w->counters[which].dirty = true;
+}
+
+/* EXPIRE or PERSIST: the key keeps its value, and all of it ends at the new time. */
+static void call_expire(struct world *w, uint32_t which, uint64_t at_ms)
+{
+    const struct bytes name = which < FIELD_FIRST ? name_of(which) : bytes_of_text(HASH_KEY);
+    const struct change change = {
+        .kind = CHANGE_LIFE, .life = at_ms < EXPIRY_NEVER ? LIFE_ENDS : LIFE_FOREVER, .at_ms = at_ms, .any_type = true
+    };
+    struct changed changed;
+    enum err err;
+    PATIENTLY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
+    REQUIRE(err == ERR_OK);
+    if (!changed.done) return;
+    model_adopt(w, which < FIELD_FIRST ? which : HEAD);
+    REQUIRE(changed.after.exists && changed.after.expires_ms == (at_ms < EXPIRY_NEVER ? at_ms : 0));
+}
+
+/* SET NX or HSETNX. */
+static void call_set_if_absent(struct world *w, uint32_t which, int64_t value, uint64_t at_ms)
+{
+    const bool existed = model_get(w, &w->counters[which]).exists;
+    enum err err;
+    if (is_field(which)) {
+        const struct key_ref key = hash_key(w);
+        const struct field_write write = { .kind = CHANGE_SET, .conditions = IF_ABSENT };
+        struct member_value field = { .name = own_name_of(which), .value = value };
+        struct seen hash;
+        PATIENTLY(w, err, keyspace_fields_write(w->keyspace, &key, &write, &field, 1, &hash));
+        REQUIRE(err == ERR_OK && field.exists == existed);
     } else {
-        extras_free(own.extras);
+        const struct bytes name = name_of(which);
+        const enum change_life life = at_ms < EXPIRY_NEVER ? LIFE_ENDS : LIFE_FOREVER;
+        const struct change change = { CHANGE_SET, value, .life = life, .at_ms = at_ms, .conditions = IF_ABSENT };
+        struct changed changed;
+        PATIENTLY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
+        REQUIRE(err == ERR_OK && changed.done == !existed);
+        REQUIRE(existed || changed.after.expires_ms == (at_ms < EXPIRY_NEVER ? at_ms : 0));
     }
+    if (existed) return;
+    model_adopt(w, which);
+    const struct seen after = model_get(w, &w->counters[which]);
+    REQUIRE(after.exists && after.value == value);
+}
+
+static void call_change(struct world *w, uint32_t which)
+{
+    struct random random;
+    random_init(&random, reader_u8(&w->in));
     if (w->refused != ERR_OK) return;
-    require_seen(seen, model_get(w, c));
+    const uint64_t at_ms = peer_expiry_ms(&random, w->now_us / 1000);
+    if (which == HEAD || random_below(&random, 3) > 0)
+        call_expire(w, which, at_ms);
+    else
+        call_set_if_absent(w, which, read_delta(w), at_ms);
+    check_counter(w, which);
+}
+
+static void call_wait(struct world *w)
+{
+    const uint8_t dice = reader_u8(&w->in);
+    advance_clock(w, (uint64_t)1000 << dice % 16);
+    if (dice >= 128)
+        while (keyspace_end_due(w->keyspace, 3)) continue;
 }
 
 /* The commit's next entry, as the model has it. */
@@ -384,8 +542,7 @@ static void own_write(struct world *w, uint32_t which)
     for (uint32_t i = 0; i < all; i++) {
         if (others[i].replica != w->own) others[count++] = others[i];
     }
-    bool has_changed;
-    REQUIRE(entry_take_over(&c->own, c->own.seq, w->own, others, count, &has_changed) == ERR_OK);
+    REQUIRE(entry_take_over(&c->own, c->own.seq, w->own, others, count) == ERR_OK);
     entry_seal(&c->own, c->own.seq, past->seq + 1);
     const struct entry entry = entry_copy(&c->own);
     history_append(past, which, entry);
@@ -498,8 +655,19 @@ static void boot(struct world *w, uint32_t replica)
     REQUIRE(trail_extend(trail, past->seq, w->nonce) == ERR_OK);
 }
 
-/* An owner's change as its own code makes it: increments, or a reset that sees what is held here. No base names an
- * entry that may be split: that is for the commands that reset, which are to come. */
+/* A reset that sees what is held here. No base names an entry that may be split. */
+static void play_reset(const struct world *w, const struct peer_write *write, struct random *random)
+{
+    struct share others[REPLICAS + 1];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i + 1 < write->view.count; i++) {
+        const struct share *other = &write->view.shares[i];
+        if (!history_is_loose(&w->histories[other->replica], 0, other->entry.seq)) others[count++] = *other;
+    }
+    peer_reset(write, random, others, count);
+}
+
+/* An owner's change as its own code makes it. */
 static void play_write(struct world *w, uint32_t replica, uint32_t which)
 {
     struct history *past = &w->histories[replica];
@@ -507,28 +675,25 @@ static void play_write(struct world *w, uint32_t replica, uint32_t which)
     random_init(&random, reader_u16(&w->in));
     if (past->writes_count >= HISTORY_WRITES_MAX - STEPS_MAX || is_over(w, replica)) return;
     if (past->boots_count == 0) boot(w, replica);
-    const struct write *last = history_at(past, which, past->seq);
-    struct entry entry = last ? entry_copy(&last->entry) : (struct entry){ 0 };
-    const uint64_t seq = past->seq + 1;
-    const bool is_bound = history_is_loose(past, 0, past->boots[past->boots_count - 1].start);
-    if (is_bound || random_below(&random, 6) > 0) {
-        entry.net = forge_net(&random) / (1 << 20);
-        REQUIRE(entry_add(&entry, seq, 0) == ERR_OK);
-    } else {
-        struct share others[REPLICAS + 1];
-        uint32_t all = shares_of(w, &w->counters[which], others), count = 0;
-        for (uint32_t i = 0; i < all; i++) {
-            const struct history *other = &w->histories[others[i].replica];
-            bool is_firm = !history_is_loose(other, 0, others[i].entry.seq);
-            if (others[i].replica != replica && is_firm) others[count++] = others[i];
-        }
-        /* A SET or DEL has an odd stamp. */
-        struct assignment assigned = { { 2 * ++w->clock + 1, replica }, random_below(&random, 2), 0 };
-        if (assigned.has_value) assigned.value = (int64_t)random_u64(&random) >> random_below(&random, 64);
-        REQUIRE(entry_observe_reset(&entry, seq, others, count, &assigned) == ERR_OK);
-    }
-    entry_seal(&entry, seq, seq);
-    history_append(past, which, entry);
+    struct key_view key;
+    advance_clock(w, 1);
+    key_view_init(&key, w, which, replica, random_below(&random, 2) ? 0 : (uint32_t)random_u64(&random));
+    const struct peer_write write = { key.view, key.lifetime, key.survey, past->seq + 1, w->now_us };
+    struct entry *entry = &key.view.shares[key.view.count - 1].entry;
+    *entry = entry_copy(entry);
+    const bool may_reset = !history_is_loose(past, 0, past->boots[past->boots_count - 1].start);
+    const bool exists = counter_evaluate(w->replicas, key.view, &key.lifetime).survey.longest != 0;
+    const uint64_t dice = random_below(&random, 8);
+    if (which == HEAD || (dice < 2 && exists && !is_field(which)))
+        peer_expire(&write, peer_expiry_ms(&random, w->now_us / 1000));
+    else if (dice < 2 && !exists)
+        peer_set_if_absent(&write, (int64_t)random_below(&random, 100));
+    else if (dice == 2 && may_reset)
+        play_reset(w, &write, &random);
+    else
+        peer_add(&write, forge_net(&random) / (1 << 20) - entry->net);
+    entry_seal(entry, write.seq_open, write.seq_open);
+    history_append(past, which, *entry);
 }
 
 /* The version that stood at seq, with the older ones that it had when it was written or has now. */
@@ -634,12 +799,16 @@ static uint32_t split_last(struct world *w, uint32_t replica)
     REQUIRE(err == ERR_OK);
     PATIENTLY(w, err, replicas_split_last(w->replicas, replica, to));
     REQUIRE(err == ERR_OK);
+    struct seen before[NAMES];
+    bool came_early[NAMES];
     for (uint32_t i = 0; i < NAMES; i++) {
-        struct counter *c = &w->counters[i];
-        const bool counts_twice = c->held[to].seq > 0; /* it came early */
-        struct seen before = model_get(w, c);
-        held_split(c, i, past, replica, last.start, to);
-        if (!counts_twice) require_seen(model_get(w, c), before);
+        before[i] = model_get(w, &w->counters[i]);
+        came_early[i] = w->counters[i].held[to].seq > 0;
+    }
+    for (uint32_t i = 0; i < NAMES; i++) held_split(&w->counters[i], i, past, replica, last.start, to);
+    for (uint32_t i = 0; i < NAMES; i++) {
+        const bool counted_twice = came_early[i] || (is_field(i) && came_early[HEAD]);
+        if (!counted_twice) require_seen(model_get(w, &w->counters[i]), before[i]);
     }
     history_cut_last(past);
     history_found(&w->histories[to], last.nonce);
@@ -684,6 +853,7 @@ static void keyspace_begin(struct world *w, uint8_t how)
 {
     struct keyspace_options options = { .shards = 1u << (how & 3), .hash_seed = how, .replicas = w->replicas };
     REQUIRE(keyspace_new(&options, &w->keyspace) == ERR_OK);
+    keyspace_set_clock(w->keyspace, w->now_us);
     if (how & 4) keyspace_set_own(w->keyspace, w->own); /* it may also turn out later */
 }
 
@@ -744,8 +914,13 @@ static void call_any(struct world *w)
 {
     uint8_t dice = reader_u8(&w->in), place = reader_u8(&w->in);
     uint32_t which = place % NAMES, replica = 1 + place / NAMES % (w->count - 1);
-    if (dice < 80)
+    advance_clock(w, 1);
+    if (dice < 45)
         call_add(w, which);
+    else if (dice < 65)
+        call_change(w, which);
+    else if (dice < 80)
+        call_wait(w);
     else if (dice < 105)
         call_take(w);
     else if (dice < 130)
@@ -799,7 +974,7 @@ static void world_release(struct world *w)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct world w = { .flights_count = 0 };
+    struct world w = { .now_us = UINT64_C(1700000000000000) };
     reader_init(&w.in, bytes_of(data, size));
     world_init(&w);
     for (int i = 0; i < STEPS_MAX && reader_left(&w.in) > 0; i++) {

@@ -53,6 +53,19 @@ bool history_boot(struct history *h, uint64_t nonce)
     return true;
 }
 
+static bool is_same_value(const struct assignment *a, const struct assignment *b)
+{
+    if (!a->has_value || !b->has_value || a->created != b->created) return false;
+    return a->created > 0 || stamp_equal(a->stamp, b->stamp);
+}
+
+static void keep_parts_since(struct part_list *parts, uint64_t start, int128 net_at_start)
+{
+    while (parts->count > 0 && parts->items[0].seq <= start)
+        memmove(parts->items, parts->items + 1, --parts->count * sizeof *parts->items);
+    for (uint32_t i = 0; i < parts->count; i++) parts->items[i].net -= net_at_start;
+}
+
 /* The boot's share goes on from nothing. What a reset had cleared of the share before is another's now, and takes a
  * base like any other's, unless that says so itself. */
 static struct entry entry_since(const struct entry *entry, const struct write *before, uint32_t replica, uint64_t start)
@@ -64,9 +77,9 @@ static struct entry entry_since(const struct entry *entry, const struct write *b
     if (!x) return since;
     const struct extras *said = before && before->entry.extras ? before->entry.extras : &nothing;
     struct base seen = { 0 };
-    const bool is_value_of =
-        said->assigned.has_value && x->assigned.has_value && stamp_equal(said->assigned.stamp, x->assigned.stamp);
-    if (is_value_of) x->assigned = (struct assignment){ 0 }; /* the entry that stays says so */
+    const bool was_open = entry_has_open_part(entry) && x->add_seq > start;
+    if (is_same_value(&said->assigned, &x->assigned)) x->assigned = (struct assignment){ 0 }; /* `before` has it */
+    keep_parts_since(&x->parts, start, before ? before->entry.net : 0);
     if (x->add_seq <= start) x->add_seq = 0;
     if (x->self_base.seq <= start) {
         if (x->self_base.seq > said->self_base.seq) seen = x->self_base;
@@ -75,6 +88,7 @@ static struct entry entry_since(const struct entry *entry, const struct write *b
         seen = (struct base){ before->entry.seq, before->entry.net };
         x->self_base.net -= before->entry.net;
     }
+    x->after = was_open && extras_have_boundary(x);
     const struct replica_base item = { .replica = replica, .base = seen };
     REQUIRE(seen.seq == 0 || base_list_add(&x->bases, &item, 1) == ERR_OK);
     return since;
