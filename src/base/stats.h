@@ -23,7 +23,7 @@
     X(memory_refusals, "Writes refused because of --max-memory or a failed allocation.")                               \
     X(increments, "Increments accepted from clients.")                                                                 \
     X(replays, "Increments not applied again because their id was known.")                                             \
-    X(ids_ignored, "Increments counted without deduplication despite an Idempotency-Key header.")                      \
+    X(ids_ignored, "Writes applied without deduplication despite an Idempotency-Key header.")                          \
     X(ids_refused, "Ids refused because of --id-memory.")                                                              \
     X(reads, "Counter values read by clients.")                                                                        \
     X(keyspace_hits, "Reads of a key that exists.")                                                                    \

@@ -28,7 +28,7 @@
 
 struct known {
     uint64_t known, durable, nonce, print, unclaimed;
-    uint64_t bare;     /* as print, of bare entries (tidy.h). These are not in print, since they go sooner or later */
+    uint64_t bare;     /* as print, of bare entries (gc.h). These are not in print, since they go sooner or later */
     uint64_t floor;    /* the GC horizon: entries up to here may have been collected (node/resync/horizon.h) */
     uint64_t complete; /* up to here, an absent entry is a collected one (node/resync/checkpoint.h) */
     bool is_tracked;   /* false while all entries stem from releases without `complete` (node/resync/legacy.h) */
