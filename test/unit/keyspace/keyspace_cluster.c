@@ -223,3 +223,24 @@ bool cluster_flush_frees_everything(struct cluster *c)
     }
     return is_empty;
 }
+
+static void copy_shares(void *context, const struct visit *visit)
+{
+    struct keyspace *to = context;
+    for (uint32_t i = 0; i < visit->count; i++) {
+        struct entry entry = visit->shares[i].entry;
+        cell_ref cell;
+        assert_ok(extras_copy(visit->shares[i].entry.extras, &entry.extras));
+        assert_ok(
+            keyspace_join(to, visit->shares[i].replica, keyspace_hash(to, visit->name), visit->name, &entry, &cell));
+    }
+}
+
+void cluster_restart(const struct cluster *c, const struct node *n, struct node *ret_node)
+{
+    struct walk walk = { 0 };
+    cluster_start(ret_node, n->index, n->skew_us);
+    (void)cluster_wake(c, n);
+    (void)cluster_wake(c, ret_node);
+    while (keyspace_walk(n->keyspace, &walk, 100, copy_shares, ret_node->keyspace)) continue;
+}

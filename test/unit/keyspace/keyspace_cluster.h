@@ -75,6 +75,8 @@ void cluster_commit(struct cluster *c, struct node *n);
 /* The nodes commit, and exchange all that they have, including what came from others. That ends catching up. */
 void cluster_sync_pair(struct cluster *c, struct node *a, struct node *b);
 void cluster_sync(struct cluster *c);
+/* A new node with the durable entries of `n`. The caller frees its keyspace and replicas. */
+void cluster_restart(const struct cluster *c, const struct node *n, struct node *ret_node);
 /* Asserts the invariants of every node. */
 void cluster_check(const struct cluster *c);
 /* Runs FLUSHALL, lets an hour pass and collects garbage. True if every node is back at its initial size. */

@@ -6,8 +6,9 @@ keyspace_cluster = static_library('keyspace_cluster', 'keyspace_cluster.c', 'key
 unit_tests = {
   'collector': { 'link': keyspace, 'threaded': false },
   'expiry': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
-  'keys': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'keys': { 'link': [keyspace_cluster, keyspace], 'threaded': true },
   'like_redis': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'partitions': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'keyspace_change': { 'link': keyspace, 'threaded': false },

@@ -9,6 +9,7 @@
 #include "keyspace/keys/open_key.h"
 #include "keyspace/keyspace_list.h"
 
+#include <pthread.h>
 #include <stdio.h>
 
 #define NUMBERS 3000u
@@ -349,7 +350,7 @@ static bool job_step(struct fixture *f, struct key_job *job)
 {
     if (key_job_state(job) == JOB_AWAITS_COMMIT) commit_all(f);
     if (key_job_state(job) == JOB_IS_DONE) {
-        key_job_free(job);
+        key_job_pop(&job);
         assert_false(keyspace_has_work(f->keyspace));
         return false;
     }
@@ -458,6 +459,42 @@ static void test_a_set_during_a_rename_replaces_the_whole_target(void **state)
     }
 }
 
+struct writer {
+    struct fixture *f;
+    atomic_bool is_done;
+};
+
+static void *add_to_every_field(void *context)
+{
+    struct writer *w = context;
+    const struct key_ref key = key_of(w->f, "h");
+    for (uint32_t i = 0; i < 4 * LARGE; i++) {
+        const uint32_t field = i * 997 % LARGE;
+        struct seen seen;
+        REQUIRE(keyspace_field_add(w->f->keyspace, &key, bytes_of(&field, sizeof field), 1, &seen) == ERR_OK);
+        if (i % 5000 == 0) keyspace_fingerprint(w->f->keyspace, &key, &seen);
+    }
+    atomic_store(&w->is_done, true);
+    return NULL;
+}
+
+static void test_a_large_rename_loses_no_increment_of_another_thread(void **state)
+{
+    (void)state;
+    struct fixture f = with_hash("h", LARGE, 1000);
+    struct writer writer = { &f, false };
+    struct key_job *job = start_rename(&f, "h", "g");
+    pthread_t thread;
+    int64_t sum = 0;
+    assert_int_equal(pthread_create(&thread, NULL, add_to_every_field, &writer), 0);
+    while (job_step(&f, job)) continue;
+    while (!atomic_load(&writer.is_done)) commit_all(&f);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    for (uint32_t i = 0; i < LARGE; i++) sum += hget(&f, "h", i) + hget(&f, "g", i);
+    assert_int_equal(sum, 5 * LARGE);
+    check_and_release(&f);
+}
+
 /* Failing allocations. Each story starts with five fields that expire at 1000 ms. */
 
 static enum err story_rename(struct fixture *f)
@@ -545,6 +582,7 @@ int main(void)
         cmocka_unit_test(test_a_large_rename_inherits_no_ttl_from_a_target_that_is_written),
         cmocka_unit_test(test_a_target_that_expires_during_a_rename_stays_expired),
         cmocka_unit_test(test_a_set_during_a_rename_replaces_the_whole_target),
+        cmocka_unit_test(test_a_large_rename_loses_no_increment_of_another_thread),
         cmocka_unit_test(test_every_allocation_may_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

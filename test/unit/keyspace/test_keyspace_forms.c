@@ -78,31 +78,15 @@ static void check_sums(const struct keyspace *k)
 
 /* --- A restart --- */
 
-static void copy_shares(void *context, const struct visit *visit)
-{
-    struct keyspace *to = context;
-    for (uint32_t i = 0; i < visit->count; i++) {
-        struct entry entry = visit->shares[i].entry;
-        cell_ref cell;
-        assert_ok(extras_copy(visit->shares[i].entry.extras, &entry.extras));
-        assert_ok(
-            keyspace_join(to, visit->shares[i].replica, keyspace_hash(to, visit->name), visit->name, &entry, &cell));
-    }
-}
-
 /* With all published that was taken; what was not is lost, so then there is nothing to compare. */
 static void check_restart(const struct cluster *c, struct node *n)
 {
     struct node again;
-    struct walk walk = { 0 };
     cluster_publish_all(n);
     for (uint32_t i = 0; i < NAMES; i++) {
         if (look(n, i).commit > n->commit) return;
     }
-    cluster_start(&again, n->index, n->skew_us);
-    (void)cluster_wake(c, n);
-    (void)cluster_wake(c, &again);
-    while (keyspace_walk(n->keyspace, &walk, 100, copy_shares, again.keyspace)) continue;
+    cluster_restart(c, n, &again);
     for (uint32_t i = 0; i < NAMES; i++) assert_alike(look(n, i), look(&again, i));
     assert_int_equal(keyspace_count(n->keyspace), keyspace_count(again.keyspace));
     keyspace_free(again.keyspace);

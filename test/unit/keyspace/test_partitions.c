@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Random writes to one hash on nodes that are partitioned and have skewed clocks. At every step, a node shows what a
+ * restart would compute from its entries. In the end all nodes agree, and all memory is collected. */
+#include "test/unit/keyspace/keyspace_cluster.h"
+
+#include "keyspace/hash/fields.h"
+
+#define HISTORIES 500u
+#define FIELDS 3u
+
+static struct key_ref key_on(const struct node *n)
+{
+    return key_in_db(bytes_of_text("h"), keyspace_hash_key(n->keyspace, bytes_of_text("h")), 0);
+}
+
+static void write_randomly(struct random *random, const struct node *n)
+{
+    static const struct field_write writes[] = {
+        { .kind = CHANGE_ADD }, { .kind = CHANGE_ADD },    { CHANGE_SET, .conditions = IF_ABSENT },
+        { .kind = CHANGE_SET }, { .kind = CHANGE_DELETE },
+    };
+    static const struct change changes[] = {
+        { CHANGE_LIFE, .life = LIFE_LASTS },   { CHANGE_LIFE, .life = LIFE_LASTS },
+        { CHANGE_LIFE, .life = LIFE_FOREVER }, { .kind = CHANGE_DELETE },
+        { CHANGE_SET, 7, .life = LIFE_LASTS },
+    };
+    const struct key_ref key = key_on(n);
+    const uint64_t ttl_ms = 1 + random_below(random, random_below(random, 4) ? 20 : 200);
+    if (random_below(random, 3) == 0) {
+        struct change change = changes[random_below(random, sizeof changes / sizeof *changes)];
+        struct changed changed;
+        change.at_ms = ttl_ms;
+        change.any_type = true;
+        assert_ok(keyspace_change(n->keyspace, key.hash, key.name, &change, &changed));
+        return;
+    }
+    struct field_write write = writes[random_below(random, sizeof writes / sizeof *writes)];
+    struct member_value field = { bytes_of("fff", random_below(random, FIELDS)), 1 + (int64_t)ttl_ms, false };
+    struct seen seen;
+    write.ttl_ms = random_below(random, 2) ? ttl_ms : 0;
+    const enum err err = keyspace_fields_write(n->keyspace, &key, &write, &field, 1, &seen);
+    assert_err(err, seen.exists && seen.type == KEY_COUNTER ? ERR_WRONG_TYPE : ERR_OK);
+}
+
+struct reading {
+    int64_t exists, value, expires_ms, fields[FIELDS];
+};
+
+static struct reading read_key(const struct cluster *c, const struct node *n)
+{
+    const struct key_ref key = key_on(n);
+    struct member_value fields[FIELDS];
+    struct seen seen;
+    int64_t length = 0;
+    (void)cluster_wake(c, n);
+    for (uint32_t i = 0; i < FIELDS; i++) fields[i] = (struct member_value){ .name = bytes_of("fff", i) };
+    const enum err err = keyspace_fields_get(n->keyspace, &key, fields, FIELDS, &seen);
+    struct reading r = { seen.exists, seen.value, (int64_t)seen.expires_ms, { 0 } };
+    if (err == ERR_WRONG_TYPE) return r;
+    for (uint32_t i = 0; i < FIELDS; i++) {
+        r.fields[i] = fields[i].value;
+        length += fields[i].exists;
+    }
+    assert_int_equal(seen.value, length);
+    return r;
+}
+
+static void assert_same(const struct cluster *c, const struct node *a, const struct node *b, uint64_t seed)
+{
+    const struct reading one = read_key(c, a), other = read_key(c, b);
+    if (memcmp(&one, &other, sizeof one) != 0)
+        fail_msg("seed %d: nodes %u and %u differ", (int)seed, a->index, b->index);
+}
+
+static void check_restart(const struct cluster *c, const struct node *n, uint64_t seed)
+{
+    struct node again;
+    cluster_restart(c, n, &again);
+    assert_same(c, n, &again, seed);
+    keyspace_free(again.keyspace);
+    replicas_free(again.replicas);
+}
+
+static void play_history(uint64_t seed)
+{
+    struct cluster c;
+    struct random random;
+    random_init(&random, seed);
+    cluster_start_all(&c, 3);
+    const uint64_t syncs_in = 1 + random_below(&random, 20);
+    for (uint32_t i = 0; i < c.count && seed % 2; i++) c.nodes[i].skew_us = (int64_t)random_below(&random, 10000);
+    for (uint32_t step = 0; step < 10 + seed % 120; step++) {
+        struct node *n = &c.nodes[random_below(&random, c.count)], *peer = &c.nodes[(n->index + 1) % c.count];
+        c.now_us += 10 + random_below(&random, 8000);
+        (void)cluster_wake(&c, n);
+        write_randomly(&random, n);
+        n->fails = seed % 3 == 0 ? random_below(&random, 8) : 0;
+        if (random_below(&random, syncs_in) == 0) cluster_sync_pair(&c, n, peer);
+        cluster_commit(&c, n);
+        cluster_tidy(&c, n);
+        cluster_commit(&c, n);
+        cluster_check(&c);
+        check_restart(&c, n, seed);
+    }
+    for (uint32_t i = 0; i < c.count; i++) c.nodes[i].skew_us = 10000, c.nodes[i].fails = 0;
+    cluster_sync(&c);
+    for (uint32_t i = 1; i < c.count; i++) assert_same(&c, &c.nodes[0], &c.nodes[i], seed);
+    if (!cluster_flush_frees_everything(&c)) fail_msg("seed %d: memory remains", (int)seed);
+    cluster_release(&c);
+}
+
+static void test_a_hash_converges_and_survives_restarts(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= HISTORIES; seed++) play_history(seed);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_hash_converges_and_survives_restarts),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
