@@ -236,9 +236,11 @@ def test_sliding_ttl_survives_a_write_as_soon_as_a_node_has_restarted(nodes):
         connect(nodes[0]).ask_all((("INCR", i) for i in range(100_000)), batch=2000)  # prolongs the catch-up
         pass_time(OUTAGE_S)
         c.start(wait=False)
-        early = eventually(lambda: Writer(c), 10, "the port opens")
-        eventually(early.try_add, 10, "the node has loaded its data")
-        writers.append(early)
+
+        def write():  # the node closes the connections that it accepted while loading
+            early = Writer(c)
+            return early.try_add() and early
+        writers.append(eventually(write, 20, "the node has loaded its data"))
 
 
 @pytest.mark.parametrize("is_partition, ttl_s, outage_s", [

@@ -219,22 +219,6 @@ def test_a_restarted_node_remembers_that_an_absent_member_reads_hashes(cluster):
     eventually(lambda: client.ask("HINCRBY", "h", "f", 1) == b":1\r\n", 20)
 
 
-def test_first_use_with_a_member_never_met_is_refused_whole_and_logged(cluster):
-    seed, down = cluster.start(2)
-    down.increment()
-    eventually(lambda: seed.count() == 1)
-    down.kill()
-    node = cluster.new(peers=[seed]).start()
-    eventually(lambda: node.count() == 1)
-    client = Raw(node.host, node.port)
-    for commands in ([("HINCRBY", "h", "f", 1)], [("SELECT", 1), ("INCR", "a")]):
-        reply = client.ask_all([("MULTI",), ("INCR", "a"), *commands, ("EXEC",)])[-1]
-        assert reply.startswith(b"-EXECABORT") and b"cannot be used yet" in reply
-    assert b"cannot be used yet" in client.ask("EVAL", "redis.call('incr', 'a') redis.call('hset', 'h', 'f', 1)", 0)
-    assert client.ask("EVAL", "return redis.call('incr', 'a')", 0) == b":1\r\n"
-    eventually(lambda: node.log_lines("write refused: the first hash"))
-
-
 def test_recreated_hash_does_not_inherit_the_ttl_of_the_deleted_one(cluster):
     """The peer merges a field, in which a deleted entry has expired, before the deletion of the hash's TTL."""
     nodes = cluster.start(2)

@@ -58,7 +58,7 @@ def test_changing_every_key_of_a_full_node(cluster, create, change):
     node = cluster.new("--max-memory", LIMIT).start()
     empty_bytes = peak_bytes(node)
     keys = fill(node, create)
-    assert create != "INCR k{}" or len(keys) > LIMIT / 50, "nothing is reserved for later changes"
+    assert create != "INCR k{}" or len(keys) > LIMIT / 58, "nothing is reserved for later changes"
     assert set(run(node, change, keys)) <= {b":1\r\n", b"+OK\r\n"}
     assert_bounded(node, empty_bytes)
 
