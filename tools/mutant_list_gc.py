@@ -217,8 +217,8 @@ GC_MUTANTS = (
         "resync_skips_ttls",
         "a stale entry with a TTL is removed too, since the TTL may have been shortened",
         "src/node/resync/reconcile.c",
-        "share->entry.seq == 0 || ",
-        "share->entry.seq == 0 || tidy_is_volatile(share->entry.extras) || ",
+        "share->entry.seq > 0 && ",
+        "share->entry.seq > 0 && !extras_have_ttl(share->entry.extras) && ",
         scenario="SIM-50h"),
     Mutant(
         "cut_before_commit",

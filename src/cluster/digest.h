@@ -25,8 +25,6 @@ struct claim {
     uint64_t floor;               /* up to there it has dropped some of it */
     bool is_part;                 /* it says that it may lack some of what it claims (known_is_partial) */
     bool alarmed;                 /* that it has another history for good was said on this link */
-    bool is_listed;               /* the node has reconciled with a listing of it (node/resync/legacy.h) */
-    bool has_matched;             /* a checkpoint had the local fingerprint */
     struct checkpoint checkpoint; /* the last one received */
     uint64_t told_checkpoint;     /* a checksum of the last one sent */
     uint64_t collected;           /* its known_collected, from a checkpoint that is in the local history */
@@ -44,6 +42,10 @@ struct digest {
     bool heard_whole; /* the peer's first, whole digest has come */
     bool told_whole;
     bool knows_bare; /* its fingerprints leave bare entries out, as this node's do: it has OPTION_TIDY */
+    /* The peer cannot fetch entries from this node, so it is told of no more than it claims itself, except of its own
+     * replica. */
+    bool is_capped;
+    struct id128 peer_replica;
 };
 
 void digest_release(struct digest *d);

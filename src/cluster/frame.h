@@ -36,14 +36,14 @@
     X(CUT, 14)      /* how far I knew your entries before I wrote mine; to peers with OPTION_TIDY, as what follows */  \
     X(FLOORS, 15)   /* up to where I have dropped entries */                                                           \
     X(SPREAD, 16)   /* up to where everybody has my entries */                                                         \
-    X(LZ4, 17)      /* a block, compressed; to peers with OPTION_LZ4 */                                                \
+    X(LZ4, 17)      /* a block, compressed */                                                                          \
     X(SCRIPTS, 18)  /* script cache exchange; to peers with OPTION_SCRIPTS */                                          \
-    X(BARRIER, 19)  /* read barrier request or reply; to peers that read format 3 */                                   \
-    X(STATUS, 20)   /* readiness and resource usage; format version 3 */                                               \
-    X(RECEIPTS, 21) /* receipts of increments with an id; format version 3 */                                          \
-    X(OVERDUE, 22)  /* members absent for the grace period; to peers that read format 3 */                             \
-    X(CHECKPOINT, 23) /* fingerprints that end a transfer; to peers that read format 3 */                              \
-    X(RESYNC, 24)     /* which of these entries were collected? To peers that read format 3 */
+    X(BARRIER, 19)  /* read barrier request or reply */                                                                \
+    X(STATUS, 20)   /* readiness and resource usage */                                                                 \
+    X(RECEIPTS, 21) /* receipts of increments with an id */                                                            \
+    X(OVERDUE, 22)  /* members absent for the grace period */                                                          \
+    X(CHECKPOINT, 23) /* fingerprints that end a transfer */                                                           \
+    X(RESYNC, 24)     /* which of these entries were collected? */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

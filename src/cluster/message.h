@@ -17,6 +17,7 @@
 #define NODE_BYTES_MAX (ADDRESS_BYTES_MAX - 1)
 
 #define FEATURE_SCOPED_NAMES 1u
+#define FEATURES_FORMAT_3 3u /* release 0.3.0 refuses any other bit, so format version 4 is a link option */
 
 struct hello {
     uint16_t version;
@@ -76,6 +77,9 @@ bool want_next(struct reader *items, struct want *ret_want);
 #define OPTION_LZ4 16u       /* it takes FRAME_LZ4 */
 #define OPTION_SCRIPTS 64u   /* it takes FRAME_SCRIPTS */
 #define OPTION_FORMAT_3 128u /* the sender reads format version 3 and its frames */
+#define OPTION_FORMAT_4 256u /* the sender reads format version 4 */
+/* Every release that passes the handshake sends the first three, and 0.3.0 checks for them. */
+#define OPTIONS_ALWAYS (OPTION_ENDS | OPTION_LZ4 | OPTION_FORMAT_3 | OPTION_FORMAT_4)
 void options_put(struct buffer *out, uint64_t options);
 /* Whether the want is one; its `from` has the options. */
 bool want_is_options(const struct want *want);

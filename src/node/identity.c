@@ -30,7 +30,7 @@ static enum err recover_identity(struct node *n, struct bytes record)
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     keyspace_set_own(n->keyspace, n->own);
     n->identity_recovered = true;
-    if (version > n->format) n->format = version;
+    n->has_older_format = version < FORMAT_LATEST;
     return salvage_note_own(n, n->own);
 }
 

@@ -89,7 +89,7 @@ struct node {
     bool trails_changed;                    /* a boot began or is firm: what resets saw may read otherwise, */
     uint64_t steps_at_ms;                   /* ... which is looked at from then on */
     bool identity_changed, members_changed; /* to be written to the journal */
-    enum format_version format;             /* of the data directory */
+    bool has_older_format;                  /* the last recovered identity record had one */
     struct orders orders;
     struct acks acks;
     struct barrier barrier;

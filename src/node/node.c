@@ -72,7 +72,6 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
                                          .hash_seed = options->hash_seed,
                                          .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keyspace, &n->keyspace);
-    n->format = FORMAT_BASE;
     if (err == ERR_OK) n->receipts = keyspace_receipts(n->keyspace);
     for (uint32_t i = 0; err == ERR_OK && i < options->seeds_count; i++) {
         struct bytes seed = bytes_of_text(options->seeds[i]);
@@ -97,7 +96,6 @@ void node_free(struct node *n)
     salvage_release(n);
     tidy_release(&n->tidy);
     retire_release(&n->retire);
-    reconcile_release(&n->resync.run);
     incoming_release(&n->incoming);
     mem_free(n->orders.items);
     acks_release(&n->acks);
@@ -146,6 +144,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     char id[33];
     id128_hex(replicas_id(n->replicas, n->own), id);
     node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
+    if (n->has_older_format) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_LATEST, "");
     salvage_notice(n);
     n->salvage.is_unrepaired = n->salvage.is_damaged;
     corrector_start(n);

@@ -48,7 +48,7 @@ struct record records_discards(struct node *n, struct bytes list)
 
 static void write_identity(const struct node *n, struct buffer *out)
 {
-    buffer_u8(out, (uint8_t)n->format);
+    buffer_u8(out, FORMAT_LATEST);
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_string(out, bytes_of_text(n->cluster));
 }

@@ -13,6 +13,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_PEER_UP] = "peer %n is up",
     [NOTICE_PEER_DOWN] = "peer %n is down: %d",
     [NOTICE_PEER_INDIRECT] = "peer %n is reachable only through other members: %d",
+    [NOTICE_PEER_OUTDATED] = "member %n runs an older release and gets no writes from this node until it is upgraded",
     [NOTICE_PEER_LEFT] = "%n is no longer a member (source: %d)",
     [NOTICE_MEMBER_NEW] = "member %n joined (source: %d)",
     [NOTICE_RETRY] = "connect to %n failed: %d; next attempt in %u ms",
@@ -35,8 +36,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_GUESSED] = ("corruption removed the incarnation history of some counts; they are kept, but check them if "
                         "this data directory was also cloned or restored"),
     [NOTICE_RECONCILED] = "resynced with %n: removed counts that were deleted or had expired in the meantime",
-    [NOTICE_FORMAT_UPGRADED] =
-        "moved to format version %u: older releases can no longer read this data or join this cluster",
+    [NOTICE_FORMAT_UPGRADED] = "moved to format version %u: older releases can no longer read this data directory",
     [NOTICE_EXCUSED] = "member %n is excused: expired and deleted counters are freed without it until it returns",
     [NOTICE_AWAITED] = "member %n is no longer excused",
     [NOTICE_ROTATED] = "continuing under the new replica ID %d",

@@ -234,4 +234,4 @@ def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines,
         node.start()
         wait_mesh(nodes)
         node.increment(1)
-        wait_counts(nodes, upgraded)
+        wait_counts(nodes[:upgraded], upgraded)

@@ -1,21 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The compatibility policy of docs/VERSIONS.md. Each release is built from its commit. The previous one forms a cluster
-with the current code; older ones are refused, but their data directories open."""
+"""The compatibility policy of docs/VERSIONS.md. Each release is built from its commit. The previous one upgrades
+node by node; older ones are refused, but their data directories open."""
 import fcntl
 import io
 import re
 import shutil
 import subprocess
 import tarfile
+import threading
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Optional
 
 import pytest
 
-from books import Books, count_each
+from books import count_each
 from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from power import read_directory
-from waiting import eventually
+from waiting import SLOW, always, eventually
 
 VERSIONS = ROOT / "docs" / "VERSIONS.md"
 BUILT = ROOT / "build" / "versions"  # a folder for each commit, kept
@@ -123,21 +127,170 @@ def run_on(programs: list[Path], nodes: list[Node]) -> None:
     wait_mesh(nodes)
 
 
-def count_on_all(books: Books, nodes: list[Node]) -> None:
-    """The names tell who counts with which version of itself, and some are shared by all."""
-    for number, node in enumerate(nodes):
-        assert books.count(node, 10) == 10
-        assert books.count(node, 3, f"of-{number}") == 3
-    names = [f"many-{number}" for number in range(2000)]
+def start_earlier(cluster: Cluster, earlier: Path, count: int, **options) -> list[Node]:
+    nodes = [cluster.new(*Cluster.QUICK, **options) for _ in range(count)]
     for node in nodes:
-        count_each(node, names)
-    books.answered.update({name: len(nodes) for name in names[::100]})
-    books.settle(nodes)
+        node.flags[node.flags.index("--peers") + 1] = ",".join(peer.id for peer in nodes if peer is not node)
+    run_on([earlier] * count, nodes)
+    wait_one_primary(nodes)
+    return nodes
 
 
-def kill_all(nodes: list[Node]) -> None:
-    for node in nodes:
-        node.kill()
+def upgrade(node: Node) -> None:
+    node.stop()
+    node.program = QUIPU
+    node.start().wait_ready()
+
+
+def wait_one_primary(nodes: list[Node]) -> None:
+    def agree() -> bool:
+        assert [node.http.get("/readyz/synced").status for node in nodes] == [200] * len(nodes)
+        named = [[name for name, member in node.members().items() if member.get("primary")] for node in nodes]
+        return len(named[0]) == 1 and named == [named[0]] * len(nodes)
+    eventually(agree, 8, "all nodes are synced and name one primary")
+
+
+def command(node: Node, *words: object) -> subprocess.CompletedProcess:
+    return subprocess.run([node.program, *words, "--node", node.id], capture_output=True, text=True, check=False)
+
+
+def consistency_of_a_fresh_read(node: Node) -> str:
+    return node.http.get("/v1/counters/default?consistency=fresh").headers["Quipu-Consistency"]
+
+
+class Traffic:
+    """A load balancer in front of clients that set a TTL with every write. A failed request fails the test."""
+
+    SHORT_TTL_S = int(5 * SLOW)
+
+    def __init__(self, nodes: list[Node]):
+        self.clients = {node.id: node.redis() for node in nodes}
+        self.answered: Counter = Counter()
+        self.lock, self.over = threading.Lock(), threading.Event()
+
+    def request(self, client) -> None:
+        number = self.answered["sliding"]
+        user, field = f"user:{number % 50}", f"field:{number % 7}"
+        with client.pipeline(transaction=False) as batch:
+            batch.incr("sliding").expire("sliding", self.SHORT_TTL_S)
+            batch.hincrby("hash", field).expire("hash", self.SHORT_TTL_S)
+            batch.incr(user).execute_command("EXPIRE", user, 600, "NX")
+            batch.execute_command("INCREX", "billed", "ID", number).execute()
+        self.answered.update(["sliding", "billed", user, field])
+
+    def run(self) -> None:
+        while not self.over.wait(0.01):
+            with self.lock:
+                for client in self.clients.values():
+                    self.request(client)
+
+    def remove(self, node: Node) -> None:
+        with self.lock:
+            self.clients.pop(node.id).close()
+
+    def add(self, node: Node) -> None:
+        with self.lock:
+            self.clients[node.id] = node.redis()
+
+    def is_shown_by(self, node: Node) -> bool:
+        client = node.redis()
+        shown = {key: client.get(key) for key in client.keys() if key != b"hash"} | client.hgetall("hash")
+        assert {name.decode(): int(value) for name, value in shown.items()} == dict(self.answered), node.id
+        return True
+
+
+@pytest.mark.parametrize("data", [None, "none"], ids=["disk", "diskless"])
+def test_rolling_upgrade_under_ttl_traffic_loses_nothing(cluster, earlier, data):
+    nodes = start_earlier(cluster, earlier, 3, data=data)
+    traffic = Traffic(nodes)
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(traffic.run)
+
+        def serve(requests: int, until: float = 0) -> None:
+            goal = traffic.answered["sliding"] + requests
+            eventually(lambda: running.done() or (traffic.answered["sliding"] >= goal and time.time() > until), 30)
+
+        try:
+            serve(60)
+            last_old_expiry = 0.0
+            for node in nodes:
+                traffic.remove(node)
+                last_old_expiry = time.time() + traffic.SHORT_TTL_S
+                upgrade(node)
+                traffic.add(node)
+                wait_one_primary(nodes)
+                serve(60)
+            serve(1, until=last_old_expiry)
+        finally:
+            traffic.over.set()
+        running.result()
+    eventually(lambda: all(traffic.is_shown_by(node) for node in nodes), 10)
+    wait_digests(nodes)
+    assert all(0 < node.redis().ttl("user:0") <= 600 for node in nodes)
+    assert not any(node.log_lines("broken|divergent|rolled back") for node in nodes)
+
+
+def test_a_mixed_cluster_replicates_one_way(cluster, earlier):
+    nodes = new, old, other = start_earlier(cluster, earlier, 3)
+    new.increment(1)
+    wait_counts(nodes, 1)
+    upgrade(new)
+    wait_one_primary(nodes)
+    new_client, old_client = new.redis(single_connection_client=True), old.redis(single_connection_client=True)
+    new_client.incrby("default", 10)
+    assert new_client.execute_command("WAIT", 1, 200) == 0
+    assert old_client.execute_command("INCREX", "default", "BYINT", 100, "ID", "x") == [101, 100, 0]
+    assert old_client.execute_command("WAIT", 2, 5000) == 2
+    assert new_client.execute_command("INCREX", "default", "BYINT", 100, "ID", "x") == [111, 100, 1]
+    assert consistency_of_a_fresh_read(old) == "local"
+    eventually(lambda: consistency_of_a_fresh_read(new) == "fresh")
+
+    old.kill()
+    old.start().wait_ready(5)  # without the 10 s for which a node waits for missing entries
+    wait_one_primary(nodes)
+    assert [node.count() for node in nodes] == [111, 101, 101]
+    status = command(new, "status", "--check")
+    assert status.returncode == 0 and f"member {old.id} runs an older release" in status.stderr
+    assert len(new.log_lines(f"member {old.id} runs an older release")) == 1
+
+    assert command(other, "leave").returncode == 0 and other.wait_end() == 0
+    upgrade(old)
+    wait_counts([new, old], 111)
+    eventually(lambda: "older release" not in command(new, "status").stderr)
+    assert not any(node.log_lines("broken") for node in nodes)
+
+
+def test_only_the_older_node_of_a_mixed_pair_can_leave(cluster, earlier):
+    nodes = new, old = start_earlier(cluster, earlier, 2)
+    new.increment(1)
+    wait_counts(nodes, 1)
+    upgrade(new)
+    new.increment(10)
+    old.increment(100)
+    assert command(new, "leave").returncode == 1
+    assert command(old, "leave").returncode == 0 and old.wait_end() == 0
+    assert new.count() == 111
+
+
+def test_collection_and_correction_resume_after_the_last_upgrade(cluster, earlier):
+    nodes = new, old = start_earlier(cluster, earlier, 2)
+    upgrade(new)
+    names = [f"many-{number}" for number in range(5000)]
+    count_each(old, names)
+    for node in nodes:  # the older node does not learn of the id, so it counts a duplicate
+        assert node.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 0]
+    wait_counts([new], 2)
+    full = [node.metric("quipu_counters_memory_bytes") for node in nodes]
+
+    def are_freed() -> list[bool]:
+        return [node.metric("quipu_counters_memory_bytes") < size / 2 for node, size in zip(nodes, full)]
+
+    old.redis().delete(*names)
+    eventually(lambda: new.redis().dbsize() == 1)
+    always(lambda: not any(are_freed()) and (new.count(), old.count()) == (2, 1), 3)
+    upgrade(old)
+    wait_counts(nodes, 1, 15)
+    eventually(lambda: all(are_freed()), 30, "the tombstones are collected")
 
 
 def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster, earlier):
@@ -150,16 +303,14 @@ def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster
     assert new.count("many-19999") == 1
     new.stop()
     old.stop()
-    run_on([earlier], [new])  # the journal holds the markers of the sync
-    assert new.count("many-19999") == 1
+    assert_earlier_refuses(new.start(), earlier)
 
 
-@pytest.mark.parametrize("returns_upgraded", [True, False])
-def test_a_forgotten_node_resyncs_with_the_other_version(cluster, earlier, returns_upgraded):
+def test_a_forgotten_node_resyncs_with_the_previous_release(cluster, earlier):
     stays = cluster.new(*Cluster.QUICK)
     absent = cluster.new(*Cluster.QUICK, peers=[stays])
     nodes = [stays, absent]
-    run_on([earlier if returns_upgraded else QUIPU, earlier], nodes)
+    run_on([earlier, earlier], nodes)
     names = [f"many-{number}" for number in range(5000)]
     count_each(stays, ["live", *names])
     wait_digests(nodes)
@@ -169,43 +320,10 @@ def test_a_forgotten_node_resyncs_with_the_other_version(cluster, earlier, retur
     memory = stays.metric("quipu_counters_memory_bytes")
     stays.redis().delete(*names)
     eventually(lambda: stays.metric("quipu_counters_memory_bytes") < memory / 2, 60, "the tombstones are collected")
-    absent.program = QUIPU if returns_upgraded else earlier
+    absent.program = QUIPU
     absent.start()
     eventually(lambda: absent.redis().dbsize() == 1, 30, "the deleted counters are removed")
     assert [node.count("live") for node in nodes] == [1, 1] and stays.redis().dbsize() == 1
-    kill_all(nodes)
-    run_on([earlier, earlier], nodes)
-    assert [node.redis().dbsize() for node in nodes] == [1, 1]
-
-
-def test_both_versions_form_a_cluster_and_open_each_others_directories(cluster, earlier):
-    nodes = [cluster.new(*Cluster.QUICK) for _ in range(4)]
-    for number, node in enumerate(nodes):
-        node.flags[node.flags.index("--peers") + 1] = ",".join(peer.id for peer in nodes[:number])
-    books = Books()
-    run_on([earlier, QUIPU, earlier, QUIPU], nodes)
-    count_on_all(books, nodes)
-
-    # One at a time is killed and comes back as the other version, which is how a cluster is upgraded.
-    for node in nodes:
-        node.kill()
-        node.program = QUIPU if node.program == earlier else earlier
-        node.start()
-        wait_mesh(nodes)
-        assert books.count(node, 5) == 5
-    books.settle(nodes)
-    kill_all(nodes)
-    run_on([QUIPU, earlier, QUIPU, earlier], nodes)
-    count_on_all(books, nodes)
-
-    kill_all(nodes)
-    run_on([QUIPU] * 4, nodes)
-    count_on_all(books, nodes)
-    # From nothing but what peers of the other version have.
-    nodes[3].stop()
-    shutil.rmtree(nodes[3].data)
-    nodes[3].start()
-    books.settle(nodes)
 
 
 def assert_earlier_refuses(node: Node, earlier: Path) -> None:
@@ -220,25 +338,7 @@ def assert_earlier_refuses(node: Node, earlier: Path) -> None:
     node.start()
 
 
-def test_an_empty_node_of_one_version_is_filled_by_the_other(cluster, earlier):
-    """By recent changes and by a sweep, in both directions."""
-    for giver, taker in ((earlier, QUIPU), (QUIPU, earlier)):
-        full, empty = cluster.new(*Cluster.QUICK), cluster.new(*Cluster.QUICK)
-        full.program, empty.program = giver, taker
-        full.start()
-        count_each(full, [f"entry-{number}" for number in range(5000)])
-        full.stop()
-        full.start()
-        empty.start()
-        assert empty.http.post("/join", {"id": full.id}).status == 200
-        wait_mesh([full, empty])
-        eventually(lambda: empty.redis().dbsize() == 5000, 10, "all entries have come")
-        wait_digests([full, empty])
-        full.stop()
-        empty.stop()
-
-
-def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster, earlier):
+def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluster):
     node = cluster.new(*Cluster.QUICK)
     for program in [release("0.2.0")] * 10 + [QUIPU] * 2:
         node.program = program
@@ -247,7 +347,6 @@ def test_a_node_upgraded_after_many_restarts_drains_its_former_replica_id(cluste
     node.start()
     assert len(set(re.findall(r"as replica (\w+)", node.log_text()))) == 2
     peer = cluster.new(*Cluster.QUICK, peers=[node])
-    peer.program = earlier
     peer.start().increment(100)
     wait_counts([node, peer], 112)
     assert node.redis().execute_command("QUIPU.DRAIN", "default")[3] == 12
@@ -264,11 +363,11 @@ def test_scripts_do_not_disturb_an_earlier_version(cluster, earlier):
     assert second.redis().evalsha(sha, 0) == 1
     first.redis().script_flush()
     first.increment()
-    wait_counts([old, first, second], 2)
+    wait_counts([first, second], 2)
     assert not old.log_lines("no frame|malformed frame")
 
 
-def test_hashes_databases_and_ids_work_beside_the_previous_release(cluster, earlier):
+def test_names_hashes_and_databases_arrive_from_the_previous_release(cluster, earlier):
     old = cluster.new(*Cluster.QUICK)
     new = cluster.new(*Cluster.QUICK, peers=[old])
     run_on([earlier, QUIPU], [old, new])
@@ -278,15 +377,10 @@ def test_hashes_databases_and_ids_work_beside_the_previous_release(cluster, earl
         node.wait_ready()
         for name in names:
             node.redis().incr(name)
-    old.kill()
-    assert new.redis().hincrby("h", "f") == new.redis(db=1).incr("a") == 1
-    assert new.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 0]
-    old.start()
-    eventually(lambda: old.redis().mget(names) == new.redis().mget(names) == [b"2"] * len(names))
-    eventually(lambda: old.count() == 1)
-    wait_digests([old, new])
-    assert sorted(old.redis().keys()) == sorted([*names, b"h", b"default"])
-    assert old.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 1]
+    assert old.redis().hincrby("h", "f") == old.redis(db=1).incr("a") == 1
+    eventually(lambda: new.redis().mget(names) == [b"2"] * len(names) and new.redis(db=1).get("a") == b"1")
+    assert new.redis().hgetall("h") == {b"f": b"1"}
+    assert sorted(new.redis().keys()) == sorted([*names, b"h"])
 
 
 @pytest.mark.parametrize("version", [version for version, _ in listed_versions()[:-1]])

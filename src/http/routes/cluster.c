@@ -48,6 +48,7 @@ static void write_member(struct buffer *out, const struct view *view, const stru
     buffer_printf(out, ",\"last_heard_ms\":%" PRIu64, member->last_heard_ms);
     buffer_printf(out, ",\"ever_heard\":%s", member->ever_heard ? "true" : "false");
     if (member->is_excused) buffer_text(out, ",\"excused\":true");
+    if (member->is_outdated) buffer_text(out, ",\"outdated\":true");
     if (member->is_replaced) buffer_text(out, ",\"replaced\":true");
     write_differing_settings(out, member->differing_settings);
     write_status(out, &member->status, member == view->primary);

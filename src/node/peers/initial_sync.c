@@ -157,12 +157,6 @@ static void stall(struct node *n, const char *why)
     node_notice(n, NOTICE_SYNC_STALLED, n->name, 0, why);
 }
 
-/* Release 0.1.0 does not mark the end of a transfer. A peer's options precede its digest. */
-static bool marks_ends(const struct peer_link *l)
-{
-    return !l->digest.heard_whole || l->options & OPTION_ENDS;
-}
-
 void initial_sync_peer_met(struct node *n, const struct peer_link *l)
 {
     const struct initial_sync *s = &n->initial_sync;
@@ -173,11 +167,7 @@ void initial_sync_peer_met(struct node *n, const struct peer_link *l)
         struct replica_sync *sync = &n->syncs[i];
         const struct claim claim = digest_claim(&l->digest, i);
         if (i == n->own || claim.gone || sync->initial.is_final || claim.known <= sync->accepted) continue;
-        if (claim.known > sync->initial.target) {
-            const struct peer_link *owner = link_of_owner(n, i);
-            sync->initial = (struct sync_target){ .target = claim.known, .has_ended = owner && !marks_ends(owner) };
-        }
-        if (!marks_ends(l)) sync->initial.has_ended = true;
+        if (claim.known > sync->initial.target) sync->initial = (struct sync_target){ .target = claim.known };
         if (sync->accepted == 0) unseen += claim.known;
         offers_more = true;
     }

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 node_sources += files(
-  'format.c',
   'heartbeat.c',
   'initial_sync.c',
   'merge_guard.c',
@@ -8,6 +7,7 @@ node_sources += files(
   'outage.c',
   'peer_link.c',
   'peering.c',
+  'previous_release.c',
   'readiness.c',
   'refusal.c',
   'removal.c',

@@ -158,14 +158,14 @@ uint64_t outage_contact_ms(const struct node *n)
 void outage_send(struct node *n, struct peer_link *l)
 {
     if (l->outage.version_sent == n->outage.version || l->stage != LINK_TALKING) return;
-    if (!format_link_reads(l, FORMAT_3) || !node_may_answer(l)) return;
+    if (!node_may_answer(l)) return;
     struct buffer body = { 0 };
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
         if (!m->absence.is_overdue) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
-        buffer_u8(&body, FORMAT_BASE); /* what the member reads; only release 0.3.0 uses it */
+        buffer_u8(&body, FORMAT_3); /* what the member reads; only release 0.3.0 uses it */
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
     l->outage.version_sent = n->outage.version;

@@ -39,7 +39,8 @@ struct peer_link {
     char why[LINK_ERROR_BYTES];     /* why this side closed it */
     uint64_t nonce;                 /* of the peer's boot */
     uint64_t options;               /* OPTION_* that it understands */
-    uint8_t reads_format;           /* the newest version that the peer reads; 0 until its options arrive */
+    bool is_greeted;                /* digests may be sent: see gossip.c */
+    bool is_one_way;                /* see previous_release.h */
     struct script_link scripts;
     struct receipt_link receipts;
     struct barrier_link barrier;

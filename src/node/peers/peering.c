@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* peering: links from the first byte to the last. The side that dialled says HELLO first, the other answers with its
- * own; then both send what they know (digest, members) and talk.
+ * own; then both send their options and members, and answer the other's options with a digest.
  *
  * Two nodes may dial each other at the same time, and a peer may come back before its old link is seen to be dead. One
  * link a pair stays: a new boot or a link from the same side replaces the old one, and so does any when the old one
@@ -19,7 +19,7 @@ static void send_hello(struct node *n, struct peer_link *l)
     if (contact) merge_guard_sample(n, contact, &sample);
     body.failed = sample.failed;
     struct hello hello = { .version = PROTOCOL_VERSION,
-                           .features = format_features(n->format),
+                           .features = FEATURES_FORMAT_3,
                            .reads_scoped = true,
                            .cluster = bytes_of_text(n->cluster),
                            .node = bytes_of_text(n->name),
@@ -96,7 +96,7 @@ static enum objection hello_objection(const struct node *n, const struct hello *
     bool same_name = bytes_equal(hello->node, bytes_of_text(n->name));
     if (!bytes_equal(hello->cluster, bytes_of_text(n->cluster))) return OBJECTION_CLUSTER;
     if (hello->version != PROTOCOL_VERSION) return OBJECTION_VERSION;
-    if (hello->features & ~format_features(FORMAT_LATEST)) return OBJECTION_FEATURES;
+    if (hello->features & ~(uint64_t)FEATURES_FORMAT_3) return OBJECTION_FEATURES;
     if (!hello->reads_scoped) return OBJECTION_FORMAT;
     if (hello->nonce == n->nonce && same_name) return OBJECTION_SELF;
     if (same_name) return OBJECTION_NAME;
@@ -160,8 +160,6 @@ static void begin_to_talk(struct node *n, struct peer_link *l)
     heartbeat_send(n, l);      /* before the digest: who is ready knows whether its clock is right */
     tidy_tell_options(n, l);   /* before the digest, which is answered with entries */
     roster_tell_members(n, l); /* before the digest: who has heard both knows whom else to ask (finalize.h) */
-    receipt_sync_greet(n, l);
-    sync_send_digest(n, l, REPLICA_NONE);
 }
 
 static void hello_taken(struct node *n, struct peer_link *l, const struct hello *hello)

@@ -94,7 +94,7 @@ static uint32_t next_rank(struct node *n)
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING) continue;
         const struct member *m = &n->members.members[l->member];
-        if (!l->digest.heard_whole || (format_link_reads(l, FORMAT_3) && m->status_link != l->id)) return 0;
+        if (!l->digest.heard_whole || m->status_link != l->id) return 0;
         if (l->answered_us < n->readiness.resumed_us) return 0; /* its claims may predate the stall */
         if (m->status.rank > highest) highest = m->status.rank;
     }
@@ -124,8 +124,7 @@ static void send_status(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         if (n->readiness.has_changed) l->has_status = false;
-        if (l->has_status || l->stage != LINK_TALKING || !format_link_reads(l, FORMAT_3) || !node_may_answer(l))
-            continue;
+        if (l->has_status || l->stage != LINK_TALKING || !node_may_answer(l)) continue;
         struct buffer body = { 0 }, replacements = { 0 };
         if (n->members.forget_after_ms > 0) quorum_write(&n->members, &replacements);
         body.failed = replacements.failed;

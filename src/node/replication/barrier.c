@@ -78,7 +78,7 @@ void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
 
 static bool can_ask(const struct peer_link *l)
 {
-    return l->stage == LINK_TALKING && format_link_reads(l, FORMAT_3);
+    return l->stage == LINK_TALKING;
 }
 
 static void ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t round)

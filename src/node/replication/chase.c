@@ -16,7 +16,7 @@
 void chase_withdraw(struct node *n, struct peer_link *l, uint32_t replica)
 {
     const struct replica_sync *sync = &n->syncs[replica];
-    if (sync->mending != l->id && !legacy_is_listing(n, l, replica)) sync_send_want(n, l, replica, WANT_NO_MORE, 0);
+    if (sync->mending != l->id) sync_send_want(n, l, replica, WANT_NO_MORE, 0);
 }
 
 void chase_heard(struct node *n, uint32_t replica, uint64_t claimed)

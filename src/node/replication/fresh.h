@@ -18,7 +18,7 @@
 
 struct fresh_frame {
     struct shared *frame;      /* FRAME_BLOCK */
-    struct shared *compressed; /* the same for peers with OPTION_LZ4, which may be no shorter; NULL: none has asked */
+    struct shared *compressed; /* what is sent of a merged frame, which may be no shorter; NULL until then */
     uint64_t from, to;
     bool is_merged;
 };

@@ -9,6 +9,7 @@
 #include "node/replication/gossip.h"
 #include "crdt/bases.h"
 #include "node/internal.h"
+#include "node/peers/previous_release.h"
 #include "node/replication/apply.h"
 #include "node/replication/fork.h"
 
@@ -94,7 +95,6 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
         link_broken(n, l, "invalid replica ID");
         return;
     }
-    legacy_block_received(n, l, &item, body);
     if (!block_is_taken(n, l, &item, sync->accepted)) return;
     if (item.head.to <= known_collected(replicas_known(n->replicas, item.replica))) return;
     item.bytes = horizon_trim_block(n, &item, body);
@@ -131,7 +131,6 @@ static bool claims_fit(struct node *n, struct peer_link *l, struct bytes body)
         uint32_t replica = replicas_find(n->replicas, &item.replica);
         bool fits = fork_claim_fits(n, l, &item, replica);
         chase_heard(n, replica, item.known);
-        if (fits && replica != REPLICA_NONE) checkpoint_claim_received(n, l, replica);
         if (fits && replica != n->own) initial_sync_claimed(n, l, replica, item.known);
         if (replica != n->own) continue;
         own_fits = fits;
@@ -153,8 +152,28 @@ static void forget_confirmed(struct node *n)
     recent_trim(recent, by_all, RECENT_OWN_KEPT);
 }
 
+/* The first digest depends on the peer's options, which precede its own digest. */
+static void greet(struct node *n, struct peer_link *l)
+{
+    if (l->is_greeted) return;
+    l->is_greeted = true;
+    receipt_sync_greet(n, l);
+    sync_send_digest(n, l, REPLICA_NONE);
+}
+
+static void take_options(struct node *n, struct peer_link *l, uint64_t options)
+{
+    l->options = n->tidies ? options : options & ~(uint64_t)OPTION_TIDY;
+    l->digest.knows_bare = l->options & OPTION_TIDY;
+    n->readiness.is_due = true;
+    previous_release_check(n, l);
+    greet(n, l);
+    if (l->options & OPTION_TIDY) horizons_send(n, l);
+}
+
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
 {
+    greet(n, l);
     bool first = !l->digest.heard_whole;
     enum err err = digest_take(&l->digest, n->replicas, body);
     if (err == ERR_NOMEM) n->failed = true;
@@ -165,6 +184,7 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     const bool fits = claims_fit(n, l, body);
     if (first) initial_sync_peer_met(n, l);
     if (first) checkpoint_send(n, l, REPLICA_NONE);
+    if (l->is_one_way) sync_send_digest(n, l, REPLICA_NONE); /* the cap has risen */
     if (!fits) {
         l->cursor =
             UINT64_MAX; /* it gets nothing of this node's own until that is settled: by a split and a new link */
@@ -190,7 +210,7 @@ void gossip_wants(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     while (l->stage == LINK_TALKING && want_next(&items, &want)) {
-        if (want_is_options(&want)) tidy_options(n, l, want.from);
+        if (want_is_options(&want)) take_options(n, l, want.from);
         uint32_t replica = replicas_find(n->replicas, &want.replica);
         if (replica == REPLICA_NONE) continue;
         if (want.from == WANT_NO_MORE)

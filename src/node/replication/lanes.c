@@ -81,9 +81,8 @@ static void add_serving(struct node *n, struct peer_link *l, uint32_t replica, u
 void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from)
 {
     struct replica_sync *sync = sync_of(n, replica);
-    if (!sync || l->stage != LINK_TALKING) return;
+    if (!sync || l->stage != LINK_TALKING || l->is_one_way) return;
     if (l->sweep && sweep_is_pending(l->sweep, replica)) return;
-    if (legacy_would_resurrect(n, l, replica, from)) return;
     if (replica == n->own) {
         fresh_clear(&n->fresh);
         l->cursor = from;
@@ -156,9 +155,8 @@ static void send_fresh(struct node *n, struct peer_link *l)
         if (!merged) return;
         f = fresh_add(&n->fresh, merged, l->cursor, to, true);
     }
-    const bool compresses = f->is_merged && l->options & OPTION_LZ4;
-    if (compresses && !f->compressed) f->compressed = frame_compress(f->frame);
-    struct shared *frame = compresses ? f->compressed : f->frame;
+    if (f->is_merged && !f->compressed) f->compressed = frame_compress(f->frame);
+    struct shared *frame = f->is_merged ? f->compressed : f->frame;
     node_send(n, l, frame ? shared_hold(frame) : NULL);
     l->cursor = f->to;
     l->resync.is_checkpoint_due |= f->is_merged;

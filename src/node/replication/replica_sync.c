@@ -35,6 +35,8 @@ void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
 {
     struct buffer body = { 0 };
     uint32_t count;
+    l->tell_due = false;
+    if (!l->is_greeted) return;
     bool whole = !l->digest.told_whole;
     enum err err = digest_tell(&l->digest, n->replicas, only, &body, &count);
     if (err == ERR_OK && (whole || count > 0))
@@ -42,7 +44,6 @@ void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
     else
         buffer_release(&body);
     node_fail(n, err);
-    l->tell_due = false;
     l->told_ms = n->now_ms;
 }
 

@@ -239,8 +239,7 @@ void tidy_cut(struct node *n, struct peer_link *l, struct bytes body)
     l->cuts.until_ms = cut.until_ms;
     const uint32_t replica = link_replica(n, l);
     const struct replica_sync *sync = replica != REPLICA_NONE ? sync_of(n, replica) : NULL;
-    const bool is_behind = l->options & OPTION_ENDS; /* older releases send it before the entries */
-    if (is_behind && cut.to > 0 && (!sync || sync->accepted < cut.to)) return; /* as with a spread */
+    if (cut.to > 0 && (!sync || sync->accepted < cut.to)) return; /* as with a spread */
     if (l->cuts.next.to == 0 && l->cuts.next.seen == 0)
         l->cuts.next = cut;
     else
@@ -253,22 +252,8 @@ void tidy_tell_options(struct node *n, struct peer_link *l)
     const uint64_t diskless = n->is_diskless ? OPTION_DISKLESS : 0;
     const uint64_t scripts = n->scripts.cache ? OPTION_SCRIPTS : 0;
     struct buffer options = { 0 };
-    options_put(&options, OPTION_ENDS | OPTION_LZ4 | OPTION_FORMAT_3 | leaving | diskless | scripts |
-                              (n->tidies ? OPTION_TIDY : 0));
+    options_put(&options, OPTIONS_ALWAYS | leaving | diskless | scripts | (n->tidies ? OPTION_TIDY : 0));
     node_send_body(n, l, FRAME_WANT, &options);
-}
-
-void tidy_options(struct node *n, struct peer_link *l, uint64_t options)
-{
-    if (!n->tidies) options &= ~(uint64_t)OPTION_TIDY;
-    l->options = options;
-    format_options_received(n, l);
-    if (l->stage != LINK_TALKING) return;
-    const bool knew_bare = l->digest.knows_bare;
-    l->digest.knows_bare = options & OPTION_TIDY;
-    if (l->digest.knows_bare != knew_bare && l->digest.told_whole)
-        sync_send_digest(n, l, REPLICA_NONE); /* prints are others for it */
-    if (options & OPTION_TIDY) horizons_send(n, l);
 }
 
 /* --- Tidying --- */

@@ -75,7 +75,5 @@ void tidy_tell_spread(struct node *n, struct peer_link *l, uint64_t to);
 /* What this node knew of the peer's entries before it wrote what is beyond `to`; all up to there was sent. */
 void tidy_tell_cut(struct node *n, struct peer_link *l, uint64_t to);
 void tidy_tell_options(struct node *n, struct peer_link *l);
-/* The peer says which options it has. */
-void tidy_options(struct node *n, struct peer_link *l, uint64_t options);
 
 #endif

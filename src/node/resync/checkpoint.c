@@ -27,9 +27,7 @@ void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only)
     struct buffer body = { 0 };
     const bool is_all = only == REPLICA_NONE;
     const uint32_t end = is_all ? replicas_count(n->replicas) : only + 1;
-    if (l->stage != LINK_TALKING || !(l->options & OPTION_TIDY) || !format_link_reads(l, FORMAT_3) ||
-        !node_may_answer(l))
-        return;
+    if (l->stage != LINK_TALKING || !(l->options & OPTION_TIDY) || !node_may_answer(l)) return;
     for (uint32_t i = is_all ? 1 : only; i < end && i < l->digest.count; i++) checkpoint_put(n, l, i, &body);
     node_fail(n, buffer_end(&body));
     if (body.len > 0) node_send_body(n, l, FRAME_CHECKPOINT, &body);
@@ -55,7 +53,7 @@ static void note_mismatch(struct node *n, struct peer_link *l, uint32_t replica,
     const bool is_owner = link_replica(n, l) == replica;
     const bool is_ownerless = !link_of_owner(n, replica);
     if (is_ownerless && n->now_ms < n->resync.retiring_until_ms) return;
-    if (format_link_reads(l, FORMAT_3) && (collected == 0 || l->resync.futile > 0)) {
+    if (collected == 0 || l->resync.futile > 0) {
         n->syncs[replica].lacks_entries |= is_owner;
         l->resync.is_request_due |= (is_owner || is_ownerless) && known_collected(known) > 0;
     }
@@ -69,7 +67,6 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
     const struct known *known = replicas_known(n->replicas, replica);
     struct claim *claim = &l->digest.claims[replica];
     if (theirs->known == 0 || theirs->known > known->known) return;
-    if (replica == n->own && !format_link_reads(l, FORMAT_3)) return;
     if (l->stage != LINK_TALKING || claim->gone || claim->alarmed || n->splits_due || n->journal_full) return;
     if (nonces_differ(theirs->nonce, trail_nonce_at(replicas_trail(n->replicas, replica), theirs->known))) return;
     claim->collected = theirs->floor < theirs->complete ? theirs->floor : theirs->complete;
@@ -80,7 +77,6 @@ static void compare(struct node *n, struct peer_link *l, uint32_t replica, const
     } else if (theirs->print != known->print) {
         note_mismatch(n, l, replica, theirs);
     } else {
-        claim->has_matched = true;
         n->syncs[replica].lacks_entries = false;
         raise_complete(n, replica, theirs->complete);
     }
@@ -126,17 +122,10 @@ void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
 }
 
-void checkpoint_claim_received(struct node *n, struct peer_link *l, uint32_t replica)
-{
-    if (!legacy_is_peer(l)) return;
-    legacy_claim_received(n, l, replica);
-    take(n, l, replica, legacy_checkpoint(n, l, replica));
-}
-
 void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32_t replica)
 {
     const struct known *known = replicas_known(n->replicas, replica);
-    if (!known->is_tracked && n->tidies && format_link_reads(l, FORMAT_3)) {
+    if (!known->is_tracked && n->tidies) {
         replicas_set_tracked(n->replicas, replica, true);
         n->tidy.floors_due = true;
     }
@@ -161,14 +150,18 @@ void checkpoint_block_merged(struct node *n, const struct incoming *item)
     }
 }
 
-/* An older release does not repeat a claim when its horizon changes. Under load its claims rarely coincide with the end
- * of a delta, but it sends SPREAD only after all of its entries. */
-static void refresh_legacy(struct node *n, struct peer_link *l)
+/* Data directories of 0.2.0 and older have no `complete`, and an owner that was gone before the upgrade never sends a
+ * checkpoint. Its replica counts as complete once all members hold the same entries. */
+static bool is_untracked_and_agreed(const struct node *n, uint32_t replica)
 {
-    const uint32_t replica = link_replica(n, l);
-    for (uint32_t i = 1; i < n->syncs_count && i < l->digest.count; i++)
-        l->digest.claims[i].checkpoint = legacy_checkpoint(n, l, i);
-    if (digest_claim(&l->digest, replica).has_matched) raise_complete(n, replica, l->spreading.all.to);
+    const struct known *known = replicas_known(n->replicas, replica);
+    if (known->is_tracked || known->complete == known->known || known_is_partial(known)) return false;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
+        if (n->links[i]->stage != LINK_TALKING) continue;
+        if (claim.is_part || claim.known != known->known || claim.print != known->print) return false;
+    }
+    return n->ready && !membership_is_somebody_away(&n->members);
 }
 
 void checkpoint_round(struct node *n)
@@ -177,13 +170,12 @@ void checkpoint_round(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         l->resync.is_checkpoint_due = true;
-        if (legacy_is_peer(l)) refresh_legacy(n, l);
         checkpoint_compare_all(n, l);
         if (l->resync.is_request_due && node_may_answer(l)) resync_send(n, l, RESYNC_REQUEST, (struct bytes){ 0 });
         l->resync.is_request_due = false;
     }
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        if (legacy_is_agreed(n, i)) raise_complete(n, i, replicas_known(n->replicas, i)->known);
+        if (is_untracked_and_agreed(n, i)) raise_complete(n, i, replicas_known(n->replicas, i)->known);
     }
     n->tidy.floors_due |= n->resync.is_unsaved;
     n->resync.is_unsaved = false;

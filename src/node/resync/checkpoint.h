@@ -33,8 +33,6 @@ struct peer_link;
 /* Sends the checkpoint of one replica, or of all for REPLICA_NONE, unless the peer has it. */
 void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only);
 void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body);
-/* A digest item stands in for the checkpoint of an older release. */
-void checkpoint_claim_received(struct node *n, struct peer_link *l, uint32_t replica);
 /* Compares the peer's last checkpoints with the local entries again. */
 void checkpoint_compare_all(struct node *n, struct peer_link *l);
 void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32_t replica);

@@ -93,50 +93,8 @@ enum err discards_remove(struct node *n, struct bytes list)
     return reader_end(&r);
 }
 
-/* The owner's tombstone is later than the version, so a sequence number one higher overrides no live entry. Sweeps omit
- * the substitute because it is below the horizon. */
-static void put_tombstone(struct node *n, struct block_writer *block, struct bytes name, struct entry_version version)
-{
-    const uint64_t seq = version.seq + 1;
-    struct extras bare = { .add_seq = version.seq, .self_base = { .seq = seq } };
-    if (version.replica == n->own || seq > replicas_known(n->replicas, version.replica)->known) return;
-    n->tidy.floors_due |= seq > replicas_known(n->replicas, version.replica)->floor;
-    replicas_raise_floor(n->replicas, version.replica, seq);
-    block_put(block, n->replicas, name, &(struct entry){ .seq = seq, .extras = &bare });
-}
-
-/* Queues one replica's tombstones. Returns the next higher replica in the list, or UINT32_MAX. */
-static uint32_t queue_tombstones(struct node *n, struct bytes list, uint32_t replica)
-{
-    struct incoming item = { .replica = replica,
-                             .head = { .kind = BLOCK_SNAPSHOT, .replica = *replicas_id(n->replicas, replica) } };
-    struct buffer out = { 0 };
-    struct block_writer block;
-    struct reader r;
-    struct counter_versions counter;
-    uint32_t next = UINT32_MAX;
-    block_begin(&block, &out, &item.head);
-    reader_init(&r, list);
-    while (discards_next(n, &r, &counter)) {
-        for (uint32_t i = 0; i < counter.count; i++) {
-            const struct entry_version version = counter.versions[i];
-            if (version.replica == replica) put_tombstone(n, &block, counter.name, version);
-            if (version.replica > replica && version.replica < next) next = version.replica;
-        }
-    }
-    const bool is_empty = block.count == 0;
-    block_end(&block, block.seq_max);
-    node_fail(n, is_empty ? buffer_end(&out) : incoming_add_written(&n->incoming, &item, &out));
-    buffer_release(&out);
-    return next;
-}
-
 void discards_apply(struct node *n, struct bytes list)
 {
-    if (n->format < FORMAT_3) {
-        for (uint32_t replica = 1; replica != UINT32_MAX;) replica = queue_tombstones(n, list, replica);
-        return;
-    }
     buffer_bytes(&n->incoming.discards, list);
     n->incoming.bytes += list.len;
     node_fail(n, buffer_end(&n->incoming.discards));

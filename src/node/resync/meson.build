@@ -3,7 +3,6 @@ node_sources += files(
   'checkpoint.c',
   'discards.c',
   'horizon.c',
-  'legacy.c',
   'pending.c',
   'reconcile.c',
 )

@@ -11,14 +11,14 @@ void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica)
         link->requested_ms = n->now_ms;
         if (n->now_ms > link->not_before_ms + FUTILE_RESET_MS) link->futile = 0;
     }
-    if (link->differs == REPLICA_NONE || !l->digest.claims[replica].is_listed) link->differs = replica;
+    link->differs = replica;
     n->resync.is_requested = true;
 }
 
 void resync_send(struct node *n, struct peer_link *l, enum resync_message type, struct bytes list)
 {
     struct buffer body = { 0 };
-    if (!format_link_reads(l, FORMAT_3)) return;
+    if (l->is_one_way) return;
     buffer_u8(&body, (uint8_t)type);
     buffer_bytes(&body, list);
     node_send_body(n, l, FRAME_RESYNC, &body);

@@ -51,24 +51,13 @@ static void run_begin(struct node *n)
     n->resync.is_requested = l != NULL;
     if (!l || n->now_ms < l->resync.not_before_ms || awaits_deltas(n, l)) return;
     n->resync.run.link = l->id;
-    if (!format_link_reads(l, FORMAT_3)) legacy_listing_request(n, l, l->resync.differs);
-}
-
-void reconcile_release(struct reconcile_run *run)
-{
-    buffer_release(&run->listing.hashes);
-    *run = (struct reconcile_run){ 0 };
 }
 
 static void run_end(struct node *n, struct peer_link *l)
 {
     struct reconcile_run *run = &n->resync.run;
     const bool has_removed = run->append > 0;
-    if (run->listing.has_ended) {
-        l->digest.claims[run->listing.replica].is_listed = true;
-        sync_request_missing(n, l, run->listing.replica); /* the reply ends with a current fingerprint */
-    }
-    reconcile_release(run);
+    *run = (struct reconcile_run){ 0 };
     l->resync.differs = REPLICA_NONE;
     l->resync.futile = has_removed ? 0 : l->resync.futile + (l->resync.futile < PAUSE_DOUBLINGS_MAX);
     l->resync.not_before_ms = n->now_ms + (has_removed ? 0 : PAUSE_MS << l->resync.futile);
@@ -99,13 +88,12 @@ struct query {
     struct buffer body;
 };
 
-static bool may_be_collected(const struct query *q, struct bytes name, const struct share *share)
+static bool may_be_collected(const struct query *q, const struct share *share)
 {
     if (share->replica >= q->link->digest.count) return false;
     const struct claim *claim = &q->link->digest.claims[share->replica];
     if (claim->gone || claim->alarmed || share->entry.seq > claim->collected) return false;
-    if (share->entry.seq == 0 || entry_is_bare(&share->entry)) return false;
-    return format_link_reads(q->link, FORMAT_3) || legacy_listing_lacks(q->node, name, share);
+    return share->entry.seq > 0 && !entry_is_bare(&share->entry);
 }
 
 static void query_visit(void *context, const struct visit *visit)
@@ -116,7 +104,7 @@ static void query_visit(void *context, const struct visit *visit)
     counter.count = 0;
     for (uint32_t i = 0; i < visit->count; i++) {
         const struct share *share = &visit->shares[i];
-        if (!may_be_collected(q, visit->name, share)) continue;
+        if (!may_be_collected(q, share)) continue;
         counter.versions[counter.count++] = (struct entry_version){ share->replica, share->entry.seq };
         if (counter.count < COUNTER_VERSIONS_MAX) continue;
         discards_put(q->node, &q->body, &counter);
@@ -140,12 +128,8 @@ static void query_next(struct node *n, struct peer_link *l)
         run->is_walked = !keyspace_walk(n->keyspace, &run->walk, SLICE_CELLS, query_visit, &q);
     node_fail(n, buffer_end(&q.body));
     if (q.body.len > 1 && !n->failed) {
-        if (format_link_reads(l, FORMAT_3)) {
-            run->unanswered++;
-            node_send_body(n, l, FRAME_RESYNC, &q.body);
-        } else {
-            run_remove(n, list_of(buffer_view(&q.body)));
-        }
+        run->unanswered++;
+        node_send_body(n, l, FRAME_RESYNC, &q.body);
     }
     buffer_release(&q.body);
 }
@@ -154,8 +138,7 @@ static bool may_query(const struct reconcile_run *run, const struct peer_link *l
 {
     if (run->is_walked || run->unanswered >= UNANSWERED_MAX || l->stage != LINK_TALKING) return false;
     /* One query is always allowed, or a link that is full of deltas would never carry any. */
-    if (format_link_reads(l, FORMAT_3)) return run->unanswered == 0 || l->outstanding < LINK_WINDOW_BYTES;
-    return run->listing.has_ended;
+    return run->unanswered == 0 || l->outstanding < LINK_WINDOW_BYTES;
 }
 
 void reconcile_step(struct node *n)
@@ -165,13 +148,10 @@ void reconcile_step(struct node *n)
     if (run->link == 0) return;
     struct peer_link *l = link_find(n, run->link);
     if (!l || l->stage != LINK_TALKING) {
-        reconcile_release(run);
+        *run = (struct reconcile_run){ 0 };
         return;
     }
-    if (!reconcile_may_remove(n) || legacy_listing_has_failed(n)) {
-        run->is_walked = true;
-        run->listing.has_ended = false;
-    }
+    if (!reconcile_may_remove(n)) run->is_walked = true;
     if (may_query(run, l)) query_next(n, l);
     run->can_continue = may_query(run, l);
     if (run->is_walked && run->unanswered == 0 && n->commits.written >= run->append) run_end(n, l);
@@ -194,7 +174,6 @@ static bool names_own_entry(const struct node *n, struct bytes list)
 
 static void remove_retired(struct node *n, struct bytes retired)
 {
-    format_upgrade(n, FORMAT_3);
     discards_apply(n, retired);
     n->resync.retiring_until_ms = n->now_ms + RETIRING_MS;
 }
@@ -214,7 +193,7 @@ static void answer(struct node *n, struct peer_link *l, struct bytes query)
     struct reader r;
     struct counter_versions counter;
     struct buffer body = { 0 };
-    buffer_u8(&body, n->format >= FORMAT_3 ? RESYNC_ANSWER_3 : RESYNC_ANSWER);
+    buffer_u8(&body, RESYNC_ANSWER_3);
     reader_init(&r, query);
     while (discards_next(n, &r, &counter)) {
         keyspace_select_collected(n->keyspace, &counter);
@@ -239,7 +218,6 @@ void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
     } else {
         run->unanswered--;
         if (!reconcile_may_remove(n) || body.len == 1) return;
-        if (body.ptr[0] == RESYNC_ANSWER_3) format_upgrade(n, FORMAT_3);
         if (names_own_entry(n, list_of(body)))
             fork_rotate(n); /* the next run removes it as an entry of the former id */
         else

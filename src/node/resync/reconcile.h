@@ -12,13 +12,12 @@
 
 #include "cluster/link.h"
 #include "keyspace/keyspace.h"
-#include "node/resync/legacy.h"
 
 /* The first byte of a FRAME_RESYNC. */
 enum resync_message {
     RESYNC_QUERY,
-    RESYNC_ANSWER,
-    RESYNC_ANSWER_3, /* from a node on format version 3, which may have removed entries that had no tombstone */
+    RESYNC_ANSWER,   /* from release 0.3.0 below format version 3 */
+    RESYNC_ANSWER_3, /* means the same */
     RESYNC_RETIRED,  /* the sender has just retired these (replication/retire.h) */
     RESYNC_REQUEST,  /* the sender has nothing to remove, so the receiver may hold retired entries */
     RESYNC_LAST = RESYNC_REQUEST,
@@ -39,7 +38,6 @@ struct reconcile_run {
     uint32_t unanswered;
     uint64_t append; /* journals the last removal; 0: there was none */
     bool is_walked, can_continue;
-    struct legacy_listing listing;
 };
 
 struct resync {
@@ -59,7 +57,6 @@ void resync_send(struct node *n, struct peer_link *l, enum resync_message type, 
 bool reconcile_may_remove(const struct node *n);
 /* Removes a list of versions (discards.h) here and on all connected peers. */
 void reconcile_retire(struct node *n, struct bytes list);
-void reconcile_release(struct reconcile_run *run);
 void reconcile_step(struct node *n);
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Whether reads may include counts that the cluster has deleted. */

@@ -16,6 +16,7 @@ struct lone_link {
     link_id id;         /* 0: its down event was given */
     bool closing, deaf; /* deaf: the other end does not read */
     uint8_t *sent;
+    struct buffer expanded;        /* the last compressed block that the test has read */
     size_t len, cap, read, unread; /* of sent; what the test has looked at; what was not reported as gone */
 };
 
@@ -46,6 +47,7 @@ static inline struct lone_link *lone_link_new(struct lone *w, link_id id)
     REQUIRE(l || w->links_count < LONE_LINKS_MAX);
     if (!l) l = &w->links[w->links_count++];
     free(l->sent);
+    buffer_release(&l->expanded);
     *l = (struct lone_link){ .id = id };
     return l;
 }

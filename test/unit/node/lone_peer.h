@@ -59,7 +59,10 @@ static inline enum err lone_start(struct lone *w, const char *name, const char *
 static inline void lone_end(struct lone *w)
 {
     node_free(w->node);
-    for (uint32_t i = 0; i < w->links_count; i++) free(w->links[i].sent);
+    for (uint32_t i = 0; i < w->links_count; i++) {
+        free(w->links[i].sent);
+        buffer_release(&w->links[i].expanded);
+    }
     w->node = NULL;
     w->links_count = 0;
 }
@@ -133,12 +136,22 @@ static inline enum err lone_meet(struct lone *w, const char *name, uint8_t numbe
     return err == ERR_OK ? lone_say(w, *ret_link, FRAME_DIGEST, bytes_of("\1", 1)) : err;
 }
 
+/* Turns a compressed block into a plain one, which is valid until the next call for the link. */
+static inline void lone_expand(struct lone_link *l, struct frame *frame)
+{
+    if (frame->kind != FRAME_LZ4) return;
+    buffer_clear(&l->expanded);
+    if (frame_expand(frame->body, &l->expanded) == ERR_OK)
+        *frame = (struct frame){ FRAME_BLOCK, buffer_view(&l->expanded) };
+}
+
 /* The next frame of this kind that the node sent; those before it are passed over. False if there is none. */
 static inline bool lone_hears(struct lone_link *l, enum frame_kind kind, struct frame *ret_frame)
 {
     size_t len;
     while (frame_read(bytes_of(l->sent + l->read, l->len - l->read), ret_frame, &len) == ERR_OK) {
         l->read += len;
+        if (kind == FRAME_BLOCK) lone_expand(l, ret_frame);
         if (ret_frame->kind == kind) return true;
     }
     return false;

@@ -36,7 +36,7 @@ static struct node *node_make(const char *cluster)
 }
 
 static const uint8_t identity[] = {
-    0x03, 0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa,
+    0x04, 0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa,
     0xab, 0xac, 0xad, 0xae, 0xaf, 0x05, 0x71, 0x75, 0x69, 0x70, 0x75,
 };
 static const uint8_t boot[] = {
@@ -211,7 +211,7 @@ static void test_records_that_this_version_could_not_have_written(void **state)
     assert_err(give(n, RECORD_PLEDGES + 1, identity, sizeof identity), ERR_CORRUPT);
     assert_err(give(n, RECORD_OWN, identity, sizeof identity), ERR_CORRUPT);
     node_free(n);
-    assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 4), ERR_NEWER);
+    assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 5), ERR_NEWER);
     assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 0, 0), ERR_CORRUPT);
     assert_err(give_changed(RECORD_IDENTITY, identity, sizeof identity, 17, 4), ERR_CORRUPT); /* a byte too many */
     assert_err(give_changed(RECORD_MEMBERS, members, sizeof members, 3, 'x'), ERR_CORRUPT);   /* no port */

@@ -400,6 +400,7 @@ static void test_who_asked_for_all_hears_of_the_end_under_load(void **state)
             struct digest_item item;
             bool whole;
             if (ms < 100) continue;
+            lone_expand(l, &frame);
             const bool is_block = frame.kind == FRAME_BLOCK && block_open(&r, frame.body) == ERR_OK;
             if (is_block && r.head.from <= upto) upto = r.head.to;
             if (frame.kind != FRAME_DIGEST) continue;

@@ -11,12 +11,11 @@
 #define DEAD 9u /* the replica that all this is about; its owner is gone */
 #define NONCE 0x909u
 #define FLOOR 50u
-#define FAR 1000000u
 
 static enum err say_options(struct stage *s, const struct lone_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTION_TIDY);
+    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
     return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
 }
 
@@ -63,19 +62,39 @@ static enum err say_entries(struct stage *s, const struct lone_link *l, const ch
     return lone_say_buffer(&s->w, l, FRAME_BLOCK, &body);
 }
 
-/* Whether the node has asked for all of the replica since the last look. */
-static bool is_asked_for_all(struct lone_link *l)
+static uint64_t mixed(uint64_t seq)
 {
-    const struct id128 dead = peer_id(DEAD);
+    seq = (seq ^ seq >> 30) * 0xbf58476d1ce4e5b9u;
+    seq = (seq ^ seq >> 27) * 0x94d049bb133111ebu;
+    return seq ^ seq >> 31;
+}
+
+/* The peer holds the entries from `first` to `known`. */
+static enum err say_checkpoint(struct stage *s, struct lone_link *l, uint64_t first, uint64_t known, uint64_t floor)
+{
+    struct buffer body = { 0 };
+    const struct id128 id = peer_id(DEAD);
+    uint64_t print = 0;
+    for (uint64_t seq = first; seq <= known; seq++) print ^= mixed(seq);
+    const uint64_t fields[] = { known, NONCE, print, known, floor };
+    buffer_id(&body, &id);
+    for (uint32_t i = 0; i < 5; i++) buffer_u64(&body, fields[i]);
+    return lone_say_buffer(&s->w, l, FRAME_CHECKPOINT, &body);
+}
+
+/* The peer answers that it has collected every entry that the node has asked about. */
+static enum err confirm_queries(struct stage *s, struct lone_link *l)
+{
     struct frame frame;
-    struct reader items;
-    struct want want;
-    bool is_asked = false;
-    while (lone_hears(l, FRAME_WANT, &frame)) {
-        assert_ok(wants_read(frame.body, &items));
-        while (want_next(&items, &want)) is_asked |= id128_equal(&want.replica, &dead) && want.from == 0;
+    enum err err = ERR_OK;
+    while (err == ERR_OK && lone_hears(l, FRAME_RESYNC, &frame)) {
+        if (frame.body.ptr[0] != RESYNC_QUERY) continue;
+        struct buffer answer = { 0 };
+        buffer_u8(&answer, RESYNC_ANSWER_3);
+        buffer_bytes(&answer, bytes_of(frame.body.ptr + 1, frame.body.len - 1));
+        err = lone_say_buffer(&s->w, l, FRAME_RESYNC, &answer);
     }
-    return is_asked;
+    return err;
 }
 
 /* Time passes; the peers are alive. */
@@ -127,34 +146,6 @@ static void recover_entries(struct lone *w, const char *name, uint64_t from, uin
     buffer_release(&body);
 }
 
-/* One record of the journal would be too long for all of them. */
-static void test_many_that_went_meanwhile_are_written_in_several_records(void **state)
-{
-    (void)state;
-    enum { MANY = 70000, EACH = 1000 };
-    struct stage *s = stage_new();
-    struct lone *w = &s->w;
-    char name[600];
-    assert_ok(say_options(s, s->good));
-    for (uint32_t i = 0; i < MANY / EACH; i++) {
-        memset(name, 'x', sizeof name);
-        snprintf(name + 580, sizeof name - 580, "%u-", i);
-        assert_ok(say_entries(s, s->good, name, (uint64_t)i * EACH, (uint64_t)(i + 1) * EACH, EACH));
-    }
-    assert_int_equal(keyspace_count(node_keyspace(w->node)), MANY);
-    assert_ok(say_floor(s, s->good, FAR));
-    assert_ok(say_entries(s, s->good, "new", MANY, FAR, 1));
-    assert_ok(say_known(s, s->good, FAR));
-    for (uint32_t i = 0; i < 10 && !is_asked_for_all(s->good); i++) assert_ok(live(s, NULL, 1));
-    const uint64_t records = w->records;
-    assert_ok(say_entries(s, s->good, "new", 0, FAR, 1));
-    assert_ok(say_known(s, s->good, FAR));
-    assert_ok(live(s, NULL, 20));
-    assert_true(w->records - records > 2);
-    assert_int_equal(keyspace_count(node_keyspace(w->node)), 1);
-    stage_free(s);
-}
-
 /* Who joins hears up to where others have dropped entries before it has got so far itself. */
 static void test_a_snapshot_keeps_a_floor_that_was_not_reached_yet(void **state)
 {
@@ -193,16 +184,16 @@ static enum err say_strangers(struct stage *s, const struct lone_link *l, uint32
     return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
 }
 
-/* It hears that it is behind, takes what is newer, asks for all there is, and clears what does not come. */
+/* It hears that it is behind, takes what is newer, and removes what the peer has collected. */
 static enum err catch_up(struct stage *s, struct lone_link *other)
 {
     enum err err = say_floor(s, s->good, FLOOR);
     if (err == ERR_OK) err = say_strangers(s, s->good, 300);
     if (err == ERR_OK) err = say_entries(s, s->good, "new", 10, 60, 4);
     if (err == ERR_OK) err = say_known(s, s->good, 60);
-    for (uint32_t i = 0; i < 10 && err == ERR_OK && !is_asked_for_all(s->good); i++) err = live(s, other, 1);
-    if (err == ERR_OK) err = say_entries(s, s->good, "new", 0, 60, 4);
-    if (err == ERR_OK) err = say_known(s, s->good, 60);
+    if (err == ERR_OK) err = say_checkpoint(s, s->good, 57, 60, FLOOR);
+    if (err == ERR_OK) err = live(s, other, 1);
+    if (err == ERR_OK) err = confirm_queries(s, s->good);
     return err == ERR_OK ? live(s, other, 1) : err;
 }
 
@@ -233,96 +224,12 @@ static void test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catche
     assert_true(requests > 50 && forgiven <= 2);
 }
 
-/* Older releases say it as soon as the entries are on their own disk, so before they send them. */
-static void test_a_peer_of_an_older_release_says_its_cut_first(void **state)
-{
-    (void)state;
-    struct stage *s = stage_new();
-    const struct cut cut = { .seen = 7, .to = 1, .at_ms = 1 };
-    struct buffer body = { 0 };
-    assert_ok(say_options(s, s->good));
-    cut_write(&body, &cut);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_CUT, &body));
-    assert_ok(say_block(s, s->good, 2, 0, 1));
-    cut_write(&body, &(struct cut){ .seen = 8, .to = 2, .at_ms = 2 });
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_CUT, &body));
-    assert_int_equal(s->w.node->links[0]->cuts.settled, 7);
-    stage_free(s);
-}
-
-/* A peer with so many counters that it looks through them for seven seconds before it can send the first. */
-#define LOOKS_MS 7000u
-
-static void say_part(struct stage *s, uint8_t number, uint64_t from, uint64_t to, const char *name)
-{
-    say_entry(s, s->good, (struct said_block){ peer_id(number), from, to, 0, 7, from ? 7 : 0, 1, name });
-}
-
-static void test_who_has_many_counters_is_listened_to(void **state)
-{
-    (void)state;
-    struct stage *s = stage_new();
-    struct buffer options = { 0 }, floors = { 0 };
-    uint64_t due_ms[12] = { 0 };
-    options_put(&options, OPTION_TIDY | OPTION_ENDS);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
-    for (uint8_t i = 9; i <= 10; i++) {
-        const struct floor_item floor = { peer_id(i), 50 };
-        say_part(s, i, 0, 10, "old");
-        floor_put(&floors, &floor);
-    }
-    assert_int_equal(value(s, "old"), 20);
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
-    for (uint8_t i = 9; i <= 10; i++) {
-        struct buffer body = { 0 };
-        say_part(s, i, 10, 60, "new");
-        digest_begin(&body, false);
-        digest_put(&body, &(struct digest_item){ .replica = peer_id(i), .known = 60, .durable = 60, .nonce = 7 });
-        assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &body));
-    }
-    for (uint32_t i = 0; i < 6000; i++) { /* ten minutes */
-        struct frame frame;
-        if (i % 10 == 0) assert_ok(lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
-        assert_ok(lone_run_ms(&s->w, 100));
-        while (lone_hears(s->good, FRAME_WANT, &frame)) {
-            struct reader items;
-            struct want want;
-            assert_ok(wants_read(frame.body, &items));
-            while (want_next(&items, &want)) {
-                for (uint8_t r = 9; r <= 10; r++) {
-                    const struct id128 id = peer_id(r);
-                    if (!id128_equal(&id, &want.replica) || want.from != 0 || due_ms[r] > 0) continue;
-                    due_ms[r] = s->w.now_ms + LOOKS_MS;
-                }
-            }
-        }
-        for (uint8_t r = 9; r <= 10; r++) {
-            if (due_ms[r] == 0 || s->w.now_ms < due_ms[r]) continue;
-            struct buffer body = { 0 };
-            due_ms[r] = 0;
-            say_part(s, r, 0, 60, "new");
-            digest_begin(&body, false);
-            digest_put(&body, &(struct digest_item){ .replica = peer_id(r), .known = 60, .durable = 60, .nonce = 7 });
-            assert_ok(lone_say_buffer(&s->w, s->good, FRAME_DIGEST, &body));
-        }
-    }
-    assert_int_equal(value(s, "old"), 0);
-    stage_free(s);
-}
-
 static enum err say_part_floor(struct stage *s, const struct lone_link *l, uint64_t floor)
 {
     struct buffer floors = { 0 };
     floor_put(&floors, &(struct floor_item){ peer_id(DEAD), floor });
     floor_put(&floors, &(struct floor_item){ peer_id(DEAD), 0 });
     return lone_say_buffer(&s->w, l, FRAME_FLOORS, &floors);
-}
-
-static enum err say_ends(struct stage *s, const struct lone_link *l)
-{
-    struct buffer options = { 0 };
-    options_put(&options, OPTION_TIDY | OPTION_ENDS);
-    return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
 }
 
 /* What the node says last of DEAD in its floors: whether it may lack some of what it claims. */
@@ -348,14 +255,14 @@ static void test_an_owner_who_has_forgotten_is_no_witness(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *owner, *other;
-    assert_ok(say_ends(s, s->good));
+    assert_ok(say_options(s, s->good));
     assert_ok(say_floor(s, s->good, FLOOR));
     assert_ok(say_known(s, s->good, 61));
     assert_ok(say_entries(s, s->good, "new", 0, 60, 3)); /* another was counted again */
     assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
     assert_ok(say_known(s, owner, 5));
     other = enemy(s);
-    assert_ok(say_ends(s, other));
+    assert_ok(say_options(s, other));
     assert_true(says_part(other));
     stage_free(s);
 }
@@ -372,16 +279,9 @@ static void test_who_took_from_a_part_has_a_part(void **state)
     assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
     assert_int_equal(value(s, "new3"), 1);
     struct lone_link *other = enemy(s);
-    assert_ok(say_ends(s, other));
+    assert_ok(say_options(s, other));
     assert_true(says_part(other));
     stage_free(s);
-}
-
-static uint64_t mixed(uint64_t seq)
-{
-    seq = (seq ^ seq >> 30) * 0xbf58476d1ce4e5b9u;
-    seq = (seq ^ seq >> 27) * 0x94d049bb133111ebu;
-    return seq ^ seq >> 31;
 }
 
 /* The owner was only away for a minute. */
@@ -390,7 +290,6 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *owner;
-    uint32_t asked = 0;
     assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner)); /* it is a member */
     assert_ok(say_options(s, s->good));
     assert_ok(say_entries(s, owner, "old", 0, 10, 10));
@@ -401,27 +300,13 @@ static void test_an_owner_who_was_away_for_a_minute_brings_all_together(void **s
     assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
     assert_int_equal(value(s, "new3"), 1);
     assert_ok(lone_meet(&s->w, "owner:1", DEAD, &owner));
-    assert_ok(say_ends(s, owner));
+    assert_ok(say_options(s, owner));
     assert_ok(say_floor(s, owner, FLOOR));
-    struct digest_item item = { .replica = peer_id(DEAD), .known = 60, .durable = 60, .nonce = NONCE };
-    for (uint64_t seq = 57; seq <= 60; seq++) item.print ^= mixed(seq);
-    for (uint32_t i = 0; i < 600; i++) {
-        struct buffer digest = { 0 };
-        digest_begin(&digest, false);
-        digest_put(&digest, &item);
-        if (i == 0) assert_ok(lone_say_buffer(&s->w, owner, FRAME_DIGEST, &digest));
-        buffer_release(&digest);
-        assert_ok(live(s, owner, 1));
-        if (!is_asked_for_all(owner)) continue;
-        asked++;
-        assert_ok(say_entries(s, owner, "new", 0, 60, 4));
-        digest_begin(&digest, false);
-        digest_put(&digest, &item);
-        assert_ok(lone_say_buffer(&s->w, owner, FRAME_DIGEST, &digest));
-        assert_ok(say_entries(s, owner, "new", 10, 60, 4)); /* if it was asked to go on from there */
-    }
+    assert_ok(say_known(s, owner, 60));
+    assert_ok(say_checkpoint(s, owner, 57, 60, FLOOR));
+    assert_ok(confirm_queries(s, owner));
     assert_int_equal(value(s, "old3"), 0);
-    assert_true(asked < 5);
+    assert_int_equal(value(s, "new3"), 1);
     stage_free(s);
 }
 
@@ -512,6 +397,7 @@ static void expect_part_after_damage(uint8_t kind, struct block_head head, int64
     assert_ok(say_options(s, s->good));
     assert_ok(say_floor(s, s->good, 5));
     assert_ok(say_known(s, s->good, 10));
+    assert_ok(say_checkpoint(s, s->good, 6, 10, 5));
     assert_true(says_part(s->good));
     stage_free(s);
 }
@@ -538,8 +424,8 @@ static void test_who_has_nothing_is_no_witness(void **state)
     (void)state;
     struct stage *s = stage_new();
     struct lone_link *other = enemy(s);
-    assert_ok(say_ends(s, s->good));
-    assert_ok(say_ends(s, other));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_options(s, other));
     assert_ok(say_floor(s, s->good, FLOOR));
     assert_ok(say_known(s, s->good, 60));
     struct buffer body = entries(&s->w, "new", 0, 20, 4);
@@ -569,8 +455,8 @@ static void test_who_joins_says_little(void **state)
     struct stage *s = stage_new();
     struct buffer floors = { 0 };
     struct lone_link *other = enemy(s);
-    assert_ok(say_ends(s, s->good));
-    assert_ok(say_ends(s, other));
+    assert_ok(say_options(s, s->good));
+    assert_ok(say_options(s, other));
     for (uint32_t i = 0; i < MANY; i++) {
         struct floor_item item = { .replica = { { 0xdd } }, .floor = 1 };
         memcpy(item.replica.bytes + 1, &i, sizeof i);
@@ -591,22 +477,9 @@ static struct lone_link *current_peer(struct stage *s)
 {
     struct lone_link *l = enemy(s);
     struct buffer options = { 0 };
-    options_put(&options, OPTION_TIDY | OPTION_ENDS | OPTION_FORMAT_3);
+    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_WANT, &options));
     return l;
-}
-
-/* The peer holds the entries from `first` to `known`. */
-static void say_checkpoint(struct stage *s, struct lone_link *l, uint64_t first, uint64_t known, uint64_t floor)
-{
-    struct buffer body = { 0 };
-    const struct id128 id = peer_id(DEAD);
-    uint64_t print = 0;
-    for (uint64_t seq = first; seq <= known; seq++) print ^= mixed(seq);
-    const uint64_t fields[] = { known, NONCE, print, known, floor };
-    buffer_id(&body, &id);
-    for (uint32_t i = 0; i < 5; i++) buffer_u64(&body, fields[i]);
-    assert_ok(lone_say_buffer(&s->w, l, FRAME_CHECKPOINT, &body));
 }
 
 static struct buffer version_message(enum resync_message message, const char *name, uint64_t seq, uint64_t nonce)
@@ -639,7 +512,7 @@ static void test_only_a_complete_node_of_the_same_history_reports_collection(voi
     assert_ok(say_floor(s, l, 58));
     assert_ok(say_entries(s, l, "new", 0, 60, 4));
     assert_false(reports_collected(s, l, "old0", 1, NONCE));
-    say_checkpoint(s, l, 57, 60, 58);
+    assert_ok(say_checkpoint(s, l, 57, 60, 58));
     assert_true(reports_collected(s, l, "old0", 1, NONCE));
     assert_false(reports_collected(s, l, "old0", 1, NONCE + 1));
     assert_false(reports_collected(s, l, "new0", 57, NONCE));
@@ -655,13 +528,12 @@ static void test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_re
     struct lone_link *l = current_peer(s);
     struct frame frame;
     assert_ok(say_entries(s, l, "old", 0, 10, 10));
-    say_checkpoint(s, l, 2, 10, 1);
+    assert_ok(say_checkpoint(s, l, 2, 10, 1));
     assert_true(lone_hears(l, FRAME_RESYNC, &frame));
     assert_true(resync_is_pending(s->w.node));
     struct buffer answer = version_message(RESYNC_ANSWER_3, "old0", 1, NONCE);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_RESYNC, &answer));
     assert_false(resync_is_pending(s->w.node));
-    assert_int_equal(s->w.node->format, FORMAT_3);
     assert_int_equal(keyspace_count(node_keyspace(s->w.node)), 9);
     assert_ok(say_entries(s, l, "old", 0, 11, 11));
     assert_int_equal(value(s, "old0"), 0);
@@ -669,44 +541,11 @@ static void test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_re
     stage_free(s);
 }
 
-static void test_a_partial_older_peer_causes_no_removal(void **state)
-{
-    (void)state;
-    struct stage *s = behind_new();
-    assert_ok(say_part_floor(s, s->good, FLOOR));
-    for (uint32_t i = 0; i < 20; i++) {
-        assert_ok(say_entries(s, s->good, "new", 0, 60, 4));
-        assert_ok(say_known(s, s->good, 60));
-        assert_ok(live(s, NULL, 1));
-    }
-    assert_int_equal(keyspace_count(node_keyspace(s->w.node)), 14);
-    stage_free(s);
-}
-
-static void test_an_older_peer_is_not_sent_what_it_may_have_collected(void **state)
-{
-    (void)state;
-    struct stage *s = behind_new();
-    struct buffer want = { 0 };
-    struct frame frame;
-    assert_ok(say_entries(s, s->good, "new", 10, 60, 4));
-    assert_ok(say_known(s, s->good, 60));
-    while (lone_hears(s->good, FRAME_BLOCK, &frame)) continue;
-    want_put(&want, &(struct want){ .replica = peer_id(DEAD) });
-    assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &want));
-    assert_ok(live(s, NULL, 1));
-    assert_false(lone_hears(s->good, FRAME_BLOCK, &frame));
-    stage_free(s);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_many_that_went_meanwhile_are_written_in_several_records),
         cmocka_unit_test(test_a_snapshot_keeps_a_floor_that_was_not_reached_yet),
         cmocka_unit_test(test_whichever_allocation_fails_a_node_that_is_behind_ends_or_catches_up),
-        cmocka_unit_test(test_a_peer_of_an_older_release_says_its_cut_first),
-        cmocka_unit_test(test_who_has_many_counters_is_listened_to),
         cmocka_unit_test(test_an_owner_who_has_forgotten_is_no_witness),
         cmocka_unit_test(test_who_took_from_a_part_has_a_part),
         cmocka_unit_test(test_an_owner_who_was_away_for_a_minute_brings_all_together),
@@ -719,8 +558,6 @@ int main(void)
         cmocka_unit_test(test_who_joins_says_little),
         cmocka_unit_test(test_only_a_complete_node_of_the_same_history_reports_collection),
         cmocka_unit_test(test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_refused),
-        cmocka_unit_test(test_a_partial_older_peer_causes_no_removal),
-        cmocka_unit_test(test_an_older_peer_is_not_sent_what_it_may_have_collected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,12 +20,12 @@ static void commit_names(struct lone *w, uint32_t first, uint32_t count)
 }
 
 /* A first entry has just gone out, so that those to come wait for the next burst. */
-static struct stage *stage_busy(struct lone_link **ret_other, uint64_t options)
+static struct stage *stage_busy(struct lone_link **ret_other)
 {
     struct stage *s = stage_new();
     struct buffer body = { 0 };
     assert_ok(lone_meet(&s->w, "other:1", 3, ret_other));
-    options_put(&body, options);
+    options_put(&body, OPTIONS_ALWAYS);
     assert_ok(lone_say_buffer(&s->w, *ret_other, FRAME_WANT, &body));
     assert_ok(lone_run_ms(&s->w, PACE_MS));
     assert_ok(count_one(&s->w, "first"));
@@ -46,7 +46,7 @@ static void test_commits_of_different_counters_go_to_all_as_they_are(void **stat
 {
     (void)state;
     struct lone_link *other;
-    struct stage *s = stage_busy(&other, OPTION_LZ4);
+    struct stage *s = stage_busy(&other);
     struct frame one, two;
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, i * NAMES, NAMES);
     assert_ok(lone_run_ms(&s->w, PACE_MS));
@@ -64,7 +64,7 @@ static void test_a_small_commit_among_large_ones_does_not_have_them_merged(void 
 {
     (void)state;
     struct lone_link *other;
-    struct stage *s = stage_busy(&other, OPTION_LZ4);
+    struct stage *s = stage_busy(&other);
     struct frame frame;
     const uint32_t counts[] = { NAMES, 1, NAMES, NAMES };
     for (uint32_t i = 0; i < 4; i++) commit_names(&s->w, i * NAMES, counts[i]);
@@ -79,23 +79,23 @@ static void test_a_small_commit_among_large_ones_does_not_have_them_merged(void 
 static void expect_merged(bool is_watched)
 {
     struct lone_link *other;
-    struct stage *s = stage_busy(&other, OPTION_LZ4);
+    struct stage *s = stage_busy(&other);
     if (is_watched) assert_ok(feed_start(keyspace_feed(node_keyspace(s->w.node))));
-    struct frame plain, compressed;
+    struct frame first, compressed;
     struct buffer expanded = { 0 };
     for (uint32_t i = 0; i < 3; i++) commit_names(&s->w, 0, NAMES);
     assert_ok(lone_run_ms(&s->w, PACE_MS));
-    assert_true(lone_hears(s->good, FRAME_BLOCK, &plain) && lone_hears(other, FRAME_LZ4, &compressed));
-    assert_int_equal(head_of(plain.body).to, 1 + 3 * NAMES);
-    assert_int_equal(head_of(plain.body).count, NAMES);
+    assert_true(lone_hears(s->good, FRAME_LZ4, &first) && lone_hears(other, FRAME_LZ4, &compressed));
+    assert_true(bytes_equal(first.body, compressed.body));
     assert_ok(frame_expand(compressed.body, &expanded));
-    assert_true(bytes_equal(buffer_view(&expanded), plain.body));
-    assert_true(2 * compressed.body.len < plain.body.len);
+    assert_int_equal(head_of(buffer_view(&expanded)).to, 1 + 3 * NAMES);
+    assert_int_equal(head_of(buffer_view(&expanded)).count, NAMES);
+    assert_true(2 * compressed.body.len < expanded.len);
     buffer_release(&expanded);
     stage_free(s);
 }
 
-static void test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it(void **state)
+static void test_commits_of_the_same_counters_are_merged_and_compressed(void **state)
 {
     (void)state;
     expect_merged(false);
@@ -107,7 +107,7 @@ static void test_who_asks_again_gets_what_is_there_now(void **state)
 {
     (void)state;
     struct lone_link *other;
-    struct stage *s = stage_busy(&other, 0);
+    struct stage *s = stage_busy(&other);
     struct buffer body = { 0 };
     struct frame frame;
     commit_names(&s->w, 0, NAMES);
@@ -125,7 +125,7 @@ static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_not
     (void)state;
     const uint32_t commits = 2 * FRESH_FRAMES_MAX;
     struct lone_link *other;
-    struct stage *s = stage_busy(&other, 0);
+    struct stage *s = stage_busy(&other);
     struct frame frame;
     other->deaf = true;
     for (uint32_t i = 0; i < commits; i++) {
@@ -148,7 +148,7 @@ static void test_under_async_each_sync_is_followed_by_its_burst_at_once(void **s
 {
     (void)state;
     struct lone_link *other;
-    struct stage *s = stage_busy(&other, 0);
+    struct stage *s = stage_busy(&other);
     struct frame frame;
     commit_names(&s->w, 0, NAMES);
     assert_false(lone_hears(other, FRAME_BLOCK, &frame));
@@ -278,7 +278,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_commits_of_different_counters_go_to_all_as_they_are),
         cmocka_unit_test(test_a_small_commit_among_large_ones_does_not_have_them_merged),
-        cmocka_unit_test(test_commits_of_the_same_counters_are_merged_and_compressed_for_who_takes_it),
+        cmocka_unit_test(test_commits_of_the_same_counters_are_merged_and_compressed),
         cmocka_unit_test(test_who_asks_again_gets_what_is_there_now),
         cmocka_unit_test(test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_nothing),
         cmocka_unit_test(test_under_async_each_sync_is_followed_by_its_burst_at_once),

@@ -50,28 +50,6 @@ static enum err say_want(struct stage *s, struct lone_link *l, uint64_t from)
     return lone_say_buffer(&s->w, l, FRAME_WANT, &body);
 }
 
-static bool is_asked_for_all(struct lone_link *l)
-{
-    const struct id128 dead = peer_id(DEAD);
-    struct frame frame;
-    struct reader items;
-    struct want want;
-    bool is_asked = false;
-    while (lone_hears(l, FRAME_WANT, &frame)) {
-        assert_ok(wants_read(frame.body, &items));
-        while (want_next(&items, &want)) is_asked |= id128_equal(&want.replica, &dead) && want.from == 0;
-    }
-    return is_asked;
-}
-
-static void live(struct stage *s, uint32_t seconds)
-{
-    for (uint32_t i = 0; i < seconds; i++) {
-        assert_ok(lone_say(&s->w, s->good, FRAME_PING, bytes_of("12345678", 8)));
-        assert_ok(lone_run_ms(&s->w, 1000));
-    }
-}
-
 /* A node returns; others have dropped some counter meanwhile. `hot` was written anew while the peer sent the replica,
  * so it is in none of the blocks that were waited for. */
 static struct stage *returns_while_hot_is_counted(void)
@@ -79,7 +57,7 @@ static struct stage *returns_while_hot_is_counted(void)
     struct stage *s = stage_new();
     struct buffer options = { 0 }, floors = { 0 };
     const struct floor_item floor = { peer_id(DEAD), 50 };
-    options_put(&options, OPTION_TIDY);
+    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
     const struct item had[] = { { "cold", 5, 5 }, { "gone", 6, 6 }, { "hot", 10, 1000 } };
     assert_ok(say_items(s, s->good, 0, 10, 0, had, 3));
@@ -88,10 +66,6 @@ static struct stage *returns_while_hot_is_counted(void)
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_FLOORS, &floors));
     assert_ok(say_items(s, s->good, 10, 60, 0, had, 0));
     assert_ok(say_known(s, s->good, 60));
-    for (uint32_t i = 0; i < 10 && !is_asked_for_all(s->good); i++) live(s, 1);
-    /* The peer's walk found `hot` at 60; when that was to be written it was at 61 already. */
-    const struct item all[] = { { "cold", 5, 5 } };
-    assert_ok(say_items(s, s->good, 0, 60, 0, all, 1));
     return s;
 }
 
@@ -102,18 +76,6 @@ static void all_comes(struct stage *s)
     assert_ok(say_items(s, s->good, 60, 61, 0, newer, 1));
     assert_ok(say_known(s, s->good, 61));
     assert_ok(say_items(s, s->good, 10, 61, 0, newer, 1));
-}
-
-static void test_a_counter_that_is_counted_while_a_node_returns_is_not_taken_for_gone(void **state)
-{
-    (void)state;
-    struct stage *s = returns_while_hot_is_counted();
-    assert_int_equal(value(s, "hot"), 1000);
-    all_comes(s);
-    assert_int_equal(value(s, "hot"), 1003);
-    assert_int_equal(value(s, "cold"), 5);
-    assert_int_equal(value(s, "gone"), 0);
-    stage_free(s);
 }
 
 static void test_what_was_deleted_while_a_node_returns_stays_deleted(void **state)
@@ -286,7 +248,7 @@ static void test_the_longest_entry_that_nodes_write_is_taken_in(void **state)
 static enum err say_options(struct stage *s, const struct lone_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTION_TIDY | OPTION_ENDS);
+    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
     return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
 }
 
@@ -369,7 +331,6 @@ static void test_what_an_owner_sent_is_here_though_another_was_faster(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_counter_that_is_counted_while_a_node_returns_is_not_taken_for_gone),
         cmocka_unit_test(test_what_was_deleted_while_a_node_returns_stays_deleted),
         cmocka_unit_test(test_what_came_late_is_given_to_who_asks_for_all),
         cmocka_unit_test(test_what_an_owner_sent_is_here_though_another_was_faster),
