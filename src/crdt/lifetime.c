@@ -50,6 +50,7 @@ static const struct ttl *covering_ttl(const struct lifetime *l, generation_id g)
         if (x && ttl_covers(&x->ttls.ended, g)) newest = newer_of(newest, &x->ttls.ended);
     }
     for (uint32_t i = 0; i < l->legacy_count; i++) {
+        if (l->legacy_only_extends && g > l->legacy[i].at_ms) continue;
         if (legacy_ttl_covers(&l->legacy[i], g)) newest = newer_of(newest, &l->legacy[i]);
     }
     return newest;

@@ -23,6 +23,7 @@ struct lifetime {
     uint32_t holders_count;
     uint32_t legacy_count;
     struct ttl legacy[LEGACY_TTLS_MAX]; /* these cover only legacy generations */
+    bool legacy_only_extends;           /* ... and none that would end after them */
     uint64_t wall_ms, now_ms;
 };
 

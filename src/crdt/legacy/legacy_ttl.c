@@ -143,7 +143,7 @@ void legacy_counter_ttls(const struct replicas *replicas, struct lifetime *l)
 }
 
 /* A hash had a counter with its TTL, whose value was the time of its first EXPIRE. That TTL extended all fields that
- * expire after this time. */
+ * expire after this time. It ended none: an EXPIRE that shortened the hash's life rewrote the fields. */
 void legacy_collection_ttls(const struct replicas *replicas, struct lifetime *l)
 {
     const struct share *setter = legacy_setter(replicas, l);
@@ -151,5 +151,6 @@ void legacy_collection_ttls(const struct replicas *replicas, struct lifetime *l)
     const struct assignment *since = &setter->entry.extras->assigned;
     const struct legacy_ttl *ttl = adopted(setter);
     const uint64_t since_ms = since->value > 0 ? (uint64_t)since->value : 0;
+    l->legacy_only_extends = true;
     add_ttl(l, generation_ending(since_ms + 1), since->stamp.time, ttl ? ttl->at_ms : EXPIRY_NEVER);
 }

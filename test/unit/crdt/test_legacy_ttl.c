@@ -137,6 +137,24 @@ static void test_the_ttl_of_a_hash_extends_fields_that_were_live_at_its_first_ex
     assert_int_equal(lifetime_end_ms(&l, 51), 400);
 }
 
+/* On 0.3.0 a renewal that raced with an EXPIRE left fields that outlive the hash's TTL counter, and later fields took
+ * their expiry time. */
+static void test_the_ttl_counter_of_a_hash_extends_its_fields_and_ends_none(void **state)
+{
+    (void)state;
+    enum { FIRST_EXPIRE_MS = 1000, AT_MS = 5000 };
+    const struct stamp set = { .time = 2000000, .replica = 1 };
+    struct extras extras = { .assigned = { .stamp = set, .has_value = true, .value = FIRST_EXPIRE_MS },
+                             .legacy = { .set = set, .at_ms = AT_MS } };
+    const struct share head = { .replica = 1, .entry = { .seq = 1, .extras = &extras } };
+    struct lifetime l = { .holders = &head, .holders_count = 1 };
+    legacy_collection_ttls(NULL, &l);
+    assert_int_equal(lifetime_end_ms(&l, FIRST_EXPIRE_MS), FIRST_EXPIRE_MS);
+    assert_int_equal(lifetime_end_ms(&l, FIRST_EXPIRE_MS + 1), AT_MS);
+    assert_int_equal(lifetime_end_ms(&l, AT_MS + 1), AT_MS + 1);
+    assert_int_equal(lifetime_end_ms(&l, GENERATION_LEGACY_PERSISTENT), EXPIRY_NEVER);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -149,6 +167,7 @@ int main(void)
         counter_test(test_a_later_legacy_ttl_replaces_a_new_record),
         counter_test(test_a_new_increment_expires_with_the_legacy_key),
         counter_test(test_the_ttl_of_a_hash_extends_fields_that_were_live_at_its_first_expire),
+        cmocka_unit_test(test_the_ttl_counter_of_a_hash_extends_its_fields_and_ends_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
