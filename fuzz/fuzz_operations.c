@@ -749,7 +749,8 @@ static void call_firm(struct world *w, uint32_t replica)
         struct held *h = &w->counters[i].held[replica];
         uint32_t kept = 0;
         for (uint32_t k = 0; k < h->older_count; k++) {
-            if (history_is_loose(past, h->older[k], UINT64_MAX)) h->older[kept++] = h->older[k];
+            const uint64_t seq = h->older[k], newer = kept > 0 ? h->older[kept - 1] : h->seq;
+            if (history_is_loose(past, seq, newer > seq ? newer : UINT64_MAX)) h->older[kept++] = seq;
         }
         h->older_count = kept;
     }
