@@ -415,6 +415,7 @@ static void replace_one(struct run *r)
     REQUIRE(!sim_is_up(s, node));
     sim_lose_disk(s, node);
     sim_start(s, node);
+    if (s->options.forget_after_ms > 0) introduce(r); /* its peers may have forgotten it, and no longer dial it */
 }
 
 /* In the end some clusters go through a restart, and nothing has become of what was there. */
