@@ -113,6 +113,11 @@ generation_id lifetime_start(const struct lifetime *l, uint64_t stamp)
         const struct ttl *ttl = ttl_at(l, slot);
         runs = ttl && ttl->at_ms > l->now_ms;
     }
+    /* A superseded legacy TTL becomes the latest one again when garbage collection drops the value of its successor. */
+    for (uint32_t i = 0; i < l->holders_count && !runs; i++) {
+        const struct extras *x = l->holders[i].entry.extras;
+        runs = x && x->legacy.set.time > 0 && x->legacy.at_ms > l->now_ms;
+    }
     return generation_make(stamp, runs ? ORIGIN_AFTER_TTL : ORIGIN_WITHOUT_TTL);
 }
 

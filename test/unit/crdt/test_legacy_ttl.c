@@ -137,6 +137,22 @@ static void test_the_ttl_of_a_hash_extends_fields_that_were_live_at_its_first_ex
     assert_int_equal(lifetime_end_ms(&l, 51), 400);
 }
 
+static void test_a_new_generation_never_follows_the_ttl_of_an_overwritten_value(void **state)
+{
+    struct counter *c = *state;
+    old_add(c, B, 5);
+    old_expire(c, B, 10, 9000);
+    old_set(c, A, 20, 7);
+    old_expire(c, A, 20, 100);
+    assert_absent(c, 200);
+    const struct lifetime before = counter_lifetime(c->replicas, view_of(c), 200);
+    add(c, C, lifetime_start(&before, 200000), 1);
+    struct assignment *expired = &edit(c, A)->assigned;
+    *expired = (struct assignment){ .stamp = expired->stamp }; /* as garbage collection leaves it */
+    assert_value(c, 300, 1);
+    assert_int_equal(expiry_at(c, 300), 0);
+}
+
 /* On 0.3.0 a renewal that raced with an EXPIRE left fields that outlive the hash's TTL counter, and later fields took
  * their expiry time. */
 static void test_the_ttl_counter_of_a_hash_extends_its_fields_and_ends_none(void **state)
@@ -163,6 +179,7 @@ int main(void)
         counter_test(test_increments_after_the_expiry_stay),
         counter_test(test_the_latest_ttl_extends_only_what_had_not_expired),
         counter_test(test_a_value_ends_with_a_later_ttl_only),
+        counter_test(test_a_new_generation_never_follows_the_ttl_of_an_overwritten_value),
         counter_test(test_a_new_ttl_record_replaces_a_legacy_ttl),
         counter_test(test_a_later_legacy_ttl_replaces_a_new_record),
         counter_test(test_a_new_increment_expires_with_the_legacy_key),
