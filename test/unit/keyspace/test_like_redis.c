@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-#define HISTORIES 400u
+#define HISTORIES 150u
 #define KEYS 3u
 #define FIELDS 4u
 

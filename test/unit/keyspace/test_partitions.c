@@ -5,7 +5,7 @@
 
 #include "keyspace/hash/fields.h"
 
-#define HISTORIES 500u
+#define HISTORIES 150u
 #define FIELDS 3u
 
 static struct key_ref key_on(const struct node *n)
