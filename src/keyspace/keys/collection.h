@@ -3,10 +3,10 @@
  * stored or replicated itself. Private to the keyspace; call under the shard's lock.
  *
  * The members hold the data. One more stored counter, the head, holds the TTL records. A member's cell caches its value
- * as if nothing had expired, and belongs to the group of the members with the same generations. So a new TTL, or the
- * passing of one, only has to look at the groups.
+ * as if nothing had expired, and is counted in the group of each of its generations. So a new TTL, or the passing of
+ * one, only has to look at the groups.
  *
- *  (1) Every member that holds anything is counted in exactly one group, and no group is empty.
+ *  (1) Every member that holds anything is counted in its groups.
  *  (2) The groups' states, `type`, `length` and `end_ms` hold from since_ms until the clock reaches until_ms.
  *  (3) It exists for clients if a member does and no counter of the same name does.
  *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection. */
@@ -14,30 +14,13 @@
 #define QUIPU_KEYSPACE_COLLECTION_H
 
 #include "keyspace/keys/cell_set.h"
-#include "keyspace/store/counter.h"
-
-enum group_state {
-    GROUP_CURRENT, /* all its generations last as long as the key, so a write may add to any of them */
-    GROUP_LIVE,    /* all live */
-    GROUP_MIXED,   /* a member has to be evaluated to tell its value */
-    GROUP_ENDED,
-};
-
-struct group {
-    struct group *next;
-    uint64_t end_ms; /* the latest of its generations */
-    uint32_t id, members;
-    uint32_t count, ended_count; /* of its generations */
-    enum key_type type;
-    enum group_state state;
-    generation_id generations[]; /* ascending */
-};
+#include "keyspace/keys/groups.h"
 
 struct collection {
     uint8_t *key;            /* NULL: this slot of the index is free */
     uint64_t hash;           /* as in struct key_ref */
     struct cell_set members; /* including deleted ones, until they are collected */
-    struct group *groups;
+    struct groups groups;
     uint64_t since_ms, until_ms;
     uint64_t end_ms; /* of the generation that lasts longest */
     uint64_t commit; /* covers the local changes of length and TTL */
@@ -113,12 +96,11 @@ struct lifetime collection_lifetime(const struct shard *s, const struct collecti
                                     struct counter_room *room);
 struct survey collection_survey(const struct collection *h, const struct lifetime *l);
 
-/* NULL if the member holds nothing. */
-const struct group *collection_group(const struct collection *h, const struct cell *member);
+struct group_summary collection_group(const struct collection *h, const struct cell *member);
 /* What a read of the member shows; leaves `commit` alone. `cached` is its value as if nothing had expired. */
 void collection_see_member(struct shard *s, const struct cell *member, struct reader_view by, int64_t cached,
                            struct seen *seen);
-/* Moves the member to the group for these shares, which it has now, and records that in its cell. */
+/* Moves the member to the groups for these shares, which it has now, and records that in its cell. */
 void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by);
 /* A counter of the same name has come to exist, or ceased to. */
 void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed);

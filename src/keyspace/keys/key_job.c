@@ -118,7 +118,7 @@ enum err key_delete_members(struct open_key *o, struct key_job **ret_job)
 {
     const struct collection *h = key_collection(o);
     *ret_job = NULL;
-    if (h && !h->groups && !h->is_ungrouped) return ERR_OK; /* only tombstones */
+    if (h && !h->groups.first && !h->is_ungrouped) return ERR_OK; /* only tombstones */
     return start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, ret_job);
 }
 

@@ -2,6 +2,7 @@
 keyspace_sources += files(
   'cell_set.c',
   'collection.c',
+  'groups.c',
   'key_index.c',
   'key_job.c',
   'key_type.c',

@@ -34,9 +34,9 @@ static uint64_t collection_due(const struct shard *s, uint32_t number)
 static enum err sweep_member(struct shard *s, const struct collection *h, uint32_t number)
 {
     struct cell *c = shard_cell(s, number);
-    const struct group *group = collection_group(h, c);
+    const enum group_state state = collection_group(h, c).state;
     struct counter_room room;
-    if (!group || group->state < GROUP_MIXED || !view_find(cell_view(s, c, &room), shard_own(s))) return ERR_OK;
+    if (state < GROUP_MIXED || state == GROUP_NONE || !view_find(cell_view(s, c, &room), shard_own(s))) return ERR_OK;
     if (cell_is_compact(c) && shard_spill(s, c) != ERR_OK) return ERR_NOMEM;
     gc_queue_add(s, number);
     shard_fold(s->keyspace, s, number);

@@ -64,9 +64,8 @@ static inline bool shard_is_current(struct shard *s, const struct cell *c, struc
     }
     struct collection *h = collection_of(s, c);
     collection_update(s, h, by);
-    const struct group *group = collection_group(h, c);
     *ret_expires_ms = h->end_ms < EXPIRY_NEVER ? h->end_ms : 0;
-    return group && group->state == GROUP_CURRENT && !h->is_ungrouped;
+    return collection_group(h, c).state == GROUP_CURRENT && !h->is_ungrouped;
 }
 
 static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,

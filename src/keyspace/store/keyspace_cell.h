@@ -34,7 +34,7 @@
 #define MEMBER_INLINE_MAX 13 /* the number follows it */
 #define MEMBER_IS_LONG 15
 #define CELL_COLLECTIONS_MAX ((1u << 24) - 1)
-#define MARK_IS_GROUP (UINT64_C(1) << 63)
+#define MARK_IS_OVERLAP (UINT64_C(1) << 63)
 
 enum cell_kind {
     CELL_DIRTY_EVEN = 1, /* has changes for an even commit number that no commit has encoded */
@@ -166,7 +166,7 @@ static inline uint32_t cell_collection(const struct cell *c)
 /* The generations that a member holds. */
 struct cell_generation {
     enum { HOLDS_NOTHING, HOLDS_ONE, HOLDS_SEVERAL } kind;
-    uint32_t group;     /* the id of the group with several (keys/collection.h) */
+    uint32_t overlap;   /* with several, their id (keys/groups.h) */
     generation_id only; /* or the one */
 };
 
@@ -178,8 +178,8 @@ static inline generation_id plain_generation(generation_id recorded)
 
 static inline struct cell_generation cell_generation(const struct cell *c)
 {
-    if (c->generation & MARK_IS_GROUP)
-        return (struct cell_generation){ HOLDS_SEVERAL, .group = (uint32_t)c->generation };
+    if (c->generation & MARK_IS_OVERLAP)
+        return (struct cell_generation){ HOLDS_SEVERAL, .overlap = (uint32_t)c->generation };
     if (c->generation == GENERATION_DISCARDED) return (struct cell_generation){ .kind = HOLDS_NOTHING };
     return (struct cell_generation){ HOLDS_ONE, .only = plain_generation(c->generation) };
 }
@@ -188,14 +188,14 @@ static inline struct cell_generation cell_generation(const struct cell *c)
 static inline void cell_set_generation(struct cell *c, struct cell_generation mark)
 {
     if (mark.kind == HOLDS_NOTHING) c->generation = GENERATION_DISCARDED;
-    if (mark.kind == HOLDS_SEVERAL) c->generation = MARK_IS_GROUP | mark.group;
+    if (mark.kind == HOLDS_SEVERAL) c->generation = MARK_IS_OVERLAP | mark.overlap;
     if (mark.kind == HOLDS_ONE && plain_generation(c->generation) != mark.only) c->generation = mark.only;
 }
 
 /* What the serialized entries' generations are relative to. */
 static inline generation_id cell_base_generation(const struct cell *c)
 {
-    return c->generation & MARK_IS_GROUP ? GENERATION_UNRECORDED : c->generation;
+    return c->generation & MARK_IS_OVERLAP ? GENERATION_UNRECORDED : c->generation;
 }
 
 static inline uint8_t dirty_bit(uint64_t number)

@@ -261,8 +261,7 @@ static bool collection_cell_refresh(struct shard *s, uint32_t number, struct rea
     }
     (void)full_refresh(c->full, ROLE_MEMBER, by);
     collection_regroup(s, c, full_view(c->full), by);
-    const struct group *group = collection_group(h, c);
-    return group && group->state < GROUP_MIXED;
+    return collection_group(h, c).state < GROUP_MIXED;
 }
 
 void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,

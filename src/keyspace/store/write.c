@@ -22,8 +22,8 @@ static uint64_t stamp_after(struct reader_view by, uint64_t latest)
 static uint64_t collection_latest_stamp(const struct collection *h, const struct lifetime *l)
 {
     uint64_t latest = shares_latest_stamp(l->holders, l->holders_count);
-    for (const struct group *group = h->groups; group; group = group->next) {
-        const uint64_t born = generation_born(group->generations[group->count - 1]);
+    for (const struct group *group = h->groups.first; group; group = group->next) {
+        const uint64_t born = generation_born(group->generation);
         if (born > latest) latest = born;
     }
     return latest;

@@ -171,6 +171,33 @@ static void test_a_counter_hides_a_concurrent_hash_while_it_lives(void **state)
 
 /* Costs */
 
+/* As during a rolling upgrade, when garbage collection pauses. */
+static void test_uncollected_windows_take_one_group_each(void **state)
+{
+    (void)state;
+    const uint32_t windows = 14;
+    struct fixture f;
+    assert_ok(fixture_new(1, &f));
+    struct random random;
+    random_init(&random, 1);
+    for (uint32_t window = 0; window < windows; window++) {
+        set_time(&f, window * UINT64_C(2000));
+        uint32_t written = 0;
+        for (uint32_t field = 0; field < NUMBERS; field++) {
+            if (random_below(&random, 2) > 0) written += (uint32_t)hincrby(&f, "h", field, 1).value;
+        }
+        assert_int_equal(change(&f, "h", expiry(1000)).after.value, written);
+        commit_all(&f);
+    }
+    const struct key_ref key = key_of(&f, "h");
+    const struct open_key open = key_lock(f.keyspace, &key);
+    uint32_t groups = 0;
+    for (const struct group *group = key_collection(&open)->groups.first; group; group = group->next) groups++;
+    key_unlock(&open);
+    assert_in_range(groups, 2, windows);
+    check_and_release(&f);
+}
+
 static void test_expire_writes_one_entry_and_expiry_none(void **state)
 {
     (void)state;
@@ -570,6 +597,7 @@ int main(void)
         cmocka_unit_test(test_any_of_many_generations_can_return),
         cmocka_unit_test(test_deleting_the_last_field_removes_the_ttl),
         cmocka_unit_test(test_a_counter_hides_a_concurrent_hash_while_it_lives),
+        cmocka_unit_test(test_uncollected_windows_take_one_group_each),
         cmocka_unit_test(test_expire_writes_one_entry_and_expiry_none),
         cmocka_unit_test(test_a_field_takes_at_most_70_bytes_whatever_its_key),
         cmocka_unit_test(test_field_names_of_any_length_replicate),
