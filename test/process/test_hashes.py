@@ -209,17 +209,7 @@ def test_first_increment_waits_for_the_peers_of_a_new_node(cluster, increment):
     assert any(attempt() for _ in range(5))
 
 
-def test_a_restarted_node_remembers_that_an_absent_member_reads_hashes(cluster):
-    node, down = cluster.start(2)
-    down.increment()
-    eventually(lambda: node.count() == 1)
-    down.kill()
-    node.stop()
-    client = Raw(node.host, node.start().port)
-    eventually(lambda: client.ask("HINCRBY", "h", "f", 1) == b":1\r\n", 20)
-
-
-def test_first_use_with_a_member_never_met_is_refused_whole_and_logged(cluster):
+def test_first_use_with_a_member_never_met_succeeds(cluster):
     seed, down = cluster.start(2)
     down.increment()
     eventually(lambda: seed.count() == 1)
@@ -227,12 +217,8 @@ def test_first_use_with_a_member_never_met_is_refused_whole_and_logged(cluster):
     node = cluster.new(peers=[seed]).start()
     eventually(lambda: node.count() == 1)
     client = Raw(node.host, node.port)
-    for commands in ([("HINCRBY", "h", "f", 1)], [("SELECT", 1), ("INCR", "a")]):
-        reply = client.ask_all([("MULTI",), ("INCR", "a"), *commands, ("EXEC",)])[-1]
-        assert reply.startswith(b"-EXECABORT") and b"cannot be used yet" in reply
-    assert b"cannot be used yet" in client.ask("EVAL", "redis.call('incr', 'a') redis.call('hset', 'h', 'f', 1)", 0)
-    assert client.ask("EVAL", "return redis.call('incr', 'a')", 0) == b":1\r\n"
-    eventually(lambda: node.log_lines("write refused: the first hash"))
+    commands = [("MULTI",), ("HINCRBY", "h", "f", 1), ("SELECT", 1), ("INCR", "a"), ("EXEC",)]
+    assert client.ask_all(commands)[-1] == b"*3\r\n:1\r\n+OK\r\n:1\r\n"
 
 
 def test_recreated_hash_does_not_inherit_the_ttl_of_the_deleted_one(cluster):
