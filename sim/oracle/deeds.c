@@ -200,10 +200,9 @@ void deeds_block(struct sim *s, uint32_t node, struct bytes block)
     if (block_open(&reader, block) != ERR_OK) oracle_fail(s, node, "SAME_BYTES", "it sends a damaged block");
     const struct boot_deeds *b = &s->deeds.boots[boot_find(&s->deeds, reader.head.nonce)];
     while (block_next(&reader, s->registry.replicas, &name, &entry) == ERR_OK) {
-        const bool may_be_made_up = s->options.tidies && entry_is_bare(&entry); /* look_was_written */
         extras_free(entry.extras);
         s->tally->checks[CHECK_SENT_DURABLE]++;
-        if (reader.head.nonce == 0 || may_be_made_up) continue;
+        if (reader.head.nonce == 0) continue;
         if (entry.seq <= b->start || entry.seq > b->synced)
             oracle_fail(s, node, "SENT_DURABLE", "seq %llu under nonce %llx, which has %llu to %llu on its disk",
                         (unsigned long long)entry.seq, (unsigned long long)reader.head.nonce,
@@ -297,20 +296,6 @@ static uint64_t seq_of(const struct boot_deeds *b, const struct deed *deed)
     return b->start + (uint64_t)(deed - b->deeds) + 1;
 }
 
-bool look_was_written(const struct look *l, uint32_t counter, const struct share *share)
-{
-    const uint64_t seq = share->entry.seq;
-    if (!entry_is_bare(&share->entry)) return true;
-    for (uint32_t k = l->first[share->replica]; k < l->first[share->replica + 1]; k++) {
-        const struct step *step = &l->steps[k];
-        if (step->from >= seq || step->to < seq || step->boot == 0) continue;
-        const struct boot_deeds *b = &l->s->deeds.boots[step->boot];
-        const struct deed *deed = deed_at(b, counter, seq);
-        return deed && seq_of(b, deed) == seq && deed->is_bare;
-    }
-    return true;
-}
-
 static void visit_hold(void *context, const struct visit *visit)
 {
     struct look *l = context;
@@ -319,7 +304,6 @@ static void visit_hold(void *context, const struct visit *visit)
     for (uint32_t i = 0; i < visit->count; i++) {
         const struct share *share = &visit->shares[i];
         uint64_t seq = share->entry.seq;
-        if (l->s->options.tidies && !look_was_written(l, counter, share)) continue;
         const struct known *known = replicas_known(replicas, share->replica);
         const bool is_below = seq <= known->durable || (seq > known->known && seq <= known->unclaimed);
         const bool is_durable = is_below && !(l->is_wary && known->filling > 0);

@@ -26,8 +26,6 @@ struct look {
 bool deeds_are_followed(const struct sim *s);
 void look_begin(struct look *l, struct sim *s, uint32_t node);
 void look_end(struct look *l);
-/* False: who came back with an old disk has made it up, since the others have let go of the entry. It holds nothing. */
-bool look_was_written(const struct look *l, uint32_t counter, const struct share *share);
 void holding_raise(struct deed_holding *h, uint32_t boot, uint32_t counter, struct held held);
 /* The latest deed of the boot for the counter up to that seq; NULL if there is none. */
 const struct deed *deed_at(const struct boot_deeds *b, uint32_t counter, uint64_t seq);

@@ -92,7 +92,6 @@ static void parts_find(const struct look *l, uint32_t counter, const struct visi
     for (uint32_t i = 0; i < visit->count; i++) {
         const struct share *share = &visit->shares[i];
         /* Who comes back with an old disk may only know that all was cleared, not by whom. */
-        if (l->s->options.tidies && !look_was_written(l, counter, share)) continue;
         if (share->replica != l->own) parts_of_replica(l, counter, share->replica, share->entry.seq, p);
     }
     parts_of_replica(l, counter, l->own, UINT64_MAX, p);

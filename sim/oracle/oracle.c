@@ -93,7 +93,6 @@ void oracle_entry_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t 
     const struct line_entry *truth = line_entry_at(l, seq);
     s->tally->checks[CHECK_SENT_DURABLE]++;
     s->tally->checks[CHECK_SAME_BYTES]++;
-    if (s->options.tidies && entry->is_bare && line_bare_from(l, entry->counter, seq) >= seq) return; /* discards.c */
     if (!truth || seq > l->synced)
         oracle_fail(s, node, "SENT_DURABLE", "line %u seq %llu is not durable at its owner (%llu is)", line,
                     (unsigned long long)seq, (unsigned long long)l->synced);
