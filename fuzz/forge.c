@@ -246,8 +246,8 @@ static void forge_barrier(struct random *r, struct buffer *out)
 {
     const uint8_t message = (uint8_t)random_below(r, 3);
     buffer_u8(out, message);
-    buffer_u8(out, (uint8_t)random_below(r, 3));
-    for (int words = 0; words <= message; words++) buffer_u64(out, random_below(r, 3));
+    buffer_u8(out, (uint8_t)random_below(r, 4));
+    for (uint64_t words = 1 + random_below(r, 2); words > 0; words--) buffer_u64(out, random_below(r, 3));
 }
 
 static void forge_status(struct random *r, struct buffer *out)
@@ -256,7 +256,11 @@ static void forge_status(struct random *r, struct buffer *out)
                                     one_in(r, 2),
                                     (uint32_t)random_below(r, 4) - 1,
                                     { "1.0", 1, 2, 3, { random_below(r, 3) } },
-                                    random_below(r, 2) };
+                                    random_below(r, 2),
+                                    true,
+                                    (enum consistency)random_below(r, 4),
+                                    "" };
+    if (one_in(r, 4)) status.region[0] = (char)random_u64(r);
     struct buffer replacements = { 0 };
     while (one_in(r, 2)) {
         buffer_string(&replacements, forge_address(r));

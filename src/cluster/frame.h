@@ -38,7 +38,7 @@
     X(SPREAD, 16)   /* up to where everybody has my entries */                                                         \
     X(LZ4, 17)      /* a block, compressed; to peers with OPTION_LZ4 */                                                \
     X(SCRIPTS, 18)  /* script cache exchange; to peers with OPTION_SCRIPTS */                                          \
-    X(BARRIER, 19)  /* read barrier request or reply; to peers that read format 3 */                                   \
+    X(BARRIER, 19)  /* read barrier, poll or lock; to peers that read format 3 */                                      \
     X(STATUS, 20)   /* readiness and resource usage; format version 3 */                                               \
     X(RECEIPTS, 21) /* receipts of increments with an id; format version 3 */                                          \
     X(OVERDUE, 22)  /* members absent for the grace period; to peers that read format 3 */                             \

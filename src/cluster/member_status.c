@@ -19,6 +19,19 @@ void member_status_write(struct buffer *out, const struct member_status *status,
     buffer_u8(out, SHARED_SETTING_COUNT);
     for (uint32_t i = 0; i < SHARED_SETTING_COUNT; i++) buffer_varint(out, status->usage.settings[i]);
     buffer_string(out, replacements);
+    buffer_u8(out, (uint8_t)status->consistency);
+    buffer_string(out, bytes_of_text(status->region));
+}
+
+static void read_consistency(struct reader *r, struct member_status *status)
+{
+    const uint8_t level = reader_u8(r);
+    const struct bytes region = reader_string(r, REGION_BYTES - 1);
+    r->failed |= !region_is_valid(region);
+    if (r->failed) return;
+    status->has_consistency = level < CONSISTENCY_COUNT;
+    if (status->has_consistency) status->consistency = (enum consistency)level;
+    if (region.len > 0) memcpy(status->region, region.ptr, region.len);
 }
 
 /* The fields that release 0.3.0 does not send. Returns the replacements. */
@@ -31,7 +44,9 @@ static struct bytes read_extension(struct reader *r, struct member_status *statu
         const uint64_t fingerprint = reader_varint(r);
         if (i < SHARED_SETTING_COUNT) status->usage.settings[i] = fingerprint;
     }
-    return reader_string(r, reader_left(r));
+    const struct bytes replacements = reader_string(r, reader_left(r));
+    read_consistency(r, status);
+    return replacements;
 }
 
 enum err member_status_read(struct bytes body, struct member_status *ret_status, struct bytes *ret_replacements)

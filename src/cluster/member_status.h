@@ -3,7 +3,7 @@
 #ifndef QUIPU_CLUSTER_MEMBER_STATUS_H
 #define QUIPU_CLUSTER_MEMBER_STATUS_H
 
-#include "base/bytes.h"
+#include "base/consistency.h"
 
 #define MEMBER_VERSION_BYTES 64u
 
@@ -15,7 +15,8 @@
     X(ID_WINDOW, "id-window-ms")                                                                                       \
     X(ID_MEMORY, "id-memory")                                                                                          \
     X(FORGET_AFTER, "forget-after-ms")                                                                                 \
-    X(USERS, "users-file")
+    X(USERS, "users-file")                                                                                             \
+    X(BARRIER_TIMEOUT, "barrier-timeout-ms")
 
 #define X(name, text) SHARED_##name,
 enum shared_setting { SHARED_SETTING_LIST(X) SHARED_SETTING_COUNT };
@@ -34,7 +35,10 @@ struct member_status {
     bool is_outranked; /* it knows of a member that precedes it as the primary */
     uint32_t rank;     /* 0: not caught up. Members that caught up earlier have lower ranks */
     struct member_usage usage;
-    uint64_t primary; /* name hash of its choice of primary; 0: it has none, or runs release 0.3.0 */
+    uint64_t primary;     /* name hash of its choice of primary; 0: it has none, or runs release 0.3.0 */
+    bool has_consistency; /* it has reported the next two, which release 0.3.0 does not */
+    enum consistency consistency;
+    char region[REGION_BYTES];
 };
 
 /* replacements: see quorum.h. */

@@ -295,6 +295,12 @@ bool membership_name_replica(struct membership *m, uint32_t member, const struct
     return true;
 }
 
+void membership_skip_backoff(struct membership *m, const struct member *who, uint64_t now_ms)
+{
+    struct contact *c = contact_find(m, bytes_of_text(who->name));
+    if (c && c->next_ms > now_ms) c->next_ms = now_ms;
+}
+
 static bool contact_is_due(const struct membership *m, const struct contact *c, uint64_t now_ms)
 {
     if (c->gone || c->is_self || c->link != 0 || c->next_ms > now_ms) return false;
@@ -404,6 +410,7 @@ void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms)
 {
     struct member *who = &m->members[member];
     who->has_shut_down = true;
+    who->coordination.stopped_ms = now_ms;
     who->state = MEMBER_DOWN;
     who->asking = false;
     who->asked_ms = now_ms;

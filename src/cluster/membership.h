@@ -21,6 +21,7 @@
 #include "base/random.h"
 #include "cluster/absence.h"
 #include "cluster/contact.h"
+#include "cluster/coordination.h"
 #include "cluster/link.h"
 #include "cluster/member_state.h"
 #include "cluster/member_status.h"
@@ -64,6 +65,7 @@ struct member {
     bool checked;                    /* what it has of this node's replica was compared with what is here */
     uint64_t pledged;                /* of this node's replica, as it says */
     struct absence absence;
+    struct coordination coordination;
     uint64_t name_hash;            /* member_name_hash */
     uint64_t added_ms, contact_ms; /* when it became a member, and when it last sent something; 0: before the start */
     uint64_t successor;            /* name hash of the member that replaced it (quorum.h); 0: none */
@@ -136,6 +138,8 @@ MUST_USE enum err membership_invite(struct membership *m, struct bytes address, 
 /* The same for an address of a configured DNS name. */
 MUST_USE enum err membership_resolved(struct membership *m, struct bytes address, uint64_t now_ms);
 
+/* Makes the member's address due now. */
+void membership_skip_backoff(struct membership *m, const struct member *who, uint64_t now_ms);
 /* The next contact to dial now, or NULL; the caller dials it and calls membership_dialled. */
 struct contact *membership_due(struct membership *m, uint64_t now_ms);
 void membership_dialled(struct membership *m, struct contact *c, link_id link, uint64_t now_ms);

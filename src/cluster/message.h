@@ -76,6 +76,7 @@ bool want_next(struct reader *items, struct want *ret_want);
 #define OPTION_LZ4 16u       /* it takes FRAME_LZ4 */
 #define OPTION_SCRIPTS 64u   /* it takes FRAME_SCRIPTS */
 #define OPTION_FORMAT_3 128u /* the sender reads format version 3 and its frames */
+#define OPTION_LOCK 512u     /* it takes the lock messages of FRAME_BARRIER */
 void options_put(struct buffer *out, uint64_t options);
 /* Whether the want is one; its `from` has the options. */
 bool want_is_options(const struct want *want);

@@ -3,62 +3,206 @@
 
 #include "command/context.h"
 
-void barrier_queue_init(struct barrier_queue *q, struct barrier_rounds *rounds)
+#define FENCE_PAUSE_MS 1000u /* so that a pipeline times out once, and not once per write */
+
+void barrier_queue_init(struct barrier_queue *q, const struct barrier_queue_options *options)
 {
-    *q = (struct barrier_queue){ .rounds = rounds };
-    TAILQ_INIT(&q->waits);
+    *q = (struct barrier_queue){ .options = *options };
+    for (enum wait_kind kind = 0; kind < WAIT_KINDS; kind++) TAILQ_INIT(&q->lists[kind].waits);
 }
+
+void barrier_queue_close(struct barrier_queue *q)
+{
+    if (q->turn > 0) region_lock_cancel(q->options.admission.lock, q->turn);
+    q->turn = 0;
+}
+
+static struct barrier_rounds *rounds_of(const struct barrier_queue *q, enum wait_kind kind)
+{
+    REQUIRE(kind != WAIT_LOCK);
+    return kind == WAIT_BARRIER ? q->options.admission.reads : &q->options.admission.catch_up->rounds;
+}
+
+static bool has_ended(const struct barrier_queue *q, enum wait_kind kind, uint64_t round)
+{
+    return kind == WAIT_LOCK ? region_lock_has_begun(q->options.admission.lock, round)
+                             : barrier_has_ended(rounds_of(q, kind), round);
+}
+
+bool barrier_queue_claim_ended(struct barrier_queue *q)
+{
+    bool wakes = false;
+    for (enum wait_kind kind = 0; kind < WAIT_KINDS; kind++) {
+        const uint64_t round = atomic_load(&q->lists[kind].awaited);
+        wakes |= round > 0 && has_ended(q, kind, round) && atomic_exchange(&q->lists[kind].awaited, 0) > 0;
+    }
+    return wakes;
+}
+
+/* --- Waiting --- */
 
 static void leave_queue(void *handle)
 {
     struct barrier_wait *w = handle;
-    TAILQ_REMOVE(&w->context->service->barriers->waits, w, entry);
+    TAILQ_REMOVE(&w->context->service->barriers->lists[w->kind].waits, w, entry);
     w->round = 0;
 }
 
-void barrier_queue_resume(struct barrier_queue *q)
+static void join_queue(struct command_context *c, enum wait_kind kind, uint64_t round)
 {
-    for (struct barrier_wait *w; (w = TAILQ_FIRST(&q->waits)) != NULL;) {
-        if (!barrier_has_ended(q->rounds, w->round)) {
-            atomic_store(&q->awaited, w->round);
-            if (!barrier_has_ended(q->rounds, w->round)) return;
+    struct barrier_wait *w = &c->barrier;
+    w->context = c;
+    w->kind = kind;
+    w->round = round;
+    TAILQ_INSERT_TAIL(&c->service->barriers->lists[kind].waits, w, entry);
+    blocked_prepare(&c->blocked);
+    REQUIRE(blocked_on(&c->blocked, w, leave_queue) == ERR_OK);
+}
+
+static void await_round(struct command_context *c, enum wait_kind kind)
+{
+    struct barrier_queue *q = c->service->barriers;
+    struct wait_list *list = &q->lists[kind];
+    const uint64_t round = barrier_request(rounds_of(q, kind));
+    if (TAILQ_EMPTY(&list->waits)) atomic_store(&list->awaited, round);
+    q->needs_step |= TAILQ_EMPTY(&list->waits) || round > list->requested;
+    list->requested = round;
+    join_queue(c, kind, round);
+}
+
+static void resume_rounds(struct barrier_queue *q, enum wait_kind kind)
+{
+    struct wait_list *list = &q->lists[kind];
+    for (struct barrier_wait *w; (w = TAILQ_FIRST(&list->waits)) != NULL;) {
+        if (!has_ended(q, kind, w->round)) {
+            atomic_store(&list->awaited, w->round);
+            if (!has_ended(q, kind, w->round)) return;
         }
-        w->fell_back = !barrier_is_complete(q->rounds, w->round);
-        stats_add(w->context->service->stats, STAT_barrier_fallbacks, w->fell_back);
+        const bool is_complete = barrier_is_complete(rounds_of(q, kind), w->round);
+        if (kind == WAIT_BARRIER) {
+            w->fell_back = !is_complete;
+            stats_add(w->context->service->stats, STAT_barrier_fallbacks, w->fell_back);
+        } else if (!is_complete) {
+            w->fence_wait_ms = q->options.now_ms() + FENCE_PAUSE_MS;
+        }
         leave_queue(w);
         blocked_complete(&w->context->blocked);
     }
 }
 
-bool command_needs_barrier(const struct command_context *c)
+/* The turn belongs to the worker, so it ends even if its clients have gone or cannot be fed. */
+static void resume_turn(struct barrier_queue *q)
+{
+    const uint64_t turn = q->turn;
+    if (turn == 0 || !has_ended(q, WAIT_LOCK, turn)) return;
+    q->turn = 0;
+    q->has_turn = true;
+    for (struct barrier_wait *w; (w = TAILQ_FIRST(&q->lists[WAIT_LOCK].waits)) != NULL && w->round == turn;) {
+        leave_queue(w);
+        blocked_complete(&w->context->blocked);
+    }
+    q->has_turn = false;
+    q->needs_step |= region_lock_leave(q->options.admission.lock);
+}
+
+void barrier_queue_resume(struct barrier_queue *q)
+{
+    resume_turn(q);
+    resume_rounds(q, WAIT_BARRIER);
+    resume_rounds(q, WAIT_CATCH_UP);
+}
+
+static bool may_wait_for_peers(const struct command_context *c)
 {
     const struct barrier_queue *q = c->service->barriers;
-    return q && !c->barrier.covers_input && !c->is_atomic && !atomic_load(&q->rounds->is_alone);
+    return q && !c->is_atomic && !atomic_load(&q->options.admission.reads->is_alone);
+}
+
+/* --- The read barrier --- */
+
+bool command_needs_barrier(const struct command_context *c)
+{
+    return !c->barrier.covers_input && c->barrier.hold == HOLD_NONE && may_wait_for_peers(c);
 }
 
 bool command_await_barrier(struct command_context *c)
 {
-    struct barrier_queue *q = c->service->barriers;
     struct barrier_wait *w = &c->barrier;
     if (!w->covers_input) w->fell_back = false;
     if (!command_needs_barrier(c)) return false;
-    w->context = c;
     w->covers_input = true;
-    w->round = barrier_request(q->rounds);
-    if (TAILQ_EMPTY(&q->waits)) atomic_store(&q->awaited, w->round);
-    q->needs_step |= TAILQ_EMPTY(&q->waits) || w->round > q->requested;
-    q->requested = w->round;
-    TAILQ_INSERT_TAIL(&q->waits, w, entry);
     stats_add(c->service->stats, STAT_barrier_waits, 1);
-    blocked_prepare(&c->blocked);
-    REQUIRE(blocked_on(&c->blocked, w, leave_queue) == ERR_OK);
+    await_round(c, WAIT_BARRIER);
     return true;
 }
 
-bool consistency_parse(struct bytes text, bool *ret_is_fresh)
+/* --- The region lock --- */
+
+void command_end_feed(struct command_context *c, bool has_slices_left)
 {
-    const bool is_fresh = bytes_equal_folded(text, "fresh");
-    if (!is_fresh && !bytes_equal_folded(text, "local")) return false;
-    *ret_is_fresh = is_fresh;
+    struct barrier_queue *q = c->service->barriers;
+    if (c->barrier.hold == HOLD_NONE) return;
+    c->barrier.hold = has_slices_left ? HOLD_SLICES : HOLD_NONE;
+    if (!has_slices_left) q->needs_step |= region_lock_leave(q->options.admission.lock);
+}
+
+static bool await_lock(struct command_context *c)
+{
+    struct barrier_queue *q = c->service->barriers;
+    struct barrier_wait *w = &c->barrier;
+    if (w->hold == HOLD_FEED) return false;
+    command_end_feed(c, false);
+    w->fell_back = false;
+    if (!may_wait_for_peers(c)) return false;
+    struct region_lock *lock = q->options.admission.lock;
+    if (region_lock_enter(lock, q->options.now_ms(), q->has_turn)) {
+        w->hold = HOLD_FEED;
+        w->fell_back = atomic_load(&lock->is_partial);
+        stats_add(c->service->stats, STAT_lock_fallbacks, w->fell_back);
+        return false;
+    }
+    q->needs_step |= region_lock_leave(lock);
+    if (q->turn == 0) {
+        q->turn = region_lock_request(lock);
+        atomic_store(&q->lists[WAIT_LOCK].awaited, q->turn);
+        q->needs_step = true;
+    }
+    stats_add(c->service->stats, STAT_lock_waits, 1);
+    join_queue(c, WAIT_LOCK, q->turn);
+    return true;
+}
+
+bool command_await_level(struct command_context *c, enum consistency level)
+{
+    return level == CONSISTENCY_EXACT ? await_lock(c) : level == CONSISTENCY_FRESH && command_await_barrier(c);
+}
+
+/* --- Stalls, restarts and fences --- */
+
+bool command_await_catch_up(struct command_context *c)
+{
+    const struct barrier_queue *q = c->service->barriers;
+    if (c->barrier.hold == HOLD_FEED || !may_wait_for_peers(c)) return false;
+    if (!catch_up_is_needed(q->options.admission.catch_up, q->options.now_ms())) return false;
+    stats_add(c->service->stats, STAT_catch_up_waits, 1);
+    await_round(c, WAIT_CATCH_UP);
+    return true;
+}
+
+bool command_await_unfenced(struct command_context *c)
+{
+    const struct barrier_queue *q = c->service->barriers;
+    if (!q || c->is_atomic || q->options.now_ms() < c->barrier.fence_wait_ms) return false;
+    await_round(c, WAIT_CATCH_UP);
+    return true;
+}
+
+bool command_is_abandoned(const struct command_context *c)
+{
+    const struct barrier_queue *q = c->service->barriers;
+    if (!may_wait_for_peers(c) || !catch_up_follows_stall(q->options.admission.catch_up, q->options.now_ms()))
+        return false;
+    if (!q->options.is_closed(c->blocked.wake_context)) return false;
+    stats_add(c->service->stats, STAT_requests_discarded, 1);
     return true;
 }

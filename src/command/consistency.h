@@ -1,48 +1,79 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* consistency: blocking clients on the read barrier (node/barrier_rounds.h).
+/* consistency: blocking clients until the node admits their commands (node/admission.h).
  *
- *  (1) A barrier covers all input that had arrived when it was requested, so a pipeline waits once.
- *  (2) An atomic section never waits; its dispatcher takes the barrier before it begins.
+ *  (1) A read barrier covers all input that had arrived when it was requested, so a pipeline waits once.
+ *  (2) An atomic section never waits; its dispatcher does that before it begins.
  *  (3) No wakeup is lost: after storing `awaited`, a worker either rechecks the round or has the node stepped, and
- *      every step is followed by barrier_queue_claim_wakeup. */
+ *      every step is followed by barrier_queue_claim_wakeup.
+ *  (4) A client holds the region lock only while its worker runs its commands, never while the worker waits for it. */
 #ifndef QUIPU_COMMAND_CONSISTENCY_H
 #define QUIPU_COMMAND_CONSISTENCY_H
 
-#include "base/bytes.h"
-#include "node/barrier_rounds.h"
+#include "base/consistency.h"
+#include "node/admission.h"
 
 #include <sys/queue.h>
 
+#define DISCARDED_TEXT "request discarded: the connection was closed while this node was stalled"
+
 struct command_context;
+
+enum wait_kind { WAIT_BARRIER, WAIT_CATCH_UP, WAIT_LOCK, WAIT_KINDS };
+
+enum lock_hold {
+    HOLD_NONE,
+    HOLD_FEED,  /* for the rest of the input that the session is being fed */
+    HOLD_SLICES /* until a command that runs in slices has ended */
+};
 
 /* One per client. */
 struct barrier_wait {
     TAILQ_ENTRY(barrier_wait) entry;
     struct command_context *context;
-    uint64_t round;     /* 0: the client is not waiting */
-    size_t input_bytes; /* received and not yet consumed */
-    bool covers_input;  /* rule (1) */
-    bool fell_back;     /* the latest barrier was incomplete */
+    enum wait_kind kind;
+    enum lock_hold hold;
+    uint64_t round;         /* 0: the client is not waiting */
+    uint64_t fence_wait_ms; /* before this, a fenced write is refused, since a wait has just timed out */
+    size_t input_bytes;     /* received and not yet consumed */
+    bool covers_input;      /* rule (1) */
+    bool fell_back;         /* the latest barrier or lock was incomplete */
 };
 
-/* One per worker: its waiting clients, in order of round. */
-struct barrier_queue {
-    struct barrier_rounds *rounds;
+/* A worker's clients that wait for one kind, in order of round. */
+struct wait_list {
     TAILQ_HEAD(, barrier_wait) waits;
     atomic_uint_fast64_t awaited; /* the round whose end wakes the worker; 0: none */
     uint64_t requested;           /* the latest round that a client has asked for */
-    bool needs_step;              /* the worker has to step the node before it sleeps */
 };
 
-void barrier_queue_init(struct barrier_queue *q, struct barrier_rounds *rounds);
-/* Resumes the clients whose round has ended. */
+struct barrier_queue_options {
+    struct admission admission;
+    uint64_t (*now_ms)(void);            /* the node's monotonic clock */
+    bool (*is_closed)(void *connection); /* by the client; called with blocked.wake_context */
+};
+
+/* One per worker. */
+struct barrier_queue {
+    struct barrier_queue_options options;
+    struct wait_list lists[WAIT_KINDS];
+    uint64_t turn;   /* at the lock, that the worker has requested and not used yet; 0: none */
+    bool has_turn;   /* it is resuming the clients of a turn */
+    bool needs_step; /* it has to step the node before it sleeps */
+};
+
+void barrier_queue_init(struct barrier_queue *q, const struct barrier_queue_options *options);
+/* Gives up the worker's turn. Call when it has no clients left and stops. */
+void barrier_queue_close(struct barrier_queue *q);
+/* Resumes the clients whose wait has ended. */
 void barrier_queue_resume(struct barrier_queue *q);
+bool barrier_queue_claim_ended(struct barrier_queue *q);
 
 /* Any thread. True: the caller has to wake the worker. */
 static inline bool barrier_queue_claim_wakeup(struct barrier_queue *q)
 {
-    const uint64_t round = atomic_load(&q->awaited);
-    return round > 0 && barrier_has_ended(q->rounds, round) && atomic_exchange(&q->awaited, 0) > 0;
+    const uint64_t rounds = atomic_load(&q->lists[WAIT_BARRIER].awaited) | atomic_load(&q->lists[WAIT_LOCK].awaited) |
+                            atomic_load(&q->lists[WAIT_CATCH_UP].awaited);
+    return rounds > 0 && barrier_queue_claim_ended(q);
 }
 
 /* A session reports its input before and after each feed, for rule (1). */
@@ -54,15 +85,19 @@ static inline void barrier_note_input(struct barrier_wait *w, size_t bytes)
 
 /* False if a barrier would add nothing, or is not possible here. */
 bool command_needs_barrier(const struct command_context *c);
-/* True: the client is blocked; dispatch the request again when it wakes. False: run the request now. */
+
+/* If these four return true, the client is blocked: dispatch the request again when it wakes. */
 bool command_await_barrier(struct command_context *c);
+/* Before a request that uses data. After false, call command_end_feed at the end of the feed. */
+bool command_await_level(struct command_context *c, enum consistency level);
+/* Before a request that depends on existing values. Needed only while service.may_be_behind is set. */
+bool command_await_catch_up(struct command_context *c);
+/* After ERR_FENCED, for a request that has changed nothing. False: report the error. */
+bool command_await_unfenced(struct command_context *c);
 
-/* Reads "fresh" or "local", in any case. False: it is neither. */
-bool consistency_parse(struct bytes text, bool *ret_is_fresh);
-
-static inline const char *consistency_name(bool is_fresh)
-{
-    return is_fresh ? "fresh" : "local";
-}
+/* Rule (4). Needed only if barrier.hold is set. */
+void command_end_feed(struct command_context *c, bool has_slices_left);
+/* Whether a script or conditional write must not run, because its client gave up during a stall. */
+bool command_is_abandoned(const struct command_context *c);
 
 #endif

@@ -5,6 +5,7 @@
 #define QUIPU_NODE_SERVICE_H
 
 #include "base/bytes.h"
+#include "base/consistency.h"
 #include "base/err.h"
 #include "base/stats.h"
 #include "node/ack.h"
@@ -123,7 +124,8 @@ struct service {
     struct tally *tally;            /* of this worker's commands; resp/diagnostics/tally.h */
     struct key_locks *locks;        /* NULL: this is the only worker */
     struct barrier_queue *barriers; /* NULL: the node never has peers */
-    bool is_fresh;                  /* --consistency */
+    enum consistency consistency;   /* --consistency */
+    bool may_be_behind;             /* as of this turn of the loop: the node catches up, or has just stalled */
     /* --idempotency-key */
     bool ignores_id_header, is_id_header_strict;
     struct stats *stats;

@@ -5,6 +5,7 @@
 #define QUIPU_SERVER_SETTINGS_H
 
 #include "base/bytes.h"
+#include "base/consistency.h"
 #include "base/err.h"
 #include "config/tls_demand.h"
 #include "os/endpoint.h"
@@ -43,7 +44,8 @@ struct settings {
     char data_dir[DATA_DIR_BYTES_MAX]; /* empty with data_dir_none */
     bool data_dir_none;                /* then durability_sync is false, whatever was asked for */
     bool durability_sync;
-    bool consistency_fresh;
+    enum consistency consistency;
+    char region[REGION_BYTES]; /* empty: none was named */
     uint32_t barrier_timeout_ms;
     uint32_t workers;
     uint64_t max_memory; /* 0: no limit */

@@ -191,8 +191,17 @@ static enum err parse_consistency(const struct row *row, struct bytes value, str
 {
     unsigned index = 0;
     enum err err = choice(row, value, &index);
-    s->consistency_fresh = index == 1;
+    s->consistency = (enum consistency)index;
     return err;
+}
+
+static enum err parse_region(const struct row *row, struct bytes value, struct settings *s)
+{
+    (void)row;
+    if (value.len == 0 || !region_is_valid(value)) return ERR_INVALID;
+    memcpy(s->region, value.ptr, value.len);
+    s->region[value.len] = '\0';
+    return ERR_OK;
 }
 
 static enum err parse_idempotency_key(const struct row *row, struct bytes value, struct settings *s)
@@ -364,12 +373,15 @@ const struct row settings_rows[ROW_COUNT] = {
                          "when a write is acknowledged: after fdatasync (sync), or once written to the journal file "
                          "(async)",
                          parse_durability, 0, 0 },
-    [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "local", "local, fresh",
-                          "whether commands run on this node's view (local), or first wait for the writes "
-                          "that its peers have acknowledged (fresh)",
+    [ROW_CONSISTENCY] = { "--consistency", "QUIPU_CONSISTENCY", "LEVEL", "local", "local, fresh, exact",
+                          "whether commands run on this node's view (local), first wait for the writes that its "
+                          "peers have acknowledged (fresh), or run in one order on all nodes of the region (exact)",
                           parse_consistency, 0, 0 },
+    [ROW_REGION] = { "--region", "QUIPU_REGION", "NAME", NULL, "1 to 63 printable ASCII characters without spaces",
+                     "commands wait only for nodes of the same region (default: all nodes are one region)",
+                     parse_region, 0, 0 },
     [ROW_BARRIER_TIMEOUT] = { "--barrier-timeout-ms", "QUIPU_BARRIER_TIMEOUT_MS", "MS", "250", "10 to 600000",
-                              "how long a read barrier waits for a peer before commands use the local view",
+                              "how long commands wait for a silent peer before they go on without it",
                               parse_barrier_timeout_ms, 10, 600000 },
     [ROW_WORKERS] = { "--workers", "QUIPU_WORKERS", "N", NULL, "1 to 64",
                       "worker threads (default: the number of cores, or the cgroup CPU quota if lower)", parse_workers,

@@ -76,6 +76,7 @@ void answer_fail(struct answer *a, enum fault fault, const char *detail)
     a->status = faults[fault].status;
     a->retry_after = fault == FAULT_CLOSING || fault == FAULT_LOGINS || fault == FAULT_BACKUP || fault == FAULT_LOADING;
     a->close = fault == FAULT_LENGTH;
+    a->is_fenced = fault == FAULT_FENCED;
     a->is_endless = false;
     a->body_follows = 0;
     if (a->style == STYLE_ORIGINAL) {

@@ -20,7 +20,8 @@ struct answer {
     uint32_t route;          /* for router_path */
     const char *media;       /* NULL: no Content-Type */
     const char *allow;       /* the methods there are, for 405 and OPTIONS */
-    const char *consistency; /* what a request for `fresh` has got; otherwise NULL */
+    const char *consistency; /* what a request for `fresh` or `exact` has got; otherwise NULL */
+    bool is_fenced;          /* it reports FAULT_FENCED, so nothing was applied */
     struct bytes origin;     /* of another site whose page may read this; lives as long as the service */
     bool retry_after;
     bool ignored_key;        /* an increment ran without the id in its Idempotency-Key */

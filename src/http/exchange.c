@@ -14,13 +14,22 @@ uint32_t process_mark(const struct service *service)
     return atomic_compare_exchange_strong(&mark, &old, drawn) ? drawn : old;
 }
 
-bool exchange_is_loaded(struct exchange *x)
+bool exchange_is_current(struct exchange *x, bool is_conditional_write)
 {
-    if (x->context->is_atomic || !status_is_loading(x->service))
-        return true; /* a section was admitted before it began */
-    x->is_deferred = command_await_loaded(x->context);
-    if (!x->is_deferred) answer_fail(x->answer, FAULT_LOADING, LOADING_TEXT);
-    return false;
+    if (x->context->is_atomic) return true; /* a section was admitted before it began */
+    if (status_is_loading(x->service)) {
+        x->is_deferred = command_await_loaded(x->context);
+        if (!x->is_deferred) answer_fail(x->answer, FAULT_LOADING, LOADING_TEXT);
+        return false;
+    }
+    if (!x->service->may_be_behind) return true;
+    if (is_conditional_write && command_is_abandoned(x->context)) {
+        answer_fail(x->answer, FAULT_CLOSING, DISCARDED_TEXT);
+        x->answer->close = true;
+        return false;
+    }
+    x->is_deferred = command_await_catch_up(x->context);
+    return !x->is_deferred;
 }
 
 bool exchange_check_key(struct exchange *x)

@@ -38,8 +38,8 @@ struct exchange {
     handler *finish;        /* set by exchange_block: the answer comes later */
     bool preconditions_met; /* a batch has tested them for all its counters, in its atomic section */
     bool needs_data;        /* set by the router: the request depends on existing values */
-    bool is_fresh;          /* set by the router: the request takes the read barrier */
-    bool is_deferred;       /* set by exchange_is_loaded: the handler runs again later */
+    enum consistency level; /* set by the router */
+    bool is_deferred;       /* set by exchange_is_current: the handler runs again later */
     bool streams;           /* set by a finish whose answer has a body that comes in parts, by backup_take */
     struct watch *watch;    /* set by the handler whose answer has no end */
 };
@@ -62,7 +62,7 @@ void ack_begin(struct exchange *x);
  * finish once the result is ready. */
 void exchange_block(struct exchange *x, enum err started, handler *finish);
 /* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
-bool exchange_is_loaded(struct exchange *x);
+bool exchange_is_current(struct exchange *x, bool is_conditional_write);
 /* Call before an increment that may have an id. False: the header is invalid, and the exchange was answered. */
 bool exchange_check_key(struct exchange *x);
 struct increment_id exchange_header_id(const struct exchange *x);

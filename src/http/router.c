@@ -218,8 +218,8 @@ static bool select_consistency(struct exchange *x)
 {
     uint32_t times;
     const struct bytes text = query_find(x->request->query, bytes_of_text("consistency"), &times);
-    if (times == 0 || (times == 1 && consistency_parse(text, &x->is_fresh))) return true;
-    (void)refuse(x, FAULT_INVALID, "consistency must be given once, as fresh or local");
+    if (times == 0 || (times == 1 && consistency_parse(text, &x->level))) return true;
+    (void)refuse(x, FAULT_INVALID, "consistency must be given once, as exact, fresh or local");
     return false;
 }
 
@@ -320,7 +320,7 @@ handler *router_find(struct exchange *x)
     if (!handle) return refuse_method(x, methods_of(route));
     if (!check_user(x, route)) return NULL;
     x->context->db = 0;
-    x->is_fresh = x->service->is_fresh && uses_counters(route);
+    x->level = uses_counters(route) ? x->service->consistency : CONSISTENCY_LOCAL;
     if (r->query.len > 0 && uses_counters(route) && !select_consistency(x)) return NULL;
     if (r->query.len > 0 && route->has_db && !select_db(x)) return NULL;
     if (r->query.len > 0 && (!check_query(x, route) || (takes_acks(x, route) && !ack_read(x)))) return NULL;

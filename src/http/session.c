@@ -13,6 +13,7 @@
 #include "http/exchange.h"
 #include "http/grammar.h"
 #include "http/habit.h"
+#include "http/precondition.h"
 #include "http/response_counts.h"
 #include "http/router.h"
 #include "http/routes/backup.h"
@@ -27,7 +28,7 @@ enum phase {
     PHASE_BODY,
     PHASE_CHUNKS,
     PHASE_TRAILER,
-    PHASE_DEFERRED, /* the request is complete, and waits for the initial sync or a read barrier */
+    PHASE_DEFERRED, /* the request is complete, and waits for the initial sync or to be admitted */
     PHASE_WAIT,     /* the request is complete, its answer comes later */
     PHASE_STREAM,   /* the last answer, whose body comes in parts */
     PHASE_WATCH,    /* the last answer, which has no end */
@@ -196,20 +197,32 @@ static void audit(const struct http_session *s)
     command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, r->body.len > 0 ? 2 : 1);
 }
 
+/* Of the requests that need existing values, a POST is a drain or has a precondition. */
+static bool is_conditional_write(const struct request *r)
+{
+    return r->method == METHOD_POST ||
+           (r->method != METHOD_GET && r->method != METHOD_HEAD && request_is_conditional(r));
+}
+
+/* Leaves an answer, or sets x->is_deferred. */
+static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
+{
+    if (x->level != CONSISTENCY_LOCAL) {
+        x->is_deferred = command_await_level(&s->context, x->level);
+        if (x->is_deferred) return;
+        s->answer.consistency = consistency_name(s->context.barrier.fell_back ? CONSISTENCY_LOCAL : x->level);
+    }
+    if (x->is_admin) audit(s);
+    if (!x->needs_data || exchange_is_current(x, is_conditional_write(&s->request))) handle(x);
+    if (s->answer.is_fenced) x->is_deferred = command_await_unfenced(&s->context);
+}
+
 /* The request is complete. */
 static void session_execute(struct http_session *s, struct feeding *f)
 {
     struct exchange x = session_exchange(s);
     handler *handle = router_find(&x);
-    if (handle && x.is_fresh) {
-        if (command_await_barrier(&s->context)) {
-            session_defer(s, f);
-            return;
-        }
-        s->answer.consistency = consistency_name(!s->context.barrier.fell_back);
-    }
-    if (handle && x.is_admin) audit(s);
-    if (handle && (!x.needs_data || exchange_is_loaded(&x))) handle(&x);
+    if (handle) session_handle(s, &x, handle);
     if (x.is_deferred) {
         session_defer(s, f);
         return;
@@ -476,6 +489,7 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     }
     s->context.blocked.is_awake = false;
     barrier_note_input(&s->context.barrier, f.rest.len);
+    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, false);
     *ret_result = f.result;
     ret_result->held_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
 }

@@ -17,7 +17,9 @@
  *   fork.c          divergent histories
  *   commit.c        appends, publishing, snapshots
  *   acks.c          clients that wait for replication
- *   barrier.c       read barriers and polls
+ *   lock.c          the region lock
+ *   catch_up.c      holding clients after a stall or restart
+ *   barrier.c       read barriers, polls and lock requests
  *   records.c       metadata record encoders
  *   replica_sync.c  per-replica transfer state, outgoing digests and requests
  *   peer_link.c     the link table
@@ -46,10 +48,13 @@
 #include "node/peers/orders.h"
 #include "node/peers/peer_link.h"
 #include "node/peers/readiness.h"
+#include "node/peers/region.h"
 #include "node/peers/roster.h"
 #include "node/peers/skew.h"
 #include "node/replication/acks.h"
+#include "node/replication/catch_up.h"
 #include "node/replication/fresh.h"
+#include "node/replication/lock.h"
 #include "node/replication/replica_sync.h"
 #include "node/replication/retire.h"
 #include "node/replication/salvage.h"
@@ -94,6 +99,8 @@ struct node {
     struct orders orders;
     struct acks acks;
     struct barrier barrier;
+    struct catch_up catch_up;
+    struct lock lock;
     struct script_sharing scripts;
     struct outage outage;
     struct skew skew;

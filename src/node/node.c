@@ -20,6 +20,7 @@ static enum err options_check(const struct node_options *o)
 {
     size_t cluster = strlen(o->cluster);
     if (!address_is_valid(bytes_of_text(o->name)) || cluster == 0 || cluster > CLUSTER_BYTES_MAX) return ERR_INVALID;
+    if (o->region && !region_is_valid(bytes_of_text(o->region))) return ERR_INVALID;
     if (o->heartbeat_ms == 0 || o->peer_timeout_ms <= o->heartbeat_ms) return ERR_INVALID;
     if (o->backoff_ms_min == 0 || o->backoff_ms_max < o->backoff_ms_min) return ERR_INVALID;
     if (o->nonce == 0 || id128_is_zero(&o->replica) || !o->stats) return ERR_INVALID;
@@ -35,6 +36,9 @@ static void take_options(struct node *n, const struct node_options *o)
     memcpy(n->cluster, o->cluster, strlen(o->cluster));
     n->heartbeat_ms = o->heartbeat_ms;
     n->barrier.timeout_ms = o->barrier_timeout_ms ? o->barrier_timeout_ms : BARRIER_TIMEOUT_MS_DEFAULT;
+    if (o->region) memcpy(n->readiness.own.region, o->region, strlen(o->region));
+    n->readiness.own.consistency = o->consistency;
+    n->readiness.own.has_consistency = true;
     n->durability_sync = o->durability_sync;
     n->is_diskless = o->is_diskless;
     n->tidies = o->tidies;
@@ -152,6 +156,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     n->commits.gate = 1;
     begin_append(n);
     initial_sync_start(n);
+    catch_up_start(n);
     keyspace_defer_renewals(n->keyspace, !membership_is_alone(&n->members));
     roster_tick(n);
     skew_judge(n);
@@ -397,6 +402,8 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     acks_judge(n);
     sharing_step(n);
     barrier_step(n, timed);
+    catch_up_step(n);
+    lock_step(n);
     pump_links(n, event);
     judge_stop(n);
     if (timed || n->members.version != n->member_wake_version) {
@@ -415,6 +422,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     n->now_ms = event->now_ms;
     n->now_us = event->now_us;
     readiness_detect_stall(n);
+    catch_up_detect_stall(n);
     take_event(n, event);
     /* Members and links are looked after by time, not with each commit and each frame. */
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
@@ -436,6 +444,9 @@ uint64_t node_wake_at_ms(const struct node *n)
     if (n->pump_at_ms < wake) wake = n->pump_at_ms;
     if (n->acks.count > 0 && n->acks.wake_ms < wake) wake = n->acks.wake_ms;
     if (n->barrier.deadline_ms > 0 && n->barrier.deadline_ms < wake) wake = n->barrier.deadline_ms;
+    if (n->scripts.waiters.len > 0 && sharing_deadline_ms(n) < wake) wake = sharing_deadline_ms(n);
+    if ((n->lock.is_timed || catch_up_is_timed(&n->catch_up)) && n->now_ms + barrier_period_ms(&n->barrier) < wake)
+        wake = n->now_ms + barrier_period_ms(&n->barrier);
     return wake < n->now_ms ? n->now_ms : wake;
 }
 

@@ -12,6 +12,7 @@
 #define QUIPU_NODE_NODE_H
 
 #include "base/bytes.h"
+#include "base/consistency.h"
 #include "base/err.h"
 #include "base/stats.h"
 #include "cluster/link.h"
@@ -31,10 +32,12 @@ struct node_options {
     const char *const *seeds;   /* addresses to contact until they answer */
     uint32_t seeds_count;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
-    uint32_t grace_ms;           /* until an absent member is excused (peers/outage.h); 0: never */
-    uint64_t retention_ms;       /* of deleted entries without an owner (replication/retire.h); 0: none is retired */
-    uint64_t forget_after_ms;    /* until a member that is down is removed (peers/removal.h); 0: never */
-    uint32_t barrier_timeout_ms; /* 0: the default */
+    uint32_t grace_ms;            /* until an absent member is excused (peers/outage.h); 0: never */
+    uint64_t retention_ms;        /* of deleted entries without an owner (replication/retire.h); 0: none is retired */
+    uint64_t forget_after_ms;     /* until a member that is down is removed (peers/removal.h); 0: never */
+    uint32_t barrier_timeout_ms;  /* 0: the default */
+    const char *region;           /* NULL or empty: none */
+    enum consistency consistency; /* the default of its clients, which is only reported */
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */
     bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */

@@ -43,6 +43,7 @@
     X(MERGE_REFUSED, ERROR)  /* detail: the remedy */                                                                  \
     X(PEER_UNREACHED, WARN)  /* node: a configured address; detail: the last error */                                  \
     X(SETTING_DIFFERS, WARN) /* detail: its name */                                                                    \
+    X(PEER_FAR, WARN)        /* clients wait for it; number: the round trip in milliseconds */                         \
     X(SYNC_PROGRESS, INFO)   /* number: percent */                                                                     \
     X(SYNC_STALLED, WARN)    /* detail: why */                                                                         \
     X(SYNC_DONE, INFO)       /* number: milliseconds that it took */                                                   \

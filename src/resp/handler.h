@@ -46,12 +46,12 @@ struct resp_session {
     uint64_t commands;              /* of the call under way, until they go to the stats */
     uint64_t input_bytes;           /* of the call under way */
     enum reply_mode mode;
+    enum consistency consistency;      /* QUIPU.CONSISTENCY */
     const struct command *last;        /* that was executed, */
     uint64_t last_calls, errors_known; /* so many times in a row; errors that were counted by then */
     bool times_all, times_long;        /* for SLOWLOG: all commands are timed, or those that may take long */
     bool is_loading;                   /* the node was, when this input arrived */
-    bool is_fresh;                     /* QUIPU.CONSISTENCY */
-    bool may_defer;                    /* either of these two: one test on the hot path */
+    bool may_defer;                    /* loading, a level, or catching up: one test on the hot path */
     bool is_script_call;               /* the running command comes from redis.call */
     bool is_monitored;                 /* a monitor existed when this input arrived */
     bool looks_closer;                 /* at each command: timing, a monitor, a restricted user, or loading */

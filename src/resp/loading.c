@@ -4,15 +4,6 @@
 #include "resp/commands/counter.h"
 #include "resp/transaction.h"
 
-static bool has_condition(const struct request *q)
-{
-    for (uint32_t i = 2; i < q->argc; i++) {
-        const struct bytes arg = request_arg(q, i);
-        if (arg_is(arg, "lbound") || arg_is(arg, "ubound") || arg_is(arg, "enx")) return true;
-    }
-    return false;
-}
-
 /* Clients send EXPIRE once, after the INCR that created the counter. That INCR was accepted, so rejecting the EXPIRE
  * would leave a rate limit that never resets. A transaction is rejected whole, which has no such effect. */
 static bool may_set_ttl(struct resp_session *s, const struct request *q)
@@ -25,7 +16,7 @@ static bool may_set_ttl(struct resp_session *s, const struct request *q)
 
 bool loading_forbids(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (c->traits & TRAIT_INCREMENTS) return c->arity < 0 && has_condition(q);
+    if (c->traits & TRAIT_INCREMENTS) return request_is_conditional_write(q, c);
     if (c->traits & TRAIT_SETS_TTL && !(c->flags & COMMAND_DENYOOM)) return !may_set_ttl(s, q); /* not SETEX */
     return command_scope(c) != SCOPE_NONE;
 }

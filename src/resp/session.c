@@ -40,7 +40,7 @@ struct resp_session *resp_session_new(const struct service *service, const struc
     s->service = service;
     s->context = (struct command_context){ .service = service, .peer = peer };
     s->reply.version = 2;
-    s->is_fresh = service->is_fresh;
+    s->consistency = service->consistency;
     s->client.peer = peer;
     s->redirect.demotions = atomic_load(&service->resp->failover.demotions);
     login_begin(s);
@@ -72,6 +72,7 @@ void resp_session_free(struct resp_session *s)
     ears_release(s);
     monitor_stop(s);
     transaction_discard(s);
+    command_end_feed(&s->context, false);
     clients_remove(&s->service->resp->clients, &s->client);
     parser_release(&s->parser);
     mem_free(s);
@@ -301,7 +302,7 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
 static bool is_deferred(struct resp_session *s, const struct request *q)
 {
     if (s->is_loading && loading_defers(s, q)) return true;
-    return s->is_fresh && consistency_defers(s, q, transaction_length(s) >= 0);
+    return consistency_defers(s, q, transaction_queue_state(s));
 }
 
 /* Returns how many commands were executed. */
@@ -399,7 +400,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
                     latency_is_spike(&s->service->resp->latency, UINT64_MAX);
     s->is_monitored = monitors_exist(&s->service->resp->monitors);
     s->is_loading = status_is_loading(s->service);
-    s->may_defer = s->is_loading || s->is_fresh;
+    s->may_defer = s->is_loading | s->service->may_be_behind | (s->consistency != CONSISTENCY_LOCAL);
     s->looks_closer = s->times_all || s->is_monitored || s->is_loading || !s->context.is_unrestricted;
     if (s->service->resp->is_cluster_mode || s->service->resp->failover.name) redirect_begin(s);
     if (s->ears) ears_take(s);
@@ -429,6 +430,8 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     session_count(s);
     client_note(s, s->last);
     if (out->failed) s->close = true;
+    const bool works = s->chore.slice != NULL || transaction_is_running(s);
+    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, works);
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
         .held_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed),
@@ -436,6 +439,6 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         .close = s->close && !resp_session_has_begun(s),
         .wait = s->pause.waits,
         .listens = ears_are_open(s) || s->monitor,
-        .works = s->chore.slice != NULL || transaction_is_running(s),
+        .works = works,
     };
 }

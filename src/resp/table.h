@@ -79,6 +79,7 @@ enum command_trait {
     TRAIT_SELECTS_DB = 1 << 11,      /* decides where later commands write */
     TRAIT_CHANGES_TTL = 1 << 12,     /* of an existing key; a miss takes the read barrier */
     TRAIT_NODE_LOCAL = 1 << 13,      /* concerns this node's part of a key, so it is never redirected */
+    TRAIT_CONDITIONAL = 1 << 14,     /* a write that always depends on the current value, or returns it */
 };
 
 struct command {

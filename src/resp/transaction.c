@@ -5,7 +5,6 @@
 #include "command/atomic.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
-#include "resp/consistency.h"
 #include "resp/diagnostics/monitor.h"
 #include "resp/locking.h"
 
@@ -24,11 +23,12 @@ struct watched {
 };
 
 struct transaction {
-    bool is_open;    /* since MULTI, until EXEC has ended */
-    bool is_spoilt;  /* a command was refused */
-    bool is_running; /* EXEC is under way */
-    bool writes;     /* some command in it may */
-    lock_set locks;  /* of the queued commands and watched keys */
+    bool is_open;        /* since MULTI, until EXEC has ended */
+    bool is_spoilt;      /* a command was refused */
+    bool is_running;     /* EXEC is under way */
+    bool is_conditional; /* some command in it is */
+    bool writes;         /* some command in it may */
+    lock_set locks;      /* of the queued commands and watched keys */
     struct buffer text, names;
     struct span *spans; /* in text */
     struct kept *kept;
@@ -72,6 +72,13 @@ int64_t transaction_length(const struct resp_session *s)
     return s->transaction && s->transaction->is_open ? (int64_t)s->transaction->kept_count : -1;
 }
 
+enum queue_state transaction_queue_state(const struct resp_session *s)
+{
+    const struct transaction *t = s->transaction;
+    if (!t || !t->is_open) return QUEUE_NONE;
+    return t->is_conditional || t->watched_count > 0 ? QUEUE_CONDITIONAL : QUEUE_PLAIN;
+}
+
 /* Room for one more item. */
 static bool list_grow(void **items, uint32_t *cap, uint32_t needed, size_t size)
 {
@@ -110,6 +117,7 @@ static bool keep(struct transaction *t, const struct request *q, const struct co
     t->kept[t->kept_count++] = (struct kept){ q->command, c, t->spans_count, q->argc };
     t->spans_count += q->argc;
     t->writes |= may_write(c);
+    t->is_conditional |= request_is_conditional_write(q, c);
     return true;
 }
 
@@ -396,6 +404,7 @@ void command_exec(struct resp_session *s, const struct request *q)
     }
     if (command_needs_barrier(&s->context) && may_miss_ttl_key(s) && consistency_retries(s)) return;
     const enum err refused = command_atomic_begin(&s->context, t->locks, t->writes ? preflight : NULL, s);
+    if (refused == ERR_FENCED && consistency_retries_fenced(s)) return;
     if (refused != ERR_OK) {
         reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(refused));
     } else if (watched_has_changed(s)) {

@@ -74,6 +74,8 @@ static enum err make_node(const struct settings *s, struct stats *stats, struct 
         .seeds = (const char *const *)s->peers,
         .seeds_count = s->peers_count,
         .heartbeat_ms = s->heartbeat_ms,
+        .region = s->region,
+        .consistency = s->consistency,
         .barrier_timeout_ms = s->barrier_timeout_ms,
         .peer_timeout_ms = s->peer_timeout_ms,
         .backoff_ms_min = s->backoff_ms_min,

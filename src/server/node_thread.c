@@ -65,7 +65,7 @@ struct node_thread {
     bool is_inline;         /* a worker or the writer thread holds it */
     struct actions actions; /* not carried out yet */
     bool has_submitted;     /* a journal action, in this inline step */
-    uint64_t wake_armed_ms;
+    uint64_t wake_armed_ms, urgent_append;
     bool is_refusing, takes_bytes;
     uint64_t view_version;
 };
@@ -238,6 +238,13 @@ static bool has_news(struct node_thread *nt)
     return atomic_load(&in->dirty) || atomic_load(&in->has_progress);
 }
 
+/* Under the node lock. True: the sync thread has to be woken. */
+static bool expedite(struct node_thread *nt)
+{
+    nt->urgent_append = node_urgent_append(nt->node);
+    return flush_expedite(writer_queue(nt->writer), nt->urgent_append);
+}
+
 /* Steps the node on the calling thread. The node thread has priority, and takes over if news keeps arriving. */
 static void step_inline(struct node_thread *nt, enum flush_role role)
 {
@@ -255,7 +262,9 @@ static void step_inline(struct node_thread *nt, enum flush_role role)
         const bool is_thread_wanted = nt->actions.count > 0 || node_wake_at_ms(nt->node) < nt->wake_armed_ms ||
                                       node_view_version(nt->node) != nt->view_version ||
                                       node_takes_bytes(nt->node) != nt->takes_bytes;
+        const bool is_urgent = node_urgent_append(nt->node) != nt->urgent_append && expedite(nt);
         uv_mutex_unlock(&nt->lock);
+        if (is_urgent) writer_wake(nt->writer);
         if (is_thread_wanted) loop_wake(&nt->async);
         if (has_submitted) writer_try_flush(nt->writer, i == 0 ? role : FLUSH_WORKER);
         nt->options.changed(nt->options.context);
@@ -290,7 +299,7 @@ static void node_unlock(struct node_thread *nt)
     if (node_view_version(nt->node) != nt->view_version || views_is_wanted(&nt->views)) publish_view(nt);
     arm_wake(nt);
     writer_hurry(nt->writer, node_awaits_snapshot(nt->node));
-    if (flush_expedite(writer_queue(nt->writer), node_urgent_append(nt->node))) writer_wake(nt->writer);
+    if (expedite(nt)) writer_wake(nt->writer);
     const bool takes_bytes = nt->takes_bytes = node_takes_bytes(nt->node);
     uv_mutex_unlock(&nt->lock);
     links_flush(nt->links);

@@ -46,6 +46,7 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_MERGE_REFUSED] = "link with %n refused: %d",
     [NOTICE_PEER_UNREACHED] = "configured peer %n has not been reached: %d; values served here may lack its counts",
     [NOTICE_SETTING_DIFFERS] = "peer %n has a different %d; it must be the same on all nodes",
+    [NOTICE_PEER_FAR] = "commands wait for %n, which is %u ms away; give distant nodes different --region names",
     [NOTICE_SYNC_PROGRESS] = "initial sync: %u percent received",
     [NOTICE_SYNC_STALLED] = "initial sync stalled: %d; serving incomplete values until it resumes",
     [NOTICE_SYNC_DONE] = "initial sync finished after %u ms",

@@ -93,6 +93,7 @@ static void fingerprint_settings(const struct server *server, uint64_t ret_setti
     ret_settings[SHARED_ID_WINDOW] = s->id_window_ms;
     ret_settings[SHARED_ID_MEMORY] = s->id_memory;
     ret_settings[SHARED_FORGET_AFTER] = 1 + s->forget_after_ms;
+    ret_settings[SHARED_BARRIER_TIMEOUT] = s->barrier_timeout_ms;
     ret_settings[SHARED_USERS] = (server->access.users ? users_fingerprint(server->access.users) : 0) | 1;
 }
 

@@ -8,7 +8,7 @@
 #include "command/service.h"
 #include "config/settings.h"
 #include "http/site.h"
-#include "node/barrier_rounds.h"
+#include "node/admission.h"
 #include "server/disk/writer.h"
 #include "server/node_thread.h"
 #include "server/worker/logins.h"
@@ -19,7 +19,7 @@ struct server {
     const struct settings *settings;
     struct keyspace *keyspace;
     const atomic_bool *is_loading;
-    struct barrier_rounds *barrier_rounds;
+    struct admission admission;
     struct node_thread *node_thread;
     struct writer *writer;
     const struct files *files; /* the data directory; NULL without one */

@@ -23,6 +23,10 @@ static void write_status(struct buffer *out, const struct member_status *status,
     json_write_text(out, bytes_of_text(usage->version));
     buffer_printf(out, ",\"memory_bytes\":%" PRIu64 ",\"disk_bytes\":%" PRIu64 ",\"disk_free_bytes\":%" PRIu64,
                   usage->memory_bytes, usage->disk_bytes, usage->disk_free_bytes);
+    if (status->has_consistency) buffer_printf(out, ",\"consistency\":\"%s\"", consistency_name(status->consistency));
+    if (!status->region[0]) return;
+    buffer_text(out, ",\"region\":");
+    json_write_text(out, bytes_of_text(status->region));
 }
 
 static void write_differing_settings(struct buffer *out, uint32_t differing)

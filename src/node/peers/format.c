@@ -24,5 +24,6 @@ void format_upgrade(struct node *n, enum format_version version)
 void format_options_received(struct node *n, struct peer_link *l)
 {
     n->readiness.is_due = true;
+    n->members.members[l->member].coordination.is_legacy = !(l->options & OPTION_LOCK);
     if (l->options & OPTION_FORMAT_3) l->reads_format = FORMAT_3;
 }

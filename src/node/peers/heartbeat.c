@@ -39,5 +39,7 @@ void heartbeat_pong(struct node *n, struct peer_link *l, struct bytes token)
         return;
     }
     l->rtt_us = beat_age_us(&beat, n->now_us);
+    if (l->rtt_samples == 0 || l->rtt_us < l->rtt_us_min) l->rtt_us_min = l->rtt_us;
+    l->rtt_samples++;
     l->answered_us = n->now_us - l->rtt_us;
 }

@@ -9,6 +9,7 @@ node_sources += files(
   'peer_link.c',
   'peering.c',
   'readiness.c',
+  'region.c',
   'refusal.c',
   'removal.c',
   'roster.c',

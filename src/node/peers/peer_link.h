@@ -49,6 +49,8 @@ struct peer_link {
     struct spreading spreading;
     uint64_t answered_us; /* when the heartbeat was sent that it answered last */
     uint64_t opened_ms, talking_ms, heard_ms, ping_ms, told_ms, fresh_ms, rtt_us;
+    uint64_t rtt_us_min, rtt_samples;
+    uint64_t entries_ms;  /* when a block of the peer's own entries was last accepted; 0: never */
     bool has_status;      /* it was sent this node's current status */
     bool tells_wall;      /* its heartbeats say how its wall clock stands: */
     int64_t wall_lead_ms; /* so far ahead of this node's monotonic one */

@@ -358,8 +358,10 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason, 
     memcpy(c->error, reason, len);
     c->error[len] = '\0';
     c->was_refused = l->was_refused || (failure == LINK_FAILURE_REJECTED && l->talking_ms == 0);
-    if (c->member != MEMBER_NOBODY && strcmp(c->address, n->members.members[c->member].name) == 0)
+    if (c->member != MEMBER_NOBODY && strcmp(c->address, n->members.members[c->member].name) == 0) {
         membership_set_listening(&n->members, c->member, failure != LINK_FAILURE_NO_LISTENER);
+        if (failure == LINK_FAILURE_NO_LISTENER) n->members.members[c->member].coordination.stopped_ms = n->now_ms;
+    }
     uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->talking_ms : 0;
     uint64_t delay = membership_dial_ended(&n->members, c, lived_ms, n->now_ms);
     if (delay > 0 && !n->stopping && !l->to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);

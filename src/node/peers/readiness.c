@@ -41,6 +41,7 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     m->status_link = l->id;
+    m->coordination.is_foreign = strcmp(m->status.region, n->readiness.own.region) != 0;
     if (has_adopted) n->readiness.has_changed = n->readiness.is_due = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
         before.is_outranked != m->status.is_outranked || before.primary != m->status.primary)

@@ -4,6 +4,8 @@
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
 
+#define TIMESTAMP_MAX (UINT64_MAX / 2) /* so that the Lamport clock cannot overflow */
+
 struct barrier_rounds *node_barrier_rounds(struct node *n)
 {
     return &n->barrier.rounds;
@@ -22,6 +24,7 @@ static void send_message(struct node *n, struct peer_link *l, enum barrier_messa
     buffer_u8(&body, (uint8_t)kind);
     buffer_u64(&body, round);
     if (message == BARRIER_REPLY) buffer_u64(&body, l->cursor);
+    if (message == BARRIER_REQUEST && kind == BARRIER_LOCK) buffer_u64(&body, l->barrier.lock.timestamp);
     node_send_body(n, l, FRAME_BARRIER, &body);
 }
 
@@ -37,12 +40,30 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
         n->barrier.urgent_append = n->commits.appended;
 }
 
+void barrier_grant_lock(struct node *n, struct peer_link *l)
+{
+    struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
+    take_request(n, l, BARRIER_LOCK, l->barrier.lock.deferred);
+    if (keyspace_is_dirty(n->keyspace)) in->append = n->barrier.urgent_append = n->commits.appended + 1;
+    l->barrier.lock.deferred = 0;
+    l->barrier.out[BARRIER_LOCK] = (struct barrier_outgoing){ 0 };
+    n->pump_at_ms = 0;
+}
+
+void barrier_send_busy(struct node *n, struct peer_link *l)
+{
+    struct barrier_lock_link *lock = &l->barrier.lock;
+    if (n->now_ms - lock->busy_ms < barrier_period_ms(&n->barrier) || !node_may_answer(l)) return;
+    lock->busy_ms = n->now_ms;
+    send_message(n, l, BARRIER_BUSY, BARRIER_LOCK, lock->deferred);
+}
+
 void barrier_reply(struct node *n, struct peer_link *l)
 {
     for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {
         struct barrier_incoming *in = &l->barrier.in[kind];
         if (in->round == 0 || l->cursor < in->seq || n->commits.synced < in->append) continue;
-        if (kind == BARRIER_POLL) sync_send_digest(n, l, REPLICA_NONE);
+        if (kind != BARRIER_READ) sync_send_digest(n, l, REPLICA_NONE);
         send_message(n, l, BARRIER_REPLY, kind, in->round);
         in->round = 0;
     }
@@ -57,20 +78,41 @@ static void take_reply(struct node *n, struct peer_link *l, struct barrier_outgo
     n->barrier.is_due = true;
 }
 
+/* value: the timestamp of a request, or the sequence number of a reply. */
+static void take_lock_message(struct node *n, struct peer_link *l, enum barrier_message message, uint64_t round,
+                              uint64_t value)
+{
+    struct barrier_lock_link *lock = &l->barrier.lock;
+    if (message == BARRIER_REQUEST) {
+        if (lock->deferred == 0) lock->busy_ms = n->now_ms;
+        lock->deferred = round;
+        lock->peer_timestamp = value;
+        lock->has_new_request = n->barrier.has_lock_request = true;
+    } else if (message == BARRIER_BUSY) {
+        lock->is_busy = true;
+    } else if (round == l->barrier.out[BARRIER_LOCK].requested) { /* a grant has voided any other */
+        take_reply(n, l, &l->barrier.out[BARRIER_LOCK], value);
+    }
+}
+
 void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader r;
     reader_init(&r, body);
     const uint8_t message = reader_u8(&r), kind = reader_u8(&r);
-    const uint64_t round = reader_u64(&r), seq = message == BARRIER_REPLY ? reader_u64(&r) : 0;
-    if (reader_end(&r) != ERR_OK || message > BARRIER_REPLY || kind >= BARRIER_KINDS || round == 0) {
+    const bool is_lock = kind == BARRIER_LOCK, has_timestamp = is_lock && message == BARRIER_REQUEST;
+    const uint64_t round = reader_u64(&r), value = message == BARRIER_REPLY || has_timestamp ? reader_u64(&r) : 0;
+    if (reader_end(&r) != ERR_OK || message > (is_lock ? BARRIER_BUSY : BARRIER_REPLY) || kind >= BARRIER_KINDS ||
+        round == 0 || (has_timestamp && value > TIMESTAMP_MAX)) {
         link_broken(n, l, "malformed barrier message");
+    } else if (is_lock) {
+        take_lock_message(n, l, message, round, value);
     } else if (message == BARRIER_REQUEST) {
         take_request(n, l, kind, round);
     } else if (round != l->barrier.out[kind].requested) {
         link_broken(n, l, "barrier reply without a request");
     } else {
-        take_reply(n, l, &l->barrier.out[kind], seq);
+        take_reply(n, l, &l->barrier.out[kind], value);
     }
 }
 
@@ -90,8 +132,13 @@ static void ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uin
     send_message(n, l, BARRIER_REQUEST, kind, round);
 }
 
-/* Rule (3). True if this ends the open request. */
-static bool count_reply(struct node *n, struct peer_link *l, enum barrier_kind kind)
+void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp)
+{
+    l->barrier.lock.timestamp = timestamp;
+    ask(n, l, BARRIER_LOCK, ++l->barrier.lock.rounds);
+}
+
+bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind kind)
 {
     struct barrier_outgoing *out = &l->barrier.out[kind];
     if (out->reply == BARRIER_REPLY_NONE) return false;
@@ -119,16 +166,20 @@ static bool step_link(struct node *n, struct peer_link *l)
     struct barrier_link *link = &l->barrier;
     struct barrier_outgoing *read = &link->out[BARRIER_READ], *poll = &link->out[BARRIER_POLL];
     if (!can_ask(l)) return false;
-    (void)count_reply(n, l, BARRIER_POLL);
+    (void)barrier_count_reply(n, l, BARRIER_POLL);
     if (poll->answered < b->polls) ask(n, l, BARRIER_POLL, b->polls);
-    if (count_reply(n, l, BARRIER_READ) && n->now_ms - read->requested_ms < b->timeout_ms) link->is_lagging = false;
+    if (!region_includes(&n->members.members[l->member])) return false;
+    if (barrier_count_reply(n, l, BARRIER_READ) && n->now_ms - read->requested_ms < b->timeout_ms)
+        link->is_lagging = false;
     const uint64_t round = atomic_load(&b->rounds.started);
     const bool is_needed = b->deadline_ms > 0 && read->answered < round;
     if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging) {
+        if (n->catch_up.state == CATCH_UP_BLOCKING) return false; /* the delay was this node's */
         link->is_lagging = true;
         stats_add(n->stats, STAT_barrier_timeouts, 1);
     }
     if (is_needed || link->is_lagging) ask(n, l, BARRIER_READ, round);
+    if (is_needed) region_check_distance(n, l);
     return is_needed && !link->is_lagging && n->members.members[l->member].state == MEMBER_ALIVE;
 }
 
@@ -140,25 +191,35 @@ static bool step_links(struct node *n)
     return waits;
 }
 
+static bool is_asked(const struct member *m, enum barrier_kind kind)
+{
+    return kind == BARRIER_POLL ? member_counts(m) : region_includes(m);
+}
+
 static bool all_members_answered(const struct node *n, enum barrier_kind kind, uint64_t round)
 {
     uint32_t members = 0, answers = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) members += member_counts(&n->members.members[i]);
+    for (uint32_t i = 0; i < n->members.members_count; i++) members += is_asked(&n->members.members[i], kind);
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        answers += l->stage == LINK_TALKING && l->barrier.out[kind].answered >= round;
+        if (l->stage != LINK_TALKING || !is_asked(&n->members.members[l->member], kind)) continue;
+        answers += l->barrier.out[kind].answered >= round;
     }
-    return members > 0 ? answers == members : membership_is_alone(&n->members);
+    return membership_has_members(&n->members) ? answers == members : membership_is_alone(&n->members);
 }
 
-/* Whether a peer's digest has more of the replica than is merged here. */
+bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t replica)
+{
+    if (l->stage != LINK_TALKING || replica == n->own || n->syncs[replica].is_elsewhere) return false;
+    const struct claim claim = digest_claim(&l->digest, replica);
+    return !claim.gone && claim.known > replicas_known(n->replicas, replica)->known;
+}
+
 static bool lacks_entries(const struct node *n, uint32_t replica)
 {
-    const uint64_t known = replicas_known(n->replicas, replica)->known;
-    if (replica == n->own || n->syncs[replica].is_elsewhere || n->syncs[replica].claimed <= known) return false;
+    if (n->syncs[replica].claimed <= replicas_known(n->replicas, replica)->known) return false;
     for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
-        if (n->links[i]->stage == LINK_TALKING && !claim.gone && claim.known > known) return true;
+        if (barrier_has_more(n, n->links[i], replica)) return true;
     }
     return false;
 }
@@ -185,6 +246,7 @@ static bool start_round(struct node *n)
 {
     struct barrier *b = &n->barrier;
     if (b->deadline_ms > 0 || atomic_load(&b->rounds.wanted) <= atomic_load(&b->rounds.started)) return false;
+    if (n->catch_up.state == CATCH_UP_BLOCKING) return false;
     atomic_fetch_add(&b->rounds.started, 1);
     b->deadline_ms = n->now_ms + b->timeout_ms;
     stats_add(n->stats, STAT_barrier_rounds, 1);

@@ -2,24 +2,28 @@
 /* barrier: waiting until this node holds what its peers have written. Private to src/node.
  *
  * A read barrier serves clients (node/barrier_rounds.h) and has a timeout. A poll serves core code, and waits for every
- * member however long that takes. For each of the two, a link carries one request at a time.
+ * member however long that takes. A lock request is a barrier that the peer answers only when lock.h allows it. For
+ * each kind, a link carries one request at a time.
  *
  *  (1) A peer replies once it has synced and sent every entry that it had committed when the request arrived. That
  *      includes all writes that it had acknowledged, in any durability mode.
  *  (2) It replies only directly after its newest entry, because a delta omits entries superseded beyond its end.
  *  (3) A reply counts once the entries before it are merged here. If this node has dropped some, as with a full disk,
  *      their retransmission does not satisfy (2), so it asks again after merging that.
- *  (4) A round does not wait for a member that is disconnected, runs an older release, or is lagging. It is then
- *      incomplete. A peer that misses the timeout is lagging until it answers a background request in time.
- *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. */
+ *  (4) A round concerns the members of this node's region. It does not wait for one that is disconnected, runs an
+ *      older release, or is lagging, and is then incomplete. A peer that misses the timeout is lagging until it
+ *      answers a background request in time.
+ *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. For a
+ *      lock request it does the same, but does not wait for the received blocks.
+ *  (6) No round starts while clients wait for the node to catch up (catch_up.h). */
 #ifndef QUIPU_NODE_BARRIER_H
 #define QUIPU_NODE_BARRIER_H
 
 #include "base/bytes.h"
 #include "node/barrier_rounds.h"
 
-enum barrier_kind { BARRIER_READ, BARRIER_POLL, BARRIER_KINDS };
-enum barrier_message { BARRIER_REQUEST, BARRIER_REPLY };
+enum barrier_kind { BARRIER_READ, BARRIER_POLL, BARRIER_LOCK, BARRIER_KINDS };
+enum barrier_message { BARRIER_REQUEST, BARRIER_REPLY, BARRIER_BUSY };
 
 enum barrier_reply_state {
     BARRIER_REPLY_NONE,
@@ -41,7 +45,16 @@ struct barrier_incoming {
     uint64_t seq, append; /* to be synced before the reply */
 };
 
+/* What only lock requests need. */
+struct barrier_lock_link {
+    uint64_t rounds, timestamp;        /* of this node's latest request */
+    uint64_t deferred, peer_timestamp; /* the round of the peer's request until it is granted, or 0 */
+    uint64_t busy_ms;                  /* when that request arrived, or was last answered with BARRIER_BUSY */
+    bool has_new_request, is_busy;     /* received, and not yet seen by lock_step */
+};
+
 struct barrier_link {
+    struct barrier_lock_link lock;
     struct barrier_outgoing out[BARRIER_KINDS];
     struct barrier_incoming in[BARRIER_KINDS];
     bool is_lagging;
@@ -52,8 +65,15 @@ struct barrier {
     uint32_t timeout_ms;
     uint64_t deadline_ms; /* of the running round; 0: none is running */
     uint64_t polls, urgent_append;
-    bool is_due; /* barrier_step has to look at the links */
+    bool is_due;           /* barrier_step has to look at the links */
+    bool has_lock_request; /* a peer has sent one since the start */
 };
+
+/* How often a node that waits, or makes a peer wait, is stepped. */
+static inline uint32_t barrier_period_ms(const struct barrier *b)
+{
+    return (b->timeout_ms + 4) / 5;
+}
 
 struct node;
 struct peer_link;
@@ -66,8 +86,19 @@ void barrier_reply(struct node *n, struct peer_link *l);
 /* The peer is waiting, so entries for it are not held back for batching. */
 static inline bool barrier_is_awaited(const struct barrier_link *link)
 {
-    return link->in[BARRIER_READ].round > 0;
+    return link->in[BARRIER_READ].round > 0 || link->in[BARRIER_LOCK].round > 0;
 }
+
+/* Rule (3). True if this ends the open request. */
+bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind kind);
+/* Whether the peer's digest has more of the replica than is merged here. */
+bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t replica);
+
+void barrier_request_lock(struct node *n, struct peer_link *l, uint64_t timestamp);
+/* Lets the deferred request be answered, and voids this node's own. */
+void barrier_grant_lock(struct node *n, struct peer_link *l);
+/* Tells the peer that its request is still deferred, once per period. */
+void barrier_send_busy(struct node *n, struct peer_link *l);
 
 struct barrier_poll {
     uint64_t round, members_version;

@@ -105,6 +105,7 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     checkpoint_block_accepted(n, l, item.replica);
+    if (item.replica == link_replica(n, l)) l->entries_ms = n->now_ms;
     if (item.head.from < sync->accepted) n->tidy.mended_append = n->commits.appended + 1;
     if (item.head.to > sync->accepted) sync->accepted = item.head.to;
 }

@@ -97,7 +97,7 @@ void sharing_receive(struct node *n, struct peer_link *l, struct bytes body)
 
 void sharing_order(struct node *n, const struct event *event)
 {
-    const struct waiter waiter = { event->as.order.ticket, ++n->scripts.round, n->now_ms + SCRIPT_EXCHANGE_MS };
+    const struct waiter waiter = { event->as.order.ticket, ++n->scripts.round, n->now_ms + n->barrier.timeout_ms };
     buffer_bytes(&n->scripts.waiters, bytes_of(&waiter, sizeof waiter));
     node_fail(n, buffer_end(&n->scripts.waiters));
     if (event->as.order.kind != ORDER_FLUSH_SCRIPTS) return;
@@ -133,4 +133,12 @@ void sharing_step(struct node *n)
         a->as.ordered.result = ORDER_RESULT_DONE;
     }
     if (done > 0) buffer_drop(waiters, done);
+}
+
+uint64_t sharing_deadline_ms(const struct node *n)
+{
+    struct waiter oldest;
+    REQUIRE(n->scripts.waiters.len > 0);
+    memcpy(&oldest, n->scripts.waiters.ptr, sizeof oldest);
+    return oldest.deadline_ms;
 }

@@ -4,13 +4,11 @@
  *
  * In an exchange, a node sends the scripts that it has not yet sent on a link, then a REQUEST. The peer does the same
  * and ends with a REPLY. Every new link starts with one exchange. An order starts one on all links, and is done when
- * the peers have replied, or after SCRIPT_EXCHANGE_MS. A peer that was late is not awaited again until it replies. */
+ * the peers have replied, or after the barrier timeout. A late peer is not awaited again until it replies. */
 #ifndef QUIPU_NODE_SCRIPTS_SHARING_H
 #define QUIPU_NODE_SCRIPTS_SHARING_H
 
 #include "node/event.h"
-
-#define SCRIPT_EXCHANGE_MS 1000u
 
 /* The first byte of a FRAME_SCRIPTS. */
 enum script_message { SCRIPTS_SOURCE, SCRIPTS_REQUEST, SCRIPTS_REPLY, SCRIPTS_FLUSH };
@@ -36,5 +34,7 @@ void sharing_receive(struct node *n, struct peer_link *l, struct bytes body);
 void sharing_send(struct node *n, struct peer_link *l);
 /* Answers the orders that are done. */
 void sharing_step(struct node *n);
+/* When the oldest order times out. There must be one. */
+uint64_t sharing_deadline_ms(const struct node *n);
 
 #endif

@@ -56,7 +56,7 @@ void command_reset(struct resp_session *s, const struct request *q)
     login_begin(s);
     s->context.db = 0;
     s->redirect.reads_locally = s->redirect.is_disabled = false;
-    consistency_set(s, s->service->is_fresh);
+    consistency_set(s, s->service->consistency);
     s->reply.version = 2;
     if (s->mode != REPLY_SKIP) s->mode = REPLY_ON; /* a skip is for this very reply */
     clients_introduce(&s->service->resp->clients, &s->client.introduction.name, &(struct buffer){ 0 });

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Counting and reading, and what all commands on counters share. */
 #include "resp/commands/counter.h"
+#include "resp/consistency.h"
 
 #define AHEAD 32u /* counters whose memory is asked for before the first of them is used */
 
@@ -42,6 +43,7 @@ void reply_refused(struct resp_session *s, enum err err)
 {
     const bool has_code = err == ERR_NOMEM || err == ERR_FULL || err == ERR_DENIED || err == ERR_WRONG_TYPE ||
                           err == ERR_ID_REUSED || err == ERR_IDS_FULL;
+    if (err == ERR_FENCED && consistency_retries_fenced(s)) return;
     if (err == ERR_INVALID)
         reply_bad_name(s);
     else

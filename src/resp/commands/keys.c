@@ -11,7 +11,12 @@ void keys_del(struct resp_session *s, const struct request *q)
     for (uint32_t i = 1; i < q->argc; i++) {
         struct changed changed;
         const struct key key = command_key(&s->context, request_arg(q, i));
-        if (!succeeded(s, command_apply(&s->context, key, &change, &changed))) return;
+        const enum err err = command_apply(&s->context, key, &change, &changed);
+        if (err == ERR_FENCED && count > 0) { /* a second run would not count the keys that are gone */
+            reply_errorf(&s->reply, "ERR %s", refusal_text(err));
+            return;
+        }
+        if (!succeeded(s, err)) return;
         count += changed.done;
     }
     reply_integer(&s->reply, count);

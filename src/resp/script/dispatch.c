@@ -31,7 +31,9 @@ static bool begin_writes(struct script_run *run, const struct request *q)
 {
     struct resp_session *s = run->session;
     struct first_write write = { run, q };
-    run->has_written = succeeded(s, command_atomic_begin_writes(&s->context, preflight, &write)) && vm_begin_writes();
+    const enum err err = run->was_fenced ? ERR_FENCED : command_atomic_begin_writes(&s->context, preflight, &write);
+    run->was_fenced = err == ERR_FENCED;
+    run->has_written = succeeded(s, err) && vm_begin_writes();
     return run->has_written;
 }
 

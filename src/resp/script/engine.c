@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "command/atomic.h"
 #include "resp/call.h"
+#include "resp/consistency.h"
 #include "resp/locking.h"
 #include "resp/script/convert.h"
 #include "resp/script/guards.h"
@@ -22,7 +23,7 @@ struct compiled {
     struct script_analysis analysis;
 };
 
-enum lookup { LOOKUP_FAILED, LOOKUP_MISSING, LOOKUP_COMPILED };
+enum lookup { LOOKUP_FAILED, LOOKUP_MISSING, LOOKUP_COMPILED, LOOKUP_FENCED };
 
 struct engine {
     struct engine *next;
@@ -242,7 +243,7 @@ static enum lookup enter(struct resp_session *s, const struct request *q, const 
     e->run.session = s;
     e->run.request = q;
     e->run.id = *id;
-    e->run.has_written = false;
+    e->run.has_written = e->run.was_fenced = false;
     const size_t reply_start = s->reply.out->len;
     const enum vm_outcome outcome = vm_run(e->vm, scripting->timeout_ms, compile_and_call);
     if (outcome != VM_OK) {
@@ -250,6 +251,7 @@ static enum lookup enter(struct resp_session *s, const struct request *q, const 
         report_abort(&e->run, outcome);
         e->lookup = LOOKUP_FAILED;
     }
+    if (e->run.was_fenced) e->lookup = LOOKUP_FENCED;
     if (vm_bytes(e->vm) > IDLE_STATE_BYTES_MAX) vm_reset(e->vm);
     if (outcome != VM_OK || e->cached_source.ptr || e->run.arguments.cap + e->run.reply.cap > IDLE_BUFFER_BYTES_MAX)
         release_buffers(e);
@@ -265,9 +267,11 @@ bool engine_run(struct resp_session *s, const struct request *q, const struct sc
 {
     const bool is_in_transaction = s->context.is_atomic;
     const uint32_t db = s->context.db;
+    const size_t reply_start = s->reply.out->len;
     const enum lookup lookup = enter(s, q, id, source);
     s->context.db = db; /* SELECT lasts until the script ends */
     if (!is_in_transaction) command_atomic_end(&s->context);
+    if (lookup == LOOKUP_FENCED && consistency_retries_fenced(s)) s->reply.out->len = reply_start;
     return lookup != LOOKUP_MISSING;
 }
 

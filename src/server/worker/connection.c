@@ -248,6 +248,8 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
     struct buffer *out = &c->out.bytes;
     if (!c->set->fed) { /* once a turn */
         c->set->fed_at_us = clock_us();
+        c->set->options.service.may_be_behind =
+            c->set->fed_at_us / 1000 >= atomic_load(c->set->options.settled_until_ms);
         keyspace_tick_clock(c->set->options.service.keyspace, clock_wall_us(), c->set->fed_at_us);
     }
     c->set->fed = true;

@@ -58,6 +58,7 @@ typedef void connections_peer(void *context, int fd, struct tls *tls, struct byt
 struct connections_options {
     uv_loop_t *loop;
     struct service service;
+    const atomic_uint_fast64_t *settled_until_ms; /* for service.may_be_behind */
     struct serving *serving;
     uint32_t worker;      /* its number there */
     struct tls_door *tls; /* NULL: nobody can speak it */
@@ -111,5 +112,7 @@ void connections_finish(struct connections *set);
 void connections_close_all(struct connections *set);
 /* Closes those that CLIENT KILL was about. */
 void connections_end_killed(struct connections *set);
+/* Whether the client has closed its side, even if input is still unread. */
+bool connection_is_closed(void *connection);
 
 #endif

@@ -288,22 +288,30 @@ static bool is_stalled(struct connection *c, uint64_t now_ms)
     return now_ms - c->stalled_since_ms >= PATIENCE_MS;
 }
 
+static int hangup_events(const struct connection *c)
+{
+    struct pollfd polled = { .events = POLLRDHUP };
+    if (uv_fileno((const uv_handle_t *)&c->tcp, &polled.fd) != 0) return 0;
+    (void)poll(&polled, 1, 0); /* a failure tells nothing, as it should */
+    return polled.revents;
+}
+
+bool connection_is_closed(void *connection)
+{
+    return hangup_events(connection) != 0;
+}
+
 /* Nothing is read while the session waits, perhaps for ever (WAIT with a timeout of 0), so its end has to be looked
  * for; so it is while replies wait for a disk that hangs. Who has only closed its own side may still read the reply,
  * and gets it if it is sure to come. */
 static bool is_gone(struct connection *c, uint64_t now_ms)
 {
-    struct pollfd polled = { .events = POLLRDHUP };
-    uv_os_fd_t fd = -1;
-    if ((c->is_held || c->is_waiting) && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0) {
-        polled.fd = fd;
-        (void)poll(&polled, 1, 0); /* a failure tells nothing, as it should */
-    }
-    if (polled.revents == 0 || c->is_working)
+    const int events = c->is_held || c->is_waiting ? hangup_events(c) : 0;
+    if (events == 0 || c->is_working)
         c->gone_since_ms = 0;
     else if (c->gone_since_ms == 0)
         c->gone_since_ms = now_ms;
-    return polled.revents & (POLLERR | POLLHUP) || (c->gone_since_ms > 0 && now_ms - c->gone_since_ms >= PATIENCE_MS);
+    return events & (POLLERR | POLLHUP) || (c->gone_since_ms > 0 && now_ms - c->gone_since_ms >= PATIENCE_MS);
 }
 
 static bool is_late_to_log_in(struct connection *c, uint64_t now_ms)

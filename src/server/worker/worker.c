@@ -101,6 +101,7 @@ static void finish_begin(struct worker *w, uint64_t deadline_ms)
 static void quit(struct worker *w)
 {
     connections_close_all(&w->connections);
+    barrier_queue_close(&w->barriers);
     uv_close((uv_handle_t *)&w->async, NULL);
     uv_close((uv_handle_t *)&w->sweep, NULL);
     uv_close((uv_handle_t *)&w->speak, NULL);
@@ -296,13 +297,14 @@ static enum err connections_open(struct worker *w)
                      .tally = w->tally,
                      .locks = w->locks.users ? &w->locks : NULL,
                      .barriers = &w->barriers,
-                     .is_fresh = server->settings->consistency_fresh,
+                     .consistency = server->settings->consistency,
                      .ignores_id_header = server->settings->ignores_id_header,
                      .is_id_header_strict = server->settings->is_id_header_strict,
                      .site = &server->site,
                      .stats = &w->stats,
                      .responses = &w->responses,
                      .random = &w->random },
+        .settled_until_ms = &server->admission.catch_up->settled_until_ms,
         .serving = server->serving,
         .worker = w->options.number,
         .has_users = server->site.access != NULL,
@@ -341,7 +343,8 @@ enum err worker_new(const struct worker_options *options, struct worker **ret_wo
     w->waiter = &w->server->gate.waiters[options->number];
     w->locks.users = serving_lock_users(w->server->serving);
     random_init(&w->random, options->random_seed);
-    barrier_queue_init(&w->barriers, w->server->barrier_rounds);
+    barrier_queue_init(&w->barriers,
+                       &(struct barrier_queue_options){ w->server->admission, clock_ms, connection_is_closed });
     verifier_init(&w->verifier, &w->loop, options->server);
     w->tally = tally_new(&w->server->resp->tallies);
     if (!w->tally || heralds_new(w) != ERR_OK || connections_open(w) != ERR_OK) goto failed;

@@ -39,7 +39,7 @@ MUST_USE enum err worker_take(struct worker *w, int fd, const struct sockaddr_st
 void worker_finish(struct worker *w, uint64_t deadline_ms);
 /* Ends the connections whose sessions were killed. */
 void worker_end_killed(struct worker *w);
-/* The feed may have new changes, or a barrier round may have ended. Cheap when no client waits for either. */
+/* The feed may have new changes, or a wait for the node may have ended. Cheap when no client waits for either. */
 void worker_ring(struct worker *w);
 /* Ends the thread; all connections that are left are closed. Waits for it. */
 void worker_quit(struct worker *w);

@@ -188,11 +188,12 @@ static void test_silent_primary_is_replaced_after_one_timeout(void **state)
 static void test_status_may_grow_but_not_shrink(void **state)
 {
     (void)state;
-    struct member_status read, sent = { true, true, 7, { "1.2.3", 1, 300, UINT64_MAX, { 1, 2 } }, 99 };
+    struct member_status read,
+        sent = { true, true, 7, { "1.2.3", 1, 300, UINT64_MAX, { 1, 2 } }, 99, true, CONSISTENCY_EXACT, "eu" };
     struct buffer body = { 0 };
     struct bytes replacements;
     member_status_write(&body, &sent, bytes_of_text("list"));
-    const size_t released_len = body.len - (8 + 1 + SHARED_SETTING_COUNT + 5);
+    const size_t released_len = body.len - (8 + 1 + SHARED_SETTING_COUNT + 5 + 1 + 3);
     for (size_t len = 0; len < body.len; len++) {
         const enum err err = member_status_read(bytes_of(body.ptr, len), &read, &replacements);
         assert_int_equal(err, len == released_len ? ERR_OK : ERR_CORRUPT);
@@ -201,6 +202,8 @@ static void test_status_may_grow_but_not_shrink(void **state)
     buffer_u8(&body, 9);
     assert_ok(member_status_read(buffer_view(&body), &read, &replacements));
     assert_true(read.is_ready && read.is_outranked && read.primary == 99);
+    assert_true(read.has_consistency && read.consistency == CONSISTENCY_EXACT);
+    assert_string_equal(read.region, "eu");
     assert_true(bytes_equal(replacements, bytes_of_text("list")));
     assert_memory_equal(&read.usage, &sent.usage, sizeof sent.usage);
     buffer_release(&body);

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* coordination: what a node records about a member that its clients may wait for. It outlasts the member's links. */
+#ifndef QUIPU_CLUSTER_COORDINATION_H
+#define QUIPU_CLUSTER_COORDINATION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct coordination {
+    /* node/peers/region.h */
+    bool is_foreign;     /* it has reported another region */
+    bool is_legacy;      /* it runs a release without the region lock */
+    bool was_warned_of;  /* its round-trip time is too long */
+    uint64_t stopped_ms; /* when it last said goodbye, or its host refused a connection; 0: never */
+    uint64_t redial_ms;  /* no immediate redial before this */
+    /* node/replication/lock.h */
+    uint64_t permission_until_ms;
+    uint64_t awaited_ms; /* when its timeout last started; 0: it is not running */
+    bool is_silent;
+};
+
+#endif

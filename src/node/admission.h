@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* admission: the state by which workers decide whether a client's command may run now. Any thread may use it. The node
+ * writes it in replication/barrier.h, catch_up.h and lock.h. Times are those of the node's monotonic clock.
+ *
+ * Each permit ends by itself, so a worker that wakes from a stall before the node does still makes its clients wait. */
+#ifndef QUIPU_NODE_ADMISSION_H
+#define QUIPU_NODE_ADMISSION_H
+
+#include "base/lock.h"
+#include "node/barrier_rounds.h"
+
+struct catch_up_status {
+    /* A round ends once the node has caught up and takes writes. It is incomplete if writes are still fenced. */
+    struct barrier_rounds rounds;
+    atomic_uint_fast64_t current_until_ms;  /* 0 while the node catches up */
+    atomic_uint_fast64_t discards_until_ms; /* until then, input may have waited through a stall */
+    atomic_uint_fast64_t settled_until_ms;  /* before this, neither of the next two functions is true */
+};
+
+static inline bool catch_up_is_needed(const struct catch_up_status *s, uint64_t now_ms)
+{
+    return now_ms >= atomic_load(&s->current_until_ms);
+}
+
+static inline bool catch_up_follows_stall(const struct catch_up_status *s, uint64_t now_ms)
+{
+    const uint64_t until_ms = atomic_load(&s->current_until_ms);
+    return (until_ms > 0 && now_ms >= until_ms) || now_ms < atomic_load(&s->discards_until_ms);
+}
+
+/* The node keeps the lock while it has holders. A thread counts itself first and then reads is_open; the node clears
+ * is_open first and then counts the holders. One of the two sees the other. */
+struct region_lock {
+    atomic_uint holders;
+    atomic_bool is_open;    /* no peer is waiting, so a client may enter without a turn */
+    atomic_bool is_partial; /* it lacks the permission of some member of the region */
+    atomic_bool was_used;
+    atomic_uint_fast64_t valid_until_ms;
+    struct spinlock queue; /* guards writes to the next two */
+    atomic_uint waiters;
+    atomic_uint_fast64_t turn; /* the latest that has begun */
+};
+
+/* Returns the turn to wait for. When it begins, the caller is a holder and has to leave. The caller has the node
+ * stepped with EVENT_DIRTY. */
+static inline uint64_t region_lock_request(struct region_lock *k)
+{
+    spinlock_take(&k->queue);
+    atomic_fetch_add(&k->waiters, 1);
+    const uint64_t turn = atomic_load(&k->turn) + 1;
+    spinlock_give(&k->queue);
+    return turn;
+}
+
+static inline bool region_lock_has_begun(const struct region_lock *k, uint64_t turn)
+{
+    return atomic_load(&k->turn) >= turn;
+}
+
+/* True: the caller has to have the node stepped. */
+static inline bool region_lock_leave(struct region_lock *k)
+{
+    return atomic_fetch_sub(&k->holders, 1) == 1 && !atomic_load(&k->is_open);
+}
+
+/* In place of waiting for the turn and leaving. */
+static inline void region_lock_cancel(struct region_lock *k, uint64_t turn)
+{
+    spinlock_take(&k->queue);
+    atomic_fetch_sub(region_lock_has_begun(k, turn) ? &k->holders : &k->waiters, 1);
+    spinlock_give(&k->queue);
+}
+
+/* Makes the caller a holder, which has to leave whatever the result. True: it may run commands. */
+static inline bool region_lock_enter(struct region_lock *k, uint64_t now_ms, bool has_turn)
+{
+    atomic_fetch_add(&k->holders, 1);
+    if (!atomic_load(&k->was_used)) atomic_store(&k->was_used, true);
+    return (has_turn || atomic_load(&k->is_open)) && now_ms < atomic_load(&k->valid_until_ms);
+}
+
+struct admission {
+    struct barrier_rounds *reads;
+    struct catch_up_status *catch_up;
+    struct region_lock *lock;
+};
+
+/* Valid as long as the node. */
+struct admission node_admission(struct node *n);
+
+#endif

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* region: which members a node's clients wait for, and how it reaches them quickly. Private to src/node.
+ *
+ * A member counts as part of this node's region until it has reported another. */
+#ifndef QUIPU_NODE_REGION_H
+#define QUIPU_NODE_REGION_H
+
+#include "cluster/membership.h"
+
+#define REGION_RTT_US_MAX 20000u
+
+struct node;
+struct peer_link;
+
+static inline bool region_includes(const struct member *m)
+{
+    return member_counts(m) && !m->coordination.is_foreign;
+}
+
+/* Whether an unlinked member is known not to run, by evidence from since_ms or later. */
+static inline bool region_has_stopped(const struct member *m, uint64_t since_ms)
+{
+    const uint64_t stopped_ms = m->coordination.stopped_ms;
+    return stopped_ms > 0 && stopped_ms >= since_ms && stopped_ms >= m->contact_ms;
+}
+
+/* The member's link if it has completed the handshake and is not closing, or NULL. */
+struct peer_link *region_link(struct node *n, const struct member *m);
+/* Dials an unlinked member without waiting for its backoff, at most twice per barrier timeout. */
+void region_redial(struct node *n, struct member *m);
+/* Call when clients wait for this peer. Warns once if it is far away. */
+void region_check_distance(struct node *n, const struct peer_link *l);
+
+#endif

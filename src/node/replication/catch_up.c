@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/catch_up.h"
+
+#include "node/internal.h"
+
+#define DISCARD_MS 1000u /* for the workers to accept and read what has queued up during a stall */
+
+static uint32_t limit_ms_of(const struct node *n)
+{
+    return CATCH_UP_TIMEOUTS * n->barrier.timeout_ms;
+}
+
+void catch_up_begin(struct node *n)
+{
+    struct catch_up *c = &n->catch_up;
+    atomic_store(&c->status.settled_until_ms, 0);
+    atomic_store(&c->status.current_until_ms, 0);
+    c->state = CATCH_UP_BLOCKING;
+    c->began_ms = n->now_ms;
+    c->round_ends_ms = 0;
+    c->poll = barrier_poll_start(n).round;
+}
+
+void catch_up_start(struct node *n)
+{
+    if (!membership_has_members(&n->members)) return;
+    for (uint32_t i = 0; i < n->members.members_count; i++) /* the first dial is under way */
+        n->members.members[i].coordination.redial_ms = n->now_ms + n->barrier.timeout_ms / 2;
+    catch_up_begin(n);
+}
+
+void catch_up_detect_stall(struct node *n)
+{
+    struct catch_up *c = &n->catch_up;
+    if (c->stall_at_ms == 0 || n->now_ms < c->stall_at_ms) return;
+    atomic_store(&c->status.discards_until_ms, UINT64_MAX);
+    stats_add(n->stats, STAT_stalls, 1);
+    catch_up_begin(n);
+}
+
+bool catch_up_has_backlog(struct node *n, struct peer_link *l)
+{
+    const uint32_t replica = link_replica(n, l);
+    if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
+    return n->now_ms - l->heard_ms < n->barrier.timeout_ms && barrier_has_more(n, l, replica) &&
+           digest_claim(&l->digest, replica).known > n->syncs[replica].accepted;
+}
+
+/* --- Entries of unreachable members --- */
+
+static struct peer_link *find_relay(const struct node *n, uint32_t replica, const struct peer_link *owner)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i] != owner && barrier_has_more(n, n->links[i], replica)) return n->links[i];
+    }
+    return NULL;
+}
+
+static bool is_unresponsive(const struct node *n, const struct peer_link *l)
+{
+    return n->members.members[l->member].coordination.is_silent && n->now_ms - l->heard_ms >= n->barrier.timeout_ms / 2;
+}
+
+static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
+{
+    struct replica_sync *sync = &n->syncs[replica];
+    const uint64_t known = replicas_known(n->replicas, replica)->known;
+    if (sync->claimed <= known) return false;
+    struct peer_link *owner = link_of_owner(n, replica);
+    struct peer_link *relay = !owner || is_unresponsive(n, owner) ? find_relay(n, replica, owner) : NULL;
+    if (!relay) return false;
+    /* While the owner is linked, its entries are not accepted from others (gossip.c). */
+    if (owner) link_close(n, owner, "it does not answer, and another peer has more of its writes");
+    if (known >= sync->relay_to) {
+        sync->relay_to = digest_claim(&relay->digest, replica).known;
+        sync->relay_ms = n->now_ms;
+    }
+    if (n->now_ms - sync->relay_ms >= limit_ms) return false;
+    if (sync->accepted < sync->relay_to) sync_request_missing(n, relay, replica);
+    return true;
+}
+
+bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms)
+{
+    bool waits = false;
+    for (uint32_t i = 1; i < n->syncs_count && !n->journal_full; i++) waits |= awaits_relay_of(n, i, limit_ms);
+    return waits;
+}
+
+/* --- The step --- */
+
+/* Rule (2). */
+static bool awaits_member(struct node *n, struct member *m)
+{
+    const struct catch_up *c = &n->catch_up;
+    const uint32_t timeout_ms = n->barrier.timeout_ms;
+    if (!member_counts(m) || m->coordination.is_legacy) return false;
+    struct peer_link *l = region_link(n, m);
+    const bool is_early = n->now_ms < c->began_ms + timeout_ms;
+    if (!l) {
+        if (!is_early || region_has_stopped(m, c->began_ms)) return false;
+        region_redial(n, m);
+        return true;
+    }
+    const struct barrier_outgoing *poll = &l->barrier.out[BARRIER_POLL];
+    if (poll->answered >= c->poll) return false;
+    const bool is_merging = poll->reply == BARRIER_REPLY_IN_ORDER && !n->journal_full;
+    if (c->state == CATCH_UP_BLOCKING && (is_merging || n->now_ms < l->talking_ms + timeout_ms)) return true;
+    return is_early || n->now_ms < l->entries_ms + timeout_ms || catch_up_has_backlog(n, l);
+}
+
+static void advance(struct node *n)
+{
+    struct catch_up *c = &n->catch_up;
+    bool waits = false;
+    for (uint32_t i = 0; i < n->members.members_count; i++) waits |= awaits_member(n, &n->members.members[i]);
+    if (!waits && c->state == CATCH_UP_BLOCKING) waits = catch_up_awaits_relay(n, limit_ms_of(n));
+    n->barrier.is_due |= waits; /* so that a new link is polled at once */
+    if (!waits) {
+        c->state = CATCH_UP_DONE;
+    } else if (c->state == CATCH_UP_BLOCKING && n->now_ms >= c->began_ms + limit_ms_of(n)) {
+        c->state = CATCH_UP_OVERDUE;
+        stats_add(n->stats, STAT_catch_up_timeouts, 1);
+    }
+}
+
+static void publish(struct node *n)
+{
+    struct catch_up *c = &n->catch_up;
+    struct catch_up_status *s = &c->status;
+    const bool is_alone = atomic_load(&n->barrier.rounds.is_alone);
+    c->tick_at_ms = n->tick_at_ms;
+    c->stall_at_ms = is_alone ? 0 : n->tick_at_ms + STALL_MS;
+    if (c->state == CATCH_UP_BLOCKING) return;
+    const uint64_t until_ms = is_alone ? UINT64_MAX : c->stall_at_ms;
+    if (atomic_load(&s->discards_until_ms) == UINT64_MAX) atomic_store(&s->discards_until_ms, n->now_ms + DISCARD_MS);
+    atomic_store(&s->current_until_ms, until_ms);
+    if (n->now_ms >= atomic_load(&s->discards_until_ms)) atomic_store(&s->settled_until_ms, until_ms);
+}
+
+static void end_round(struct node *n)
+{
+    struct catch_up *c = &n->catch_up;
+    struct barrier_rounds *rounds = &c->status.rounds;
+    if (c->round_ends_ms == 0) c->round_ends_ms = n->now_ms + limit_ms_of(n);
+    if (c->state == CATCH_UP_BLOCKING || (n->fenced && n->now_ms < c->round_ends_ms)) return;
+    const uint64_t round = atomic_fetch_add(&rounds->started, 1) + 1;
+    if (!n->fenced) atomic_store(&rounds->completed, round);
+    atomic_store(&rounds->ended, round);
+    c->round_ends_ms = 0;
+}
+
+void catch_up_step(struct node *n)
+{
+    struct catch_up *c = &n->catch_up;
+    const bool is_running = c->state != CATCH_UP_DONE;
+    if (is_running) advance(n);
+    if (is_running || c->tick_at_ms != n->tick_at_ms) publish(n);
+    if (!barrier_has_ended(&c->status.rounds, atomic_load(&c->status.rounds.wanted))) end_round(n);
+}

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* catch_up: a node that may have missed writes holds back the commands that depend on existing values, until it has
+ * merged what its reachable peers hold. It uses a poll (barrier.h). Private to src/node; clients see node/admission.h.
+ *
+ *  (1) It starts after a restart, and after a stall: a step that comes STALL_MS later than the node had planned.
+ *  (2) It waits one barrier timeout for a member, and longer only while that member's entries keep arriving. It does
+ *      not wait for a member that has stopped or runs an older release.
+ *  (3) It also fetches what peers hold from members that this node cannot reach.
+ *  (4) Clients wait at most CATCH_UP_TIMEOUTS barrier timeouts.
+ *  (5) Writes that meet the fence of a replica ID change (fork.c) wait in the same rounds, with the same bound. */
+#ifndef QUIPU_NODE_CATCH_UP_H
+#define QUIPU_NODE_CATCH_UP_H
+
+#include "node/admission.h"
+
+#define STALL_MS 200u
+#define CATCH_UP_TIMEOUTS 8u
+
+enum catch_up_state {
+    CATCH_UP_DONE,
+    CATCH_UP_BLOCKING,
+    CATCH_UP_OVERDUE, /* entries still arrive, but clients no longer wait */
+};
+
+struct catch_up {
+    struct catch_up_status status;
+    enum catch_up_state state;
+    uint64_t began_ms, poll;
+    uint64_t tick_at_ms;    /* the node's, as last published */
+    uint64_t stall_at_ms;   /* a step at or after this time is a stall; 0: none is */
+    uint64_t round_ends_ms; /* at the latest; 0: no client waits */
+};
+
+struct node;
+struct peer_link;
+
+/* Starts it, or starts it again. */
+void catch_up_begin(struct node *n);
+/* Call from node_start. */
+void catch_up_start(struct node *n);
+/* Call at the start of a step. */
+void catch_up_detect_stall(struct node *n);
+/* Call after barrier_step. */
+void catch_up_step(struct node *n);
+
+/* Whether this peer is alive, and has announced entries of its own that have not arrived yet. */
+bool catch_up_has_backlog(struct node *n, struct peer_link *l);
+/* Rule (3): requests those entries. True while some are missing, for at most limit_ms. */
+bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms);
+
+/* Whether the node has to be stepped every barrier_period_ms. */
+static inline bool catch_up_is_timed(const struct catch_up *c)
+{
+    return c->state != CATCH_UP_DONE || c->round_ends_ms > 0;
+}
+
+#endif

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/lock.h"
+
+#include "node/internal.h"
+
+#define CONGESTED_TIMEOUTS 3u
+
+/* What one step has found. */
+struct survey {
+    bool is_disk_stuck, is_withdrawn;
+    bool is_wanted;    /* by waiters, or for a renewal */
+    bool skips_member; /* that is silent or has stopped */
+    bool is_partial;
+    uint64_t valid_until_ms;
+};
+
+struct admission node_admission(struct node *n)
+{
+    return (struct admission){ &n->barrier.rounds, &n->catch_up.status, &n->lock.shared };
+}
+
+static uint32_t lease_ms(const struct node *n)
+{
+    return n->barrier.timeout_ms - n->barrier.timeout_ms / 4;
+}
+
+static void restart_timeout(struct coordination *c)
+{
+    c->awaited_ms = 0;
+    c->is_silent = false;
+}
+
+/* --- This node's condition --- */
+
+/* Rule (6). An idle node also has gaps between its steps, but then no timeout runs and no peer is silent. */
+static void detect_stall(struct node *n)
+{
+    struct lock *k = &n->lock;
+    const bool has_stalled = k->step_ms == 0 || n->now_ms - k->step_ms >= n->barrier.timeout_ms / 2;
+    k->step_ms = n->now_ms;
+    if (!has_stalled) return;
+    k->resumed_ms = n->now_ms;
+    k->withdrawn_ms = 0;
+    for (uint32_t i = 0; i < n->members.members_count; i++) restart_timeout(&n->members.members[i].coordination);
+}
+
+static bool is_disk_stuck(struct node *n)
+{
+    struct lock *k = &n->lock;
+    const struct commits *c = &n->commits;
+    if (k->sync_began_ms == 0 || k->synced != c->synced) k->sync_began_ms = c->synced < c->appended ? n->now_ms : 0;
+    k->synced = c->synced;
+    return k->sync_began_ms > 0 && n->now_ms - k->sync_began_ms >= n->barrier.timeout_ms / 2;
+}
+
+static bool is_in_use(struct node *n)
+{
+    struct lock *k = &n->lock;
+    if (atomic_load(&k->shared.was_used) && atomic_exchange(&k->shared.was_used, false)) k->used_ms = n->now_ms;
+    return atomic_load(&k->shared.is_open) && n->now_ms - k->used_ms < n->barrier.timeout_ms;
+}
+
+/* --- Collecting permissions --- */
+
+static void take_messages(struct node *n, struct peer_link *l)
+{
+    struct coordination *c = &n->members.members[l->member].coordination;
+    struct barrier_lock_link *link = &l->barrier.lock;
+    if (link->peer_timestamp > n->lock.clock) n->lock.clock = link->peer_timestamp;
+    if (link->is_busy || (link->has_new_request && c->is_silent)) restart_timeout(c);
+    link->is_busy = link->has_new_request = false;
+    if (!barrier_count_reply(n, l, BARRIER_LOCK)) return;
+    const uint64_t until_ms = l->barrier.out[BARRIER_LOCK].requested_ms + lease_ms(n);
+    if (until_ms <= n->now_ms) return;
+    c->permission_until_ms = until_ms;
+    restart_timeout(c);
+}
+
+static void ask(struct node *n, struct peer_link *l)
+{
+    struct lock *k = &n->lock;
+    if (!(l->options & OPTION_LOCK) || l->barrier.out[BARRIER_LOCK].requested > 0) return;
+    barrier_request_lock(n, l, k->timestamp > 0 ? k->timestamp : ++k->clock);
+    region_check_distance(n, l);
+}
+
+/* While entries arrive, the reply may be queued behind them. Not for ever: the peer may not hear this node. */
+static bool is_overdue(const struct node *n, const struct coordination *c, const struct peer_link *l)
+{
+    const uint32_t timeout_ms = n->barrier.timeout_ms;
+    const bool is_sending = l && n->now_ms < l->entries_ms + timeout_ms / 2;
+    return n->now_ms - c->awaited_ms >= (is_sending ? CONGESTED_TIMEOUTS : 1) * timeout_ms;
+}
+
+static void time_out(struct node *n, struct member *m, struct peer_link *l)
+{
+    m->coordination.awaited_ms = 0;
+    if (l && catch_up_has_backlog(n, l)) {
+        catch_up_begin(n); /* the reply is queued behind a backlog */
+        return;
+    }
+    m->coordination.is_silent = true;
+    stats_add(n->stats, STAT_barrier_timeouts, 1);
+}
+
+/* Returns whether the lock needs this member's permission. */
+static bool pursue(struct node *n, struct member *m, const struct survey *s)
+{
+    struct coordination *c = &m->coordination;
+    struct peer_link *l = region_link(n, m);
+    if (!l && region_has_stopped(m, n->lock.resumed_ms)) {
+        restart_timeout(c);
+        return false;
+    }
+    const bool is_due =
+        s->is_wanted && c->permission_until_ms + barrier_period_ms(&n->barrier) <= n->now_ms + lease_ms(n);
+    if (l && !s->is_withdrawn && (is_due || c->is_silent)) ask(n, l);
+    if (!is_due || c->is_silent) {
+        c->awaited_ms = 0;
+        return !c->is_silent;
+    }
+    if (c->awaited_ms == 0) c->awaited_ms = n->now_ms;
+    if (!l) region_redial(n, m);
+    if (is_overdue(n, c, l)) time_out(n, m, l);
+    return !c->is_silent;
+}
+
+/* Rules (1) and (7). */
+static void collect(struct node *n, struct survey *s)
+{
+    s->valid_until_ms = n->now_ms + n->barrier.timeout_ms / 2; /* silent members have no lease, so see rule (6) */
+    s->is_partial = n->readiness.awaits_first_peer;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        struct member *m = &n->members.members[i];
+        if (!region_includes(m)) continue;
+        const bool is_needed = !m->coordination.is_legacy && pursue(n, m, s);
+        s->is_partial |= !is_needed;
+        s->skips_member |= !is_needed && !m->coordination.is_legacy;
+        if (is_needed && m->coordination.permission_until_ms < s->valid_until_ms)
+            s->valid_until_ms = m->coordination.permission_until_ms;
+    }
+    const bool was_held = n->now_ms < atomic_load(&n->lock.shared.valid_until_ms);
+    if (s->is_withdrawn || s->valid_until_ms <= n->now_ms ||
+        (!was_held && catch_up_awaits_relay(n, n->barrier.timeout_ms)))
+        s->valid_until_ms = 0;
+}
+
+/* Rule (8). Returns whether clients run without the lock. */
+static bool gives_up(struct node *n, const struct survey *s)
+{
+    struct lock *k = &n->lock;
+    if (!s->is_withdrawn) {
+        if (s->valid_until_ms > 0 || k->timestamp == 0) k->withdrawn_ms = 0;
+        return false;
+    }
+    if (n->journal_full || n->stopping) return true;
+    if (k->withdrawn_ms == 0 && k->timestamp > 0) k->withdrawn_ms = n->now_ms;
+    return k->withdrawn_ms > 0 && n->now_ms - k->withdrawn_ms >= CATCH_UP_TIMEOUTS * n->barrier.timeout_ms;
+}
+
+/* --- Taking turns --- */
+
+static bool has_request(const struct peer_link *l)
+{
+    return l->stage == LINK_TALKING && l->barrier.lock.deferred > 0;
+}
+
+/* Whether this node's waiters come before the peer's request. */
+static bool precedes(const struct node *n, const struct peer_link *l)
+{
+    const uint64_t own = n->lock.timestamp, peer = l->barrier.lock.peer_timestamp;
+    return own > 0 && (own != peer ? own < peer : strcmp(n->name, link_name(n, l)) < 0);
+}
+
+static void begin_turn(struct lock *k)
+{
+    struct region_lock *shared = &k->shared;
+    spinlock_take(&shared->queue);
+    atomic_fetch_add(&shared->holders, atomic_exchange(&shared->waiters, 0));
+    atomic_fetch_add(&shared->turn, 1);
+    spinlock_give(&shared->queue);
+    k->timestamp = 0;
+}
+
+/* Returns whether a peer is waiting. */
+static bool admit(struct node *n, const struct survey *s)
+{
+    struct region_lock *shared = &n->lock.shared;
+    bool is_requested = false, is_next = n->lock.timestamp > 0;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (!has_request(n->links[i])) continue;
+        is_requested = true;
+        is_next &= s->is_withdrawn || precedes(n, n->links[i]);
+    }
+    atomic_store(&shared->is_partial, s->is_partial);
+    atomic_store(&shared->is_open, s->valid_until_ms > 0 && !is_requested);
+    atomic_store(&shared->valid_until_ms, s->valid_until_ms);
+    if (s->valid_until_ms > 0 && is_next) begin_turn(&n->lock);
+    return is_requested;
+}
+
+/* Rules (2), (3) and (5). */
+static void answer(struct node *n, struct peer_link *l, struct survey *s)
+{
+    struct lock *k = &n->lock;
+    struct member *m = &n->members.members[l->member];
+    if (atomic_load(&k->shared.holders) > 0 || (!s->is_withdrawn && precedes(n, l))) {
+        if (!s->is_disk_stuck) barrier_send_busy(n, l);
+        k->is_timed = true;
+        return;
+    }
+    atomic_store(&k->shared.valid_until_ms, 0);
+    m->coordination.permission_until_ms = 0;
+    restart_timeout(&m->coordination);
+    barrier_grant_lock(n, l);
+    if (k->timestamp > 0 && region_includes(m)) (void)pursue(n, m, s);
+}
+
+void lock_step(struct node *n)
+{
+    struct lock *k = &n->lock;
+    const bool has_waiters = atomic_load(&k->shared.waiters) > 0;
+    k->is_active |= has_waiters || n->barrier.has_lock_request;
+    if (!k->is_active) return;
+    detect_stall(n);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->stage == LINK_TALKING) take_messages(n, n->links[i]);
+    }
+    if (!has_waiters) k->timestamp = 0;
+    if (has_waiters && k->timestamp == 0) k->timestamp = ++k->clock;
+    struct survey s = { .is_disk_stuck = is_disk_stuck(n) };
+    s.is_withdrawn = s.is_disk_stuck || n->catch_up.state != CATCH_UP_DONE || initial_sync_blocks(n) ||
+                     n->journal_full || n->stopping;
+    s.is_wanted = (is_in_use(n) || has_waiters) && !s.is_withdrawn;
+    collect(n, &s);
+    if (gives_up(n, &s)) {
+        s.valid_until_ms = n->now_ms + n->barrier.timeout_ms / 2;
+        s.is_partial = true;
+    }
+    k->is_timed = has_waiters || s.is_wanted || s.skips_member || k->withdrawn_ms > 0;
+    if (!admit(n, &s)) return;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (has_request(n->links[i])) answer(n, n->links[i], &s);
+    }
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lock: the region lock, under which commands of the level `exact` run (docs/design/EXACT.md). It is Ricart-Agrawala
+ * mutual exclusion in which a permission is the reply to a barrier (barrier.h), and so follows the peer's writes.
+ * Private to src/node; clients see node/admission.h.
+ *
+ *  (1) The node holds the lock while it has the permission of every member of its region that is not silent.
+ *  (2) It grants a peer's request once it has no holders, unless its own waiters have an older Lamport timestamp.
+ *      While a peer waits, new clients queue.
+ *  (3) A grant ends the node's permission from that peer, and voids its open request to it.
+ *  (4) A permission ends 3/4 of the timeout after it was requested, before the peer could go on without this node.
+ *      A lock in use is renewed in the background.
+ *  (5) A peer is silent after one timeout without a timely permission or BARRIER_BUSY, until it sends one of those or
+ *      a request. It has longer while its entries arrive. A node sends BARRIER_BUSY while it defers a request, unless
+ *      its disk is stuck.
+ *  (6) After its own stall, a node restarts all timeouts and considers no peer silent.
+ *  (7) Before it takes the lock, it fetches what its peers hold of unreachable members' writes.
+ *  (8) A node that catches up, or whose disk is stuck, does not compete for the lock. If that lasts for
+ *      CATCH_UP_TIMEOUTS timeouts, or the disk is full, its clients run without it. */
+#ifndef QUIPU_NODE_LOCK_H
+#define QUIPU_NODE_LOCK_H
+
+#include "node/admission.h"
+
+struct lock {
+    struct region_lock shared;
+    bool is_active; /* a client or a peer has asked for it since the start */
+    bool is_timed;  /* the node has to be stepped every barrier_period_ms */
+    uint64_t clock;
+    uint64_t timestamp; /* of the waiters; 0: there are none */
+    uint64_t step_ms, resumed_ms, used_ms;
+    uint64_t withdrawn_ms;          /* since when clients have waited under rule (8); 0: they have not */
+    uint64_t synced, sync_began_ms; /* the last append seen synced, and since when a later one waits; 0: none does */
+};
+
+struct node;
+
+/* Call after catch_up_step. */
+void lock_step(struct node *n);
+
+#endif

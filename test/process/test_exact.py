@@ -1,0 +1,276 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Decisions on shared state: concurrent clients on all nodes under `exact`, and nodes that stall, die or restart."""
+import itertools
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import QUIPU, clean_environment, wait_mesh
+from raw_resp import Raw, encode
+from test_versions import earlier  # noqa: F401
+from waiting import SLOW, eventually, pass_time
+
+EXACT = ("--consistency", "exact")
+PATIENT = ("--barrier-timeout-ms", 60000, "--peer-timeout-ms", 60000)  # so that a busy machine causes no fallback
+STALL_S = 0.9  # longer than an idle node can overlook
+TOKEN_BUCKET = """local left = tonumber(redis.call('GET', KEYS[1]) or ARGV[1])
+    if left == 0 then return 0 end
+    redis.call('SET', KEYS[1], left - 1, 'EX', 600) return 1"""
+TAKE_SLOT = "if tonumber(redis.call('GET', KEYS[1]) or 0) < 50 then return redis.call('INCR', KEYS[1]) end"
+
+
+def level(node, wanted="exact"):
+    return node.http.get(f"/count?consistency={wanted}").headers["Quipu-Consistency"]
+
+
+def wait_exact(nodes):
+    for node in nodes:
+        node.wait_ready()
+        eventually(lambda: level(node) == "exact", 15, f"{node.id} has the whole region's permission")
+    return nodes
+
+
+def start(cluster, count, *flags):
+    return wait_exact(cluster.start(count, *flags))
+
+
+def connect(node):
+    return Raw(node.host, node.port)
+
+
+def on_all(nodes, function, clients_per_node=4):
+    """Calls function with each of several concurrent clients, and joins the lists that it returns."""
+    clients = [node.redis() for node in nodes for _ in range(clients_per_node)]
+    with ThreadPoolExecutor(len(clients)) as pool:
+        return [item for items in pool.map(function, clients) for item in items]
+
+
+def stall(node, meanwhile):
+    node.freeze()
+    result = meanwhile()
+    pass_time(STALL_S)
+    return result
+
+
+@pytest.mark.parametrize("mode", [("--durability", "sync"), ("--durability", "async"), ("--data-dir", "none")])
+def test_limiters_admit_exactly_their_limit(cluster, mode):
+    nodes = start(cluster, 3, *PATIENT, *EXACT, *mode)
+    assert sorted(on_all(nodes, lambda client: [client.incr("window") for _ in range(50)])) == list(range(1, 601))
+    assert sum(on_all(nodes, lambda client: [client.eval(TOKEN_BUCKET, 1, "bucket", 10) for _ in range(5)])) == 10
+
+    def take(pipe):
+        used = int(pipe.get("watched") or 0)
+        pipe.multi()
+        pipe.set("watched", min(used + 1, 20))
+        return used < 20
+    assert sum(on_all(nodes, lambda client: [client.transaction(take, "watched", value_from_callable=True)
+                                             for _ in range(3)])) == 20
+
+
+def test_a_ban_outlasts_the_next_hit_on_another_node(cluster):
+    a, b, _ = nodes = start(cluster, 3, *PATIENT, *EXACT)
+    banning, hitting = connect(a), connect(b)
+
+    def hit(key):
+        return [("MULTI",), ("SET", key, 0, "EX", 2, "NX"), ("INCR", key), ("EXEC",)]
+    for key in range(100):
+        banning.ask("SET", key, 6, "EX", 3600)
+        assert hitting.ask_all(hit(key))[-1] == b"*2\r\n$-1\r\n:7\r\n"
+    assert all(node.redis().ttl(key) > 3000 for node in nodes for key in (0, 50, 99))
+
+
+@pytest.mark.parametrize("consistency", ["local", "fresh", "exact"])
+def test_a_woken_node_catches_up_before_it_decides(cluster, consistency):
+    """Its clients' requests are already in its sockets when it wakes."""
+    a, _, c = nodes = start(cluster, 3, "--consistency", consistency, "--barrier-timeout-ms", 500)
+    a.redis().hincrby("usage", "customer", 100)
+    eventually(lambda: c.redis().hget("usage", "customer") == b"100")
+    other, seeding, hitting, collecting = connect(a), connect(c), connect(c), connect(c)
+    assert [client.ask("PING") for client in (seeding, hitting, collecting)] == [b"+PONG\r\n"] * 3
+    collect, keys = [("MULTI",), ("HVALS", "usage"), ("DEL", "usage"), ("EXEC",)], range(300)
+
+    def decide_elsewhere():
+        other.ask_all(command for key in keys for command in (("SET", key, 1000, "NX", "EX", 600),
+                                                              ("INCRBY", key, 500)))
+        other.ask("SET", "banned", 6, "EX", 3600)
+        return other.ask_all(collect)[-1]
+    assert stall(c, decide_elsewhere) == b"*2\r\n*1\r\n$3\r\n100\r\n:1\r\n"
+    seeding.socket.sendall(b"".join(encode(("SET", key, 1500, "NX", "EX", 600)) for key in keys))
+    hitting.socket.sendall(encode(("SET", "banned", 0, "EX", 2, "NX")) + encode(("INCR", "banned")))
+    collecting.socket.sendall(b"".join(map(encode, collect)))
+    c.thaw()
+    assert {seeding.read() for _ in keys} == {b"$-1\r\n"}
+    assert [hitting.read(), hitting.read()] == [b"$-1\r\n", b":7\r\n"]
+    assert [collecting.read() for _ in collect][-1] == b"*2\r\n*0\r\n:0\r\n"
+    for node in nodes:
+        assert set(node.redis().mget(keys)) == {b"1500"} and node.redis().ttl("banned") > 3000
+    assert c.metric("quipu_stalls_total") >= 1
+
+
+def test_a_restarted_node_catches_up_but_increments_do_not_wait(cluster):
+    a, b = start(cluster, 2, *PATIENT)
+    b.increment()
+    b.kill()
+    assert a.redis().set("k", 5)
+    a.freeze()
+    b.start()
+    deciding = connect(b)
+    deciding.send("SETNX", "k", 9)
+    eventually(lambda: b.metric("quipu_catch_up_waits_total") == 1)
+    assert b.redis().incr("other") == 1 == b.increment(counter="another")
+    a.thaw()
+    assert deciding.read() == b":0\r\n"
+
+
+@pytest.mark.parametrize("consistency", ["local", "exact"])
+def test_a_woken_node_discards_what_closed_connections_would_decide(cluster, consistency):
+    node, _ = start(cluster, 2, "--consistency", consistency)
+    abandoned = [[("EVAL", TAKE_SLOT, 1, "gauge")]] * 10 + [
+        [("INCR", "before"), ("SET", "window", 0, "NX", "EX", 9), ("INCR", "window")],
+        [("MULTI",), ("INCR", "gauge"), ("GETDEL", "before"), ("EXEC",)]]
+    counted = [[("INCR", "hits"), ("EXPIRE", "hits", 600)], [("MULTI",), ("INCR", "hits"), ("EXEC",)]]
+
+    def send_and_close():
+        for commands in abandoned + counted:
+            with node.connect() as connection:
+                connection.sendall(b"".join(map(encode, commands)))
+        with node.connect() as connection:
+            connection.sendall(b"POST /v1/counters/gauge/increment HTTP/1.1\r\nHost: localhost\r\n"
+                               b'Content-Length: 11\r\n\r\n{"upper":9}')
+        patient = connect(node)
+        patient.send("EVAL", TAKE_SLOT, 1, "patient")
+        return patient
+    patient = stall(node, send_and_close)
+    node.thaw()
+    assert patient.read() == b":1\r\n"
+    eventually(lambda: node.metric("quipu_requests_discarded_total") == len(abandoned) + 1)
+    client = node.redis()
+    eventually(lambda: client.mget("gauge", "window", "before", "hits") == [None, None, b"1", b"2"])
+    assert client.ttl("hits") > 0
+
+
+@pytest.mark.parametrize("fault", ["kill", "freeze", "stop"])
+def test_a_failed_node_costs_the_others_one_timeout_and_no_error(cluster, fault):
+    *survivors, failing = nodes = start(cluster, 3, *EXACT)
+    assert failing.redis().incr("k") == 1 and survivors[0].redis().incr("k") == 2
+    assert failing.redis().get("k") == b"2", "it holds the lock when it fails"
+    getattr(failing, fault)()
+
+    def timed(client):
+        began = time.monotonic()
+        return client.incr("k"), time.monotonic() - began
+    values, waits = zip(*on_all(survivors, lambda client: [timed(client) for _ in range(25)], 2))
+    assert sorted(values) == list(range(3, 103)) and max(waits) < 0.6 * SLOW
+    assert level(survivors[0]) == "local" and survivors[0].metric("quipu_lock_fallbacks_total") > 0
+    (failing.thaw if fault == "freeze" else failing.start)()
+    assert sorted(on_all(nodes, lambda client: [client.incr("k") for _ in range(10)], 2)) == list(range(103, 163))
+    wait_exact(nodes)
+
+
+def test_a_long_script_is_awaited_but_an_idle_or_slow_client_is_not(cluster):
+    a, b = start(cluster, 2, *EXACT, "--barrier-timeout-ms", 400, "--script-timeout-ms", 1000)
+    unread, unfinished, watching, scripted = (connect(a) for _ in range(4))
+    a.redis().hset("large", mapping=dict.fromkeys(range(5000), 1))
+    unread.socket.sendall(encode(("HGETALL", "large")) * 300)
+    unfinished.socket.sendall(encode(("GET", "k")) + encode(("INCR", "k"))[:-3])
+    assert watching.ask_all([("WATCH", "k"), ("MULTI",), ("INCR", "k")])[-1] == b"+QUEUED\r\n"
+    assert b.redis().incr("k") == 1
+    assert watching.ask("EXEC") == b"*-1\r\n"
+    timeouts, waits = b.metric("quipu_barrier_timeouts_total"), b.metric("quipu_lock_waits_total")
+    scripted.send("EVAL", "redis.call('INCR', KEYS[1]) while true do end", 1, "k")
+    eventually(lambda: b.redis().get("k") == b"2", 10, "the script's write is seen")
+    assert b"time limit" in scripted.read() and b.metric("quipu_lock_waits_total") > waits
+    assert b.metric("quipu_barrier_timeouts_total") == timeouts
+
+
+def test_level_of_a_connection_or_request(cluster):
+    nodes = start(cluster, 3, *PATIENT)
+    clients = [connect(node) for node in nodes]
+    for client in clients:
+        assert client.ask_all([("QUIPU.CONSISTENCY", "EXACT"), ("QUIPU.CONSISTENCY",)])[1] == b"$5\r\nexact\r\n"
+
+    def over_http(node):
+        http = node.new_http()
+        return [http.post("/v1/counters/k/increment?consistency=exact").json["value"] for _ in range(40)]
+    with ThreadPoolExecutor(6) as pool:
+        results = [pool.map(over_http, nodes),
+                   pool.map(lambda client: [int(client.ask("INCR", "k")[1:]) for _ in range(40)], clients)]
+        assert sorted(value for result in results for values in result for value in values) == list(range(1, 241))
+    clients[0].ask_all(("SET", key, 1) for key in range(20000))
+    assert clients[1].ask("FLUSHALL") == b"+OK\r\n" and clients[2].ask("DBSIZE") == b":0\r\n"
+
+
+def test_only_nodes_of_one_region_wait_for_each_other(cluster):
+    a, b = start(cluster, 2, *PATIENT, *EXACT, "--region", "eu")
+    far = cluster.new(*PATIENT, "--region", "us", peers=[a]).start()
+    wait_mesh([a, b, far])
+    for node in a, b:
+        eventually(lambda: node.members()[far.id].get("region") == "us")
+    assert [a.members()[b.id][field] for field in ("consistency", "region")] == ["exact", "eu"]
+    status = subprocess.run([QUIPU, "status", "--node", a.id], env=clean_environment(), capture_output=True, text=True,
+                            check=True, timeout=30).stdout
+    shown = {line.split()[0]: line.split()[-3:] for line in status.splitlines()}
+    assert [shown[node.id][:2] for node in (a, b, far)] == [["exact", "eu"], ["exact", "eu"], ["local", "us"]]
+    assert [shown[node.id][2] for node in (a, b, far)].count("primary") == 1
+    far.freeze()
+    assert sorted(on_all([a, b], lambda client: [client.incr("k") for _ in range(10)])) == list(range(1, 81))
+    assert (level(a), level(b, "fresh")) == ("exact", "fresh")
+    assert connect(a).ask_all([("QUIPU.CONSISTENCY", "local"), ("EXPIRE", "missing", 9)])[1] == b":0\r\n"
+    far.thaw()
+    eventually(lambda: far.redis().get("k") == b"80")
+
+
+def test_an_unknown_script_waits_one_barrier_timeout(cluster):
+    node, peer = start(cluster, 2, "--barrier-timeout-ms", 100)
+    peer.freeze()
+    began = time.monotonic()
+    assert connect(node).ask("EVALSHA", "0" * 40, 0).startswith(b"-NOSCRIPT")
+    assert time.monotonic() - began < 0.6 * SLOW
+
+
+def test_writes_wait_while_a_node_changes_its_replica_id(cluster):
+    """A busy node that restarts while a member is away does that, in order to go on collecting garbage."""
+    node, peer, _ = nodes = start(cluster, 3, "--outage-grace-ms", 500)
+    node.increment()
+    for each in nodes:
+        each.kill()
+    peer.start()
+    node.start().wait_ready()
+    client = eventually(lambda: node.redis() if node.redis().expire("default", 600) else None)
+
+    def create_keys(number):
+        with client.pipeline(transaction=False) as pipe:
+            for key in range(2000):
+                pipe.set(f"{number}:{key}", 1, px=1)
+            pipe.execute()
+
+    def until_rotated(write):
+        rounds = itertools.count()
+        eventually(lambda: [write(next(rounds)) for _ in range(5)] and node.log_lines("new replica ID"), 40)
+        return next(rounds)
+    http = node.new_http()
+    writers = [lambda _: client.incr("k"), lambda _: client.pipeline().incr("k").execute(),
+               lambda _: client.eval("return redis.call('INCR', KEYS[1])", 1, "k"),
+               lambda _: http.post("/v1/counters/k/increment").json["value"], create_keys]
+    with ThreadPoolExecutor(len(writers)) as pool:
+        counts = list(pool.map(until_rotated, writers))
+    assert int(client.get("k")) == sum(counts[:-1])
+
+
+def test_no_node_waits_for_the_previous_release(cluster, earlier):  # noqa: F811
+    old = cluster.new(*PATIENT)
+    old.program = earlier
+    old.start().increment()
+    a = cluster.new(*PATIENT, *EXACT, peers=[old]).start()
+    b = cluster.new(*PATIENT, *EXACT, peers=[old, a]).start()
+    wait_mesh([old, a, b])
+    for node in a, b:
+        node.wait_ready()
+        eventually(lambda: node.members()[old.id].get("version"))
+    old.freeze()
+    stall(a, lambda: None)
+    a.thaw()
+    assert sorted(on_all([a, b], lambda client: [client.incr("k") for _ in range(10)])) == list(range(1, 81))
+    assert level(a) == "local" and a.metric("quipu_barrier_timeouts_total") == 0
