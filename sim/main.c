@@ -3,6 +3,7 @@
  *
  * Each process takes every nth seed. What it counted, and which seed it is at, lie in memory shared with the parent, so
  * that a crash in the core names its seed as well. */
+#include "sim/exact/exact.h"
 #include "sim/options.h"
 #include "sim/run.h"
 #include "sim/scenarios/scenarios.h"
@@ -51,10 +52,16 @@ static double cpu_seconds(int who)
 
 /* --- one process --- */
 
+static bool adds_exact_run(const struct sim_arguments *a, uint64_t seed)
+{
+    return exact_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0;
+}
+
 /* Lives through the seed, as a scenario or at random (NULL), and returns the trace. */
 static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct scenario *scenario, struct tally *tally)
 {
     tally->trace = 0;
+    if (!scenario && adds_exact_run(a, seed)) story_exact(seed, tally);
     if (scenario)
         scenario->run(seed, tally);
     else

@@ -11,6 +11,7 @@ sim_sources = files(
   'report.c',
   'run.c',
 )
+subdir('exact')
 subdir('oracle')
 subdir('scale')
 subdir('scenarios')

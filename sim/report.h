@@ -23,6 +23,9 @@
     X(ANSWER_DURABLE, "4: what is answered is written, or synced")                                                     \
     X(ACKED, "4: who is counted as having a write has it on disk")                                                     \
     X(BARRIER, "a read barrier ends in time, and a complete one covers all acknowledged writes")                       \
+    X(LINEARIZABLE, "transactions under the region lock are linearizable")                                             \
+    X(LOCK_WAIT, "... and wait for a bounded time")                                                                    \
+    X(CAUGHT_UP, "after a stall or restart, a read sees what the peers had acknowledged")                              \
     X(LEFT, "4: ... and who was told that it has left had nothing on its disk that is not on another")                 \
     X(BOOT_FIRST, "4: no own entry before the record of its boot is durable")                                          \
     X(COMMIT_WHOLE, "5: a commit holds each change since the last, to the last increment")                             \

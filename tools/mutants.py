@@ -23,9 +23,10 @@ from pathlib import Path
 from typing import NamedTuple, Optional
 
 from mutant_list import MUTANTS as CORE_MUTANTS, Mutant
+from mutant_list_exact import EXACT_MUTANTS
 from mutant_list_gc import GC_MUTANTS
 
-MUTANTS = CORE_MUTANTS + GC_MUTANTS
+MUTANTS = CORE_MUTANTS + GC_MUTANTS + EXACT_MUTANTS
 
 ROOT = Path(__file__).resolve().parent.parent
 STARTS = (1_000_000_000, 2_000_000_000, 3_000_000_000, 4_000_000_000, 5_000_000_000)

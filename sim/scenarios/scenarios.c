@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/scenarios/scenarios.h"
 
+#include "sim/exact/exact.h"
 #include "sim/scenarios/stories.h"
 #include "sim/scenarios/stories_ids.h"
 
@@ -91,6 +92,9 @@ static const struct scenario scenarios[] = {
     { "SIM-40", "read barriers make sequential commands exact, and skip a stalled or dead peer", story_read_barrier },
     { "SIM-40b", "a poll waits for every member, and for uncommitted writes", story_poll },
     { "SIM-40c", "a barrier reply that arrives before its entries does not count", story_barrier_after_lost_entries },
+    { "SIM-41", "a random run under the region lock is linearizable", story_exact },
+    { "SIM-41b", "a node with a long backlog does not block its region", story_exact_with_backlog },
+    { "SIM-41c", "a node warns when its clients wait for a distant peer", story_exact_at_a_distance },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       story_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", story_extension_by_an_excused_member },

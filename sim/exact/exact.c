@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/exact/exact.h"
+
+#include "node/internal.h"
+#include "node/replication/fork.h"
+#include "sim/exact/worker.h"
+#include "sim/scenarios/stories.h"
+#include "sim/world/world.h"
+
+#define WORKERS_PER_NODE 2u
+#define FOUNDED_MS 5000u
+#define WAIT_MS_MAX 600u
+#define SCRIPT_MS_MAX 500u
+#define BACKLOG_KEYS 13000u
+#define NOTICED_STALL_MS 750u /* an idle node plans its next step up to a heartbeat ahead */
+
+enum strike {
+    STRIKE_BREAK,
+    STRIKE_ROTATE,
+    STRIKE_CUT,
+    STRIKE_PAUSE,
+    STRIKE_SHORT_PAUSE,
+    STRIKE_KILL,
+    STRIKE_POWER,
+    STRIKE_STOP,
+    STRIKE_DISK,
+    STRIKE_COUNT
+};
+
+struct exact {
+    struct sim *sim;
+    struct linearizability history;
+    struct workload loads[EXACT_NODES_MAX];
+    struct sim_worker workers[EXACT_NODES_MAX * WORKERS_PER_NODE];
+};
+
+static uint32_t pick(struct sim *s, const uint32_t *choices, uint32_t count)
+{
+    return choices[sim_random(s, count - 1)];
+}
+
+static void read_local(struct exact *e, uint32_t node)
+{
+    const struct machine *m = sim_machine(e->sim, node);
+    if (m->up && !m->paused && !catch_up_is_needed(node_admission(m->node).catch_up, sim_node_ms(e->sim, node)))
+        linearizability_read_local(&e->history, node);
+}
+
+/* Workers run first, so after a stall they act before their node has noticed it. */
+static void serve(struct exact *e, uint32_t ms)
+{
+    for (uint32_t i = 0; i < ms; i++) {
+        for (uint32_t node = 0; node < e->sim->options.nodes; node++) read_local(e, node);
+        for (uint32_t k = 0; k < e->sim->options.nodes * WORKERS_PER_NODE; k++)
+            sim_worker_step(&e->workers[k], &e->history, &e->loads[e->workers[k].node]);
+        sim_run_ms(e->sim, 1);
+        linearizability_poll(&e->history);
+    }
+}
+
+static void partition(struct exact *e, uint32_t node, uint32_t length_ms)
+{
+    struct sim *s = e->sim;
+    for (uint32_t other = 0; other < s->options.nodes; other++) {
+        if (other == node || sim_random(s, 2) == 0) continue;
+        sim_cut(s, node, other);
+        if (sim_random(s, 3) > 0) sim_cut(s, other, node);
+        linearizability_cut(&e->history, node, other, s->now_ms + length_ms);
+    }
+    serve(e, length_ms);
+    sim_mend_all(s);
+}
+
+static bool is_down(struct exact *e, uint32_t node)
+{
+    serve(e, 1);
+    return !sim_is_up(e->sim, node);
+}
+
+static void crash(struct exact *e, uint32_t node, enum strike strike, uint32_t length_ms)
+{
+    struct sim *s = e->sim;
+    (strike == STRIKE_KILL ? sim_kill : strike == STRIKE_POWER ? sim_power_cut : sim_stop)(s, node);
+    while (!is_down(e, node)) continue;
+    serve(e, length_ms);
+    sim_start(s, node);
+    linearizability_restarted(&e->history, node, strike != STRIKE_POWER || !s->options.async);
+}
+
+static void fail_node(struct exact *e, uint32_t node, enum strike strike, uint32_t length_ms)
+{
+    struct sim *s = e->sim;
+    linearizability_fault_begins(&e->history, node);
+    if (strike == STRIKE_DISK) {
+        sim_hold_disk(s, node, true);
+        serve(e, length_ms < 1000 ? length_ms : 1000); /* later its clients would run without the lock */
+        sim_hold_disk(s, node, false);
+    } else if (strike == STRIKE_PAUSE) {
+        sim_pause(s, node);
+        serve(e, length_ms);
+        sim_resume(s, node);
+    } else {
+        crash(e, node, strike, length_ms);
+    }
+    const bool must_catch_up = strike == STRIKE_PAUSE ? length_ms >= NOTICED_STALL_MS : strike != STRIKE_DISK;
+    linearizability_fault_ends(&e->history, node, must_catch_up);
+}
+
+/* A stall too short to start a catch-up, just after the node has asked for the lock. Its disk is slow to resume, so the
+ * replies in its sockets are read before the entries behind them are merged. */
+static void stall_while_asking(struct exact *e, uint32_t node)
+{
+    struct sim *s = e->sim;
+    for (uint32_t ms = 0; ms < 500 && e->workers[node].state != WORKER_WAITING; ms++) serve(e, 1);
+    fail_node(e, node, STRIKE_PAUSE, BARRIER_TIMEOUT_MS_DEFAULT + sim_random(s, 250));
+    sim_hold_disk(s, node, true);
+    serve(e, sim_random(s, 10));
+    sim_hold_disk(s, node, false);
+}
+
+static void strike_once(struct exact *e)
+{
+    static const uint32_t lengths_ms[] = { 20, 110, 200, 300, 600, 1000, 4500 };
+    struct sim *s = e->sim;
+    const uint32_t nodes = s->options.nodes, node = sim_random(s, nodes - 1);
+    const uint32_t length_ms = pick(s, lengths_ms, sizeof lengths_ms / sizeof *lengths_ms) + sim_random(s, 50);
+    const enum strike strike = (enum strike)sim_random(s, STRIKE_COUNT - 1);
+    sim_moment(s, node, "strike", strike, length_ms);
+    if (strike == STRIKE_BREAK)
+        sim_break_links(s, node, (node + 1 + sim_random(s, nodes - 2)) % nodes);
+    else if (strike == STRIKE_ROTATE)
+        fork_rotate(sim_node(s, node));
+    else if (strike == STRIKE_CUT)
+        partition(e, node, length_ms);
+    else if (strike == STRIKE_SHORT_PAUSE)
+        stall_while_asking(e, node);
+    else
+        fail_node(e, node, strike, length_ms);
+}
+
+static void draw_clients(struct exact *e)
+{
+    static const uint32_t think_ms[] = { 2, 10, 60, 400 }, write_percents[] = { 0, 30, 100, 100 };
+    struct sim *s = e->sim;
+    const uint32_t nodes = s->options.nodes, script_ms = sim_random(s, 4) == 0 ? SCRIPT_MS_MAX : 0;
+    for (uint32_t node = 0; node < nodes; node++) {
+        struct workload *load = &e->loads[node];
+        load->think_ms_max = pick(s, think_ms, 4);
+        load->write_percent = pick(s, write_percents, 4);
+        load->script_ms_max = script_ms;
+        load->wait_ms_max =
+            WAIT_MS_MAX + 2 * nodes * script_ms; /* a node may get a second turn before a request arrives */
+    }
+    for (uint32_t k = 0; k < nodes * WORKERS_PER_NODE; k++) e->workers[k].node = k % nodes;
+}
+
+static void begin(struct exact *e, const struct sim_options *options, struct tally *tally)
+{
+    *e = (struct exact){ .sim = sim_new(options) };
+    e->sim->tally = tally;
+    e->history.sim = e->sim;
+    draw_clients(e);
+    sim_start_all(e->sim);
+    sim_run_ms(e->sim, FOUNDED_MS);
+}
+
+void story_exact(uint64_t seed, struct tally *tally)
+{
+    struct random random;
+    random_init(&random, seed * 32452843 + 7);
+    struct sim_options options = {
+        .seed = seed, .unchecked = true, .tidies = true, .seeds = 2, .backoff_ms_max = 1000
+    };
+    options.nodes = 2 + (uint32_t)random_below(&random, EXACT_NODES_MAX - 1);
+    options.async = random_below(&random, 2) == 0;
+    options.latency_ms_max = 1 + (uint32_t)random_below(&random, 8);
+    options.sync_ms_max = 1 + (uint32_t)random_below(&random, 10);
+    options.write_ms_max = (uint32_t)random_below(&random, 3);
+    struct exact e;
+    begin(&e, &options, tally);
+    serve(&e, 500);
+    for (uint32_t faults = 1 + sim_random(e.sim, 3); faults > 0; faults--) {
+        strike_once(&e);
+        serve(&e, WAIT_MS_MAX + 200 + (sim_random(e.sim, 3) == 0 ? RECONNECT_MS : sim_random(e.sim, 500)));
+    }
+    sim_free(e.sim);
+}
+
+void story_exact_with_backlog(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .link_bytes_per_ms = 50 }, tally);
+    serve(&e, 500);
+    linearizability_fault_begins(&e.history, 2);
+    sim_kill(e.sim, 2);
+    serve(&e, SCRIPT_MS_MAX);
+    for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = true;
+    serve(&e, 4 * SCRIPT_MS_MAX);
+    story_add_many(e.sim, 0, "backlog", BACKLOG_KEYS);
+    sim_run_ms(e.sim, FOUNDED_MS);
+    for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = false;
+    e.loads[2].wait_ms_max += CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT;
+    sim_start(e.sim, 2);
+    linearizability_restarted(&e.history, 2, true);
+    linearizability_fault_ends(&e.history, 2, true);
+    serve(&e, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
+    story_expect(e.sim, sim_node(e.sim, 2)->catch_up.state == CATCH_UP_BLOCKING, "the transfer is still under way");
+    serve(&e, 3000);
+    sim_free(e.sim);
+}
+
+void story_exact_at_a_distance(uint64_t seed, struct tally *tally)
+{
+    const bool is_far = seed % 2;
+    const uint32_t latency_ms = is_far ? 12 : 8;
+    struct exact e;
+    begin(&e,
+          &(struct sim_options){
+              .seed = seed, .nodes = 2, .unchecked = true, .latency_ms_min = latency_ms, .latency_ms_max = latency_ms },
+          tally);
+    story_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == 0, "distance does not matter while nobody waits");
+    serve(&e, 2000);
+    story_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == is_far, "a node warns once of a far peer");
+    sim_free(e.sim);
+}

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/exact/linearizability.h"
+
+#include "keyspace/keyspace_change.h"
+#include "sim/world/world.h"
+
+#define DIGIT_BITS 15u
+#define COUNTER "counter"
+#define REGISTER "register"
+
+static bool is_recent(const struct linearizability *h, uint64_t ends_ms)
+{
+    return ends_ms == UINT64_MAX || (ends_ms > 0 && h->sim->now_ms < ends_ms + RECONNECT_MS);
+}
+
+static bool is_cut(const struct linearizability *h, uint32_t a, uint32_t b)
+{
+    return is_recent(h, h->cut_ends_ms[a][b]);
+}
+
+static bool is_failing(const struct linearizability *h, uint32_t node)
+{
+    return h->nodes[node].fault_ends_ms == UINT64_MAX;
+}
+
+/* Whether `node` may miss the latest transaction of `other`. */
+static bool is_excused(const struct linearizability *h, uint32_t node, uint32_t other)
+{
+    const struct node_history *o = &h->nodes[other];
+    return other != node && (is_cut(h, node, other) || (is_recent(h, o->fault_ends_ms) && !o->has_run_since_fault));
+}
+
+/* Whether it may miss writes of `writer` that a third node has seen. Those of a failed node have to be relayed, but
+ * once it is back they come over its own link. */
+static bool is_relay_excused(const struct linearizability *h, uint32_t node, uint32_t writer)
+{
+    return is_cut(h, node, writer) || (!is_failing(h, writer) && is_excused(h, node, writer));
+}
+
+static struct counts read_counts(struct linearizability *h, uint32_t node)
+{
+    const uint64_t value = (uint64_t)sim_value(h->sim, node, COUNTER);
+    struct counts counts;
+    for (uint32_t i = 0; i < EXACT_NODES_MAX; i++) counts.of[i] = value >> i * DIGIT_BITS & ((1u << DIGIT_BITS) - 1);
+    return counts;
+}
+
+/* Returns whether the node has seen all writes, including the excused ones. */
+static bool check_counts(struct linearizability *h, uint32_t node, const struct counts *seen)
+{
+    bool has_all = true;
+    for (uint32_t other = 0; other < h->sim->options.nodes; other++) {
+        for (uint32_t writer = 0; writer < h->sim->options.nodes; writer++) {
+            const uint32_t earlier = h->nodes[other].last.of[writer];
+            if (seen->of[writer] >= earlier) continue;
+            has_all = false;
+            if (is_excused(h, node, other) || (writer != other && is_relay_excused(h, node, writer))) continue;
+            oracle_fail(h->sim, node, "LINEARIZABLE", "it sees %u writes of n%u, after n%u has seen %u",
+                        seen->of[writer], writer, other, earlier);
+        }
+    }
+    return has_all;
+}
+
+static void check_register(struct linearizability *h, uint32_t node)
+{
+    const struct seen seen = sim_look(h->sim, node, REGISTER);
+    if (seen.exists == (h->register_value != 0) && seen.value == h->register_value) return;
+    oracle_fail(h->sim, node, "LINEARIZABLE", "the register reads %lld after n%u has written %lld",
+                (long long)seen.value, h->register_writer, (long long)h->register_value);
+}
+
+static void write_both(struct linearizability *h, uint32_t node, bool has_all)
+{
+    struct node_history *own = &h->nodes[node];
+    struct keyspace *k = node_keyspace(sim_node(h->sim, node));
+    const struct bytes counter = bytes_of_text(COUNTER), name = bytes_of_text(REGISTER);
+    const int64_t value = sim_random(h->sim, 3) == 0 ? 0 : 1 + sim_random(h->sim, 1000000);
+    const struct change change = { .kind = value ? CHANGE_SET : CHANGE_DELETE, .amount = value, .life = LIFE_FOREVER };
+    struct seen seen;
+    struct changed changed;
+    REQUIRE(++own->last.of[node] < 1u << DIGIT_BITS);
+    REQUIRE(keyspace_add(k, keyspace_hash(k, counter), counter, INT64_C(1) << node * DIGIT_BITS, &seen) == ERR_OK);
+    REQUIRE(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed) == ERR_OK);
+    h->sim->tally->commands++;
+    h->register_value = value;
+    h->register_writer = node;
+    h->is_register_known = has_all && !is_failing(h, node);
+    if (own->pending_commit > 0 && own->pending_commit < seen.commit) return;
+    own->pending = own->last.of[node];
+    own->pending_commit = seen.commit;
+}
+
+void linearizability_run(struct linearizability *h, uint32_t node, bool writes)
+{
+    sim_tell_clock(h->sim, node);
+    const struct counts seen = read_counts(h, node);
+    const bool has_all = check_counts(h, node, &seen);
+    if (has_all && h->is_register_known) check_register(h, node);
+    h->sim->tally->checks[CHECK_LINEARIZABLE]++;
+    h->nodes[node].last = seen;
+    h->nodes[node].has_run_since_fault = !is_failing(h, node);
+    if (writes && keyspace_writes_refused(node_keyspace(sim_node(h->sim, node))) == ERR_OK)
+        write_both(h, node, has_all);
+}
+
+void linearizability_read_local(struct linearizability *h, uint32_t node)
+{
+    const struct counts seen = read_counts(h, node), *floor = &h->nodes[node].floor;
+    for (uint32_t writer = 0; writer < h->sim->options.nodes; writer++) {
+        if (floor->of[writer] == 0 || is_cut(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms)) continue;
+        h->sim->tally->checks[CHECK_CAUGHT_UP]++;
+        if (seen.of[writer] < floor->of[writer])
+            oracle_fail(h->sim, node, "CAUGHT_UP",
+                        "it reads %u writes of n%u, which had acknowledged %u before it woke", seen.of[writer], writer,
+                        floor->of[writer]);
+    }
+}
+
+void linearizability_poll(struct linearizability *h)
+{
+    for (uint32_t node = 0; node < h->sim->options.nodes; node++) {
+        struct node_history *own = &h->nodes[node];
+        const struct machine *m = sim_machine(h->sim, node);
+        if (own->pending_commit == 0 || !m->up || flush_acknowledged(&m->flush.state) < own->pending_commit) continue;
+        own->acknowledged = own->pending;
+        own->pending_commit = 0;
+    }
+}
+
+void linearizability_fault_begins(struct linearizability *h, uint32_t node)
+{
+    h->nodes[node].fault_ends_ms = UINT64_MAX;
+    h->nodes[node].has_run_since_fault = false;
+    h->nodes[node].floor = (struct counts){ 0 };
+    h->is_register_known &= h->register_writer != node;
+}
+
+void linearizability_fault_ends(struct linearizability *h, uint32_t node, bool must_catch_up)
+{
+    h->nodes[node].fault_ends_ms = h->sim->now_ms;
+    for (uint32_t writer = 0; writer < h->sim->options.nodes && must_catch_up; writer++) {
+        if (writer == node || is_cut(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms)) continue;
+        h->nodes[node].floor.of[writer] = h->nodes[writer].acknowledged;
+    }
+}
+
+/* What it had seen of others may not have reached its disk, and its unacknowledged writes may be lost. */
+void linearizability_restarted(struct linearizability *h, uint32_t node, bool keeps_acknowledged)
+{
+    struct node_history *own = &h->nodes[node];
+    const uint32_t kept = read_counts(h, node).of[node];
+    if (keeps_acknowledged && kept < own->acknowledged)
+        oracle_fail(h->sim, node, "LINEARIZABLE", "it has kept %u of %u acknowledged writes", kept, own->acknowledged);
+    own->last = (struct counts){ 0 };
+    own->last.of[node] = own->acknowledged = kept;
+    own->pending_commit = 0;
+    for (uint32_t other = 0; other < h->sim->options.nodes; other++) h->nodes[other].floor.of[node] = 0;
+}
+
+void linearizability_cut(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms)
+{
+    h->cut_ends_ms[a][b] = h->cut_ends_ms[b][a] = ends_ms;
+    h->nodes[a].floor.of[b] = h->nodes[b].floor.of[a] = 0;
+}
+
+bool linearizability_is_partitioned(const struct linearizability *h)
+{
+    bool has_cut = false;
+    for (uint32_t a = 0; a < h->sim->options.nodes; a++) {
+        for (uint32_t b = 0; b < a; b++) has_cut |= is_cut(h, a, b);
+    }
+    return has_cut;
+}
+
+bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node)
+{
+    bool has_fault = linearizability_is_partitioned(h);
+    for (uint32_t peer = 0; peer < h->sim->options.nodes; peer++)
+        has_fault |= peer != node && is_recent(h, h->nodes[peer].fault_ends_ms);
+    return !has_fault;
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* linearizability: judges transactions of the level `exact` by what they return.
+ *
+ * A transaction reads a counter and a register. A write also adds its node's own digit to the counter, and sets or
+ * deletes the register. The counter's value thus names the writes that the transaction saw. If each one sees all that
+ * earlier ones saw or wrote, the order of execution is a linearization, because each runs between its request and its
+ * reply. The register checks that sets and deletes follow the same order.
+ *
+ * A node may miss what another did before that node's fault, or while the two were partitioned, until
+ * RECONNECT_MS after the fault. Its own fault excuses nothing, nor does a broken link. */
+#ifndef QUIPU_SIM_LINEARIZABILITY_H
+#define QUIPU_SIM_LINEARIZABILITY_H
+
+#include "sim/sim.h"
+
+#define EXACT_NODES_MAX 4u
+#define RECONNECT_MS 6000u /* a dial that hangs, and a backoff */
+
+/* How many writes of each node. */
+struct counts {
+    uint32_t of[EXACT_NODES_MAX];
+};
+
+struct node_history {
+    struct counts last;       /* after its latest transaction */
+    struct counts floor;      /* that its `local` reads must see */
+    uint32_t acknowledged;    /* of its own writes */
+    uint32_t pending;         /* ... once the next commit is */
+    uint64_t pending_commit;  /* 0: all are */
+    uint64_t fault_ends_ms;   /* UINT64_MAX: it is failing now */
+    bool has_run_since_fault; /* so `last` is not excused */
+};
+
+struct linearizability {
+    struct sim *sim;
+    struct node_history nodes[EXACT_NODES_MAX];
+    uint64_t cut_ends_ms[EXACT_NODES_MAX][EXACT_NODES_MAX];
+    int64_t register_value; /* 0: absent */
+    uint32_t register_writer;
+    bool is_register_known; /* its writer had seen all earlier writes */
+};
+
+/* Executes and checks one transaction. The caller holds the region lock. */
+void linearizability_run(struct linearizability *h, uint32_t node, bool writes);
+/* Checks a read of the level `local` that the node has admitted. */
+void linearizability_read_local(struct linearizability *h, uint32_t node);
+/* Call every millisecond. */
+void linearizability_poll(struct linearizability *h);
+
+void linearizability_fault_begins(struct linearizability *h, uint32_t node);
+/* must_catch_up: it has restarted, or stalled for so long that it has to notice. */
+void linearizability_fault_ends(struct linearizability *h, uint32_t node, bool must_catch_up);
+/* Call after the restart. keeps_acknowledged: false after a power cut under `async`. */
+void linearizability_restarted(struct linearizability *h, uint32_t node, bool keeps_acknowledged);
+void linearizability_cut(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms);
+/* Whether a partition excuses anything now. */
+bool linearizability_is_partitioned(const struct linearizability *h);
+/* Whether no fault excuses this node now. */
+bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node);
+
+#endif
