@@ -26,7 +26,7 @@ function linkTo(node: string): Node {
 function newRow(node: string, isSelf: boolean): HTMLTableRowElement {
   const row = make('tr', { role: 'row' }, make('th', { role: 'rowheader', scope: 'row' }));
   row.cells[0]?.append(isSelf ? node : linkTo(node));
-  for (const label of ['', 'version', 'memory', 'disk', 'free', 'round trip', 'seen', 'lag']) {
+  for (const label of ['', 'consistency', 'region', 'version', 'memory', 'disk', 'free', 'round trip', 'seen', 'lag']) {
     row.append(make('td', { role: 'cell', 'data-label': label, ...(label ? { class: 'number' } : {}) }));
   }
   return row;
@@ -39,17 +39,19 @@ function roundTrip(ms: number): string {
 function resourcesOf(member: Member): string[] {
   const hasDisk = Boolean(member.disk_bytes || member.disk_free_bytes);
   const disk = [member.disk_bytes, member.disk_free_bytes].map((size) => (hasDisk ? bytes(size ?? 0) : '–'));
-  return [member.version ?? '–', member.memory_bytes ? bytes(member.memory_bytes) : '–', ...disk];
+  const settings = [member.consistency, member.region, member.version].map((text) => text ?? '–');
+  return [...settings, member.memory_bytes ? bytes(member.memory_bytes) : '–', ...disk];
 }
 
 /** The cells after the name. */
 function cellsOf(member: Member, isSelf: boolean): string[] {
-  if (isSelf) return ['this node', ...resourcesOf(member), '', '', ''];
+  const role = member.primary ? ', primary' : '';
+  if (isSelf) return [`this node${role}`, ...resourcesOf(member), '', '', ''];
   const heard = member.last_heard_ms < HEARD_NOW_MS ? 'now' : `${duration(member.last_heard_ms)} ago`;
   const lag = member.lag_entries === 0 ? 'none' : `${counted(member.lag_entries, 'change')}`;
   const hasLeft = member.state === 'left';
   const rtt = member.state === 'alive' ? roundTrip(member.rtt_ms) : '';
-  return [STATES[member.state], ...resourcesOf(member), rtt, heard, hasLeft ? '' : lag];
+  return [STATES[member.state] + role, ...resourcesOf(member), rtt, heard, hasLeft ? '' : lag];
 }
 
 export function showMembers(cluster: Cluster): void {

@@ -29,6 +29,9 @@ export interface Member {
   memory_bytes?: number;
   disk_bytes?: number;
   disk_free_bytes?: number;
+  consistency?: 'local' | 'fresh' | 'exact';
+  region?: string;
+  primary?: boolean;
 }
 
 export interface Cluster {
