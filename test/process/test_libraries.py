@@ -10,14 +10,17 @@ import json
 import select
 import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
 import redis
 
-from cluster import ROOT, Cluster, clean_environment, wait_digests
+from cluster import ROOT, Cluster, Process, clean_environment, free_port, wait_digests
 from npm_clients import start_node_js
 from programs import needs
+from raw_resp import Raw
 from waiting import eventually
 
 LIMIT = 10
@@ -29,6 +32,8 @@ ADDITIVE = ["flexible-ioredis", "flexible-node-redis", "fastify", "limits", "dja
 # These open it by setting 1, and only one of several concurrent SETs counts.
 SET_FIRST = ["express-ioredis", "express-node-redis", "laravel-throttle", "rack-attack-rails-cache"]
 LIBRARIES = ADDITIVE + SET_FIRST
+# These decide in one request and write in the next, so concurrent hits exceed the limit on Redis too.
+NOT_ATOMIC = ["laravel", "rack-attack-rails-cache"]
 
 
 def start_driver(language):
@@ -42,13 +47,13 @@ def start_driver(language):
 @pytest.fixture(scope="module")
 def call():
     @functools.cache
-    def driver(language):
+    def driver(language, instance):
         process = stack.enter_context(start_driver(language))
         stack.callback(process.kill)
         return process
 
-    def run(name, server, action, key, limit=LIMIT, seconds=LONG_WINDOW_S):
-        process = driver(DRIVERS[name.split("-")[0]])
+    def run(name, server, action, key, limit=LIMIT, seconds=LONG_WINDOW_S, instance=0):
+        process = driver(DRIVERS[name.split("-")[0]], instance)
         config = {"name": name, "host": server.host, "port": server.port, "limit": limit, "seconds": seconds}
         print(json.dumps([config, action, f"{name}:{key}"]), file=process.stdin, flush=True)
         assert select.select([process.stdout], [], [], 60)[0], f"{name} did not answer"
@@ -154,6 +159,47 @@ def test_counts_merge_after_nodes_opened_a_window_independently(call, cluster):
     wait_digests([*nodes, observer])
     counted = {name: LIMIT - sum(round_robin(call, name, [observer], "a", LIMIT)) for name in LIBRARIES}
     assert counted == dict.fromkeys(ADDITIVE, 9) | dict.fromkeys(SET_FIRST, 7)
+
+
+@pytest.fixture(scope="module")
+def balancer(tmp_path_factory):
+    """HAProxy, which hands connections to three `exact` nodes in turn."""
+    cluster, port = Cluster(tmp_path_factory.mktemp("balanced")), free_port()
+    with contextlib.ExitStack() as stack:
+        stack.callback(cluster.discard)
+        nodes = cluster.start(3, "--consistency", "exact", "--barrier-timeout-ms", 10000)
+        for node in nodes:
+            node.wait_ready()
+        config = cluster.folder / "haproxy.cfg"
+        config.write_text(f"global\n maxconn 500\nlisten resp\n mode tcp\n bind 127.0.0.1:{port}\n balance roundrobin\n"
+                          " timeout connect 10s\n timeout client 1h\n timeout server 1h\n"
+                          + "".join(f" server n{node.port} {node.host}:{node.port}\n" for node in nodes))
+        proxy = Process([needs("/usr/sbin/haproxy"), "-db", "-f", config], cluster.folder / "haproxy.log",
+                        clean_environment(), cluster.folder).popen
+        stack.callback(proxy.wait)
+        stack.callback(proxy.kill)
+        eventually(lambda: Raw("127.0.0.1", port).ask("PING") == b"+PONG\r\n", 10, "HAProxy answers")
+        yield SimpleNamespace(host="127.0.0.1", port=port, nodes=nodes)
+
+
+@pytest.mark.parametrize("name", LIBRARIES)
+def test_concurrent_instances_behind_a_balancer_admit_what_they_do_on_redis(call, balancer, redis_port, name):
+    def admitted(server):
+        def instance(number):
+            call(name, server, "hit", f"warm-up-{number}", instance=number)
+            together.wait(60)
+            hits = 0
+            for _ in range(LIMIT):
+                with one_at_a_time if name in NOT_ATOMIC else contextlib.nullcontext():
+                    hits += call(name, server, "hit", "shared", instance=number)
+            return hits
+        together, one_at_a_time = threading.Barrier(3), threading.Lock()
+        with ThreadPoolExecutor(3) as pool:
+            return sum(pool.map(instance, range(3)))
+
+    before = [node.metric("quipu_resp_commands_total") for node in balancer.nodes]
+    assert admitted(balancer) == LIMIT == admitted(SimpleNamespace(host="127.0.0.1", port=redis_port))
+    assert sum(node.metric("quipu_resp_commands_total") > was for node, was in zip(balancer.nodes, before)) > 1
 
 
 def test_a_library_that_needs_lists_is_reported(call, cluster):
