@@ -12,6 +12,8 @@ LIMITER = """local n = redis.call('INCR', KEYS[1])
 if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return {n, redis.call('PTTL', KEYS[1])}"""
 SYNC_CLUSTER = Config(nodes=3, sync=True)
+EXACT, EXACT_SYNC = Config(nodes=3, consistency="exact"), Config(nodes=3, sync=True, consistency="exact")
+EXACT_APART = Config(nodes=3, sync=True, consistency="exact", round_trip_ms=1)
 HIT_EXPIRE = "INCR {key}; EXPIRE {key} 3600"
 HIT_MULTI = "MULTI; INCR {key}; EXPIRE {key} 3600 NX; EXEC"
 HIT_SCRIPT = "EVALSHA {sha} 1 {key} 3600000"
@@ -44,10 +46,19 @@ ROWS: list[Workload] = [
     Throughput("cluster-hot", "INCR, 1,000 keys, 3 nodes", CLUSTER, keys=1000),
     Throughput("cluster-random", "INCR, random keys, 3 nodes", CLUSTER),
     Throughput("local", "INCR, 1,000 keys, no pipeline, 3 nodes", CLUSTER, keys=1000, pipeline=1),
-    Throughput("fresh", "`local` with --consistency fresh", Config(nodes=3, fresh=True), keys=1000, pipeline=1),
+    Throughput("fresh", "`local` with --consistency fresh", Config(nodes=3, consistency="fresh"), keys=1000,
+               pipeline=1),
+    Throughput("exact", "`local` with --consistency exact", EXACT, keys=1000, pipeline=1),
     Throughput("local-sync", "INCR, 1,000 keys, no pipeline, sync, 3 nodes", SYNC_CLUSTER, keys=1000, pipeline=1),
-    Throughput("fresh-sync", "`local-sync` with --consistency fresh", Config(nodes=3, sync=True, fresh=True),
+    Throughput("fresh-sync", "`local-sync` with --consistency fresh", Config(nodes=3, sync=True, consistency="fresh"),
                keys=1000, pipeline=1),
+    Throughput("exact-sync", "`local-sync` with --consistency exact", EXACT_SYNC, keys=1000, pipeline=1),
+    Throughput("local-one", "`local-sync` with all clients on one node", SYNC_CLUSTER, keys=1000, pipeline=1,
+               on_one_node=True),
+    Throughput("exact-one", "`exact-sync` with all clients on one node", EXACT_SYNC, keys=1000, pipeline=1,
+               on_one_node=True),
+    Throughput("exact-1ms", "`exact-sync` with a round trip of 1 ms between nodes", EXACT_APART, keys=1000, pipeline=1),
+    Throughput("exact-1ms-3", "`exact-1ms` with 3 connections", EXACT_APART, keys=1000, pipeline=1, connections=3),
     Ids("ids", "INCREX with an id (Redis: script), sync", SYNC),
     Ids("ids-steady", "a steady stream of ids that expire after 1 s", Config(id_window_s=1)),
     Http("http", "HTTP increment, one key"),

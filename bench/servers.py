@@ -14,6 +14,8 @@ from typing import Any, Callable, Iterator, Optional
 
 import redis
 
+from delay import Delay
+
 HOST = "127.0.0.1"
 TIMEOUT_S = 300
 DIE_WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
@@ -38,7 +40,8 @@ class Config:
     workers: int = 1  # Quipu only
     sync: bool = False  # fsync before every reply
     aof: bool = True  # Redis only
-    fresh: bool = False  # Quipu only
+    consistency: str = ""  # Quipu only
+    round_trip_ms: float = 0  # added between the servers
     max_memory: int = 0  # Quipu only
     id_window_s: int = 0  # 0: the default
 
@@ -50,19 +53,22 @@ class Server:
         self.reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.reservation.bind((HOST, 0))
         self.port = self.reservation.getsockname()[1]
+        self.delay = Delay(HOST, self.port, config.round_trip_ms) if config.round_trip_ms else None
+        self.peer_port: int = self.delay.port if self.delay else self.port
         if product.is_quipu:
-            options = ["serve", "--node-id", f"{HOST}:{self.port}", "--data-dir", str(folder / "data"),
+            options = ["serve", "--node-id", f"{HOST}:{self.peer_port}", "--listen", f"{HOST}:{self.port}",
+                       "--data-dir", str(folder / "data"),
                        "--discover", "off", "--workers", str(config.workers),
                        "--durability", "sync" if config.sync else "async",
-                       *(["--consistency", "fresh"] if config.fresh else []),
+                       *(["--consistency", config.consistency] if config.consistency else []),
                        *(["--max-memory", str(config.max_memory)] if config.max_memory else []),
                        *(["--id-window-ms", str(config.id_window_s * 1000)] if config.id_window_s else []),
-                       "--peers", f"{HOST}:{primary.port}" if primary else ""]
+                       "--peers", f"{HOST}:{primary.peer_port}" if primary else ""]
         else:
             options = ["--bind", HOST, "--port", str(self.port), "--dir", str(folder), "--save", "",
                        "--appendonly", "yes" if config.aof else "no", "--repl-diskless-sync-delay", "0",
                        "--appendfsync", "always" if config.sync else "everysec",
-                       *(["--replicaof", HOST, str(primary.port)] if primary else [])]
+                       *(["--replicaof", HOST, str(primary.peer_port)] if primary else [])]
         self.product, self.command, self.log = product, product.command + options, folder / "log"
         self.is_writable = product.is_quipu or primary is None
         self.call: Callable[..., Any] = redis.Redis.from_url(f"redis://{HOST}:{self.port}",
@@ -83,6 +89,8 @@ class Server:
         if self.process.poll() is None:
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
+        if self.delay:
+            self.delay.close()
 
     def failure(self, what: str) -> BenchError:
         return BenchError(f"{self.product.name} {what}; its log ends:\n{self.log.read_text(errors='replace')[-600:]}")

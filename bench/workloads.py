@@ -68,13 +68,15 @@ class Throughput(Workload):
     keys: Optional[int] = None  # default: --counters
     pipeline: int = 64
     connections: int = CONNECTIONS
+    on_one_node: bool = False  # otherwise the connections are divided among the writable servers
 
     def measure(self, servers: list[Server], size: Size) -> Results:
         keys, command = self.keys or size.counters, with_script(servers, self.command, self.script)
         fill(servers, self.setup, range(keys))
 
         def run(requests: float) -> tuple[int, float, float]:
-            result = redis_benchmark(writable(servers), command, keys, self.pipeline, self.connections, requests)
+            targets = servers[:1] if self.on_one_node else writable(servers)
+            result = redis_benchmark(targets, command, keys, self.pipeline, self.connections, requests)
             wait_replicated(servers)
             return result
 
