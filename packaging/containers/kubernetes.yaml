@@ -56,6 +56,7 @@ spec:
             - {name: PEERS, value: "quipu-0.quipu-peers,quipu-1.quipu-peers,quipu-2.quipu-peers"}
             - name: QUIPU_ALLOW_HOST
               value: "quipu,quipu.$(NAMESPACE),quipu.$(NAMESPACE).svc,quipu.$(NAMESPACE).svc.cluster.local"
+            - {name: QUIPU_CONSISTENCY, value: exact}
             - {name: QUIPU_USERS_FILE, value: /run/quipu/users}
             - {name: QUIPU_PEER_SECRET_FILE, value: /run/quipu/peers.secret}
             - {name: QUIPU_MAX_MEMORY, value: 512Mi}

@@ -74,6 +74,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Fresh reads miss a member. Restore it, or raise --barrier-timeout-ms if it is only slow.
+      - alert: QuipuLockFallbacks
+        expr: rate(quipu_lock_fallbacks_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Exact commands run without a member. Restore or forget it, or raise --barrier-timeout-ms.
   - name: quipu-ids
     rules:
       - alert: QuipuDuplicatesWaiting

@@ -147,6 +147,17 @@ tests:
               summary: Fresh reads miss a member. Restore it, or raise --barrier-timeout-ms if it is only slow.
   - interval: 1m
     input_series:
+      - { series: 'quipu_lock_fallbacks_total{instance="bad"}', values: '0+50x60' }
+      - { series: 'quipu_lock_fallbacks_total{instance="good"}', values: '50x60' }
+    alert_rule_test:
+      - alertname: QuipuLockFallbacks
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning }
+            exp_annotations:
+              summary: Exact commands run without a member. Restore or forget it, or raise --barrier-timeout-ms.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_duplicates_waiting{instance="bad"}', values: '3x60' }
       - { series: 'quipu_duplicates_waiting{instance="good"}', values: '0x59 3' }
     alert_rule_test:
