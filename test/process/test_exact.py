@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Decisions on shared state: concurrent clients on all nodes under `exact`, and nodes that stall, die or restart."""
 import itertools
-import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cluster import QUIPU, clean_environment, wait_mesh
+from cluster import wait_mesh
 from raw_resp import Raw, encode
+from test_cli import on_terminal
 from test_versions import earlier  # noqa: F401
 from waiting import SLOW, eventually, pass_time
 
@@ -209,11 +209,9 @@ def test_only_nodes_of_one_region_wait_for_each_other(cluster):
     for node in a, b:
         eventually(lambda: node.members()[far.id].get("region") == "us")
     assert [a.members()[b.id][field] for field in ("consistency", "region")] == ["exact", "eu"]
-    status = subprocess.run([QUIPU, "status", "--node", a.id], env=clean_environment(), capture_output=True, text=True,
-                            check=True, timeout=30).stdout
-    shown = {line.split()[0]: line.split()[-3:] for line in status.splitlines()}
-    assert [shown[node.id][:2] for node in (a, b, far)] == [["exact", "eu"], ["exact", "eu"], ["local", "us"]]
-    assert [shown[node.id][2] for node in (a, b, far)].count("primary") == 1
+    shown = on_terminal("status", node=a, environment={"NO_COLOR": "1"}).splitlines()
+    assert f"consistency exact, region eu: {', '.join(sorted([a.id, b.id]))}" in shown
+    assert f"consistency local, region us: {far.id}" in shown
     far.freeze()
     assert sorted(on_all([a, b], lambda client: [client.incr("k") for _ in range(10)])) == list(range(1, 81))
     assert (level(a), level(b, "fresh")) == ("exact", "fresh")

@@ -98,13 +98,6 @@ static void put_figures(struct sheet *t, const json_t *report)
         sheet_printf(t, COLOUR_NONE, "-");
 }
 
-static void put_role(struct sheet *t, const json_t *member)
-{
-    put_text(t, member, "consistency");
-    put_text(t, member, "region");
-    sheet_printf(t, COLOUR_NONE, json_is_true(json_object_get(member, "primary")) ? "primary" : "-");
-}
-
 static bool field_is_equal(const json_t *a, const json_t *b, const char *name)
 {
     const json_t *value = json_object_get(a, name), *other = json_object_get(b, name);
@@ -116,10 +109,12 @@ static bool has_same_level(const json_t *a, const json_t *b)
     return field_is_equal(a, b, "consistency") && field_is_equal(a, b, "region");
 }
 
-/* A terminal has no room for two more columns, so it gets a line for each level and region that occurs. */
+/* For a terminal: a line for each level and region that occurs, with its members unless all agree. */
 static void show_levels(struct output *out, const json_t *members)
 {
     const size_t count = json_array_size(members);
+    size_t reported = 0;
+    for (size_t i = 0; i < count; i++) reported += ask_text(json_array_get(members, i), "consistency") != NULL;
     for (size_t i = 0; i < count; i++) {
         const json_t *first = json_array_get(members, i);
         const char *level = ask_text(first, "consistency"), *region = ask_text(first, "region");
@@ -133,7 +128,7 @@ static void show_levels(struct output *out, const json_t *members)
         output_shown(out, bytes_of_text(level));
         if (region) buffer_text(&out->text, ", region ");
         if (region) output_shown(out, bytes_of_text(region));
-        for (size_t k = i; k < count && alike < count; k++) {
+        for (size_t k = i; k < count && alike < reported; k++) {
             const char *node = ask_text(json_array_get(members, k), "node");
             if (!node || !has_same_level(first, json_array_get(members, k))) continue;
             buffer_text(&out->text, k == i ? ": " : ", ");
@@ -201,8 +196,8 @@ static bool all_are_alive(const json_t *members)
 
 static int show_status(const struct options *o, struct output *out, const json_t *cluster)
 {
-    static const char *const titles[] = { "NODE",    "STATE",    "ADDRESS", "RTT",         "HEARD",  "LAG",
-                                          "VERSION", "COUNTERS", "MEMORY",  "CONSISTENCY", "REGION", "ROLE" };
+    static const char *const titles[] = { "NODE", "STATE",   "ADDRESS",  "RTT",   "HEARD",
+                                          "LAG",  "VERSION", "COUNTERS", "MEMORY" };
     static const char *const terminal_titles[] = { "NODE", "STATE", "CONTACT", "LAG", "VERSION", "COUNTERS", "MEMORY" };
     const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
     const char *replica = ask_text(cluster, "replica");
@@ -228,7 +223,6 @@ static int show_status(const struct options *o, struct output *out, const json_t
         json_t *report = !is_self && clock_ms() < until_ms ? ask_member(o, member) : NULL;
         put_figures(&sheet, is_self ? cluster : report);
         json_decref(report);
-        if (!out->table) put_role(&sheet, member);
     }
     sheet_end(&sheet, out);
     if (out->table) show_levels(out, members);
