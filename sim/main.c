@@ -4,6 +4,7 @@
  * Each process takes every nth seed. What it counted, and which seed it is at, lie in memory shared with the parent, so
  * that a crash in the core names its seed as well. */
 #include "sim/application/application.h"
+#include "sim/exact/exact.h"
 #include "sim/options.h"
 #include "sim/run.h"
 #include "sim/scenarios/scenarios.h"
@@ -52,6 +53,11 @@ static double cpu_seconds(int who)
 
 /* --- one process --- */
 
+static bool adds_exact_run(const struct sim_arguments *a, uint64_t seed)
+{
+    return exact_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0;
+}
+
 /* Lives through the seed, as a scenario or at random (NULL), and returns the trace. */
 static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct scenario *scenario, struct tally *tally)
 {
@@ -60,6 +66,7 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
         scenario->run(seed, tally);
         return tally->trace;
     }
+    if (adds_exact_run(a, seed)) story_exact(seed, tally);
     run_seed(&(struct run_options){ .seed = seed, .nodes = a->nodes, .length_s = a->length_s, .tally = tally });
     if (application_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0)
         application_run(seed, WORKLOADS_ALL, tally);

@@ -13,6 +13,7 @@ sim_sources = files(
   'run.c',
 )
 subdir('application')
+subdir('exact')
 subdir('oracle')
 subdir('scale')
 subdir('scenarios')

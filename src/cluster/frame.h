@@ -38,7 +38,7 @@
     X(SPREAD, 16)   /* up to where everybody has my entries */                                                         \
     X(LZ4, 17)      /* a block, compressed */                                                                          \
     X(SCRIPTS, 18)  /* script cache exchange; to peers with OPTION_SCRIPTS */                                          \
-    X(BARRIER, 19)  /* read barrier request or reply */                                                                \
+    X(BARRIER, 19)  /* read barrier, poll or lock */                                                                   \
     X(STATUS, 20)   /* readiness and resource usage */                                                                 \
     X(RECEIPTS, 21) /* receipts of increments with an id */                                                            \
     X(OVERDUE, 22)  /* members absent for the grace period */                                                          \

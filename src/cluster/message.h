@@ -77,7 +77,7 @@ bool want_next(struct reader *items, struct want *ret_want);
 #define OPTION_LZ4 16u       /* it takes FRAME_LZ4 */
 #define OPTION_SCRIPTS 64u   /* it takes FRAME_SCRIPTS */
 #define OPTION_FORMAT_3 128u /* the sender reads format version 3 and its frames */
-#define OPTION_FORMAT_4 256u /* the sender reads format version 4 */
+#define OPTION_FORMAT_4 256u /* the sender reads format version 4, and takes lock requests */
 /* Every release that passes the handshake sends the first three, and 0.3.0 checks for them. */
 #define OPTIONS_ALWAYS (OPTION_ENDS | OPTION_LZ4 | OPTION_FORMAT_3 | OPTION_FORMAT_4)
 void options_put(struct buffer *out, uint64_t options);

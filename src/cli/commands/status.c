@@ -98,6 +98,46 @@ static void put_figures(struct sheet *t, const json_t *report)
         sheet_printf(t, COLOUR_NONE, "-");
 }
 
+static bool field_is_equal(const json_t *a, const json_t *b, const char *name)
+{
+    const json_t *value = json_object_get(a, name), *other = json_object_get(b, name);
+    return value == other || json_equal(value, other);
+}
+
+static bool has_same_level(const json_t *a, const json_t *b)
+{
+    return field_is_equal(a, b, "consistency") && field_is_equal(a, b, "region");
+}
+
+/* For a terminal: a line for each level and region that occurs, with its members unless all agree. */
+static void show_levels(struct output *out, const json_t *members)
+{
+    const size_t count = json_array_size(members);
+    size_t reported = 0;
+    for (size_t i = 0; i < count; i++) reported += ask_text(json_array_get(members, i), "consistency") != NULL;
+    for (size_t i = 0; i < count; i++) {
+        const json_t *first = json_array_get(members, i);
+        const char *level = ask_text(first, "consistency"), *region = ask_text(first, "region");
+        size_t earlier = 0, alike = 0;
+        for (size_t k = 0; k < count; k++) {
+            alike += has_same_level(first, json_array_get(members, k));
+            if (k + 1 == i) earlier = alike;
+        }
+        if (!level || earlier > 0) continue;
+        buffer_text(&out->text, "consistency ");
+        output_shown(out, bytes_of_text(level));
+        if (region) buffer_text(&out->text, ", region ");
+        if (region) output_shown(out, bytes_of_text(region));
+        for (size_t k = i; k < count && alike < reported; k++) {
+            const char *node = ask_text(json_array_get(members, k), "node");
+            if (!node || !has_same_level(first, json_array_get(members, k))) continue;
+            buffer_text(&out->text, k == i ? ": " : ", ");
+            output_shown(out, bytes_of_text(node));
+        }
+        buffer_text(&out->text, "\n");
+    }
+}
+
 /* NULL if there is no answer, which is no error: an advertised address need not be reachable from here. */
 static json_t *ask_member(const struct options *o, const json_t *member)
 {
@@ -187,6 +227,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
         json_decref(report);
     }
     sheet_end(&sheet, out);
+    if (out->table) show_levels(out, members);
     return EXIT_OK;
 }
 

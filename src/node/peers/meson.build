@@ -9,6 +9,7 @@ node_sources += files(
   'peering.c',
   'previous_release.c',
   'readiness.c',
+  'region.c',
   'refusal.c',
   'removal.c',
   'roster.c',

@@ -24,7 +24,11 @@ void keys_del(struct resp_session *s, const struct request *q)
         /* A large collection exists until its job has run. */
         count += changed.done && (s->context.jobs == jobs || !is_named_before(q, i));
     }
-    if (succeeded(s, await_jobs(s, err))) reply_integer(&s->reply, count);
+    err = await_jobs(s, err);
+    if (err == ERR_FENCED && count > 0) /* a second run would not count the keys that are gone */
+        reply_errorf(&s->reply, "ERR %s", refusal_text(err));
+    else if (succeeded(s, err))
+        reply_integer(&s->reply, count);
 }
 
 void keys_type(struct resp_session *s, const struct request *q)
