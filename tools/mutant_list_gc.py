@@ -156,7 +156,7 @@ GC_MUTANTS = (
         "src/crdt/retirement.c",
         "} else if (!is_empty_alone(g, i)) {",
         "} else if (!is_empty_alone(g, i) && g->view.count == 0) {",
-        scenario="SIM-70"),
+        scenario="SIM-70e"),
     Mutant(
         "absent_member_retired",
         "an absent member still owns its entries",
@@ -268,7 +268,7 @@ GC_MUTANTS = (
         "src/crdt/retirement.c",
         "!contents_next(&contents, &h);",
         "!contents_next(&contents, &h) || h.amount < 0;",
-        scenario="SIM-70"),
+        scenario="SIM-70e"),
     Mutant(
         "baseline_outlives_retirement",
         "the baseline for a retired entry is collected",

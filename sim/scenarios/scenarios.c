@@ -123,6 +123,7 @@ static const struct scenario scenarios[] = {
     { "SIM-70b", "... not while their TTL can be extended", story_retirement_awaits_extensions },
     { "SIM-70c", "a forgotten node returns after its entries were retired", story_retired_owner_returns },
     { "SIM-70d", "a random run with every command and lost disks leaves nothing behind", story_random_retirement },
+    { "SIM-70e", "a TTL stays until the owners have discarded what it ends", story_retirement_awaits_owners },
     { "SIM-80", "a sliding TTL loses no increment", story_sliding_ttls },
     { "SIM-80b", "a fixed window lasts until its reported expiry", story_fixed_windows },
     { "SIM-80c", "a gauge keeps its increments and decrements", story_gauges },

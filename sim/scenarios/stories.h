@@ -102,6 +102,7 @@ void story_two_return(uint64_t seed, struct tally *tally);
 /* stories_retire.c */
 void story_retirement(uint64_t seed, struct tally *tally);
 void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally);
+void story_retirement_awaits_owners(uint64_t seed, struct tally *tally);
 void story_random_retirement(uint64_t seed, struct tally *tally);
 void story_retired_owner_returns(uint64_t seed, struct tally *tally);
 

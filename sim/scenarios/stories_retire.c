@@ -7,6 +7,8 @@
 #include "sim/world/lives.h"
 #include "sim/world/world.h"
 
+#include <stdio.h>
+
 #define FREED_WITHIN_MS 120000u
 #define RETENTION_MS 300000u
 
@@ -93,6 +95,29 @@ void story_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
     sim_run_ms(s, FREED_WITHIN_MS - 3000);
     expire(s, 1, "k", 100 * FREED_WITHIN_MS);
     expect_value(s, "k", 5, "a node whose clock is ahead does not retire what another can extend");
+    story_end(s);
+}
+
+/* Some TTL passes just before a scan for retirement, so that the owner has not discarded its increments yet. */
+void story_retirement_awaits_owners(uint64_t seed, struct tally *tally)
+{
+    enum { KEYS = 400, STEP_MS = 50, READ_MS = 10, RECENT_KEYS = 100 };
+    struct sim *s = begin(seed, 1, tally);
+    char names[KEYS][8];
+    for (uint32_t i = 0; i < KEYS; i++) {
+        snprintf(names[i], sizeof names[i], "k%u", i);
+        story_add(s, 1, names[i], seed % 4 >= 2 ? -5 : 5);
+    }
+    sim_run_ms(s, 1000);
+    const uint64_t first_end_ms = s->now_ms + FREED_WITHIN_MS;
+    for (uint32_t i = 0; i < KEYS; i++) expire(s, 2, names[i], FREED_WITHIN_MS + i * STEP_MS);
+    replace_disk(s, 2);
+    sim_run_ms(s, first_end_ms + STEP_MS - s->now_ms);
+    for (uint32_t ended = 1; ended <= KEYS; ended = (uint32_t)(s->now_ms - first_end_ms) / STEP_MS) {
+        for (uint32_t i = ended > RECENT_KEYS ? ended - RECENT_KEYS : 0; i < ended; i++)
+            story_expect(s, sim_value(s, 0, names[i]) == 0, "a TTL is not retired before the increments that it ends");
+        sim_run_ms(s, READ_MS);
+    }
     story_end(s);
 }
 
