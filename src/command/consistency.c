@@ -177,6 +177,12 @@ bool command_await_level(struct command_context *c, enum consistency level)
     return level == CONSISTENCY_EXACT ? await_lock(c) : level == CONSISTENCY_FRESH && command_await_barrier(c);
 }
 
+bool command_await_slice(struct command_context *c, enum consistency level)
+{
+    if (level != CONSISTENCY_EXACT || c->barrier.hold != HOLD_NONE) return false;
+    return c->barrier.round > 0 || await_lock(c);
+}
+
 /* --- Stalls, restarts and fences --- */
 
 bool command_await_catch_up(struct command_context *c)

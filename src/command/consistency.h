@@ -23,7 +23,7 @@ enum wait_kind { WAIT_BARRIER, WAIT_CATCH_UP, WAIT_LOCK, WAIT_KINDS };
 enum lock_hold {
     HOLD_NONE,
     HOLD_FEED,  /* for the rest of the input that the session is being fed */
-    HOLD_SLICES /* until a command that runs in slices has ended */
+    HOLD_SLICES /* until a transaction that runs in slices has ended */
 };
 
 /* One per client. */
@@ -86,10 +86,12 @@ static inline void barrier_note_input(struct barrier_wait *w, size_t bytes)
 /* False if a barrier would add nothing, or is not possible here. */
 bool command_needs_barrier(const struct command_context *c);
 
-/* If these four return true, the client is blocked: dispatch the request again when it wakes. */
+/* If these five return true, the client is blocked: dispatch the request again when it wakes. */
 bool command_await_barrier(struct command_context *c);
 /* Before a request that uses data. After false, call command_end_feed at the end of the feed. */
 bool command_await_level(struct command_context *c, enum consistency level);
+/* Before each further slice of such a request. Under exact, other nodes take their turns between the slices. */
+bool command_await_slice(struct command_context *c, enum consistency level);
 /* Before a request that depends on existing values. Needed only while service.may_be_behind is set. */
 bool command_await_catch_up(struct command_context *c);
 /* After ERR_FENCED, for a request that has changed nothing. False: report the error. */

@@ -56,7 +56,8 @@ struct http_session {
     struct answer answer;
     struct ack_option ack;
     struct listing listing;
-    handler *finish; /* in PHASE_WAIT */
+    enum consistency job_level; /* in PHASE_JOBS */
+    handler *finish;            /* in PHASE_WAIT */
     struct watch *watch;
     struct date date;
 };
@@ -265,6 +266,7 @@ static void session_execute(struct http_session *s, struct feeding *f)
         return;
     }
     if (s->context.jobs) {
+        s->job_level = x.level;
         session_run_jobs(s, f);
         return;
     }
@@ -446,7 +448,7 @@ static bool step_jobs(struct http_session *s, struct feeding *f)
 {
     f->result.wait = f->result.works = !s->context.blocked.is_ready;
     if (f->result.wait) return false;
-    session_run_jobs(s, f);
+    if (!command_await_slice(&s->context, s->job_level)) session_run_jobs(s, f);
     return true;
 }
 

@@ -359,6 +359,7 @@ static bool pause_step(struct resp_session *s)
     const uint64_t gate = s->context.wait_commit;
     const bool is_silent = s->pause.is_silent;
     if (s->chore.slice) {
+        if (command_await_slice(&s->context, s->consistency)) return false;
         key_locks_take(s->service, LOCKS_ALL);
         const bool is_done = chore_go_on(s);
         key_locks_release(s->service);
@@ -430,8 +431,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     session_count(s);
     client_note(s, s->last);
     if (out->failed) s->close = true;
-    const bool works = s->chore.slice != NULL || transaction_is_running(s);
-    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, works);
+    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, transaction_is_running(s));
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
         .held_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed),
@@ -439,6 +439,6 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         .close = s->close && !resp_session_has_begun(s),
         .wait = s->pause.waits,
         .listens = ears_are_open(s) || s->monitor,
-        .works = works,
+        .works = s->chore.slice != NULL || transaction_is_running(s),
     };
 }

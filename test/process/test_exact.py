@@ -69,6 +69,23 @@ def test_limiters_admit_exactly_their_limit(cluster, mode):
                                              for _ in range(3)])) == 20
 
 
+def test_other_nodes_take_turns_during_a_large_delete(cluster):
+    a, b, c = start(cluster, 3, *PATIENT, *EXACT)
+    fields, lengths = 100_000, set()
+    deleting, reading = connect(a), b.redis()
+    for first in range(0, fields, 1000):
+        a.redis().hset("large", mapping=dict.fromkeys(range(first, first + 1000), 1))
+
+    def delete():
+        return deleting.ask("DEL", "large"), c.redis().hlen("large")
+    with ThreadPoolExecutor(1) as pool:
+        deletion = pool.submit(delete)
+        while not deletion.done():
+            lengths.add(reading.hlen("large"))
+    assert deletion.result() == (b":1\r\n", 0)
+    assert lengths - {0, fields}
+
+
 def test_a_ban_outlasts_the_next_hit_on_another_node(cluster):
     a, b, _ = nodes = start(cluster, 3, *PATIENT, *EXACT)
     banning, hitting = connect(a), connect(b)
