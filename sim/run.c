@@ -303,6 +303,10 @@ void run_agree(struct run *r, const char *who)
     if (s->options.skew_ms > 0) limit_ms += TTL_MS_MAX + 2 * s->options.skew_ms; /* near a deadline clocks disagree */
     if (s->damaged) limit_ms += (s->options.tidies ? 2 : 1) * AWAITED_MS;
     bool agreed = sim_run_until(s, is_agreed, limit_ms + carry_ms);
+    if (!agreed && s->options.forget_after_ms > 0) { /* a node without peers may be forgotten before it is dialled */
+        introduce(r);
+        agreed = sim_run_until(s, is_agreed, limit_ms + carry_ms);
+    }
     const uint64_t carry_all_ms = agreed ? 0 : sim_carry_ms(s); /* two histories that met are more than either was */
     if (carry_all_ms > carry_ms) agreed = sim_run_until(s, is_agreed, carry_all_ms - carry_ms);
     oracle_check_rest(s);
@@ -415,7 +419,6 @@ static void replace_one(struct run *r)
     REQUIRE(!sim_is_up(s, node));
     sim_lose_disk(s, node);
     sim_start(s, node);
-    if (s->options.forget_after_ms > 0) introduce(r); /* its peers may have forgotten it, and no longer dial it */
 }
 
 /* In the end some clusters go through a restart, and nothing has become of what was there. */
