@@ -23,7 +23,7 @@ EXPIRY_MUTANTS = (
         "src/crdt/lifetime.c",
         "        if (at_ms <= born / 1000) continue;\n",
         "        if (at_ms < EXPIRY_NEVER) continue;\n",
-        scenario="SIM-35"),
+        scenario="SIM-35b"),
     Mutant(
         "follows_a_passed_ttl",
         "a generation does not follow a TTL that ended before its birth",

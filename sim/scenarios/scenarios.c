@@ -89,6 +89,7 @@ static const struct scenario scenarios[] = {
       story_hashes_in_partitions },
     { "SIM-28d", "a random run under the full oracle, on fields and in several databases", story_scoped_names },
     { "SIM-35", "a counter and a hash expire although a writer learns of their TTL too late", story_late_expiry },
+    { "SIM-35b", "a concurrently created counter takes the TTL of the other", story_concurrent_creation },
     { "SIM-40", "read barriers make sequential commands exact, and skip a stalled or dead peer", story_read_barrier },
     { "SIM-40b", "a poll waits for every member, and for uncommitted writes", story_poll },
     { "SIM-40c", "a barrier reply that arrives before its entries does not count", story_barrier_after_lost_entries },

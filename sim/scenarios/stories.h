@@ -88,6 +88,7 @@ void story_hash_extended_by_an_excused_member(uint64_t seed, struct tally *tally
 void story_scoped_names(uint64_t seed, struct tally *tally);
 void story_hash_with_sliding_ttl(uint64_t seed, struct tally *tally);
 void story_field_created_during_expire(uint64_t seed, struct tally *tally);
+void story_concurrent_creation(uint64_t seed, struct tally *tally);
 void story_late_expiry(uint64_t seed, struct tally *tally);
 void story_hashes_in_partitions(uint64_t seed, struct tally *tally);
 

@@ -193,6 +193,23 @@ static bool counter_exists(struct sim *s, uint32_t node)
 }
 
 /* Key 0 is a hash and key 1 a counter. Node 1, and perhaps node 2, add to both and miss the whole TTL. */
+void story_concurrent_creation(uint64_t seed, struct tally *tally)
+{
+    const struct change add = { .kind = CHANGE_ADD, .amount = 1, .upper = INT64_MAX };
+    const struct change ttl = { .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = TTL_MS };
+    struct stage t = begin(seed, tally);
+    struct sim *s = t.sim;
+    isolate(s, 1);
+    story_expect(s, change_key(s, 0, 1, add) && change_key(s, 0, 1, ttl), "INCR and EXPIRE are accepted");
+    sim_run_ms(s, 2 * SKEW_MS + draw(&t, TTL_MS / 4));
+    story_expect(s, change_key(s, 1, 1, add), "INCR is accepted");
+    sim_mend_all(s);
+    sim_run_ms(s, 2 * TTL_MS);
+    for (uint32_t node = 0; node < NODES; node++)
+        story_expect(s, !counter_exists(s, node), "the increment expires with the TTL that its node had not seen");
+    end(&t);
+}
+
 void story_late_expiry(uint64_t seed, struct tally *tally)
 {
     const struct change add = { .kind = CHANGE_ADD, .amount = 1, .upper = INT64_MAX };

@@ -122,6 +122,10 @@ static enum err set_absent(struct run *r, uint32_t node, const char *name)
     const struct named_amount items[] = { { bytes_of_text(name), run_draw(r, 2000) },
                                           { bytes_of(other->name, other->name_len), -(int64_t)run_draw(r, 2000) } };
     const bool has_other = !bytes_equal(items[0].name, items[1].name) && fate_holds_value(other);
+    /* Only the oracles of runs with TTLs can judge a key that SET NX has created. */
+    const bool creates =
+        !sim_look(r->sim, node, name).exists && !(has_other && sim_look(r->sim, node, other->name).exists);
+    if (creates && r->sim->options.skew_ms == 0) return ERR_OK;
     return sim_set_absent(r->sim, node, items, has_other ? 2 : 1);
 }
 
@@ -132,7 +136,7 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
     if (!s->options.commands || (s->options.tidies && !have_all_met(r))) return false;
     while (command < COMMAND_COUNT && (r->command_every[command] == 0 || run_draw(r, r->command_every[command]) > 0))
         command++;
-    if (command == COMMAND_COUNT || (command == COMMAND_MSETNX && s->options.skew_ms == 0)) return false;
+    if (command == COMMAND_COUNT) return false;
     enum err err;
     if (command == COMMAND_FLUSHALL) {
         err = sim_flush(s, node, 1 + run_draw(r, 2 * r->counters));
