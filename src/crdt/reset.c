@@ -221,7 +221,8 @@ static bool selects_live(const void *lifetime, generation_id g)
 
 static bool has_only_ended_parts(struct counter_view view, uint32_t which, const struct lifetime *l)
 {
-    return !share_contribution(view, which, l).exists && share_contribution(view, which, &(struct lifetime){ 0 }).exists;
+    return !share_contribution(view, which, l).exists &&
+           share_contribution(view, which, &(struct lifetime){ 0 }).exists;
 }
 
 enum err shares_drain(const struct replicas *replicas, struct counter_view view, uint64_t seq_open,

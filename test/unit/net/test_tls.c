@@ -233,7 +233,7 @@ static void test_who_comes_must_have_what_is_demanded(void **state)
     };
     for (size_t i = 0; i < sizeof guests / sizeof *guests; i++) {
         const struct guest *g = &guests[i];
-        const struct tls_files none = { "", "", "", false };
+        const struct tls_files none = { "", "", "", false, NULL };
         struct tls_keys *keys = NULL;
         char error[TLS_KEYS_ERROR_BYTES];
         if (g->from)
