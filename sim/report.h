@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The invariants of docs/design/COUNTERS.md by number, and what follows from them. */
+/* The invariants of docs/internals/COUNTERS.md by number, and what follows from them. */
 #define CHECK_LIST(X)                                                                                                  \
     X(SEQ_RISES, "1: the seq of an entry does not go down")                                                            \
     X(SEQ_SURVIVES, "1: ... nor through a kill or what was synced through a power cut")                                \

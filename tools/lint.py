@@ -108,6 +108,7 @@ CALL = re.compile(r"(?<![\w.>])([a-z_]\w*)\s*\(")
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTILINE)
 ERR_PROTOTYPE = re.compile(r"[^;{}]*\benum\s+err\s+\w+\s*\(")
 GUARANTEES = "docs/GUARANTEES.md"
+GUARANTEE_TESTS = "docs/internals/GUARANTEE_TESTS.md"
 ROUTES, DESCRIPTION = "src/http/router.c", "src/http/routes/openapi.json"
 ROUTE = re.compile(r'^ *\{ "(/[^"]*)", STYLE_\w+,([^}]*)\}', re.MULTILINE)
 TEST_NAME = re.compile(r"^(?:static void|def|async def) (test_\w+)\(", re.MULTILINE)
@@ -381,23 +382,34 @@ def check_links(root: Path, every: list[Source]) -> Iterator[Finding]:
                                   f"'{target}' is not there; links are relative to the page")
 
 
+def table_rows(every: list[Source], path: str) -> Iterator[tuple[int, tuple[str, str], str]]:
+    """The page's table rows: the line number, the heading with the first cell, and the last cell."""
+    heading = ""
+    for number, line in enumerate(next((source.lines for source in every if source.path == path), []), 1):
+        if line.startswith("#"):
+            heading = line.lstrip("# ")
+        elif line.startswith("| ") and not line.lower().startswith("| when |"):
+            cells = line.split(" | ")
+            yield number, (heading, re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", cells[0])), cells[-1]
+
+
 def check_guarantees(root: Path, every: list[Source]) -> Iterator[Finding]:
-    """Each line of the guarantees names at least one test, and what it names exists."""
-    page = next((source for source in every if source.path == GUARANTEES), None)
-    if page is None:
-        return
+    """Each row of the guarantees has a row that names at least one test, and what that names exists."""
     tests = {name for source in every if source.folder == "test" for name in TEST_NAME.findall(source.text)}
     scenarios = "".join(source.text for source in every if source.path == "sim/scenarios/scenarios.c")
     stories = set(re.findall(r'\{ "(SIM-\w+)",[^{}]*\bstory_', scenarios))
-    for number, line in enumerate(page.lines, 1):
-        if not line.startswith("| ") or line.lower().startswith("| when |"):
-            continue
-        named = re.findall(r"`(test_\w+|SIM-\w+)`", line.rsplit(" | ", 1)[-1])
-        if not named:
-            yield Finding(page.path, number, "guarantee", "no test is named; each promise needs one that shows it")
-        for name in named:
+    guarantees = list(table_rows(every, GUARANTEES))
+    tested = set()
+    for number, row, cell in table_rows(every, GUARANTEE_TESTS):
+        if row not in (known for _, known, _ in guarantees):
+            yield Finding(GUARANTEE_TESTS, number, "guarantee", f"{GUARANTEES} has no such row under this heading")
+        for name in re.findall(r"`(test_\w+|SIM-\w+)`", cell):
+            tested.add(row)
             if name not in tests | stories:
-                yield Finding(page.path, number, "guarantee", f"there is no test '{name}'")
+                yield Finding(GUARANTEE_TESTS, number, "guarantee", f"there is no test '{name}'")
+    for number, row, _ in guarantees:
+        if row not in tested:
+            yield Finding(GUARANTEES, number, "guarantee", f"{GUARANTEE_TESTS} names no test for this row")
 
 
 def check_routes(root: Path, every: list[Source]) -> Iterator[Finding]:

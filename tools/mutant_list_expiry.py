@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Mutants of the expiry rule and the key layer (docs/design/EXPIRY.md). See mutant_list.py."""
+"""Mutants of the expiry rule and the key layer (docs/internals/EXPIRY.md). See mutant_list.py."""
 from mutant_list import Mutant
 
 EXPIRY_MUTANTS = (

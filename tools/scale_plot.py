@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Draws docs/scale.svg from the tables of docs/SCALE.md: what a node pays against the size of its cluster, both axes
+"""Draws scale.svg from the tables of SCALE.md: what a node pays against the size of its cluster, both axes
 logarithmic, with a dashed line that grows as n and a dotted one that grows as n squared.
 
     tools/scale_plot.py [ROOT]      ROOT is the project's folder unless given
@@ -81,7 +81,7 @@ def panel(title: str, points: list[tuple[float, float]]) -> str:
 
 def main() -> None:
     root = Path(sys.argv[1]) if len(sys.argv) > 1 else Path(__file__).resolve().parent.parent
-    lines = (root / "docs/SCALE.md").read_text(encoding="utf-8").splitlines()
+    lines = (root / "docs/internals/SCALE.md").read_text(encoding="utf-8").splitlines()
     step_x, step_y = WIDTH + LEFT + 24, HEIGHT + TOP + 40
     out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{2 * step_x + 16}" height="{2 * step_y + 10}" '
            'font-family="sans-serif" font-size="12">', '<rect width="100%" height="100%" fill="white"/>']
@@ -89,7 +89,7 @@ def main() -> None:
         x, y = LEFT + i % 2 * step_x, TOP + i // 2 * step_y
         out.append(f'<g transform="translate({x} {y})">\n{panel(title, column(lines, head, name))}\n</g>')
     out.append("</svg>\n")
-    (root / "docs/scale.svg").write_text("\n".join(out), encoding="utf-8")
+    (root / "docs/internals/scale.svg").write_text("\n".join(out), encoding="utf-8")
 
 
 main()

@@ -200,7 +200,7 @@ static void note_retired(struct sim *s, uint32_t node, uint32_t line, uint64_t s
     entry->is_retired = true;
     sim_moment(s, node, "retires entry of line, seq", line, seq);
     if (!owner || owner->own != line || owner->ended == END_LOST) return;
-    s->registry.fates[entry->counter].is_beyond = true; /* the owner may restore it (docs/LIMITATIONS.md) */
+    s->registry.fates[entry->counter].is_beyond = true; /* the owner may restore it (COMPOUND_FAULTS.md) */
 }
 
 /* Without retirement, only a version that its owner has replaced with a tombstone may be removed. */

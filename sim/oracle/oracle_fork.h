@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_fork: a disk went back in time, was copied or damaged, so that a replica has two histories or holes. The
- * registry knows one of each: from now on others judge the run (docs/TESTING.md). */
+ * registry knows one of each: from now on others judge the run (docs/internals/TESTING.md). */
 #ifndef QUIPU_SIM_ORACLE_FORK_H
 #define QUIPU_SIM_ORACLE_FORK_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reconciliation after a missed garbage collection (docs/design/COUNTERS.md, "Stale nodes"). */
+/* Reconciliation after a missed garbage collection (docs/internals/COUNTERS.md, "Stale nodes"). */
 #include "sim/scenarios/stories.h"
 
 #include "sim/cell.h"

@@ -211,7 +211,7 @@ void commands_end(struct run *r)
     const struct replicas *replicas = node_replicas(sim_node(s, 0));
     for (uint32_t i = 1; i < replicas_count(replicas); i++) {
         if (is_loose_everywhere(s, replicas_id(replicas, i))) return;
-        /* Its owner was lost during a transfer (docs/LIMITATIONS.md). */
+        /* Its owner was lost during a transfer (COMPOUND_FAULTS.md). */
         const struct known *known = replicas_known(replicas, i);
         if (known->complete < known->known && has_ownerless) return;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* message: the bodies of the small frames, written and read. Readers check every bound and hand out views into the
- * body; ERR_CORRUPT for anything that the writers could not have written. docs/FORMATS.md has the bytes. */
+ * body; ERR_CORRUPT for anything that the writers could not have written. docs/internals/FORMATS.md has the bytes. */
 #ifndef QUIPU_CLUSTER_MESSAGE_H
 #define QUIPU_CLUSTER_MESSAGE_H
 

@@ -15,7 +15,7 @@
  * Older versions: those that it superseded and that a loose boot, one starting at or above firm, came between. No net
  * of an entry that has them is beyond NET_MAX / 2, so that the difference of any two is a net.
  *
- * docs/FORMATS.md has the extras and a worked example. An entry's bytes can be skipped or copied, not guessed:
+ * FORMATS.md has the extras and a worked example. An entry's bytes can be skipped or copied, not guessed:
  * unknown flags are damage, new ones need a feature bit of the link and a new journal version. */
 #ifndef QUIPU_COUNT_BLOCK_H
 #define QUIPU_COUNT_BLOCK_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* generation: one life of a key, from a write to the absent key until its expiry. Every increment and value belongs to
- * one (docs/design/EXPIRY.md).
+ * one (docs/internals/EXPIRY.md).
  *
  * A generation is a number, and older ones are smaller:
  *

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lifetime: when each generation of a key ends. This is the whole expiry rule (docs/design/EXPIRY.md):
+/* lifetime: when each generation of a key ends. This is the whole expiry rule (docs/internals/EXPIRY.md):
  *
  *  (1) A generation ends at the time of the newest TTL that covers it.
  *  (2) If none does, it follows the oldest TTL that its creator did not know and that, with extensions, ends after its

@@ -7,7 +7,7 @@
  * A block's head has a checksum of its own, which also covers where it stands and the checksum of its record. So a head
  * alone proves what it says, and looking for one in eight million bytes hashes 64 bytes here and there, not records.
  * The journal's id is random and in every checksum: no counter's name can be made to look like a block.
- * docs/FORMATS.md has every byte and a worked example. */
+ * docs/internals/FORMATS.md has every byte and a worked example. */
 #ifndef QUIPU_JOURNAL_SEGMENT_H
 #define QUIPU_JOURNAL_SEGMENT_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* beacon: the datagram by which a node announces itself; docs/FORMATS.md, "Discovery datagram". */
+/* beacon: the datagram by which a node announces itself; docs/internals/FORMATS.md, "Discovery datagram". */
 #ifndef QUIPU_SERVER_BEACON_H
 #define QUIPU_SERVER_BEACON_H
 

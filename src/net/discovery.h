@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* discovery: finding nodes of the same cluster without a list, by datagrams that go no further than they have to
- * (docs/FORMATS.md, "Discovery datagram"): on this machine broadcasts on 127.255.255.255, which never leave the
+ * (FORMATS.md, "Discovery datagram"): on this machine broadcasts on 127.255.255.255, which never leave the
  * loopback interface, or on its networks multicasts to 239.77.45.1, which no router passes on. What comes in is a
  * rumour: all it does is to name an address worth contacting. Everything happens on the loop given to discovery_start.
  */

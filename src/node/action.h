@@ -11,7 +11,7 @@
 
 #include <stdint.h>
 
-/* Kinds of journal records; docs/FORMATS.md has their contents. */
+/* Kinds of journal records; docs/internals/FORMATS.md has their contents. */
 enum record_kind {
     RECORD_IDENTITY = 1,  /* which replica this node is */
     RECORD_BOOT = 2,      /* a boot's nonce and the seq it began after */

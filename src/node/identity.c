@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* identity: which replica this node is and what it knew before it stopped, recovered from the journal.
- * docs/FORMATS.md has the records byte by byte. */
+ * docs/internals/FORMATS.md has the records byte by byte. */
 #include "base/alloc.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* records: encodes the journal records that hold the node's metadata (docs/FORMATS.md); identity.c reads them. Without
+/* records: encodes the journal records that hold the node's metadata (FORMATS.md); identity.c reads them. Without
  * memory, a record has no bytes and `failed` is set. Private to src/node. */
 #ifndef QUIPU_NODE_RECORDS_H
 #define QUIPU_NODE_RECORDS_H

@@ -185,7 +185,7 @@ def test_unreadable_directory(cluster):
 
 
 def test_newer_format(cluster):
-    """A later version's journal is left alone. docs/FORMATS.md: the version is at byte 8 of a head of 64 bytes, and
+    """A later version's journal is left alone. FORMATS.md: the version is at byte 8 of a head of 64 bytes, and
     then comes their checksum, seeded with the first eight."""
     node = cluster.new().start()
     node.increment(5)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* legacy_ttl: reads entries of format versions 1 to 3 as generations (docs/design/EXPIRY.md).
+/* legacy_ttl: reads entries of format versions 1 to 3 as generations (docs/internals/EXPIRY.md).
  *
  * Such an entry has no generation. It carries the TTL that its owner last set or adopted, and the setter's entry lists
  * the entries that it observed. The latest TTL extended the entries that it listed or that had not expired by then.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ids: increments that are safe to retry, as workers see them (docs/design/IDS.md). Any thread may call these. */
+/* ids: increments that are safe to retry, as workers see them (docs/internals/IDS.md). Any thread may call these. */
 #ifndef QUIPU_RECEIPTS_IDS_H
 #define QUIPU_RECEIPTS_IDS_H
 

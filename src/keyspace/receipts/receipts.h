@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* receipts: the record of increments that had an id (docs/design/IDS.md).
+/* receipts: the record of increments that had an id (docs/internals/IDS.md).
  *
  * A receipt is pending until a commit seals its counter's entry. It then gets that entry's seq and the next position in
  * the log of the incarnation that wrote it. Every node has a copy of every log.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* corrector: the periodic round that reports, corrects and expires receipts (docs/design/IDS.md). Private to src/node.
+/* corrector: the periodic round that reports, corrects and expires receipts (IDS.md). Private to src/node.
  *
  *  (1) Only one member corrects duplicates and advances the horizon: the one that every member's report elects.
  *  (2) It polls all members first (barrier.h), so it holds every correction that a predecessor has made.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* receipt_sync: journaling and replicating receipts (docs/design/IDS.md). Private to src/node.
+/* receipt_sync: journaling and replicating receipts (docs/internals/IDS.md). Private to src/node.
  *
  *  (1) Receipts precede entries, in each append and on each link. So a node that has an increment has its receipt.
  *  (2) A node pushes its own log to every peer. It relays another log to the peers that have no link to its writer.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* outage: which absent members garbage collection and finalization no longer wait for (docs/design/OUTAGES.md).
+/* outage: which absent members garbage collection and finalization no longer wait for (docs/internals/OUTAGES.md).
  *
  *  (1) A node reports a member as overdue once it has had no link to it for the grace period. The member is excused
  *      while this node and all its connected peers report it. It remains a member and is still dialled.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lock: the region lock, under which commands of the level `exact` run (docs/design/EXACT.md). It is Ricart-Agrawala
+/* lock: the region lock, under which commands of the level `exact` run (docs/internals/EXACT.md). It is Ricart-Agrawala
  * mutual exclusion in which a permission is the reply to a barrier (barrier.h), and so follows the peer's writes.
  * Private to src/node; clients see node/admission.h.
  *

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* discards: lists of entry versions, grouped by counter, and their removal from the keyspace. The same bytes serve as a
- * query, an answer and a journal record (docs/FORMATS.md). Private to src/node.
+ * query, an answer and a journal record (docs/internals/FORMATS.md). Private to src/node.
  *
  *  (1) A version names the incarnation that wrote it, so it never matches an entry of a divergent history.
  *  (2) A counter's versions are removed together: one of them may hold the baseline that clears another.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Frames and the bodies of the small ones, byte by byte; docs/FORMATS.md has the example. */
+/* Frames and the bodies of the small ones, byte by byte; docs/internals/FORMATS.md has the example. */
 #include "test/unit/testing.h"
 
 #include "cluster/frame.h"

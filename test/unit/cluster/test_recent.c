@@ -292,7 +292,7 @@ static void receive(struct fixture *f, const struct recent *r, struct receiver *
     buffer_release(&out);
 }
 
-/* Invariant 2 of docs/design/COUNTERS.md: a node that claims K holds every live entry up to K, or a later one. */
+/* Invariant 2 of docs/internals/COUNTERS.md: a node that claims K holds every live entry up to K, or a later one. */
 static void check_receiver(const struct receiver *to, const uint64_t live[NAMES])
 {
     for (uint32_t i = 0; i < NAMES; i++) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The example of docs/design/DURABILITY.md, in every order: B has counted 10 when its disk is copied.
+/* The example of docs/internals/DURABILITY.md, in every order: B has counted 10 when its disk is copied.
  * Boot X counts 3 on the one, boot Y 4 on the other. A has heard of X and deletes the counter.
  * Then one of the boots gives way, or both do. */
 #include "test/unit/keyspace/keyspace_fixture.h"

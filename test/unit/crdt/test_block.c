@@ -343,7 +343,7 @@ static void test_any_flipped_bit_is_corrupt_or_canonical(void **state)
     assert_in_range(found, flips / 50, flips - 1); /* both endings are met */
 }
 
-/* --- The example of docs/FORMATS.md --- */
+/* --- The example of docs/internals/FORMATS.md --- */
 
 static const uint8_t example[] = {
     0x01,                                                       /* kind: delta */

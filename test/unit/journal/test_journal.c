@@ -887,7 +887,7 @@ static void test_restored_image_of_the_disk_opens_as_it_was(void **state)
 
 /* --- Bytes --- */
 
-/* The example of docs/FORMATS.md, byte for byte. */
+/* The example of docs/internals/FORMATS.md, byte for byte. */
 /* clang-format off */
 static const uint8_t example[] = {
     0x51, 0x55, 0x49, 0x50, 0x55, 0x4a, 0x4e, 0x4c, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,

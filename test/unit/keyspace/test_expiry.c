@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The promises and the accepted anomalies of expiry (docs/design/EXPIRY.md), including the scripts of the model. */
+/* The promises and the accepted anomalies of expiry (docs/internals/EXPIRY.md), including the scripts of the model. */
 #include "test/unit/keyspace/keyspace_script.h"
 
 #include <stdio.h>

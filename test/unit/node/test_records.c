@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a node writes about itself and takes back; docs/FORMATS.md has the bytes. */
+/* What a node writes about itself and takes back; docs/internals/FORMATS.md has the bytes. */
 #include "test/unit/testing.h"
 
 #include "base/random.h"
