@@ -4,9 +4,6 @@
 #include "base/alloc.h"
 #include "keyspace/store/keyspace_table.h"
 
-#define CELL_SET_BYTES_MIN 20u
-#define CELL_SET_BYTES_EACH 5u
-
 static struct key_ref key_of_parts(const struct shard *s, const struct name_parts *parts)
 {
     return key_in_db(parts->key, keyspace_hash_key(s->keyspace, parts->key), parts->db);
@@ -121,12 +118,6 @@ void index_release(struct key_index *x)
     mem_free(x->buckets);
     ends_release(&x->timers);
     memset(x, 0, offsetof(struct key_index, timers));
-}
-
-size_t index_bytes(const struct key_index *x)
-{
-    return x->count * (sizeof *x->collections + sizeof *x->buckets + CELL_SET_BYTES_MIN) +
-           (size_t)x->members * CELL_SET_BYTES_EACH + x->heap_bytes + ends_bytes(&x->timers);
 }
 
 /* Cells */

@@ -19,7 +19,16 @@ struct collection *index_at(const struct key_index *x, uint32_t number);
 /* --- For the store --- */
 
 void index_release(struct key_index *x);
-size_t index_bytes(const struct key_index *x);
+
+#define CELL_SET_BYTES_MIN 20u
+#define CELL_SET_BYTES_EACH 5u
+
+static inline size_t index_bytes(const struct key_index *x)
+{
+    return x->count * (sizeof *x->collections + sizeof *x->buckets + CELL_SET_BYTES_MIN) +
+           (size_t)x->members * CELL_SET_BYTES_EACH + x->heap_bytes + ends_bytes(&x->timers);
+}
+
 /* Before a member or head is created under this cell number. ERR_NOMEM changes nothing. */
 MUST_USE enum err index_add_cell(struct shard *s, uint32_t number, const struct name_parts *name,
                                  uint32_t *ret_collection);

@@ -27,11 +27,6 @@ void cell_visit_durable(const struct shard *s, const struct cell *c, struct visi
     visit->shares = NULL;
 }
 
-int128 cell_exact_value(const struct cell *c)
-{
-    return cell_is_expanded(c) ? c->full->shown : c->net;
-}
-
 bool shard_has_local_counts(const struct shard *s, uint32_t number, struct reader_view by)
 {
     struct counter_room room;

@@ -139,6 +139,11 @@ static void cell_see_copy(const struct shard *s, const struct cell *c, struct re
     seen->expires_ms = survey_expires_ms(&e.survey);
 }
 
+int128 cell_exact_value(const struct cell *c)
+{
+    return cell_is_expanded(c) ? c->full->shown : c->net;
+}
+
 void shard_see(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by, struct seen *ret_seen)
 {
     const struct cell *c = shard_cell(s, number);

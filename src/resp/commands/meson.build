@@ -14,6 +14,7 @@ resp_sources += files(
   'keys.c',
   'login.c',
   'own.c',
+  'refusal.c',
   'saving.c',
   'scan.c',
   'wait.c',
