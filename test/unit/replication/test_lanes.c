@@ -117,11 +117,11 @@ static struct stage *stage_again(uint32_t own_entries, uint32_t others)
     return s;
 }
 
-/* 20,000 cells are more than the node walks without a break; meanwhile it goes on counting. */
+/* 80,000 cells are more than the node walks during the handshake; meanwhile it goes on counting. */
 static void test_a_sweep_takes_breaks_and_what_is_counted_meanwhile_comes_after_it(void **state)
 {
     (void)state;
-    const uint32_t before = 20000;
+    const uint32_t before = 80000;
     struct stage *s = stage_again(before, 0);
     struct follower f;
     assert_ok(lone_meet(&s->w, "good:1", 2, &s->good));
