@@ -192,7 +192,6 @@ static bool counter_exists(struct sim *s, uint32_t node)
     return seen.exists;
 }
 
-/* Key 0 is a hash and key 1 a counter. Node 1, and perhaps node 2, add to both and miss the whole TTL. */
 void story_concurrent_creation(uint64_t seed, struct tally *tally)
 {
     const struct change add = { .kind = CHANGE_ADD, .amount = 1, .upper = INT64_MAX };
@@ -210,6 +209,7 @@ void story_concurrent_creation(uint64_t seed, struct tally *tally)
     end(&t);
 }
 
+/* Key 0 is a hash and key 1 a counter. Node 1, and perhaps node 2, add to both and miss the whole TTL. */
 void story_late_expiry(uint64_t seed, struct tally *tally)
 {
     const struct change add = { .kind = CHANGE_ADD, .amount = 1, .upper = INT64_MAX };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Clients: their increments and reads, and when the replies may leave. Every operation has an id; a reply leaves when
  * the commit that it waits for is written (`async`) or synced (`sync`), as the shell does it. */
+#include "sim/world/by_name.h"
 #include "sim/world/world.h"
 
 #include <stdlib.h>
@@ -81,7 +82,7 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
     REQUIRE(delta != 0);
     sim_tell_clock(s, node);
     if (s->options.skew_ms > 0) keyspace_get(k, keyspace_hash(k, name), name, &before);
-    enum err err = keyspace_add(k, keyspace_hash(k, name), name, delta, &seen);
+    enum err err = add_by_name(k, name, delta, &seen);
     if (err != ERR_OK) return err;
     s->tally->increments++;
     uint32_t counter = registry_counter(&s->registry, name);
@@ -181,7 +182,7 @@ enum err oracle_change(struct sim *s, uint32_t node, struct bytes name, const st
     struct changed changed;
     sim_tell_clock(s, node);
     past_look(s, node, counter);
-    enum err err = keyspace_change(k, keyspace_hash(k, name), name, change, &changed);
+    enum err err = change_by_name(k, name, change, &changed);
     if (err != ERR_OK) return err;
     s->tally->commands++;
     ledger_fit_counter(&m->ledger, counter);

@@ -4,6 +4,7 @@
 #include "sim/run.h"
 
 #include "crdt/replicas.h"
+#include "sim/world/by_name.h"
 #include "sim/world/faults.h"
 #include "sim/world/world.h"
 
@@ -121,7 +122,7 @@ static enum err set_absent(struct run *r, uint32_t node, const char *name)
     const struct fate *other = &registry->fates[run_draw(r, registry->fates_count)];
     const struct named_amount items[] = { { bytes_of_text(name), run_draw(r, 2000) },
                                           { bytes_of(other->name, other->name_len), -(int64_t)run_draw(r, 2000) } };
-    const bool has_other = !bytes_equal(items[0].name, items[1].name) && fate_holds_value(other);
+    const bool has_other = !bytes_equal(items[0].name, items[1].name) && name_is_of_key(items[1].name);
     /* Only the oracles of runs with TTLs can judge a key that SET NX has created. */
     const bool creates =
         !sim_look(r->sim, node, name).exists && !(has_other && sim_look(r->sim, node, other->name).exists);
@@ -136,7 +137,8 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
     if (!s->options.commands || (s->options.tidies && !have_all_met(r))) return false;
     while (command < COMMAND_COUNT && (r->command_every[command] == 0 || run_draw(r, r->command_every[command]) > 0))
         command++;
-    if (command == COMMAND_COUNT) return false;
+    const bool suits_field = command == COMMAND_SET || command == COMMAND_DELETE || command == COMMAND_FLUSHALL;
+    if (command == COMMAND_COUNT || (!suits_field && name_is_of_field(bytes_of_text(name)))) return false;
     enum err err;
     if (command == COMMAND_FLUSHALL) {
         err = sim_flush(s, node, 1 + run_draw(r, 2 * r->counters));
