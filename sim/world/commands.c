@@ -137,7 +137,7 @@ bool command_runs(struct run *r, uint32_t node, const char *name)
     if (!s->options.commands || (s->options.tidies && !have_all_met(r))) return false;
     while (command < COMMAND_COUNT && (r->command_every[command] == 0 || run_draw(r, r->command_every[command]) > 0))
         command++;
-    const bool suits_field = command == COMMAND_SET || command == COMMAND_DELETE || command == COMMAND_FLUSHALL;
+    const bool suits_field = command == COMMAND_SET || command == COMMAND_DEL || command == COMMAND_FLUSHALL;
     if (command == COMMAND_COUNT || (!suits_field && name_is_of_field(bytes_of_text(name)))) return false;
     enum err err;
     if (command == COMMAND_FLUSHALL) {

@@ -274,7 +274,8 @@ class Watcher(threading.Thread):
 def test_bb2_reads_do_not_go_down_while_a_node_catches_up(cluster):
     """Owners that were restarted remember no recent changes, so the node that was away is served by a sweep over all
     that they have; it is read from its first answer on, while the counting goes on."""
-    first, second, away = nodes = cluster.start(3, *Cluster.QUICK, "--durability", "async")
+    impatient = ("--barrier-timeout-ms", 1)  # or the reads would wait for the whole sweep
+    first, second, away = nodes = cluster.start(3, *Cluster.QUICK, "--durability", "async", *impatient)
     names = [f"grow-{number}-{'g' * 60}" for number in range(40_000)]
     watched = names[::200]
     for node in nodes:
