@@ -254,10 +254,13 @@ class Watcher(threading.Thread):
         self.fell: list[str] = []
         self.rounds = self.mixed = 0
 
+    def read(self, client) -> list[int]:
+        return [int(value or 0) for value in client.mget(self.names)]
+
     def run(self) -> None:
         client = self.node.redis()
         while not self.over.is_set():
-            values = [int(value or 0) for value in client.mget(self.names)]
+            values = self.read(client)
             self.fell += [f"{name} was {before} and is {now}" for name, before, now
                           in zip(self.names, self.seen, values) if now < before]
             grown = sum(now > first for now, first in zip(values, self.first))
@@ -271,11 +274,20 @@ class Watcher(threading.Thread):
         assert not self.is_alive() and self.fell == [], self.fell[:5]
 
 
+class IncrementWatcher(Watcher):
+    """Sees the values during a catch-up, which reads wait for and increments do not."""
+
+    def read(self, client) -> list[int]:
+        with client.pipeline(transaction=False) as batch:
+            for name in self.names:
+                batch.incrby(name, 0)
+            return batch.execute()
+
+
 def test_bb2_reads_do_not_go_down_while_a_node_catches_up(cluster):
     """Owners that were restarted remember no recent changes, so the node that was away is served by a sweep over all
     that they have; it is read from its first answer on, while the counting goes on."""
-    impatient = ("--barrier-timeout-ms", 1)  # or the reads would wait for the whole sweep
-    first, second, away = nodes = cluster.start(3, *Cluster.QUICK, "--durability", "async", *impatient)
+    first, second, away = nodes = cluster.start(3, *Cluster.QUICK, "--durability", "async")
     names = [f"grow-{number}-{'g' * 60}" for number in range(40_000)]
     watched = names[::200]
     for node in nodes:
@@ -301,8 +313,9 @@ def test_bb2_reads_do_not_go_down_while_a_node_catches_up(cluster):
     loader = threading.Thread(target=load, name="loader")
     loader.start()
     away.start()
-    watcher = Watcher(away, watched, [3] * len(watched))
+    watcher, reader = (kind(away, watched, [3] * len(watched)) for kind in (IncrementWatcher, Watcher))
     watcher.start()
+    reader.start()
     try:
         wait_mesh(nodes)
         eventually(lambda: all(away.count(name) >= 23 for name in watched + names[1::200]), 30, "it has caught up")
@@ -310,6 +323,7 @@ def test_bb2_reads_do_not_go_down_while_a_node_catches_up(cluster):
         over.set()
         loader.join(30 * SLOW)
         watcher.finish()
+        reader.finish()
     assert not loader.is_alive()
     rounds = next(more)
     assert rounds > 0 and watcher.rounds > 10 and watcher.mixed > 0, "nothing was read while the sweep was under way"
