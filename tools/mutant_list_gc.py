@@ -215,11 +215,11 @@ GC_MUTANTS = (
         scenario="SIM-50h"),
     Mutant(
         "resync_skips_ttls",
-        "a stale entry with a TTL is removed too, since the TTL may have been shortened",
+        "a stale entry with a TTL is removed too, since its counter may have been deleted",
         "src/node/resync/reconcile.c",
         "share->entry.seq > 0 && ",
         "share->entry.seq > 0 && !extras_have_ttl(share->entry.extras) && ",
-        scenario="SIM-50h"),
+        scenario="SIM-70c"),
     Mutant(
         "cut_before_commit",
         "a CUT waits for pending commits",

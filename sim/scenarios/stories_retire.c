@@ -144,8 +144,11 @@ void story_retired_owner_returns(uint64_t seed, struct tally *tally)
     story_add(s, 2, "live", 1);
     story_add(s, 2, "expired", 100);
     expire(s, 2, "expired", 5000);
+    story_add(s, 0, "volatile", 100);
+    expire(s, 0, "volatile", 100 * FREED_WITHIN_MS);
     sim_run_ms(s, 1000);
     sim_isolate(s, 2);
+    story_delete(s, 0, "volatile");
     story_delete(s, 0, "deleted");
     sim_run_ms(s, FREED_WITHIN_MS);
     story_expect(s, nodes_storing(s, "expired") == 3, "an absent member still owns its entries");
@@ -159,6 +162,7 @@ void story_retired_owner_returns(uint64_t seed, struct tally *tally)
     story_add(s, 2, "deleted", 20);
     expect_value(s, "deleted", 23, "the owner does not restore its retired entry");
     expect_value(s, "expired", seed % 4 >= 2 ? 7 : 0, "its new window counts");
+    expect_value(s, "volatile", 0, "it removes a collected entry whose TTL still runs");
     expect_value(s, "live", 1, "its other entries stay");
     story_end(s);
 }
