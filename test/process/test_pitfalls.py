@@ -312,11 +312,16 @@ def test_bb2_reads_do_not_go_down_while_a_node_catches_up(cluster):
 
     loader = threading.Thread(target=load, name="loader")
     loader.start()
-    away.start()
     watcher, reader = (kind(away, watched, [3] * len(watched)) for kind in (IncrementWatcher, Watcher))
+    for node in (first, second):  # so that the sweeps cannot end before the first read
+        node.freeze()
+    away.start()
     watcher.start()
     reader.start()
     try:
+        eventually(lambda: watcher.rounds > 0)
+        for node in (first, second):
+            node.thaw()
         wait_mesh(nodes)
         eventually(lambda: all(away.count(name) >= 23 for name in watched + names[1::200]), 30, "it has caught up")
     finally:
