@@ -541,7 +541,7 @@ void story_crash_after_word_on_resets(uint64_t seed, struct tally *tally)
         story_add(s, other, absences_name('d', i), 2);
         sim_run_ms(s, 200);
         story_delete(s, i % 3 == 0 ? other : 0, absences_name('d', i));
-        sim_run_ms(s, sim_random(s, 3000)); /* anywhere in what comes of that */
+        sim_run_ms(s, 100 + sim_random(s, 3000)); /* once the DEL is durable, anywhere in what comes of it */
         sim_blow(s, other, true, sim_random(s, 4));
         sim_run_ms(s, 100);
         if (sim_is_up(s, other)) sim_power_cut(s, other);
