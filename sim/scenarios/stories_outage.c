@@ -107,8 +107,9 @@ static void extend_unheard(uint64_t seed, enum ttl_path path, struct tally *tall
     sim_run_ms(s, PHASE_MS);
     story_expect(s, path != PATH_RELAYED || sim_notices(s, 0, NOTICE_EXCUSED) == 0,
                  "a member that a peer reaches is not excused");
-    story_add(s, 0, "k", 5);
-    while (path == PATH_FAST_MEMBER && sim_value(s, 2, "k") == 0) sim_run_ms(s, 1);
+    if (path == PATH_FAST_MEMBER) story_add(s, 2, "k", 2);
+    while (path == PATH_FAST_MEMBER && sim_value(s, 0, "k") == 0) sim_run_ms(s, 1);
+    story_add(s, 0, "k", path == PATH_FAST_MEMBER ? 3 : 5);
     expire(s, path == PATH_FAST_MEMBER ? 2 : 0, "k", PHASE_MS);
     if (path == PATH_BRIEF_RETURN) sim_mend_all(s);
     while (sim_look(s, 0, "k").expires_ms == 0 || sim_look(s, 2, "k").expires_ms == 0) sim_run_ms(s, 1);
