@@ -171,6 +171,12 @@ static void check_wait(struct sim *s, uint32_t node, uint32_t peer, uint64_t wai
                     (unsigned long long)most);
 }
 
+void oracle_removes_member(struct sim *s)
+{
+    s->options.catches_up |= s->options.tidies;
+    s->ids_forced += s->options.retention_ms > 0;
+}
+
 void oracle_forgets(struct sim *s, uint32_t node, const char *member)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
@@ -248,8 +254,10 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
     if (verdict && silent && !s->judges_early) check_verdict(s, node, peer, notice);
     if (notice->kind == NOTICE_RETRY) check_wait(s, node, peer, notice->number);
     if (notice->kind == NOTICE_PEER_UP) o->up = true;
-    if (notice->kind == NOTICE_PEER_LEFT && strcmp(notice->detail, "--forget-after-ms") == 0)
+    if (notice->kind == NOTICE_PEER_LEFT && strcmp(notice->detail, "--forget-after-ms") == 0) {
+        oracle_removes_member(s);
         oracle_forgets(s, node, notice->node);
+    }
     if (notice->kind == NOTICE_PEER_LEFT) note_left(s, node, peer);
     if (notice->kind == NOTICE_MEMBER_NEW) check_return(s, node, peer);
     if (verdict) o->up = false;

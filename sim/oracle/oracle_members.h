@@ -25,6 +25,8 @@ void oracle_steps(struct sim *s, uint32_t node, uint64_t node_ms);
 void oracle_sends(struct sim *s, uint32_t node, uint32_t to, struct bytes frame);
 void oracle_hears(struct sim *s, uint32_t of); /* somebody does */
 void oracle_link_ends(struct sim *s, uint32_t node, uint32_t peer, bool dialled, uint64_t lived_ms);
+/* A removed member may return, show collected counts until it has caught up, and find its entries retired. */
+void oracle_removes_member(struct sim *s);
 /* Writes of the member that the node lacks may be missed by what the cluster does from now on. */
 void oracle_forgets(struct sim *s, uint32_t node, const char *member);
 void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice);

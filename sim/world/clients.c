@@ -399,9 +399,7 @@ static void order(struct sim *s, uint32_t node, enum order_kind kind, const char
 {
     struct event event = { .kind = EVENT_ORDER };
     sim_machine(s, node)->orders_answered = 0;
-    /* What others let go of while a node is no member it may show until it has caught up. */
-    if (s->options.tidies) s->options.catches_up = true;
-    s->ids_forced += s->options.retention_ms > 0; /* the node may return and find its entries retired */
+    oracle_removes_member(s);
     event.as.order.kind = kind;
     event.as.order.ticket = kind;
     event.as.order.name = bytes_of_text(name);
