@@ -145,10 +145,21 @@ static void pair_unlock(const struct key_pair *pair)
 
 /* Jobs */
 
+/* A commit that has begun may still be waiting for the shard's lock. */
+static bool has_been_taken(const struct key_job *job, const struct key_ref *key)
+{
+    if (job->progress.commit >= atomic_load(&job->k->next)) return false;
+    struct shard *s = keyspace_shard(job->k, key->hash);
+    spinlock_take(&s->lock);
+    const bool is_taken = s->dirty == 0 || s->number > job->progress.commit;
+    spinlock_give(&s->lock);
+    return is_taken;
+}
+
 enum job_state key_job_state(struct key_job *job)
 {
     if (job->progress.phase == FINISHED) return JOB_IS_DONE;
-    if (job->progress.commit < atomic_load(&job->k->next)) job->uncommitted = 0;
+    if (has_been_taken(job, &job->from) && has_been_taken(job, &job->to)) job->uncommitted = 0;
     return job->uncommitted >= UNCOMMITTED_MEMBERS_MAX ? JOB_AWAITS_COMMIT : JOB_HAS_MORE;
 }
 

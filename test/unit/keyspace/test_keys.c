@@ -397,6 +397,19 @@ static struct key_job *start_rename(struct fixture *f, const char *from, const c
     return job;
 }
 
+static void test_a_job_waits_until_a_commit_has_reached_its_shard(void **state)
+{
+    (void)state;
+    struct fixture f = with_hash("h", LARGE, 0);
+    struct key_job *job = start_rename(&f, "h", "g");
+    while (key_job_state(job) == JOB_HAS_MORE) assert_ok(key_job_step(job));
+    atomic_fetch_add(&f.keyspace->next, 1); /* as when a commit begins */
+    assert_int_equal(key_job_state(job), JOB_AWAITS_COMMIT);
+    atomic_fetch_sub(&f.keyspace->next, 1);
+    while (job_step(&f, job)) continue;
+    check_and_release(&f);
+}
+
 static void test_a_large_hash_is_deleted_in_slices_with_bounded_memory(void **state)
 {
     (void)state;
@@ -604,6 +617,7 @@ int main(void)
         cmocka_unit_test(test_the_writer_and_its_peer_report_events_of_the_key),
         cmocka_unit_test(test_a_hash_that_returns_is_reported_as_new),
         cmocka_unit_test(test_replies_wait_for_the_commit_of_what_they_show),
+        cmocka_unit_test(test_a_job_waits_until_a_commit_has_reached_its_shard),
         cmocka_unit_test(test_a_large_hash_is_deleted_in_slices_with_bounded_memory),
         cmocka_unit_test(test_set_hides_a_large_hash_at_once),
         cmocka_unit_test(test_a_large_rename_loses_no_concurrent_increment),
