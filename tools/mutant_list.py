@@ -24,6 +24,7 @@ class Mutant(NamedTuple):
     nodes: int = 0
     large: bool = False
     scenario: str = ""  # runs in place of the random seeds
+    often: tuple[str, ...] = ()  # faults that occur once or twice a second
 
 
 MUTANTS = (
@@ -550,7 +551,7 @@ MUTANTS = (
         "src/crdt/block_read.c",
         "seq == head->from ? head->base : head->nonce);\n",
         "seq == head->from ? 0 : head->nonce); /* it goes on from here */\n",
-        always=FORKS),
+        always=FORKS, often=("START", *FORKS), nodes=4),
     Mutant(
         "split_without_older_versions",
         "the entries of a loose boot carry the versions that they superseded",

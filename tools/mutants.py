@@ -149,6 +149,7 @@ def shape_of(mutant: Mutant) -> list[str]:
         return ["--scenario", mutant.scenario]
     shape = ["--no-scenarios"] if mutant.large else ["--no-scenarios", "--small"]
     shape += [word for fault in mutant.always for word in ("--always", fault)]
+    shape += [word for fault in mutant.often for word in ("--often", fault)]
     return shape + (["--nodes", str(mutant.nodes)] if mutant.nodes > 0 else [])
 
 
