@@ -241,13 +241,22 @@ static bool has_second_window(const struct history *h)
     return false;
 }
 
+/* An expiry from a fast clock does not hold: the next EXPIRE on a slower one moves it back, to one TTL from now. */
+static uint64_t reported_until_ms(const struct history *h, const struct operation_report *report)
+{
+    const uint64_t reported_ms = report->after.expires_ms, full_ms = report->request.sent_ms + h->ttl_ms;
+    return reported_ms > full_ms && reported_ms <= full_ms + h->client->margin_ms ? full_ms : reported_ms;
+}
+
 void history_report(struct history *h, const struct operation_report *report)
 {
     const uint32_t node = report->request.node;
     const write_set before = decode(h, node, &report->before).shown;
     struct history_operation o = { .request = report->request, .kind = report->kind, .ttl_ms = report->ttl_ms };
     o.is_first_ttl = o.ttl_ms > 0 && report->before.expires_ms == 0;
-    o.until_ms = h->ttl_ms == 0 ? UINT64_MAX : o.ttl_ms > 0 ? o.request.sent_ms + o.ttl_ms : report->after.expires_ms;
+    o.until_ms = h->ttl_ms == 0 ? UINT64_MAX
+                 : o.ttl_ms > 0 ? o.request.sent_ms + o.ttl_ms
+                                : reported_until_ms(h, report);
     if (o.kind == OPERATION_REPLACE || o.kind == OPERATION_DELETE) o.cleared = before;
     if (o.kind == OPERATION_DELETE) record_delete(h, before);
     if (o.kind == OPERATION_CREATE && h->replacing != 0 && has_second_window(h)) h->promised = 0;
