@@ -97,8 +97,8 @@ TYPE_MUTANTS = (
     Mutant(
         "parked_counters_stay",
         "GC resumes for the counters that waited for an excused member",
-        "src/keyspace/merge/keyspace_tidy.c",
-        "if (u->parked_ms == 0 || (u->parked_ms == t->spread.contact_ms && u->unparked == 0)) return true;",
-        "if (u->unparked == 0) return true;",
+        "src/keyspace/merge/gc_outage.c",
+        "u->parked_ms != t->spread.contact_ms || ",
+        "",
         scenario="SIM-82b"),
 )

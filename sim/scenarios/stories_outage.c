@@ -405,23 +405,63 @@ static void expect_no_revival(struct client *c, const struct client_key *key)
         sim_run_ms(s, 10);
     }
     sim_mend_all(s);
+    sim_start_all(s);
     sim_run_ms(s, SETTLE_MS);
     for (uint32_t i = 0; i < 3; i++) story_expect(s, !sim_stores(s, i, key->name), "the key is freed afterwards");
     story_end(s);
 }
 
-/* Node 2 leaves with the reset, but without node 1's answer to it. When it returns, it gets node 0's entries first. */
+/* Node 2 leaves with node 0's reset, but without node 1's answer to it. */
+static void leave_with_the_reset(struct client *c, const struct client_key *key)
+{
+    sim_isolate(c->sim, 1);
+    write_member(c, 0, key, VERB_REMOVE);
+    sim_run_ms(c->sim, 500);
+    sim_mend_all(c->sim);
+    sim_isolate(c->sim, 2);
+}
+
+/* When node 2 returns, it gets node 0's entries first. */
 void story_reset_before_an_outage(uint64_t seed, struct tally *tally)
 {
     struct sim *s = begin(3, seed, tally);
     struct client c = { .sim = s, .nodes_count = 3 };
     const struct client_key key = write_typed(&c, seed);
-    sim_isolate(s, 1);
-    write_member(&c, 0, &key, VERB_REMOVE);
-    sim_run_ms(s, 500);
-    sim_mend_all(s);
-    sim_isolate(s, 2);
+    leave_with_the_reset(&c, &key);
     sim_run_ms(s, seed % 16 < 8 ? PHASE_MS : sim_random(s, PHASE_MS)); /* or while GC is under way */
+    expect_no_revival(&c, &key);
+}
+
+/* The same, but node 0 deletes the key again during the outage, before or after it has excused node 2. */
+void story_reset_again_in_an_outage(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(3, seed, tally);
+    struct client c = { .sim = s, .nodes_count = 3 };
+    const struct client_key key = write_typed(&c, seed);
+    leave_with_the_reset(&c, &key);
+    sim_run_ms(s, sim_random(s, PHASE_MS));
+    for (uint32_t round = 0; round < 2; round++) {
+        write_member(&c, sim_random(s, 1), &key, VERB_ADD);
+        sim_run_ms(s, 500);
+        write_member(&c, 0, &key, VERB_REMOVE);
+        sim_run_ms(s, 100);
+        if (sim_random(s, 3) == 0) restart(s, 0);
+        sim_run_ms(s, 100 + sim_random(s, round == 0 ? PHASE_MS : GRACE_MS / 2));
+        client_poll(&c);
+    }
+    expect_no_revival(&c, &key);
+}
+
+/* As story_reset_before_an_outage, while a fourth node is already excused. */
+void story_reset_between_two_outages(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(4, seed, tally);
+    struct client c = { .sim = s, .nodes_count = 3 };
+    sim_kill(s, 3);
+    sim_run_ms(s, PHASE_MS);
+    const struct client_key key = write_typed(&c, seed);
+    leave_with_the_reset(&c, &key);
+    sim_run_ms(s, GRACE_MS + sim_random(s, GRACE_MS)); /* GC may be under way */
     expect_no_revival(&c, &key);
 }
 

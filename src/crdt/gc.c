@@ -70,14 +70,6 @@ static struct census census_of(const struct gc_subject *g, uint32_t which)
 
 /* Rule (2): baselines and hidden values */
 
-/* An excused member may have the share's reset, and entries that only this clears. It would show them again between
- * getting the rewritten entry and getting theirs. Where adds win, the stamp is that of the add and not of the reset. */
-static bool reset_predates_outage(const struct gc_subject *g, const struct share *share)
-{
-    return g->add_wins ? share->entry.seq <= g->spread->contact_seq
-                       : predates_outage(g->spread, share->entry.extras->assigned.stamp.time);
-}
-
 /* The target's owner says the same on all members, and no incarnation that was observed can be reassigned any more. */
 static bool is_spare_base(const struct gc_subject *g, const struct base_list *bases, uint32_t at)
 {
@@ -98,6 +90,12 @@ static bool has_reassigned_step(const struct spread *spread, const struct base_l
         if (bases->items[i].part != REPLICA_NONE && bases->items[i].part < spread->count) return true;
     }
     return false;
+}
+
+/* A DEL has written it, even if a SET NX has followed. */
+static bool is_none(const struct assignment *a)
+{
+    return a->stamp.time > 0 && (!a->has_value || a->created > 0);
 }
 
 static bool hides_value(const struct replicas *replicas, const struct assignment *reset, const struct assignment *value)
@@ -136,6 +134,15 @@ static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
     return r;
 }
 
+bool gc_has_pending_reset(const struct replicas *replicas, struct counter_view view, uint32_t which)
+{
+    const struct extras *x = view.shares[which].entry.extras;
+    if (!x) return false;
+    if (x->bases.count > 0 || is_none(&x->assigned)) return true;
+    const struct gc_subject g = { .replicas = replicas, .view = view, .spread = &(struct spread){ 0 } };
+    return rivals_of(&g, which).have_hidden_value;
+}
+
 /* Rules (3) and (4): "none" and the TTL record */
 
 static bool is_settled(const struct gc_subject *g, uint32_t which, const struct rivals *r)
@@ -146,10 +153,10 @@ static bool is_settled(const struct gc_subject *g, uint32_t which, const struct 
 static bool is_spare_none(const struct gc_subject *g, uint32_t which, const struct census *c, const struct rivals *r)
 {
     if (r->supersede_stamp) return true;
-    /* An excused member may yet bring a value that this has to hide. Keeping it for live counters and for those from
-     * before the outage takes bounded memory. */
+    /* An excused member may yet bring a value that this has to hide. Keeping it for live counters takes bounded
+     * memory. */
     if (g->spread->contact_ms > 0 && c->exists) return false;
-    return is_settled(g, which, r) && !r->have_hidden_value && !reset_predates_outage(g, &g->view.shares[which]);
+    return is_settled(g, which, r) && !r->have_hidden_value;
 }
 
 /* An excused member may have added to a generation that they cover. */
@@ -169,18 +176,15 @@ static void plan_assignment(struct gc_plan *p, const struct gc_subject *g, uint3
     const struct extras *x = g->view.shares[which].entry.extras;
     const struct assignment *a = &x->assigned;
     uint32_t spare_bases = 0;
-    if (!reset_predates_outage(g, &g->view.shares[which])) {
-        for (uint32_t i = 0; i < x->bases.count; i++) spare_bases += is_spare_base(g, &x->bases, i);
-    }
+    for (uint32_t i = 0; i < x->bases.count && !g->is_pinned; i++) spare_bases += is_spare_base(g, &x->bases, i);
     p->drops_bases = spare_bases > 0;
     p->drops_value = a->has_value && (c->holds_value ? !c->keeps_value : r->hide_value);
-    const bool is_none = a->stamp.time > 0 && (!a->has_value || a->created > 0 || p->drops_value);
-    /* Remaining baselines need the time of their reset: in an outage, and to retire a replica without an owner. */
-    const bool dates_bases =
-        spare_bases < x->bases.count && (g->spread->contact_ms > 0 || (!c->exists && !r->hide_value));
-    p->drops_stamp = is_none && !dates_bases && is_spare_none(g, which, c, r);
+    const bool leaves_none = is_none(a) || (a->stamp.time > 0 && p->drops_value);
+    /* Retiring a replica without an owner needs the time of the reset that the remaining baselines are from. */
+    const bool dates_bases = spare_bases < x->bases.count && !c->exists && !r->hide_value;
+    p->drops_stamp = leaves_none && !g->is_pinned && !dates_bases && is_spare_none(g, which, c, r);
     p->is_due |= p->drops_bases || p->drops_value || p->drops_stamp || has_reassigned_step(g->spread, &x->bases);
-    p->waits |= x->bases.count > 0 || is_none || (a->has_value && !c->holds_value);
+    p->waits |= x->bases.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->holds_value);
 }
 
 /* Another entry's "none" stays until the writes that were concurrent with its DEL are on all members. */
@@ -219,7 +223,7 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
         plan_assignment(&p, g, which, &c, &r);
         plan_ttls(&p, g, which, &c, &r);
         p.awaits_return = !c.exists && c.until_ms == 0 && is_settled(g, which, &r) &&
-                          (predates_outage(g->spread, x->assigned.stamp.time) || reset_predates_outage(g, share));
+                          (predates_outage(g->spread, x->assigned.stamp.time) || g->is_pinned);
     }
     const struct base foreign = shares_foreign_base(g->view.shares, g->view.count, share);
     const bool says_more = x && (x->bases.count > 0 || extras_assign(x) || extras_have_ttl(x));
@@ -277,8 +281,7 @@ bool gc_is_idle(struct counter_view view)
         const struct extras *x = entry->extras;
         if (!entry_has_open_part(entry) && !extras_have_ttl(x) && !extras_assign(x)) return false;
         if (!x) continue;
-        const bool has_none = x->assigned.stamp.time > 0 && (!x->assigned.has_value || x->assigned.created > 0);
-        if (x->bases.count > 0 || has_none) return false;
+        if (x->bases.count > 0 || is_none(&x->assigned)) return false;
         assigners += x->assigned.has_value;
     }
     return view.count > 0 && assigners <= 1;

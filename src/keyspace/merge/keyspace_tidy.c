@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
+#include "keyspace/merge/gc_outage.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/store/counter.h"
@@ -157,6 +158,7 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
     if (cell_had_more(k, s, number, share)) spread.settled = 0;
+    subject.is_pinned = spread.contact_ms > 0 && shard_is_pinned(k, s, number);
     const struct gc_plan plan = gc_plan(&subject, (uint32_t)(share - subject.view.shares));
     if (plan.until_ms > t->until_ms) t->until_ms = plan.until_ms;
     if (plan.is_due || plan.waits) *ret_outcome = OUTCOME_WAITS;
@@ -185,28 +187,13 @@ static void list_choose(struct untidy_cells *u, uint64_t round)
     u->is_changed_next = false;
 }
 
-/* Queues the parked counters, in a search through the shard. False while that has more to do. */
-static bool shard_unpark(struct shard *s, struct untidy_cells *u, struct tidying *t)
-{
-    if (u->parked_ms == 0 || (u->parked_ms == t->spread.contact_ms && u->unparked == 0)) return true;
-    t->cells_max--; /* a slice takes about as long as one counter */
-    for (uint32_t i = 0; i < SLICE_ITEMS && u->unparked < s->cells.used; i++) {
-        const struct cell *c = shard_cell(s, ++u->unparked);
-        if (!cell_is_free(c) && !cell_exists(c)) gc_queue_add(s, u->unparked);
-    }
-    if (u->unparked < s->cells.used) return false;
-    u->parked_ms = u->unparked = 0;
-    return true;
-}
-
 /* The slice of one shard. */
 static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *t, uint32_t cells_max,
                            void **ret_retired)
 {
     struct untidy_cells *u = shard_untidy(k, s);
-    enum err err = ERR_OK;
-    t->more = !shard_unpark(s, u, t);
-    if (t->more) return ERR_OK;
+    enum err err = shard_follow_outage(k, s, t);
+    if (err != ERR_OK || t->more) return err;
     if (cells_max > t->cells_max) cells_max = t->cells_max;
     if (u->now == 0) list_choose(u, t->round);
     const uint64_t round = u->round;

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
+  'gc_outage.c',
   'keyspace_commit.c',
   'keyspace_drop.c',
   'keyspace_join.c',

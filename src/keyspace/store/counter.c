@@ -67,7 +67,6 @@ struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct read
         room->lifetime = counter_lifetime(by.replicas, subject.view, view_ms(by));
     } else if (cell_is_member(c)) {
         room->lifetime = collection_lifetime(s, collection_of(s, c), by, &room->head);
-        subject.add_wins = key_types[key_type_of_member(cell_name_kind(c))].add_wins;
     } else {
         room->lifetime = (struct lifetime){ 0 };
         subject.role = collection_of(s, c)->members.count > 0 ? GC_HEAD_IN_USE : GC_HEAD_NOT_IN_USE;
@@ -257,7 +256,10 @@ void shard_release_empty(const struct keyspace *k, struct shard *s)
     index_release(shard_index(k, s));
     ends_release(keyspace_ends(k, s));
     older_release(keyspace_older(k, s));
-    s->cells_free = shard_untidy(k, s)->free_count = 0;
+    struct untidy_cells *u = shard_untidy(k, s);
+    mem_free(u->pins.bits);
+    u->pins = (struct pins){ .excusal = u->pins.excusal };
+    s->cells_free = u->free_count = 0;
 }
 
 size_t shard_counter_bytes(const struct shard *s, uint32_t number)

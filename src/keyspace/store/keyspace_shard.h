@@ -15,6 +15,7 @@
 #include "keyspace/feed.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/section.h"
+#include "keyspace/store/gc_queue.h"
 #include "keyspace/store/keyspace_ends.h"
 #include "keyspace/store/keyspace_older.h"
 #include "keyspace/store/keyspace_pool.h"
@@ -68,16 +69,6 @@ struct drained {
     uint32_t count, done; /* shards in all, and those that are encoded */
     uint32_t entries;
     size_t bytes; /* estimated size of the entries in a block */
-};
-
-/* Of a shard: the lists, and cells to be used again. */
-struct untidy_cells {
-    uint32_t changed, now, waiting; /* linked by queue_next */
-    uint32_t free_count;
-    uint64_t round;     /* those that wait were looked at in */
-    uint64_t parked_ms; /* spread.contact_ms when counters left the lists to await an excused member; 0: none did */
-    uint32_t unparked;  /* the cell after which the search for those continues */
-    bool is_changed_next;
 };
 
 struct keyspace {

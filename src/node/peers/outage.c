@@ -63,6 +63,7 @@ static void end_absence(struct node *n, struct absence *a)
         a->ended_append = n->commits.appended + 1;
     }
     n->outage.version += a->is_overdue;
+    a->excused_contact_ms = 0;
     a->is_absent = a->is_overdue = a->is_excused = a->is_verified = false;
 }
 
@@ -129,6 +130,20 @@ static void excuse_overdue(struct node *n)
     }
 }
 
+static void count_excusals(struct node *n)
+{
+    bool awaits_return = false;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        struct absence *a = &n->members.members[i].absence;
+        if (a->is_excused && a->excused_contact_ms != a->contact_ms) {
+            a->excused_contact_ms = a->contact_ms;
+            n->outage.excusals++;
+        }
+        awaits_return |= a->excused_contact_ms > 0;
+    }
+    n->outage.excusal = awaits_return ? n->outage.excusals : 0;
+}
+
 void outage_step(struct node *n)
 {
     if (n->outage.grace_ms == 0) return;
@@ -141,6 +156,7 @@ void outage_step(struct node *n)
             end_absence(n, &m->absence);
     }
     excuse_overdue(n);
+    count_excusals(n);
 }
 
 uint64_t outage_contact_ms(const struct node *n)

@@ -8,7 +8,9 @@
  *  (3) The members record holds the absences. After a start, a member without one counts as just contacted. So a
  *      returning member gets no entries until a record without its absence is on disk.
  *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
- *      verified member may be skipped (finalize.h). */
+ *      verified member may be skipped (finalize.h).
+ *  (5) An excusal is new if the member may have received entries since the previous one: it has returned, or its
+ *      contact time has risen. GC then pins the resets that it may have (keyspace/merge/gc_outage.h). */
 #ifndef QUIPU_NODE_OUTAGE_H
 #define QUIPU_NODE_OUTAGE_H
 
@@ -20,6 +22,8 @@
 struct outage {
     uint32_t grace_ms; /* 0: every member is waited for */
     uint64_t version;  /* of this node's report */
+    uint64_t excusals; /* (5): how many there have been */
+    uint64_t excusal;  /* the same, or 0 if all those members have returned */
 };
 
 struct outage_link {

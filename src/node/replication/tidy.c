@@ -258,17 +258,6 @@ void tidy_tell_options(struct node *n, struct peer_link *l)
 
 /* --- Tidying --- */
 
-/* Peers may have relayed own entries to an absent member until it was excused. */
-static void note_contact(struct node *n)
-{
-    struct tidy *t = &n->tidy;
-    const uint64_t contact_ms = outage_contact_ms(n);
-    if (contact_ms == t->contact_ms && n->own == t->contact_replica) return;
-    t->contact_ms = contact_ms;
-    t->contact_replica = n->own;
-    t->contact_seq = contact_ms > 0 ? replicas_known(n->replicas, n->own)->durable : 0;
-}
-
 bool tidy_find_spread(struct node *n, struct spread *spread)
 {
     struct tidy *t = &n->tidy;
@@ -283,10 +272,7 @@ bool tidy_find_spread(struct node *n, struct spread *spread)
         t->stable_cap = count;
     }
     uint64_t *floors = t->stable + t->stable_cap;
-    note_contact(n);
-    *spread = (struct spread){
-        .stable = t->stable, .floors = floors, .contact_ms = t->contact_ms, .contact_seq = t->contact_seq
-    };
+    *spread = (struct spread){ .stable = t->stable, .floors = floors, .contact_ms = outage_contact_ms(n) };
     if (!all_are_here(n) || resync_is_pending(n) || resync_awaits_peer(n)) return false;
     bool is_alike = true;
     t->stable[REPLICA_NONE] = 0;
@@ -316,12 +302,14 @@ void tidy_step(struct node *n)
     struct tidy *t = &n->tidy;
     if (!n->tidies) return;
     cut_begin(n);
-    if (n->now_ms < t->at_ms || !keyspace_is_untidy(n->keyspace) || n->splits_due || n->failed) return;
+    if (n->now_ms < t->at_ms || n->splits_due || n->failed) return;
+    if (!keyspace_is_untidy(n->keyspace) && t->excusal == n->outage.excusal) return;
     if (keyspace_writes_refused(n->keyspace) != ERR_OK) return;
     if (n->commits.synced < t->awaited_append) return; /* each rewritten entry holds a working copy until then */
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / CLAIMS_PER_MS;
     t->at_ms = n->now_ms + TIDY_MS + pause_ms;
-    struct tidying work = { .cells_max = TIDY_CELLS };
+    t->excusal = n->outage.excusal;
+    struct tidying work = { .excusal = t->excusal, .cells_max = TIDY_CELLS };
     work.may_drop = tidy_find_spread(n, &work.spread) && n->commits.written >= t->mended_append;
     /* A snapshot says up to where entries had gone when it began, and one that failed is tried again before the same
      * segment: what is in the journal before that must still be in the keyspace. */

@@ -48,12 +48,11 @@ struct tidy {
     uint64_t *stable; /* by replica; room for as many floors behind them */
     uint32_t stable_cap;
     uint64_t at_ms, cut_at_ms;
-    uint64_t until_ms;                /* a deadline that has passed here is final once all clocks showed that */
-    uint64_t own_all;                 /* all members have this node's entries up to there ... */
-    uint64_t members;                 /* ... these */
-    uint64_t mended_append;           /* a block that may hold old entries is joined with that append */
-    uint64_t contact_ms, contact_seq; /* as in struct spread, */
-    uint32_t contact_replica;         /* ... for this own replica */
+    uint64_t until_ms;      /* a deadline that has passed here is final once all clocks showed that */
+    uint64_t own_all;       /* all members have this node's entries up to there ... */
+    uint64_t members;       /* ... these */
+    uint64_t mended_append; /* a block that may hold old entries is joined with that append */
+    uint64_t excusal;       /* that the keyspace was last told (peers/outage.h) */
     bool more;
     bool hurries;            /* ... and it is worth it */
     uint64_t awaited_append; /* takes the many entries that the last step rewrote */

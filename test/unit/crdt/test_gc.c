@@ -13,14 +13,14 @@ static struct spread spread_to(uint64_t past_ms)
 }
 
 /* One pass by one owner, which must not change a read. */
-static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_role role, uint64_t now_ms,
-                                 struct spread spread)
+static struct gc_plan collect_with(struct counter *c, uint32_t replica, enum gc_role role, uint64_t now_ms,
+                                   struct spread spread, bool is_pinned)
 {
     struct entry *own = entry_of(c, replica);
     if (own->seq == 0) return (struct gc_plan){ 0 };
     const struct evaluation before = read_at(c, now_ms);
     const struct lifetime l = lifetime_at(c, now_ms);
-    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &spread, false };
+    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &spread, is_pinned };
     const struct gc_plan plan = gc_plan(&subject, SHARES - 1);
     if (!plan.is_due) return plan;
     assert_ok(gc_rewrite(&subject, &plan, own->seq + 1));
@@ -29,6 +29,25 @@ static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_ro
     assert_true(after.value == before.value);
     assert_int_equal(after.survey.last_end_ms, before.survey.last_end_ms);
     return plan;
+}
+
+static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_role role, uint64_t now_ms,
+                                 struct spread spread)
+{
+    return collect_with(c, replica, role, now_ms, spread, false);
+}
+
+static struct gc_plan collect_pinned(struct counter *c, uint32_t replica)
+{
+    struct spread spread = spread_to(100);
+    spread.contact_ms = 21;
+    return collect_with(c, replica, GC_HOLDS_DATA, 100, spread, true);
+}
+
+static bool has_pending_reset(struct counter *c, uint32_t replica)
+{
+    (void)entry_of(c, replica); /* makes its share the last */
+    return gc_has_pending_reset(c->replicas, view_of(c), SHARES - 1);
 }
 
 static struct gc_plan collect(struct counter *c, uint32_t replica, uint64_t now_ms, struct spread spread)
@@ -160,32 +179,46 @@ static void test_a_baseline_for_a_reassigned_incarnation_is_collected(void **sta
     assert_true(is_collected(c));
 }
 
-static void test_a_deletion_before_an_outage_is_kept(void **state)
+static void test_a_pinned_deletion_is_kept(void **state)
 {
     struct counter *c = *state;
     add(c, A, born_at(1), 7);
+    assert_false(has_pending_reset(c, A));
     del(c, A, SEES_ALL, 20);
-    struct spread spread = spread_to(100);
-    spread.contact_ms = 21;
-    collect_all(c, 100, spread);
+    assert_true(has_pending_reset(c, A));
+    assert_false(collect_pinned(c, A).drops_stamp);
+    assert_true(collect_pinned(c, A).awaits_return);
     assert_false(is_collected(c));
+    struct spread spread = spread_to(100);
     spread.contact_ms = 20;
     collect_all(c, 100, spread);
     assert_true(is_collected(c));
 }
 
-static void test_a_deletion_before_an_outage_keeps_its_baselines(void **state)
+static void test_a_pinned_deletion_keeps_its_baselines_after_another_deletion(void **state)
 {
     struct counter *c = *state;
     add(c, B, born_at(1), 7);
     del(c, A, SEES_ALL, 20);
-    struct spread spread = spread_to(100);
-    spread.contact_ms = 21;
-    collect_all(c, 100, spread);
+    (void)collect(c, B, 100, spread_to(100));
     assert_true(entry_is_bare(entry_of(c, B)));
+    del(c, A, SEES_ALL, 50);
+    assert_false(collect_pinned(c, A).drops_bases);
     assert_int_equal(entry_of(c, A)->extras->bases.count, 1);
     collect_all(c, 100, spread_to(100));
     assert_true(is_collected(c));
+}
+
+static void test_a_set_is_pending_while_it_hides_a_value(void **state)
+{
+    struct counter *c = *state;
+    set(c, B, SEES_OWN, 1, 100);
+    set(c, A, SEES_OWN, 10, 7);
+    assert_true(has_pending_reset(c, A));
+    assert_true(collect(c, A, 100, spread_to(100)).waits);
+    assert_false(has_pending_reset(c, B));
+    collect_all(c, 100, spread_to(100));
+    assert_false(has_pending_reset(c, A));
 }
 
 static void test_a_head_keeps_its_record_while_the_collection_has_members(void **state)
@@ -222,8 +255,9 @@ int main(void)
         counter_test(test_an_expired_value_hides_an_older_one_until_that_has_gone),
         counter_test(test_a_baseline_stays_until_all_members_have_its_target_cleared),
         counter_test(test_a_baseline_for_a_reassigned_incarnation_is_collected),
-        counter_test(test_a_deletion_before_an_outage_is_kept),
-        counter_test(test_a_deletion_before_an_outage_keeps_its_baselines),
+        counter_test(test_a_pinned_deletion_is_kept),
+        counter_test(test_a_pinned_deletion_keeps_its_baselines_after_another_deletion),
+        counter_test(test_a_set_is_pending_while_it_hides_a_value),
         counter_test(test_a_head_keeps_its_record_while_the_collection_has_members),
         counter_test(test_tombstones_go_once_they_are_everywhere_and_settled),
     };

@@ -194,11 +194,11 @@ static void test_a_range_waits_for_the_commit_of_an_increment(void **state)
 }
 
 /* As if the third node were excused. Returns how many counters `n` has looked at. */
-static uint32_t tidy_in_outage(struct node *n, uint64_t contact_ms, uint64_t contact_seq)
+static uint32_t tidy_in_outage(struct node *n, uint64_t contact_ms)
 {
     const uint64_t stable[] = { 0, a->seq, b->seq, c.nodes[2].seq };
-    struct tidying t = { { stable, 4, n->seq, .past_ms = UINT64_MAX, .contact_ms = contact_ms,
-                           .contact_seq = contact_seq },
+    struct tidying t = { { stable, 4, n->seq, .past_ms = UINT64_MAX, .contact_ms = contact_ms },
+                         .excusal = contact_ms > 0,
                          .round = ++n->rounds,
                          .cells_max = UINT32_MAX,
                          .may_drop = true };
@@ -223,12 +223,13 @@ static void test_an_outage_keeps_only_the_absent_node_s_members_and_stops_lookin
     cluster_sync(&c);
     const uint64_t contact_ms = c.now_us / 1000 + 2000;
     c.now_us += 5000000;
+    (void)tidy_in_outage(a, contact_ms);
     for (uint32_t member = 0; member < 90; member++) change(a, CHANGE_DELETE, member, 0);
-    for (uint32_t round = 0; round < 20; round++) (void)tidy_in_outage(round % 2 > 0 ? a : b, contact_ms, 0);
+    for (uint32_t round = 0; round < 20; round++) (void)tidy_in_outage(round % 2 > 0 ? a : b, contact_ms);
     assert_int_equal(stored_members(a), 30);
-    assert_int_equal(tidy_in_outage(a, contact_ms, 0), 0);
+    assert_int_equal(tidy_in_outage(a, contact_ms), 0);
     assert_true(keyspace_is_untidy(a->keyspace));
-    assert_true(tidy_in_outage(a, 0, 0) >= 30);
+    assert_true(tidy_in_outage(a, 0) >= 30);
 }
 
 static void test_an_outage_keeps_the_removals_that_the_absent_node_may_have(void **state)
@@ -238,15 +239,16 @@ static void test_an_outage_keeps_the_removals_that_the_absent_node_may_have(void
     cluster_sync(&c);
     for (uint32_t member = 0; member < 10; member++) change(a, CHANGE_DELETE, member, 0);
     cluster_sync(&c);
-    const uint64_t contact_ms = c.now_us / 1000 + 2000, contact_seq = a->seq;
+    const uint64_t contact_ms = c.now_us / 1000 + 2000;
     c.now_us += 5000000;
+    (void)tidy_in_outage(a, contact_ms);
     for (uint32_t member = 10; member < 30; member++) change(a, CHANGE_DELETE, member, 0);
     for (uint32_t round = 0; round < 10; round++) {
-        (void)tidy_in_outage(b, contact_ms, 0);
-        (void)tidy_in_outage(a, contact_ms, contact_seq);
+        (void)tidy_in_outage(b, contact_ms);
+        (void)tidy_in_outage(a, contact_ms);
     }
     assert_int_equal(stored_members(a), 10);
-    assert_int_equal(tidy_in_outage(a, contact_ms, contact_seq), 0);
+    assert_int_equal(tidy_in_outage(a, contact_ms), 0);
 }
 
 static enum err random_write(struct node *n, struct random *random, uint32_t members)
