@@ -235,6 +235,20 @@ GC_MUTANTS = (
         "} else if (pins->excusal == 0) {",
         scenario="SIM-50o"),
     Mutant(
+        "stale_peer_acknowledges",
+        "WAIT does not count a peer that still holds collected entries",
+        "src/node/replication/acks.c",
+        "    if (resync_peer_is_stale(n, l, mark.replica)) return false;\n",
+        "",
+        scenario="SIM-50p"),
+    Mutant(
+        "handover_to_stale_peer",
+        "a node does not leave while its peers still hold collected entries",
+        "src/node/peers/orders.c",
+        "        if (resync_peer_is_stale(n, l, replica)) continue;\n",
+        "",
+        scenario="SIM-50q"),
+    Mutant(
         "returning_member_not_awaited",
         "GC waits until a returning member has removed what was collected without it",
         "src/node/resync/pending.c",

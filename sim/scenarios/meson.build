@@ -12,6 +12,7 @@ sim_sources += files(
   'stories_late.c',
   'stories_lone.c',
   'stories_outage.c',
+  'stories_outage_resets.c',
   'stories_removal.c',
   'stories_reset.c',
   'stories_resync.c',

@@ -118,6 +118,8 @@ static const struct scenario scenarios[] = {
     { "SIM-50n", "a reset from before an outage holds although the key is deleted again",
       story_reset_again_in_an_outage },
     { "SIM-50o", "a reset holds for the second of two excused members", story_reset_between_two_outages },
+    { "SIM-50p", "WAIT counts a peer only once it has removed what was collected", story_wait_for_a_collected_delete },
+    { "SIM-50q", "a node leaves only once a peer has removed what it collected", story_leave_after_a_collected_delete },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
       story_corruption_destroys_a_delete },
     { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", story_last_copy_returns },

@@ -1,23 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Garbage collection and restarts while a member is absent (docs/internals/OUTAGES.md). */
-#include "sim/scenarios/stories.h"
+#include "sim/scenarios/stories_outage.h"
 
 #include "crdt/replicas.h"
 #include "node/counters.h"
 #include "node/peers/skew.h"
 #include "node/replication/finalize.h"
-#include "sim/application/typed.h"
-#include "sim/dump.h"
 #include "sim/run.h"
 #include "sim/world/lives.h"
 #include "sim/world/world.h"
 
-#define GRACE_MS 10000u
-#define PHASE_MS 30000u /* enough to excuse a member, to finalize and to collect */
-#define SETTLE_MS 120000u
 #define HOUR_MS 3600000u
 
-static struct sim *begin(uint32_t nodes, uint64_t seed, struct tally *tally)
+struct sim *outage_story_begin(uint32_t nodes, uint64_t seed, struct tally *tally)
 {
     const struct sim_options options = { .nodes = nodes,
                                          .seed = seed,
@@ -76,7 +71,7 @@ static void expect_after_healing(struct sim *s, int64_t value, const char *what)
 
 void story_collection_in_a_partition(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     story_add(s, 0, "k", 100);
     sim_run_ms(s, 1000);
     sim_isolate(s, 2);
@@ -101,7 +96,7 @@ enum ttl_path { PATH_DIRECT, PATH_FAST_CLOCK, PATH_FAST_MEMBER, PATH_RELAYED, PA
 /* Node 2 learns of a TTL, is partitioned, and extends or removes the TTL in time. */
 static void extend_unheard(uint64_t seed, enum ttl_path path, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     if (path == PATH_FAST_CLOCK) sim_wall_offset(s, 0, 20000);
     if (path == PATH_FAST_MEMBER) sim_wall_offset(s, 2, 20000);
     if (path == PATH_RELAYED) sim_cut_both(s, 0, 2);
@@ -134,7 +129,7 @@ void story_extension_by_an_excused_member(uint64_t seed, struct tally *tally)
 
 void story_persist_during_an_outage(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     story_add(s, 0, "k", 5);
     expire(s, 0, "k", 4 * PHASE_MS);
     sim_run_ms(s, 1000);
@@ -155,7 +150,7 @@ void story_persist_during_an_outage(uint64_t seed, struct tally *tally)
 /* Alone, or with the last node down. */
 static void restart_often(uint32_t nodes, uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(nodes, seed, tally);
+    struct sim *s = outage_story_begin(nodes, seed, tally);
     if (nodes > 1) sim_kill(s, nodes - 1);
     for (uint32_t i = 0; i < 50; i++) {
         story_add(s, 0, "k", 1);
@@ -181,7 +176,7 @@ void story_restarts_during_an_outage(uint64_t seed, struct tally *tally)
 /* Node 0 starts into an outage of which its disk knows nothing, so it cannot tell whether it was rolled back. */
 static void start_unverified(bool is_rolled_back, uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(2, seed, tally);
+    struct sim *s = outage_story_begin(2, seed, tally);
     story_add(s, 0, "k", 1);
     sim_run_ms(s, 1000);
     sim_keep_image(s, 0);
@@ -213,7 +208,7 @@ void story_start_into_an_outage(uint64_t seed, struct tally *tally)
 /* The DEL falls before the contact time, so it must outlast the outage to beat the SET. */
 static void set_unheard(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     story_add(s, 0, "k", -5);
     sim_run_ms(s, 1000);
     sim_isolate(s, 2);
@@ -226,7 +221,7 @@ static void set_unheard(uint64_t seed, struct tally *tally)
 
 static void delete_assigned(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     apply(s, 0, "k", (struct change){ .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER });
     sim_run_ms(s, 1000);
     sim_isolate(s, 2);
@@ -239,7 +234,7 @@ static void delete_assigned(uint64_t seed, struct tally *tally)
 
 static void shorten_ttl(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     story_add(s, 0, "k", 5);
     expire(s, 0, "k", HOUR_MS);
     sim_run_ms(s, 1000);
@@ -254,7 +249,7 @@ static void shorten_ttl(uint64_t seed, struct tally *tally)
 /* Node 2 sees its increment expire, and collects garbage on its side of the partition. */
 static void slide_ttl(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     story_add(s, 2, "k", 5);
     expire(s, 2, "k", 2 * GRACE_MS);
     sim_run_ms(s, 1000);
@@ -279,7 +274,7 @@ void story_commands_during_an_outage(uint64_t seed, struct tally *tally)
 /* Node 1 extends a TTL in time, but its disk or its link delays that until the TTL has run out on node 0. */
 static void extend_delayed(bool by_disk, uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     sim_kill(s, 2);
     sim_run_ms(s, PHASE_MS);
     story_add(s, 0, "k", 5);
@@ -298,7 +293,7 @@ static void extend_delayed(bool by_disk, uint64_t seed, struct tally *tally)
 /* Node 1 returns briefly, and node 0 loses power before it has recorded that. */
 static void return_unrecorded(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(2, seed, tally);
+    struct sim *s = outage_story_begin(2, seed, tally);
     sim_isolate(s, 1);
     sim_run_ms(s, PHASE_MS);
     story_add(s, 0, "k", 5);
@@ -326,7 +321,7 @@ void story_delays_during_an_outage(uint64_t seed, struct tally *tally)
 
 void story_clock_jump_before_an_outage(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(3, seed, tally);
+    struct sim *s = outage_story_begin(3, seed, tally);
     for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, HOUR_MS);
     sim_run_ms(s, PHASE_MS);
     for (uint32_t i = 0; i < 3; i++) sim_wall_offset(s, i, 0);
@@ -341,7 +336,7 @@ void story_clock_jump_before_an_outage(uint64_t seed, struct tally *tally)
 /* The backup or file copy records an absence that has ended since, and a TTL that the member then extended. */
 void story_backup_from_an_outage(uint64_t seed, struct tally *tally)
 {
-    struct sim *s = begin(2, seed, tally);
+    struct sim *s = outage_story_begin(2, seed, tally);
     sim_kill(s, 1);
     sim_run_ms(s, PHASE_MS);
     story_add(s, 0, "k", 5);
@@ -367,117 +362,6 @@ void story_backup_from_an_outage(uint64_t seed, struct tally *tally)
     story_expect(s, sim_notices(s, 0, NOTICE_EXCUSED) == excused, "the grace period starts again");
     sim_run_ms(s, 3 * PHASE_MS);
     expect_after_healing(s, 15, "the extension holds");
-}
-
-static void write_member(struct client *c, uint32_t node, const struct client_key *key, enum verb verb)
-{
-    const struct typed_command command = { .verb = verb, .member = key->type == KEY_COUNTER ? "" : "m", .quanta = 5 };
-    struct request request = client_begin(c, node);
-    bool is_done;
-    story_expect(c->sim, typed_write(c, &request, key, &command, &is_done) == ERR_OK && is_done, "it is written");
-    client_end(c, &request);
-}
-
-/* Writes a counter or a member on node 1. The seed selects the type and the command. */
-static struct client_key write_typed(struct client *c, uint64_t seed)
-{
-    static const enum key_type types[] = { KEY_COUNTER, KEY_HASH, KEY_SORTED_SET, KEY_SET };
-    const struct client_key key = { .name = "typed", .type = types[seed % 4] };
-    c->sim->options.unchecked = true; /* the other oracles do not know these commands */
-    client_poll(c);
-    write_member(c, 1, &key, seed % 8 < 4 || key.type == KEY_SET ? VERB_ADD : VERB_ASSIGN);
-    sim_run_ms(c->sim, 1000);
-    return key;
-}
-
-/* Heals all links but that between nodes 1 and 2, watches node 2, and ends the scenario. */
-static void expect_no_revival(struct client *c, const struct client_key *key)
-{
-    struct sim *s = c->sim;
-    sim_mend_all(s);
-    sim_cut_both(s, 1, 2);
-    for (uint32_t ms = 0; ms < PHASE_MS; ms += 10) {
-        struct request request = client_begin(c, 2);
-        struct typed_view view;
-        typed_read(c, &request, key, &view);
-        if (view.exists) dump_key(s, key->name);
-        story_expect(s, !view.exists, "what a node saw deleted does not return while it catches up");
-        sim_run_ms(s, 10);
-    }
-    sim_mend_all(s);
-    sim_start_all(s);
-    sim_run_ms(s, SETTLE_MS);
-    for (uint32_t i = 0; i < 3; i++) story_expect(s, !sim_stores(s, i, key->name), "the key is freed afterwards");
-    story_end(s);
-}
-
-/* Node 2 leaves with node 0's reset, but without node 1's answer to it. */
-static void leave_with_the_reset(struct client *c, const struct client_key *key)
-{
-    sim_isolate(c->sim, 1);
-    write_member(c, 0, key, VERB_REMOVE);
-    sim_run_ms(c->sim, 500);
-    sim_mend_all(c->sim);
-    sim_isolate(c->sim, 2);
-}
-
-/* When node 2 returns, it gets node 0's entries first. */
-void story_reset_before_an_outage(uint64_t seed, struct tally *tally)
-{
-    struct sim *s = begin(3, seed, tally);
-    struct client c = { .sim = s, .nodes_count = 3 };
-    const struct client_key key = write_typed(&c, seed);
-    leave_with_the_reset(&c, &key);
-    sim_run_ms(s, seed % 16 < 8 ? PHASE_MS : sim_random(s, PHASE_MS)); /* or while GC is under way */
-    expect_no_revival(&c, &key);
-}
-
-/* The same, but node 0 deletes the key again during the outage, before or after it has excused node 2. */
-void story_reset_again_in_an_outage(uint64_t seed, struct tally *tally)
-{
-    struct sim *s = begin(3, seed, tally);
-    struct client c = { .sim = s, .nodes_count = 3 };
-    const struct client_key key = write_typed(&c, seed);
-    leave_with_the_reset(&c, &key);
-    sim_run_ms(s, sim_random(s, PHASE_MS));
-    for (uint32_t round = 0; round < 2; round++) {
-        write_member(&c, sim_random(s, 1), &key, VERB_ADD);
-        sim_run_ms(s, 500);
-        write_member(&c, 0, &key, VERB_REMOVE);
-        sim_run_ms(s, 100);
-        if (sim_random(s, 3) == 0) restart(s, 0);
-        sim_run_ms(s, 100 + sim_random(s, round == 0 ? PHASE_MS : GRACE_MS / 2));
-        client_poll(&c);
-    }
-    expect_no_revival(&c, &key);
-}
-
-/* As story_reset_before_an_outage, while a fourth node is already excused. */
-void story_reset_between_two_outages(uint64_t seed, struct tally *tally)
-{
-    struct sim *s = begin(4, seed, tally);
-    struct client c = { .sim = s, .nodes_count = 3 };
-    sim_kill(s, 3);
-    sim_run_ms(s, PHASE_MS);
-    const struct client_key key = write_typed(&c, seed);
-    leave_with_the_reset(&c, &key);
-    sim_run_ms(s, GRACE_MS + sim_random(s, GRACE_MS)); /* GC may be under way */
-    expect_no_revival(&c, &key);
-}
-
-/* Both sides delete node 1's write, and node 1 collects it alone. Node 0 learns of that before node 2 does. */
-void story_collected_on_the_other_side(uint64_t seed, struct tally *tally)
-{
-    struct sim *s = begin(3, seed, tally);
-    struct client c = { .sim = s, .nodes_count = 3 };
-    const struct client_key key = write_typed(&c, seed);
-    sim_isolate(s, 1);
-    sim_run_ms(s, sim_random(s, PHASE_MS));
-    write_member(&c, 0, &key, VERB_REMOVE);
-    sim_run_ms(s, PHASE_MS);
-    write_member(&c, 1, &key, VERB_REMOVE);
-    sim_run_ms(s, PHASE_MS);
-    expect_no_revival(&c, &key);
 }
 
 static void shape_outages(struct run *r)

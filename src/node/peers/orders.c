@@ -157,6 +157,7 @@ static bool is_held_elsewhere(const struct node *n, uint32_t replica, uint64_t s
         struct claim claim = digest_claim(&l->digest, replica);
         if (has_its_own(n, l, replica)) return true;
         if (l->options & OPTION_DISKLESS && !n->is_diskless) continue;
+        if (resync_peer_is_stale(n, l, replica)) continue;
         if (claim_fits(&claim) && claim.durable >= seq && is_alike(n, l, replica)) return true;
     }
     return false;

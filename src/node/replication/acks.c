@@ -76,6 +76,7 @@ static struct ack_mark mark_of(const struct node *n, uint64_t commit)
 static bool has_on_disk(const struct node *n, const struct peer_link *l, struct ack_mark mark)
 {
     const struct member *m = &n->members.members[l->member];
+    if (resync_peer_is_stale(n, l, mark.replica)) return false;
     if (mark.replica == n->own) return m->checked && l->whole >= mark.seq;
     const struct claim claim = digest_claim(&l->digest, mark.replica);
     return claim_fits(&claim) && claim.durable >= mark.seq;

@@ -168,8 +168,8 @@ static void take_options(struct node *n, struct peer_link *l, uint64_t options)
     l->digest.knows_bare = l->options & OPTION_TIDY;
     n->readiness.is_due = true;
     previous_release_check(n, l);
+    if (l->options & OPTION_TIDY) horizons_send(n, l); /* before the digest confirms entries */
     greet(n, l);
-    if (l->options & OPTION_TIDY) horizons_send(n, l);
 }
 
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)

@@ -38,6 +38,7 @@ uint32_t horizon_note(struct node *n, struct peer_link *l, const struct id128 *i
     }
     enum err err = replicas_intern(n->replicas, id, &replica);
     if (err == ERR_OK) err = digest_note_floor(&l->digest, replica, floor);
+    n->acks.due = true; /* the peer may no longer be stale */
     if (err == ERR_NOMEM) n->failed = true;
     if (err != ERR_OK && err != ERR_NOMEM) link_broken(n, l, "GC horizon for an invalid replica");
     return err == ERR_OK && sync_of(n, replica) ? replica : REPLICA_NONE;

@@ -36,6 +36,12 @@ bool resync_is_pending(const struct node *n)
     return false;
 }
 
+bool resync_peer_is_stale(const struct node *n, const struct peer_link *l, uint32_t replica)
+{
+    const struct claim claim = digest_claim(&l->digest, replica);
+    return claim.is_part && claim.checkpoint.complete < known_collected(replicas_known(n->replicas, replica));
+}
+
 static bool has_reached_horizons(const struct node *n, const struct peer_link *l)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {

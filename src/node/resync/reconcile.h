@@ -62,6 +62,9 @@ void reconcile_step(struct node *n);
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Whether reads may include counts that the cluster has deleted. */
 bool resync_is_pending(const struct node *n);
+/* Whether the peer may still hold entries of the replica that this node has collected. It lacks their deletion then,
+ * whatever its version vector says. A peer reports that before it confirms any entry. */
+bool resync_peer_is_stale(const struct node *n, const struct peer_link *l, uint32_t replica);
 /* Whether a connected peer may still hold entries that are gone here. The resets that clear them must stay until it
  * does not. */
 bool resync_awaits_peer(struct node *n);
