@@ -17,7 +17,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("lock_stays_open", "while a peer waits, new clients queue", LOCK,
      "is_next &= s->is_withdrawn || precedes(n, n->links[i]);", "is_requested &= !is_next;"),
     ("lock_keeps_permission", "a grant ends the permission from that peer", LOCK,
-     "    m->coordination.permission_until_ms = 0;\n", ""),
+     "    l->barrier.lock.permission_until_ms = 0;\n", ""),
     ("lock_keeps_request", "a grant voids the open request to that peer", BARRIER,
      "    l->barrier.out[BARRIER_LOCK] = (struct barrier_outgoing){ 0 };\n", ""),
     ("lock_grants_uncommitted", "a grant follows all executed writes, not only the committed ones", BARRIER,
@@ -49,6 +49,9 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
 )) + (
     Mutant("lock_requested_while_behind", "a node that catches up does not compete for the lock", LOCK,
            " n->catch_up.state != CATCH_UP_DONE ||", "", scenario="SIM-41b"),
+    Mutant("lost_request_not_repeated", "a request for entries is repeated at once if its link has ended",
+           "src/node/replication/replica_sync.c", "!asked || asked->stage != LINK_TALKING;",
+           "asked && asked->stage != LINK_TALKING;", scenario="SIM-41d"),
     Mutant("lock_ignores_congestion", "a peer whose entries arrive is not silent", LOCK,
            "CONGESTED_TIMEOUTS 3u", "CONGESTED_TIMEOUTS 1u", scenario="SIM-41b"),
 )

@@ -186,6 +186,23 @@ void story_exact(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+/* After each new replica ID, the peer has a permission before it has the last writes of the former ID. */
+void story_exact_with_rotations(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e,
+          &(struct sim_options){ .seed = seed, .nodes = 2, .unchecked = true, .latency_ms_max = 3, .sync_ms_max = 5 },
+          tally);
+    e.loads[1].write_percent = 100;
+    e.loads[0].think_ms_max = e.loads[1].think_ms_max = 2;
+    for (uint32_t round = 0; round < 10; round++) {
+        serve(&e, WAIT_MS_MAX);
+        fork_rotate(sim_node(e.sim, 1));
+    }
+    serve(&e, WAIT_MS_MAX);
+    sim_free(e.sim);
+}
+
 void story_exact_with_backlog(uint64_t seed, struct tally *tally)
 {
     struct exact e;

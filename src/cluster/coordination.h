@@ -13,7 +13,6 @@ struct coordination {
     uint64_t stopped_ms; /* when it last said goodbye, or its host refused a connection; 0: never */
     uint64_t redial_ms;  /* no immediate redial before this */
     /* node/replication/lock.h */
-    uint64_t permission_until_ms;
     uint64_t awaited_ms; /* when its timeout last started; 0: it is not running */
     bool is_silent;
 };

@@ -47,6 +47,7 @@ struct barrier_incoming {
 
 /* What only lock requests need. */
 struct barrier_lock_link {
+    uint64_t permission_until_ms;      /* from the peer; 0: there is none */
     uint64_t rounds, timestamp;        /* of this node's latest request */
     uint64_t deferred, peer_timestamp; /* the round of the peer's request until it is granted, or 0 */
     uint64_t busy_ms;                  /* when that request arrived, or was last answered with BARRIER_BUSY */

@@ -24,6 +24,11 @@ static uint32_t lease_ms(const struct node *n)
     return n->barrier.timeout_ms - n->barrier.timeout_ms / 4;
 }
 
+static uint64_t permission_until_ms(const struct peer_link *l)
+{
+    return l ? l->barrier.lock.permission_until_ms : 0;
+}
+
 static void restart_timeout(struct coordination *c)
 {
     c->awaited_ms = 0;
@@ -72,7 +77,7 @@ static void take_messages(struct node *n, struct peer_link *l)
     if (!barrier_count_reply(n, l, BARRIER_LOCK)) return;
     const uint64_t until_ms = l->barrier.out[BARRIER_LOCK].requested_ms + lease_ms(n);
     if (until_ms <= n->now_ms) return;
-    c->permission_until_ms = until_ms;
+    link->permission_until_ms = until_ms;
     restart_timeout(c);
 }
 
@@ -113,7 +118,7 @@ static bool pursue(struct node *n, struct member *m, const struct lock_state *s)
         return false;
     }
     const bool is_due =
-        s->is_wanted && c->permission_until_ms + barrier_period_ms(&n->barrier) <= n->now_ms + lease_ms(n);
+        s->is_wanted && permission_until_ms(l) + barrier_period_ms(&n->barrier) <= n->now_ms + lease_ms(n);
     if (l && !s->is_withdrawn && (is_due || c->is_silent)) ask(n, l);
     if (!is_due || c->is_silent) {
         c->awaited_ms = 0;
@@ -136,8 +141,8 @@ static void collect(struct node *n, struct lock_state *s)
         const bool is_needed = !m->is_outdated && pursue(n, m, s);
         s->is_partial |= !is_needed;
         s->skips_member |= !is_needed && !m->is_outdated;
-        if (is_needed && m->coordination.permission_until_ms < s->valid_until_ms)
-            s->valid_until_ms = m->coordination.permission_until_ms;
+        const uint64_t until_ms = permission_until_ms(region_link(n, m));
+        if (is_needed && until_ms < s->valid_until_ms) s->valid_until_ms = until_ms;
     }
     const bool was_held = n->now_ms < atomic_load(&n->lock.shared.valid_until_ms);
     if (s->is_withdrawn || s->valid_until_ms <= n->now_ms ||
@@ -210,7 +215,7 @@ static void answer(struct node *n, struct peer_link *l, struct lock_state *s)
         return;
     }
     atomic_store(&k->shared.valid_until_ms, 0);
-    m->coordination.permission_until_ms = 0;
+    l->barrier.lock.permission_until_ms = 0;
     restart_timeout(&m->coordination);
     barrier_grant_lock(n, l);
     if (k->timestamp > 0 && region_includes(m)) (void)pursue(n, m, s);

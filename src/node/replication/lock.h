@@ -8,7 +8,8 @@
  *      While a peer waits, new clients queue.
  *  (3) A grant ends the node's permission from that peer, and voids its open request to it.
  *  (4) A permission ends 3/4 of the timeout after it was requested, before the peer could go on without this node.
- *      A lock in use is renewed in the background.
+ *      A lock in use is renewed in the background. A permission also ends with its link, since rule (7) needs the
+ *      version vector that came with it.
  *  (5) A peer is silent after one timeout without a timely permission or BARRIER_BUSY, until it sends one of those or
  *      a request. It has longer while its entries arrive. A node sends BARRIER_BUSY while it defers a request, unless
  *      its disk is stuck.

@@ -58,9 +58,12 @@ void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
-    bool again = n->now_ms - sync->want_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
+    const struct peer_link *asked = link_find(n, sync->want_link);
+    const bool is_lost = !asked || asked->stage != LINK_TALKING;
+    bool again = is_lost || n->now_ms - sync->want_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
     if (sync->want_accepted == sync->accepted && sync->want_ms > 0 && !again) return;
     sync_send_want(n, l, replica, sync->accepted, trail_nonce_at(replicas_trail(n->replicas, replica), sync->accepted));
     sync->want_ms = n->now_ms;
+    sync->want_link = l->id;
     sync->want_accepted = sync->accepted;
 }
