@@ -56,8 +56,8 @@ EXPIRY_MUTANTS = (
         "write_starts_a_generation",
         "a write joins the live generation",
         "src/keyspace/store/write.c",
-        "return survey_has_live(&state->survey) ? state->survey.longest : start_generation(state);",
-        "return start_generation(state);",
+        "if (!survey_has_live(&state->survey)) return start_generation(state);",
+        "if (!survey_has_live(&state->survey) || state->stamp > 0) return start_generation(state);",
         scenario="SIM-80h"),
     Mutant(
         "write_moves_earlier_increments",
@@ -154,8 +154,8 @@ EXPIRY_MUTANTS = (
         "correction_joins_the_key",
         "a correction goes into its duplicate's generation",
         "src/keyspace/store/write.c",
-        "request->generation ? request->generation : join_generation(state);",
-        "join_generation(state);",
+        "request->generation ? request->generation : join_generation(state, sets_ttl);",
+        "join_generation(state, sets_ttl);",
         scenario="SIM-25d"),
     Mutant(
         "expired_duplicate_corrected",

@@ -56,8 +56,8 @@ static const struct ttl *covering_ttl(const struct lifetime *l, generation_id g)
     return newest;
 }
 
-/* Rule (2). */
-static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g)
+/* Rule (2). If it follows a TTL that was set after its birth, *joined becomes a generation that this TTL covers. */
+static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g, generation_id *joined)
 {
     if (generation_is_legacy(g)) return g == GENERATION_LEGACY_PERSISTENT ? EXPIRY_NEVER : g;
     const uint64_t born = generation_born(g);
@@ -67,11 +67,13 @@ static uint64_t uncovered_end_ms(const struct lifetime *l, generation_id g)
     for (uint32_t slot = 0; slot < slots_count(l); slot++) {
         const struct ttl *ttl = ttl_at(l, slot);
         if (!ttl || ttl->stamp <= known_to || (oldest && !ttl_is_newer(oldest, ttl))) continue;
-        const struct ttl *extension = covering_ttl(l, generation_make(ttl->stamp, ORIGIN_AFTER_TTL));
+        const generation_id last_covered = generation_make(ttl->stamp, ORIGIN_AFTER_TTL);
+        const struct ttl *extension = covering_ttl(l, last_covered);
         const uint64_t at_ms = (extension ? extension : ttl)->at_ms;
         if (at_ms <= born / 1000) continue;
         oldest = ttl;
         end_ms = at_ms;
+        *joined = extension && at_ms < EXPIRY_NEVER && last_covered > g ? last_covered : g;
     }
     return end_ms;
 }
@@ -80,14 +82,15 @@ uint64_t lifetime_end_ms(const struct lifetime *l, generation_id g)
 {
     REQUIRE(g >= GENERATION_LEGACY_FIRST);
     const struct ttl *ttl = covering_ttl(l, g);
-    return ttl ? ttl->at_ms : uncovered_end_ms(l, g);
+    return ttl ? ttl->at_ms : uncovered_end_ms(l, g, &(generation_id){ g });
 }
 
 uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
 {
     REQUIRE(g >= GENERATION_LEGACY_FIRST);
     const struct ttl *ttl = covering_ttl(l, g);
-    const uint64_t end_ms = ttl ? ttl->at_ms : uncovered_end_ms(l, g);
+    generation_id joined = g;
+    const uint64_t end_ms = ttl ? ttl->at_ms : uncovered_end_ms(l, g, &joined);
     if (end_ms <= l->now_ms) {
         s->has_ended = true;
         return end_ms;
@@ -101,6 +104,7 @@ uint64_t survey_add(struct survey *s, const struct lifetime *l, generation_id g)
     if (end_ms < s->first_end_ms) s->first_end_ms = end_ms;
     if (end_ms > s->last_end_ms || (end_ms == s->last_end_ms && g > s->longest)) {
         s->longest = g;
+        s->joined = joined;
         s->last_end_ms = end_ms;
     }
     return end_ms;

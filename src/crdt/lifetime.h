@@ -52,7 +52,9 @@ static inline bool lifetime_is_live(const struct lifetime *l, generation_id g)
 
 /* The generations that hold something of a key, summarized. Zero-initialized is empty. */
 struct survey {
-    generation_id longest;        /* the live one that ends last, the youngest among equals; 0: none lives */
+    generation_id longest; /* the live one that ends last, the youngest among equals; 0: none lives */
+    generation_id
+        joined; /* by a write that sets no TTL: `longest`, or one that the later TTL which it follows covers */
     generation_id oldest;         /* of the live ones */
     generation_id oldest_certain; /* the same, but without those whose own TTL may be yet to arrive */
     uint64_t first_end_ms;        /* of the live ones */
@@ -68,11 +70,11 @@ static inline bool survey_has_live(const struct survey *s)
     return s->longest != 0;
 }
 
-/* Whether a write may stay in `g`, a live generation that ends at end_ms, instead of joining the longest. An older one
+/* Whether a write may stay in `g`, a live generation that ends at end_ms, instead of entering `joined`. An older one
  * that only follows a TTL may not, since its own TTL may be in transit and have passed. */
 static inline bool survey_allows_write(const struct survey *s, generation_id g, uint64_t end_ms)
 {
-    return end_ms == s->last_end_ms && (g == s->longest || g >= s->oldest_certain || end_ms == EXPIRY_NEVER);
+    return end_ms == s->last_end_ms && (g == s->joined || g >= s->oldest_certain || end_ms == EXPIRY_NEVER);
 }
 
 /* What the key reports; 0: it is persistent or absent. */

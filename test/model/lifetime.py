@@ -33,6 +33,7 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "expired-hides": (scripts.scripted, 0),
     "first-creation": (scripts.scripted, 0),
     "longest": (scripts.scripted, 0),
+    "join-covered": (scripts.scripted, 0),
     "hlc": (scripts.scripted, 0),
     "contact-hlc": (promises.outage, 7),
     "join": (scripts.scripted, 0),

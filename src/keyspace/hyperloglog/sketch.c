@@ -225,6 +225,12 @@ static enum err raise_one(struct open_key *o, const struct group *g, struct regi
 enum err sketch_raise(struct open_key *o, struct register_list list, bool may_grow, bool *ret_changed)
 {
     const struct group *joined = group_to_join(o);
+    const bool creates = !joined;
+    generation_id generation = joined ? joined->generation : 0;
+    if (joined && joined->state != GROUP_CURRENT) {
+        generation = shard_joined_generation(o->s, key_collection(o), generation, o->by);
+        if (generation != joined->generation) joined = NULL;
+    }
     *ret_changed = false;
     if (joined && joined == first_group(o) && !joined->next && list.count == 1 && may_grow &&
         !key_collection(o)->is_ungrouped) {
@@ -234,9 +240,7 @@ enum err sketch_raise(struct open_key *o, struct register_list list, bool may_gr
     if (joined) filter_by_group(o, joined, &list);
     if (joined && list.count == 0) return ERR_OK;
     if (!may_grow || (o->collection > 0 && key_collection(o)->is_ungrouped)) return ERR_NOMEM;
-    const bool creates = !joined;
-    const generation_id generation =
-        creates ? shard_next_generation(o->s, key_collection(o), o->by) : joined->generation;
+    if (creates) generation = shard_next_generation(o->s, key_collection(o), o->by);
     const enum err err = write_root(o, generation, list);
     for (const struct group *g = first_group(o); g; g = g->next) {
         if (group_is_live_sketch(g) && g->generation != generation) filter_by_group(o, g, &list);

@@ -63,9 +63,11 @@ static generation_id start_generation(struct key_state *state)
     return g;
 }
 
-static generation_id join_generation(struct key_state *state)
+/* A TTL that the write sets covers the generation, so it does not matter whether another is in transit. */
+static generation_id join_generation(struct key_state *state, bool sets_ttl)
 {
-    return survey_has_live(&state->survey) ? state->survey.longest : start_generation(state);
+    if (!survey_has_live(&state->survey)) return start_generation(state);
+    return sets_ttl ? state->survey.longest : state->survey.joined;
 }
 
 generation_id shard_next_generation(const struct shard *s, const struct collection *h, struct reader_view by)
@@ -76,13 +78,22 @@ generation_id shard_next_generation(const struct shard *s, const struct collecti
     return lifetime_start(&l, stamp_after(by, collection_latest_stamp(h, &l)));
 }
 
+generation_id shard_joined_generation(const struct shard *s, const struct collection *h, generation_id g,
+                                      struct reader_view by)
+{
+    struct counter_room room;
+    const struct lifetime l = collection_lifetime(s, h, by, &room);
+    const struct survey survey = collection_survey(h, &l);
+    return survey.longest == g ? survey.joined : g;
+}
+
 generation_id shard_first_generation(struct shard *s, const struct cell *c, struct reader_view by)
 {
     if (!cell_is_in_collection(c)) return generation_make(by.now_us, ORIGIN_WITHOUT_TTL);
     struct key_state state;
     collection_update(s, collection_of(s, c), by);
     key_state_init(&state, s, c, (struct counter_view){ 0 }, by);
-    return join_generation(&state);
+    return join_generation(&state, false);
 }
 
 /* The record after a TTL that covers `g`, which is about to live, and the generations that already do. */
@@ -110,7 +121,7 @@ enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, str
     enum err err = shard_begin_own(k, s, number, by, &own);
     if (err != ERR_OK) return err;
     key_state_init(&state, s, shard_cell(s, number), own.view, by);
-    const struct ttl_record record = record_with(s, &state, own.entry, join_generation(&state), ttl);
+    const struct ttl_record record = record_with(s, &state, own.entry, join_generation(&state, true), ttl);
     err = entry_renew(own.entry, own.seq_open);
     if (err == ERR_OK) own.entry->extras->ttls = record;
     own.has_changed = err == ERR_OK;
@@ -157,7 +168,7 @@ enum err own_assign(const struct shard *s, uint32_t number, const struct own_cha
         assigned.generation = request->generation;
         if (!request->generation)
             assigned.generation =
-                request->kind == ASSIGN_SET && !sets_ttl ? start_generation(&state) : join_generation(&state);
+                request->kind == ASSIGN_SET && !sets_ttl ? start_generation(&state) : join_generation(&state, sets_ttl);
     }
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, &state, entry, assigned.generation, request->ttl);
@@ -225,9 +236,9 @@ static enum err may_add(const struct own_change *own, const struct evaluation *e
 static enum err own_add(const struct shard *s, struct key_state *state, struct own_change *own, int128 delta,
                         const struct add_request *request)
 {
-    generation_id g = request->generation ? request->generation : join_generation(state);
-    if (!request->generation && survey_has_live(&state->survey)) g = prefer_own(own, state, g);
     const bool sets_ttl = request->ttl.kind != TTL_KEEP;
+    generation_id g = request->generation ? request->generation : join_generation(state, sets_ttl);
+    if (!request->generation && survey_has_live(&state->survey)) g = prefer_own(own, state, g);
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, state, own->entry, g, request->ttl);
     enum err err = sets_ttl ? entry_renew(own->entry, own->seq_open) : ERR_OK;

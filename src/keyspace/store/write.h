@@ -2,7 +2,8 @@
 /* write: clients' writes to one stored counter, by the rules of crdt/lifetime.h. The cell is a plain counter, a member
  * or, for a TTL, a head. Under the shard's lock. After an error, no reader sees a difference.
  *
- *  (1) A write joins the live generation of its key that lasts longest, and starts one if none lives.
+ *  (1) A write joins the live generation of its key that lasts longest (`joined` in crdt/lifetime.h), and
+ *      starts one if none lives.
  *  (2) A SET without a TTL always starts one, which leaves concurrent increments with their TTL.
  *  (3) A TTL covers all live generations. While the node catches up, it leaves out those that no TTL covers yet,
  *      except the one that a write would join: they may have ended by a TTL that is still in transit. */
@@ -66,6 +67,9 @@ MUST_USE enum err shard_drain_local(struct keyspace *k, struct shard *s, uint32_
 struct collection;
 /* The generation that a write to this collection, or to a key without one, starts if none lives. */
 generation_id shard_next_generation(const struct shard *s, const struct collection *h, struct reader_view by);
+/* The generation that a write enters instead of `g`, the longest of its type in the collection; usually `g`. */
+generation_id shard_joined_generation(const struct shard *s, const struct collection *h, generation_id g,
+                                      struct reader_view by);
 /* Rule (1) for a cell that was created just now. */
 generation_id shard_first_generation(struct shard *s, const struct cell *c, struct reader_view by);
 

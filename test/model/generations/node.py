@@ -96,7 +96,7 @@ class Node:
         return generation(self.stamp(), any(at > self.read.now for at in [t.at for t in self.read.ttls] + carried))
 
     def join(self) -> int:
-        return rule("join") and self.read.longest() or self.start()
+        return rule("join") and self.read.joined() or self.start()
 
     def open_generation(self, field: str) -> int | None:
         parts = self.read.uncleared(field, self.me) if self.own(field).parts else []

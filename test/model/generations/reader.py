@@ -42,16 +42,20 @@ class Reader:
         ttls = [t for t in self.recorded if born(g) <= t.stamp and (t.since <= g or not rule("range"))]
         return max(ttls + [t for t in self.legacy if legacy.covers(t, g, self.is_of_hash)], default=None)
 
-    def uncovered_end(self, g: int) -> int:
-        """It follows the oldest TTL that its creator did not know and that, with extensions, ends after its birth."""
-        if g < FIRST:
-            return NEVER if g == FIRST - 1 else g
+    def followed(self, g: int) -> tuple[int, int]:
+        """The end and timestamp of the oldest TTL that the generation's creator did not know and that, with
+        extensions, ends after its birth."""
         known_to = born(g) if g % 2 and rule("after-ttl") else 0
         for t in self.ttls if rule("oldest") else self.ttls[::-1]:
             at = (self.covering(generation(t.stamp, True)) or t).at if rule("follow") else t.at
             if t.stamp > known_to and at > born(g) // TICKS and rule("uncovered"):
-                return at
-        return NEVER
+                return at, t.stamp
+        return NEVER, 0
+
+    def uncovered_end(self, g: int) -> int:
+        if g < FIRST:
+            return NEVER if g == FIRST - 1 else g
+        return self.followed(g)[0]
 
     def end(self, g: int) -> int:
         if g not in self.ends:
@@ -106,6 +110,15 @@ class Reader:
         return max((self.end(h.generation) for h in self.live), default=None)
 
     def longest(self) -> int | None:
-        """The live generation that a write joins."""
+        """The live generation that lasts longest; the youngest among equals."""
         ends = [(self.end(h.generation) if rule("longest") else 0, h.generation) for h in self.live]
         return max(ends)[1] if ends else None
+
+    def joined(self) -> int | None:
+        """The generation that a write joins. One that only follows a later TTL may have its own in transit."""
+        g = self.longest()
+        if not g or g < FIRST or self.covering(g) or not rule("join-covered"):
+            return g
+        at, stamp = self.followed(g)
+        last_covered = generation(stamp, True)
+        return max(g, last_covered) if at < NEVER and self.covering(last_covered) else g

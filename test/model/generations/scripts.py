@@ -13,6 +13,7 @@ SCRIPTS = {
     "an earlier INCR does": "b add; wait 1; a set; a expire 9; wait 20; c add +; c expire 9",
     "it follows an extension": "c add +; wait 1; a add +; a expire 9; sync a b; wait 1; b expire 90; wait 20",
     "the longest is joined": "a add +; a expire 90; wait 1; b add; b expire 9; sync; b add +; wait 20",
+    "a write lasts as reported": "a add; a expire 9; wait 4; b add; b expire 9; b del; b entries a; b add +; wait 6",
     "a shortened TTL holds": "a add; a expire 90; sync; b expire 1; sync; wait 2; a add +; a expire 9",
     "SET NX clears nothing": "a add +; a expire 9; sync; wait 8; a expire 9; wait 2; b nx +; wait 1; a expire 9",
     "a ban outlasts SET NX": "a set +; a expire 90; wait 1; b nx; b add; b expire 2; wait 1; sync; wait 5",
@@ -54,6 +55,8 @@ def play(script: str) -> tuple[set[int], list[set[int]]]:
                 c.sync(*(nodes[n] for n in group))
             case [n, "expire", seconds]:
                 nodes[n].expire(int(seconds))
+            case [n, "del"]:
+                nodes[n].delete()
             case [n, "collect"]:
                 nodes[n].collect()
             case [n, "drop"]:

@@ -82,6 +82,14 @@ static void test_a_write_joins_the_generation_that_lasts_longest(void **state)
          "all get 5");
 }
 
+/* B holds only A's increment, without its TTL, and reports the TTL that it has set itself. */
+static void test_a_write_lasts_until_the_reported_expiry_of_a_deleted_generation(void **state)
+{
+    (void)state;
+    play("a add 1; a expire 9; wait 4; b add 2; b expire 9; b del; b hears a; b get 1; b ttl 9; b add 8; "
+         "wait 6; sync; all get 8; wait 3; all get -");
+}
+
 static void test_a_key_created_after_an_expiry_or_a_del_is_persistent(void **state)
 {
     (void)state;
@@ -290,6 +298,7 @@ int main(void)
         cmocka_unit_test(test_an_absent_node_can_extend_one_of_many_windows),
         cmocka_unit_test(test_a_concurrent_increment_follows_the_ttl),
         cmocka_unit_test(test_a_write_joins_the_generation_that_lasts_longest),
+        cmocka_unit_test(test_a_write_lasts_until_the_reported_expiry_of_a_deleted_generation),
         cmocka_unit_test(test_a_key_created_after_an_expiry_or_a_del_is_persistent),
         cmocka_unit_test(test_a_del_leaves_concurrent_increments_their_ttl),
         cmocka_unit_test(test_a_plain_set_leaves_concurrent_increments_their_ttl),

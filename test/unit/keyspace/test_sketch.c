@@ -233,6 +233,26 @@ static void test_an_add_after_an_unseen_deletion_brings_nothing_back(void **stat
     assert_everywhere(&later);
 }
 
+/* B has A's sketch without its TTL, and reports the TTL that it has set itself. */
+static void test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation(void **state)
+{
+    (void)state;
+    struct hll earlier = { 0 }, added = { 0 };
+    (void)pfadd(a, 0, 1, 1, &earlier);
+    cluster_commit(&cluster, a);
+    const uint32_t step = a->published[a->published_count - 1]->step;
+    expire(a, 9);
+    cluster.now_us += 4 * SECOND_US;
+    (void)pfadd(b, 1, 2, 1, &(struct hll){ 0 });
+    expire(b, 9);
+    change(b, (struct change){ .kind = CHANGE_DELETE });
+    cluster_hear(b, a, step);
+    assert_sketch(b, "k", &earlier);
+    assert_true(pfadd(b, 2, 3, 1, &added));
+    cluster.now_us += 6 * SECOND_US;
+    assert_everywhere(&added);
+}
+
 static void test_garbage_collection_is_idle_until_the_sketch_expires(void **state)
 {
     (void)state;
@@ -309,6 +329,7 @@ int main(void)
         WITH_CLUSTER(test_the_digest_covers_the_values_of_all_replicas),
         WITH_CLUSTER(test_a_late_extension_revives_what_a_node_saw_expire),
         WITH_CLUSTER(test_an_add_after_an_unseen_deletion_brings_nothing_back),
+        WITH_CLUSTER(test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation),
         WITH_CLUSTER(test_garbage_collection_is_idle_until_the_sketch_expires),
         WITH_CLUSTER(test_a_failed_allocation_loses_no_register),
         WITH_CLUSTER(test_an_add_to_a_set_survives_a_concurrent_removal),
