@@ -53,9 +53,8 @@ static inline bool lifetime_is_live(const struct lifetime *l, generation_id g)
 /* The generations that hold something of a key, summarized. Zero-initialized is empty. */
 struct survey {
     generation_id longest; /* the live one that ends last, the youngest among equals; 0: none lives */
-    generation_id
-        joined; /* by a write that sets no TTL: `longest`, or one that the later TTL which it follows covers */
-    generation_id oldest;         /* of the live ones */
+    generation_id joined;  /* what a write without a TTL enters: `longest`, unless that only follows a later TTL */
+    generation_id oldest;  /* of the live ones */
     generation_id oldest_certain; /* the same, but without those whose own TTL may be yet to arrive */
     uint64_t first_end_ms;        /* of the live ones */
     uint64_t last_end_ms;

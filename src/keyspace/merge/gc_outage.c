@@ -32,7 +32,7 @@ static bool has_pending_reset(const struct keyspace *k, const struct shard *s, u
     return own && gc_has_pending_reset(k->replicas, view, (uint32_t)(own - view.shares));
 }
 
-/* No counter is parked now, so those with a pending reset are all in the queue. Ends early after one of those. */
+/* No counter is parked now, so every pending reset is in the queue. Decodes at most one counter. */
 static enum err pin_slice(const struct keyspace *k, const struct shard *s, struct pins *pins)
 {
     bool is_queued = false;

@@ -6,7 +6,7 @@
  *      starts one if none lives.
  *  (2) A SET without a TTL always starts one, which leaves concurrent increments with their TTL.
  *  (3) A TTL covers all live generations. While the node catches up, it leaves out those that no TTL covers yet,
- *      except the one that a write would join: they may have ended by a TTL that is still in transit. */
+ *      except the longest: they may have ended by a TTL that is still in transit. */
 #ifndef QUIPU_KEYSPACE_WRITE_H
 #define QUIPU_KEYSPACE_WRITE_H
 

@@ -26,9 +26,9 @@ struct sync_target {
 struct replica_sync {
     uint64_t accepted;               /* as known, with blocks that wait for the journal */
     uint64_t want_ms, want_accepted; /* when this replica was asked for last, and how far it was known then */
+    link_id want_link;               /* the link of that request */
     uint64_t seen_accepted;          /* at the last round of gossip */
     uint64_t claimed;                /* no peer that is linked claims more */
-    link_id want_link;               /* on which that request went out */
     uint64_t relay_to, relay_ms;     /* what clients wait for a peer other than the owner to send, and since when */
     uint32_t stalled_rounds;
     uint32_t spent_rounds;    /* in a row, at which no peer had more of it, and some of it was unclaimed */
