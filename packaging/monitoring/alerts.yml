@@ -50,6 +50,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Peer {{ $labels.peer }} is unreachable. Restore it, or remove it with quipu forget.
+      - alert: QuipuLinkRelayed
+        expr: max without (relay) (quipu_peer_relayed) == 1  # a change of relay does not restart the wait
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The direct link to {{ $labels.peer }} is broken or slow. Check the network between the two.
       - alert: QuipuPeerExcused
         expr: quipu_peer_excused == 1
         for: 30m

@@ -99,6 +99,19 @@ tests:
               summary: Peer c is unreachable. Restore it, or remove it with quipu forget.
   - interval: 1m
     input_series:
+      - { series: 'quipu_peer_relayed{instance="bad",peer="c",relay="b"}', values: '1x57 stale' }
+      - { series: 'quipu_peer_relayed{instance="bad",peer="c",relay="d"}', values: '_x58 1x2' }
+      - { series: 'quipu_peer_relayed{instance="good",peer="c"}', values: '0x59 stale' }
+      - { series: 'quipu_peer_relayed{instance="good",peer="c",relay="b"}', values: '_x60 1' }
+    alert_rule_test:
+      - alertname: QuipuLinkRelayed
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: warning, peer: c }
+            exp_annotations:
+              summary: The direct link to c is broken or slow. Check the network between the two.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_peer_excused{instance="bad",peer="c"}', values: '1x60' }
       - { series: 'quipu_peer_excused{instance="good",peer="c"}', values: '0x59 1' }
     alert_rule_test:

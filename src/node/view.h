@@ -15,6 +15,7 @@
 
 struct view_member {
     char node[ADDRESS_BYTES_MAX], address[ADDRESS_BYTES_MAX];
+    char relay[ADDRESS_BYTES_MAX]; /* the member that relays the link to it; empty: none does */
     enum member_state state;
     bool is_self;
     bool is_candidate;           /* clients are routed to it: see node/routing.h */

@@ -415,7 +415,7 @@ static const struct command commands[] = {
       .categories = CATEGORY_CONNECTION, .handler = quipu_local,
       ABOUT("0.3.0", "connection", "Runs this connection's commands on this node, without redirects.") },
     { NAME("quipu.peers"), NEEDS(READ), .arity = 1, .flags = ANYTIME, .handler = quipu_peers,
-      ABOUT("0.1.0", "server", "Lists directly reachable peers.") },
+      ABOUT("0.1.0", "server", "Lists connected peers.") },
     { NAME("quipu.pfdump"), NEEDS(READ), .arity = 2, .flags = COMMAND_READONLY, .categories = CATEGORY_HYPERLOGLOG,
       ONE_KEY, .handler = quipu_pfdump,
       ABOUT("0.4.0", "hyperloglog", "Returns a HyperLogLog in the format of Redis.") },

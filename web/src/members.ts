@@ -51,7 +51,8 @@ function cellsOf(member: Member, isSelf: boolean): string[] {
   const lag = member.lag_entries === 0 ? 'none' : `${counted(member.lag_entries, 'change')}`;
   const hasLeft = member.state === 'left';
   const rtt = member.state === 'alive' ? roundTrip(member.rtt_ms) : '';
-  return [STATES[member.state] + role, ...resourcesOf(member), rtt, heard, hasLeft ? '' : lag];
+  const state = member.relay ? `relayed by ${member.relay}` : STATES[member.state];
+  return [state + role, ...resourcesOf(member), rtt, heard, hasLeft ? '' : lag];
 }
 
 export function showMembers(cluster: Cluster): void {
@@ -61,6 +62,7 @@ export function showMembers(cluster: Cluster): void {
     const row = rows.get(member.node) ?? newRow(member.node, isSelf);
     rows.set(member.node, row);
     row.className = isSelf ? 'self' : member.state;
+    row.classList.toggle('relayed', Boolean(member.relay));
     cellsOf(member, isSelf).forEach((text, i) => setText(row.cells[i + 1] as Element, text));
   }
   const body = at('members').querySelector('tbody') as Element;
@@ -78,7 +80,7 @@ export function verdictOn(cluster: Cluster): { mood: 'good' | 'uneasy' | 'bad'; 
   const others = all.filter((member) => member.node !== cluster.node);
   const those = (state: Member['state']): Member[] => others.filter((member) => member.state === state);
   const down = those('down');
-  const indirect = those('indirect');
+  const indirect = others.filter((member) => member.state === 'indirect' || member.relay);
   const joining = those('joining');
   const late = others.filter((member) => member.lag_ms > LAG_MS_MAX);
   const is = (members: Member[]): string => (members.length === 1 ? 'is' : 'are');

@@ -21,6 +21,7 @@ export class Failure extends Error {
 export interface Member {
   node: string;
   state: 'joining' | 'alive' | 'indirect' | 'down' | 'left';
+  relay?: string; // the member that relays the link to this one
   rtt_ms: number;
   last_heard_ms: number;
   lag_entries: number;

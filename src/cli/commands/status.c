@@ -160,6 +160,13 @@ static bool warn_of_settings(const struct output *out, const char *node, const j
     return json_array_size(names) > 0;
 }
 
+static bool warn_of_relay(const struct output *out, const char *self, const char *node, const char *relay)
+{
+    if (!self || !relay) return false;
+    output_complain(out, "the link from %s to %s is broken or slow, and is relayed by %s", self, node, relay);
+    return true;
+}
+
 bool status_warn(const struct output *out, const json_t *cluster)
 {
     const json_t *sync = json_object_get(cluster, "initial_sync"), *contacts = json_object_get(cluster, "contacts");
@@ -182,6 +189,7 @@ bool status_warn(const struct output *out, const json_t *cluster)
             output_complain(out, "member %s is excused: memory is freed without it until it returns", node);
         if (node && json_is_true(json_object_get(member, "outdated")))
             output_complain(out, "member %s runs an older release and gets no writes from upgraded nodes", node);
+        if (node) warned |= warn_of_relay(out, ask_text(cluster, "node"), node, ask_text(member, "relay"));
         if (node) warned |= warn_of_settings(out, node, json_object_get(member, "differing_settings"));
     }
     return warned;

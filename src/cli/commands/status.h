@@ -5,7 +5,8 @@
 
 #include "cli/output.h"
 
-/* Warns on standard error of an unfinished initial sync and of configured peers never reached. True if it warned. */
+/* Warns on standard error of problems such as an unfinished initial sync, an unreached peer or a relayed link. True
+ * if --check should fail. */
 bool status_warn(const struct output *out, const json_t *cluster);
 
 #endif

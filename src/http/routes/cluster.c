@@ -51,6 +51,10 @@ static void write_member(struct buffer *out, const struct view *view, const stru
     buffer_printf(out, ",\"rtt_ms\":%" PRIu64 ".%03" PRIu64, member->rtt_us / 1000, member->rtt_us % 1000);
     buffer_printf(out, ",\"last_heard_ms\":%" PRIu64, member->last_heard_ms);
     buffer_printf(out, ",\"ever_heard\":%s", member->ever_heard ? "true" : "false");
+    if (member->relay[0]) {
+        buffer_text(out, ",\"relay\":");
+        json_write_text(out, bytes_of_text(member->relay));
+    }
     if (member->is_excused) buffer_text(out, ",\"excused\":true");
     if (member->is_outdated) buffer_text(out, ",\"outdated\":true");
     if (member->is_replaced) buffer_text(out, ",\"replaced\":true");

@@ -111,6 +111,10 @@ static struct fraction read_up(const struct view_member *m)
 {
     return (struct fraction){ m->heard, 1 };
 }
+static struct fraction read_relayed(const struct view_member *m)
+{
+    return (struct fraction){ m->relay[0] != '\0', 1 };
+}
 static struct fraction read_excused(const struct view_member *m)
 {
     return (struct fraction){ m->is_excused, 1 };
@@ -137,7 +141,9 @@ static struct fraction read_heard(const struct view_member *m)
 }
 
 static const struct peer_metric peer_metrics[] = {
-    { "quipu_peer_up", "Whether the peer is directly reachable.", read_up },
+    { "quipu_peer_up", "Whether the peer is connected, directly or through a relay.", read_up },
+    { "quipu_peer_relayed", "Whether another member relays the link to the peer; if none does, the label is empty.",
+      read_relayed },
     { "quipu_peer_excused", "Whether garbage collection has stopped waiting for the absent peer.", read_excused },
     { "quipu_peer_differing_settings", "Settings that must match but differ on the peer.", read_differing_settings },
     { "quipu_replication_lag_entries", "Local entries that the peer has not acknowledged as durable.",
@@ -158,6 +164,10 @@ static void write_peer_metric(struct buffer *out, const struct view *view, const
         buffer_text(out, metric->name);
         buffer_text(out, "{peer=");
         write_label(out, member->node);
+        if (metric->read == read_relayed) {
+            buffer_text(out, ",relay=");
+            write_label(out, member->relay);
+        }
         buffer_u8(out, '}');
         struct fraction value = metric->read(member);
         if (value.per_one == 1) {
@@ -195,7 +205,7 @@ static void write_cluster(struct buffer *out, const struct service *service)
     if (view->self && view->self->status.usage.disk_bytes > 0)
         metric_gauge(out, "quipu_disk_free_bytes", view->self->status.usage.disk_free_bytes,
                      "Free space on the data directory's file system.");
-    metric_gauge(out, "quipu_peers_up", up, "Directly reachable peers.");
+    metric_gauge(out, "quipu_peers_up", up, "Peers that are connected, directly or through a relay.");
     metric_gauge(out, "quipu_replicas", view->replicas_count, "Replica IDs known to this node.");
     for (size_t i = 0; i < sizeof peer_metrics / sizeof peer_metrics[0]; i++) {
         write_peer_metric(out, view, &peer_metrics[i]);

@@ -479,6 +479,25 @@ static void test_health_says_what_a_balancer_needs(void **state)
     world_release(&w);
 }
 
+static void test_relayed_link_is_named(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init(&w);
+    static const char relay[] = "a\"b:1";
+    memcpy(w.members[1].relay, relay, sizeof relay);
+    world_send_text(&w, "GET /v1/cluster HTTP/1.1\r\n" HOST "\r\nGET /metrics HTTP/1.1\r\n" HOST "\r\n");
+    static const char *const parts[] = {
+        "\"last_heard_ms\":250,\"ever_heard\":false,\"relay\":\"a\\\"b:1\",",
+        "\nquipu_peer_relayed{peer=\"localhost:8001\",relay=\"a\\\"b:1\"} 1\n",
+        "\nquipu_peer_relayed{peer=\"localhost:8003\",relay=\"\"} 0\n",
+    };
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+        if (!find_text(buffer_view(&w.out), parts[i])) fail_msg("missing: %s", parts[i]);
+    }
+    world_release(&w);
+}
+
 static void test_metrics_follow_the_exposition_format(void **state)
 {
     (void)state;
@@ -789,6 +808,7 @@ int main(void)
         cmocka_unit_test(test_an_order_answers_with_what_came_of_it),
         cmocka_unit_test(test_an_order_is_waited_for_and_cancelled_with_its_session),
         cmocka_unit_test(test_health_says_what_a_balancer_needs),
+        cmocka_unit_test(test_relayed_link_is_named),
         cmocka_unit_test(test_metrics_follow_the_exposition_format),
         cmocka_unit_test(test_page_is_sent_to_a_browser_that_lacks_it),
         cmocka_unit_test(test_page_may_run_nothing_but_itself),
