@@ -3,6 +3,7 @@
 
 #include "base/lock.h"
 #include "command/audit.h"
+#include "command/counter.h"
 #include "command/key_locks.h"
 
 /* About five seconds. A disk that is full or hangs must not block a worker for good. */
@@ -54,6 +55,13 @@ enum err command_adopt_jobs(struct command_context *c, struct key_job *jobs)
 {
     key_job_push(&c->jobs, jobs);
     return c->is_atomic ? command_finish_jobs(c) : ERR_OK;
+}
+
+enum err command_conclude_write(struct command_context *c, enum err err, uint64_t commit, struct key_job *job)
+{
+    if (err != ERR_OK && err != ERR_PARTIAL) command_audit_refusal(c, err);
+    if (result_reveals_key(err)) command_depend_on(c, commit);
+    return job ? command_adopt_jobs(c, job) : err;
 }
 
 void command_release_jobs(struct command_context *c)

@@ -9,6 +9,8 @@
 
 /* Takes over a list of jobs, which may be NULL. Inside an atomic section it finishes them. */
 MUST_USE enum err command_adopt_jobs(struct command_context *c, struct key_job *jobs);
+/* After a write with this result: logs a refusal, makes the reply depend on the commit, and adopts the job. */
+MUST_USE enum err command_conclude_write(struct command_context *c, enum err err, uint64_t commit, struct key_job *job);
 /* About a millisecond of work, with the keys locked. ERR_PARTIAL: call again. Any other result means that no job is
  * left; after ERR_NOMEM a part of the write is undone. */
 MUST_USE enum err command_step_jobs(struct command_context *c);

@@ -2,6 +2,7 @@
 command_sources = files(
   'activity.c',
   'admin.c',
+  'algebra.c',
   'atomic.c',
   'audit.c',
   'blocked.c',

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "command/sets.h"
 
+#include "command/jobs.h"
+
 enum err command_set_contains(struct command_context *c, struct key key, struct member_value *members, uint32_t count,
                               struct seen *ret_set)
 {
@@ -23,6 +25,29 @@ enum err command_set_write(struct command_context *c, struct key key, const stru
     if (err != ERR_OK) command_audit_refusal(c, err);
     if (result_reveals_key(err)) command_depend_on(c, ret_set->commit);
     return err;
+}
+
+enum err command_set_move(struct command_context *c, struct key from, struct key to, struct member_value *member)
+{
+    const struct key_ref from_ref = command_key_ref(c, from), to_ref = command_key_ref(c, to);
+    enum err err = command_check_key(c, RIGHT_WRITE, from.name);
+    if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, to.name);
+    if (err != ERR_OK) return err;
+    uint64_t commit;
+    err = keyspace_set_move(c->service->keyspace, &from_ref, &to_ref, member, &commit);
+    return command_conclude_write(c, err, commit, NULL);
+}
+
+enum err command_set_pop(struct command_context *c, struct key key, uint64_t count, struct member_page *popped)
+{
+    const struct key_ref ref = command_key_ref(c, key);
+    enum err err = command_check_key(c, RIGHT_WRITE, key.name);
+    if (err != ERR_OK) return err;
+    uint64_t commit;
+    struct key_job *job;
+    const struct set_pop pop = { count, c->service->random, popped };
+    err = keyspace_set_pop(c->service->keyspace, &ref, &pop, &commit, &job);
+    return command_conclude_write(c, err, commit, job);
 }
 
 bool command_would_create_set_member(const struct command_context *c, struct key key, struct bytes member)

@@ -10,6 +10,11 @@ MUST_USE enum err command_set_contains(struct command_context *c, struct key key
                                        uint32_t count, struct seen *ret_set);
 MUST_USE enum err command_set_write(struct command_context *c, struct key key, const struct set_write *write,
                                     struct member_value *members, uint32_t count, struct seen *ret_set);
+MUST_USE enum err command_set_move(struct command_context *c, struct key from, struct key to,
+                                   struct member_value *member);
+/* It may leave jobs in the context (jobs.h), which go on writing to *popped. */
+MUST_USE enum err command_set_pop(struct command_context *c, struct key key, uint64_t count,
+                                  struct member_page *popped);
 
 /* For a preflight (atomic.h). */
 bool command_would_create_set_member(const struct command_context *c, struct key key, struct bytes member);

@@ -69,13 +69,6 @@ bool command_sort_step(const struct command_context *c, struct key key)
     return keyspace_sort_step(c->service->keyspace, &ref);
 }
 
-static enum err conclude_write(struct command_context *c, enum err err, uint64_t commit, struct key_job *job)
-{
-    if (err != ERR_OK && err != ERR_PARTIAL) command_audit_refusal(c, err);
-    if (result_reveals_key(err)) command_depend_on(c, commit);
-    return job ? command_adopt_jobs(c, job) : err;
-}
-
 enum err command_range_remove(struct command_context *c, struct key key, const struct sorted_range *range, bool pops,
                               struct scored_page *page)
 {
@@ -85,17 +78,5 @@ enum err command_range_remove(struct command_context *c, struct key key, const s
     uint64_t commit;
     struct key_job *job;
     err = keyspace_range_remove(c->service->keyspace, &ref, range, pops, page, &commit, &job);
-    return conclude_write(c, err, commit, job);
-}
-
-enum err command_combine(struct command_context *c, const struct combination *combination, struct scored_page *page)
-{
-    enum err err = command_check_key(c, RIGHT_WRITE, combination->target.name);
-    for (uint32_t i = 0; i < combination->count && err == ERR_OK; i++)
-        err = command_check_key(c, RIGHT_READ, combination->sources[i].key.name);
-    if (err != ERR_OK) return err;
-    uint64_t commit;
-    struct key_job *job;
-    err = keyspace_combine(c->service->keyspace, combination, page, &commit, &job);
-    return conclude_write(c, err, commit, job);
+    return command_conclude_write(c, err, commit, job);
 }

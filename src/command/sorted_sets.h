@@ -22,11 +22,8 @@ MUST_USE enum err command_range_read(struct command_context *c, struct key key, 
 /* After a range that defers has failed with ERR_PARTIAL. True once it can be repeated. */
 bool command_sort_step(const struct command_context *c, struct key key);
 
-/* These two may leave jobs in the context (jobs.h), which go on writing to *page. */
+/* It may leave jobs in the context (jobs.h), which go on writing to *page. */
 MUST_USE enum err command_range_remove(struct command_context *c, struct key key, const struct sorted_range *range,
                                        bool pops, struct scored_page *page);
-/* Its keys are from command_key_ref. */
-MUST_USE enum err command_combine(struct command_context *c, const struct combination *combination,
-                                  struct scored_page *page);
 
 #endif

@@ -12,6 +12,7 @@ keyspace_sources = files(
   'section.c',
   'tombstones.c',
 )
+subdir('algebra')
 subdir('hash')
 subdir('hyperloglog')
 subdir('keys')

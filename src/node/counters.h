@@ -5,6 +5,7 @@
 #define QUIPU_NODE_COUNTERS_H
 
 #include "crdt/block.h" /* NAME_BYTES_MAX */
+#include "keyspace/algebra/algebra.h"
 #include "keyspace/feed.h"
 #include "keyspace/hash/fields.h"
 #include "keyspace/hyperloglog/hyperloglog.h"

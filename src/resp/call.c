@@ -88,7 +88,7 @@ static void execute(struct resp_session *s, const struct request *q, const struc
 /* A script's keys count through the commands that it calls. */
 static void record_requests(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (c->key_first == 0 || c->traits & TRAIT_RUNS_SCRIPT || is_retried(s)) return;
+    if (!command_has_keys(c) || is_retried(s)) return;
     if (c->key_first == c->key_last && !command_counts_keys(c)) {
         command_record_request(&s->context, request_arg(q, (uint32_t)c->key_first));
         return;

@@ -44,6 +44,16 @@ void chore_continue(struct resp_session *s, chore_slice *slice)
     chore_release(s);
 }
 
+void chore_run(struct resp_session *s, chore_slice *slice, void *state, void (*free_state)(void *state))
+{
+    s->chore.state = state;
+    s->chore.free_state = free_state;
+    if (slice(s))
+        chore_release(s);
+    else
+        chore_continue(s, slice);
+}
+
 static bool jobs_slice(struct resp_session *s)
 {
     const enum err err = command_step_jobs(&s->context);

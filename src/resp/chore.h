@@ -46,6 +46,8 @@ bool chore_look_for(struct resp_session *s, struct bytes pattern);
 void chore_begin(struct resp_session *s, chore_slice *slice);
 /* As chore_begin, but inside an atomic section, which cannot pause, it runs all slices. */
 void chore_continue(struct resp_session *s, chore_slice *slice);
+/* Gives the chore this state, which may be NULL, runs the first slice, and continues if there are more. */
+void chore_run(struct resp_session *s, chore_slice *slice, void *state, void (*free_state)(void *state));
 /* Call after a write that has left jobs (command/jobs.h), and before writing its reply. The reply is held back until
  * they are done, and replaced if one fails. */
 void chore_begin_jobs(struct resp_session *s);

@@ -19,8 +19,11 @@ struct key_range request_keys(const struct request *q, const struct command *c)
 {
     if (c->traits & TRAIT_RUNS_SCRIPT)
         return (struct key_range){ SCRIPT_FIRST_KEY, counted_keys_end(q, SCRIPT_FIRST_KEY), 1, 0 };
-    if (command_counts_keys(c))
-        return (struct key_range){ 1, counted_keys_end(q, COUNTED_FIRST_KEY), 1, COUNTED_FIRST_KEY - 1 };
+    if (command_counts_keys(c)) {
+        const uint32_t count_at = command_count_index(c), end = counted_keys_end(q, count_at + 1);
+        return c->key_first > 0 ? (struct key_range){ 1, end, 1, count_at }
+                                : (struct key_range){ count_at + 1, end, 1, 0 };
+    }
     if (c->key_first == 0) return (struct key_range){ .step = 1 };
     return (struct key_range){ (uint32_t)c->key_first, c->key_last < 0 ? q->argc : (uint32_t)c->key_last + 1,
                                c->key_step, 0 };
@@ -64,6 +67,7 @@ bool request_would_create(struct resp_session *s, const struct request *q)
 {
     const struct command *c = q->command;
     if (c->flags & COMMAND_READONLY || !(c->flags & COMMAND_DENYOOM || c->traits & TRAIT_RUNS_SCRIPT)) return false;
+    if (c->traits & TRAIT_STORES_RESULT) return true;
     if (c->categories & CATEGORY_SORTEDSET) return zset_would_create(s, q);
     if (c->categories & CATEGORY_SET) return set_would_grow(s, q);
     if (c->categories & CATEGORY_HYPERLOGLOG) return true;

@@ -5,8 +5,7 @@
 
 #include "resp/handler.h"
 
-#define SCRIPT_FIRST_KEY 3u  /* EVAL script count key... */
-#define COUNTED_FIRST_KEY 3u /* ZUNIONSTORE target count key... */
+#define SCRIPT_FIRST_KEY 3u /* EVAL script count key... */
 
 /* The arguments first, first + step and so on, below end, except for `gap` unless that is 0. */
 struct key_range {

@@ -3,6 +3,7 @@
  * filled once, before main, and never change. */
 #include "resp/table.h"
 
+#include "resp/commands/algebra.h"
 #include "resp/commands/hyperloglog.h"
 #include "resp/commands/meters.h"
 #include "resp/commands/sets.h"
@@ -27,7 +28,7 @@
 #define CHANGE (COMMAND_WRITE | COMMAND_DENYOOM | COMMAND_FAST)
 #define EVALUATES                                                                                                      \
     (COMMAND_NOSCRIPT | COMMAND_STALE | COMMAND_SKIP_MONITOR | COMMAND_NO_MANDATORY_KEYS | COMMAND_MOVABLEKEYS)
-#define COMBINES (COMMAND_WRITE | COMMAND_DENYOOM | COMMAND_MOVABLEKEYS)
+#define READS_COUNTED (COMMAND_READONLY | COMMAND_MOVABLEKEYS)
 #define LOOK (COMMAND_READONLY | COMMAND_FAST)
 
 #define NAME(text) .name = (text), .name_len = sizeof(text) - 1
@@ -38,6 +39,8 @@
 #define TWO_KEYS .key_first = 1, .key_last = 2, .key_step = 1
 #define ALL_KEYS .key_first = 1, .key_last = -1, .key_step = 1
 #define PAIRS .key_first = 1, .key_last = -1, .key_step = 2
+#define STORES(more)                                                                                                   \
+    .flags = COMMAND_WRITE | COMMAND_DENYOOM | (more), .traits = TRAIT_CONDITIONAL | TRAIT_STORES_RESULT
 #define CHILDREN(list) .children = (list), .children_count = sizeof(list) / sizeof(list)[0]
 
 static const struct command client_children[] = {
@@ -458,6 +461,10 @@ static const struct command commands[] = {
     { NAME("scard"), NEEDS(READ), .arity = 2, .flags = LOOK, .categories = CATEGORY_SET, ONE_KEY, .handler = set_scard,
       ABOUT("1.0.0", "set", "Counts the members.") },
     { NAME("script"), .arity = -2, CHILDREN(script_children), ABOUT("2.6.0", "scripting", "Script subcommands.") },
+    { NAME("sdiff"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY, .categories = CATEGORY_SET, ALL_KEYS,
+      .handler = algebra_difference, ABOUT("1.0.0", "set", "Returns the difference of sets.") },
+    { NAME("sdiffstore"), NEEDS(WRITE), .arity = -3, STORES(0), .categories = CATEGORY_SET, ALL_KEYS,
+      .handler = algebra_difference, ABOUT("1.0.0", "set", "Stores the difference of sets.") },
     { NAME("select"), NEEDS(READ), .traits = TRAIT_SELECTS_DB, .arity = 2, .flags = CONNECTION,
       .categories = CATEGORY_CONNECTION, .handler = command_select,
       ABOUT("1.0.0", "connection", "Selects a database, 0 to 15.") },
@@ -477,6 +484,12 @@ static const struct command commands[] = {
       ABOUT("2.2.0", "string", "Sets a key to this node's value with a part overwritten.") },
     { NAME("shutdown"), NEEDS(ADMIN), .arity = -1, .flags = ADMINISTRATIVE | COMMAND_NO_MULTI | COMMAND_ALLOW_BUSY,
       .handler = server_shutdown, ABOUT("1.0.0", "server", "Shuts this node down gracefully.") },
+    { NAME("sinter"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY, .categories = CATEGORY_SET, ALL_KEYS,
+      .handler = algebra_intersection, ABOUT("1.0.0", "set", "Returns the intersection of sets.") },
+    { NAME("sintercard"), NEEDS(READ), .arity = -3, .flags = READS_COUNTED, .categories = CATEGORY_SET,
+      .handler = algebra_intersection_size, ABOUT("7.0.0", "set", "Counts the members of the intersection of sets.") },
+    { NAME("sinterstore"), NEEDS(WRITE), .arity = -3, STORES(0), .categories = CATEGORY_SET, ALL_KEYS,
+      .handler = algebra_intersection, ABOUT("1.0.0", "set", "Stores the intersection of sets.") },
     { NAME("sismember"), NEEDS(READ), .arity = 3, .flags = LOOK, .categories = CATEGORY_SET, ONE_KEY,
       .handler = set_sismember, ABOUT("1.0.0", "set", "Tests for a member.") },
     { NAME("slowlog"), .arity = -2, CHILDREN(slowlog_children), ABOUT("2.2.12", "server", "Slow log subcommands.") },
@@ -484,6 +497,14 @@ static const struct command commands[] = {
       .handler = set_smembers, ABOUT("1.0.0", "set", "Returns all members.") },
     { NAME("smismember"), NEEDS(READ), .arity = -3, .flags = LOOK, .categories = CATEGORY_SET, ONE_KEY,
       .handler = set_smismember, ABOUT("6.2.0", "set", "Tests for several members.") },
+    { NAME("smove"), NEEDS(WRITE), .arity = 4, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_SET,
+      TWO_KEYS, .traits = TRAIT_CONDITIONAL, .handler = set_smove,
+      ABOUT("1.0.0", "set", "Moves a member to another set.") },
+    { NAME("spop"), NEEDS(WRITE), .arity = -2, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_SET,
+      ONE_KEY, .traits = TRAIT_CONDITIONAL, .handler = set_spop,
+      ABOUT("1.0.0", "set", "Removes and returns random members.") },
+    { NAME("srandmember"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY, .categories = CATEGORY_SET, ONE_KEY,
+      .handler = set_srandmember, ABOUT("1.0.0", "set", "Returns random members.") },
     { NAME("srem"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_SET,
       ONE_KEY, .handler = set_srem, ABOUT("1.0.0", "set", "Removes members.") },
     { NAME("sscan"), NEEDS(READ), .arity = -3, .flags = COMMAND_READONLY, .categories = CATEGORY_SET, ONE_KEY,
@@ -493,6 +514,10 @@ static const struct command commands[] = {
     { NAME("subscribe"), NEEDS(READ), .arity = -2, .flags = LISTENING | COMMAND_NOSCRIPT,
       .traits = TRAIT_WHILE_SUBSCRIBED, .handler = listen_subscribe,
       ABOUT("2.0.0", "pubsub", "Subscribes to keyspace notification channels.") },
+    { NAME("sunion"), NEEDS(READ), .arity = -2, .flags = COMMAND_READONLY, .categories = CATEGORY_SET, ALL_KEYS,
+      .handler = algebra_union, ABOUT("1.0.0", "set", "Returns the union of sets.") },
+    { NAME("sunionstore"), NEEDS(WRITE), .arity = -3, STORES(0), .categories = CATEGORY_SET, ALL_KEYS,
+      .handler = algebra_union, ABOUT("1.0.0", "set", "Stores the union of sets.") },
     { NAME("time"), NEEDS(READ), .arity = 1, .flags = CONNECTION, .handler = server_time,
       ABOUT("2.6.0", "server", "Returns this node's current time.") },
     { NAME("touch"), NEEDS(READ), .arity = -2, .flags = LOOK, .categories = CATEGORY_KEYSPACE, ALL_KEYS,
@@ -523,14 +548,20 @@ static const struct command commands[] = {
       .handler = zset_zcard, ABOUT("1.2.0", "sorted-set", "Counts the members.") },
     { NAME("zcount"), NEEDS(READ), .arity = 4, .flags = LOOK, .categories = CATEGORY_SORTEDSET, ONE_KEY,
       .handler = zset_zcount, ABOUT("2.0.0", "sorted-set", "Counts the members in a range of scores.") },
-    { NAME("zdiffstore"), NEEDS(WRITE), .arity = -4, .flags = COMBINES, .categories = CATEGORY_SORTEDSET, ONE_KEY,
-      .traits = TRAIT_CONDITIONAL, .handler = zset_zdiffstore,
-      ABOUT("6.2.0", "sorted-set", "Stores the difference of sorted sets.") },
+    { NAME("zdiff"), NEEDS(READ), .arity = -3, .flags = READS_COUNTED, .categories = CATEGORY_SORTEDSET,
+      .handler = algebra_difference, ABOUT("6.2.0", "sorted-set", "Returns the difference of sorted sets.") },
+    { NAME("zdiffstore"), NEEDS(WRITE), .arity = -4, STORES(COMMAND_MOVABLEKEYS), .categories = CATEGORY_SORTEDSET,
+      ONE_KEY, .handler = algebra_difference, ABOUT("6.2.0", "sorted-set", "Stores the difference of sorted sets.") },
     { NAME("zincrby"), NEEDS(WRITE), .arity = 4, .flags = CHANGE, .categories = CATEGORY_SORTEDSET, ONE_KEY,
       .traits = TRAIT_INCREMENTS, .handler = zset_zincrby,
       ABOUT("1.2.0", "sorted-set", "Adds a number to a score, which starts at 0.") },
-    { NAME("zinterstore"), NEEDS(WRITE), .arity = -4, .flags = COMBINES, .categories = CATEGORY_SORTEDSET, ONE_KEY,
-      .traits = TRAIT_CONDITIONAL, .handler = zset_zinterstore,
+    { NAME("zinter"), NEEDS(READ), .arity = -3, .flags = READS_COUNTED, .categories = CATEGORY_SORTEDSET,
+      .handler = algebra_intersection, ABOUT("6.2.0", "sorted-set", "Returns the intersection of sorted sets.") },
+    { NAME("zintercard"), NEEDS(READ), .arity = -3, .flags = READS_COUNTED, .categories = CATEGORY_SORTEDSET,
+      .handler = algebra_intersection_size,
+      ABOUT("7.0.0", "sorted-set", "Counts the members of the intersection of sorted sets.") },
+    { NAME("zinterstore"), NEEDS(WRITE), .arity = -4, STORES(COMMAND_MOVABLEKEYS), .categories = CATEGORY_SORTEDSET,
+      ONE_KEY, .handler = algebra_intersection,
       ABOUT("2.0.0", "sorted-set", "Stores the intersection of sorted sets.") },
     { NAME("zlexcount"), NEEDS(READ), .arity = 4, .flags = LOOK, .categories = CATEGORY_SORTEDSET, ONE_KEY,
       .handler = zset_zlexcount, ABOUT("2.8.9", "sorted-set", "Counts the members in a range of names.") },
@@ -548,6 +579,8 @@ static const struct command commands[] = {
       ONE_KEY, .handler = zset_zrangebylex, ABOUT("2.8.9", "sorted-set", "Returns a range of members by name.") },
     { NAME("zrangebyscore"), NEEDS(READ), .arity = -4, .flags = COMMAND_READONLY, .categories = CATEGORY_SORTEDSET,
       ONE_KEY, .handler = zset_zrangebyscore, ABOUT("1.0.5", "sorted-set", "Returns a range of members by score.") },
+    { NAME("zrangestore"), NEEDS(WRITE), .arity = -5, STORES(0), .categories = CATEGORY_SORTEDSET, TWO_KEYS,
+      .handler = zset_zrangestore, ABOUT("6.2.0", "sorted-set", "Stores a range of members by rank, score or name.") },
     { NAME("zrank"), NEEDS(READ), .arity = 3, .flags = LOOK, .categories = CATEGORY_SORTEDSET, ONE_KEY,
       .handler = zset_zrank, ABOUT("2.0.0", "sorted-set", "Returns a member's rank from the lowest.") },
     { NAME("zrem"), NEEDS(WRITE), .arity = -3, .flags = COMMAND_WRITE | COMMAND_FAST, .categories = CATEGORY_SORTEDSET,
@@ -573,9 +606,10 @@ static const struct command commands[] = {
       .handler = scan_zscan, ABOUT("2.8.0", "sorted-set", "Returns some members and a cursor.") },
     { NAME("zscore"), NEEDS(READ), .arity = 3, .flags = LOOK, .categories = CATEGORY_SORTEDSET, ONE_KEY,
       .handler = zset_zscore, ABOUT("1.2.0", "sorted-set", "Returns a member's score.") },
-    { NAME("zunionstore"), NEEDS(WRITE), .arity = -4, .flags = COMBINES, .categories = CATEGORY_SORTEDSET, ONE_KEY,
-      .traits = TRAIT_CONDITIONAL, .handler = zset_zunionstore,
-      ABOUT("2.0.0", "sorted-set", "Stores the union of sorted sets.") },
+    { NAME("zunion"), NEEDS(READ), .arity = -3, .flags = READS_COUNTED, .categories = CATEGORY_SORTEDSET,
+      .handler = algebra_union, ABOUT("6.2.0", "sorted-set", "Returns the union of sorted sets.") },
+    { NAME("zunionstore"), NEEDS(WRITE), .arity = -4, STORES(COMMAND_MOVABLEKEYS), .categories = CATEGORY_SORTEDSET,
+      ONE_KEY, .handler = algebra_union, ABOUT("2.0.0", "sorted-set", "Stores the union of sorted sets.") },
 };
 
 #define COMMANDS_COUNT (sizeof commands / sizeof commands[0])

@@ -83,6 +83,7 @@ enum command_trait {
     TRAIT_CHANGES_TTL = 1 << 12,     /* of an existing key; a miss takes the read barrier */
     TRAIT_NODE_LOCAL = 1 << 13,      /* concerns this node's part of a key, so it is never redirected */
     TRAIT_CONDITIONAL = 1 << 14,     /* a write that always depends on the current value, or returns it */
+    TRAIT_STORES_RESULT = 1 << 15,   /* replaces its first key with a result that it reads from the others */
 };
 
 struct command {
@@ -118,17 +119,29 @@ static inline bool command_takes(const struct command *c, uint32_t argc)
     return c->arity >= 0 ? argc == (uint32_t)c->arity : argc >= (uint32_t)-c->arity;
 }
 
-/* After its first key come a count and that many more keys, as in ZUNIONSTORE. */
+/* It has a count and that many keys, as in ZUNION. They follow its first key if it has one, as in ZUNIONSTORE. */
 static inline bool command_counts_keys(const struct command *c)
 {
-    return c->flags & COMMAND_MOVABLEKEYS && c->key_first > 0;
+    return c->flags & COMMAND_MOVABLEKEYS && !(c->traits & TRAIT_RUNS_SCRIPT);
+}
+
+/* The argument with that count. */
+static inline uint32_t command_count_index(const struct command *c)
+{
+    return (uint32_t)c->key_first + 1;
+}
+
+/* Whether it names keys, other than for a script. */
+static inline bool command_has_keys(const struct command *c)
+{
+    return c->key_first > 0 || command_counts_keys(c);
 }
 
 /* The data that a command can touch. */
 enum command_scope { SCOPE_NONE, SCOPE_KEYS, SCOPE_ALL };
 static inline enum command_scope command_scope(const struct command *c)
 {
-    if (c->key_first > 0) return SCOPE_KEYS;
+    if (command_has_keys(c)) return SCOPE_KEYS;
     return c->flags & (COMMAND_WRITE | COMMAND_READONLY) || c->traits & TRAIT_RUNS_SCRIPT ? SCOPE_ALL : SCOPE_NONE;
 }
 

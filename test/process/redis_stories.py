@@ -3,6 +3,7 @@
 appear in docs/reference/commands.md."""
 import itertools
 
+from redis_algebra_stories import ALGEBRA_COMMANDS, ALGEBRA_STORIES
 from redis_hash_stories import HASH_COMMANDS, HASH_STORIES
 from redis_sketch_stories import SKETCH_COMMANDS, SKETCH_STORIES
 from redis_sorted_set_stories import SORTED_SET_COMMANDS, SORTED_SET_STORIES
@@ -600,6 +601,8 @@ STORIES["arity"] = [(name, *["1"] * count) for name in COMMANDS for count in ran
 STORIES.update({name: lines(text.replace(" / ", "\n")) for name, text in SKETCH_STORIES.items()})
 STORIES["arity of sets and hyperloglogs"] = [
     (name, *["1"] * count) for name in SKETCH_COMMANDS for count in range(6)]
+STORIES.update({name: lines(text.replace(" / ", "\n")) for name, text in ALGEBRA_STORIES.items()})
+STORIES["arity of algebra"] = [(name, *["1"] * count) for name in ALGEBRA_COMMANDS for count in range(6)]
 STORIES.update(SCRIPT_STORIES)
 
 # Commands that are not sent to both, or only to be refused, with any difference that a user should know.

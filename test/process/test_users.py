@@ -393,9 +393,12 @@ def test_prefixes_apply_to_the_names_of_hashes_in_every_database(node):
     assert ann.ask("HINCRBY", "user:1", "any", "1") == b":1\r\n"
     for command in ("HGET secret user:field", "HSCAN secret 0", "COPY secret user:2", "RENAME user:1 secret",
                     "ZUNIONSTORE user:2 2 user:3 secret", "ZUNIONSTORE secret 1 user:3", "SADD secret a",
+                    "SUNION user:3 secret", "SINTERCARD 2 user:3 secret", "ZDIFF 1 secret", "SDIFFSTORE secret user:3",
+                    "SINTERSTORE user:2 secret", "ZRANGESTORE user:2 secret 0 1", "SMOVE user:3 secret a",
                     "SSCAN secret 0", "PFCOUNT user:3 secret", "PFMERGE user:3 secret", "QUIPU.PFDUMP secret"):
         assert ann.ask(*command.split()).startswith(b"-NOPERM"), command
     assert ann.ask("ZUNIONSTORE", "user:2", 1, "user:3", "WEIGHTS", 2) == b":0\r\n"
+    assert ann.ask("SINTERCARD", 1, "user:3", "LIMIT", 2) == b":0\r\n"
     assert ann.ask("KEYS", "*") == b"*1\r\n$6\r\nuser:1\r\n"
     ann.close()
     rob = http_as(node, "rob")

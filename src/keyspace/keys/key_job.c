@@ -153,27 +153,6 @@ enum err key_delete_members(struct open_key *o, struct key_slice *slice, struct 
     return start(&(struct progress){ .phase = CLEARING_TARGET }, o, o, slice_takes(slice, o), ret_job);
 }
 
-/* Two keys, locked in the order of their shards */
-
-struct key_pair {
-    struct open_key from, to;
-};
-
-static struct key_pair pair_lock(struct keyspace *k, const struct key_ref *from, const struct key_ref *to)
-{
-    struct shard *a = keyspace_shard(k, from->hash), *b = keyspace_shard(k, to->hash);
-    spinlock_take(a < b ? &a->lock : &b->lock);
-    if (a != b) spinlock_take(a < b ? &b->lock : &a->lock);
-    const struct reader_view by = keyspace_view(k, a);
-    return (struct key_pair){ key_open(k, from, by), key_open(k, to, by) };
-}
-
-static void pair_unlock(const struct key_pair *pair)
-{
-    if (pair->from.s != pair->to.s) spinlock_give(&pair->to.s->lock);
-    spinlock_give(&pair->from.s->lock);
-}
-
 /* Jobs */
 
 struct key_job *key_job_new(struct keyspace *k, const struct key_ref *key, const struct job_work *work, void *state)

@@ -31,6 +31,21 @@ void key_unlock(const struct open_key *o)
     spinlock_give(&o->s->lock);
 }
 
+struct key_pair pair_lock(struct keyspace *k, const struct key_ref *from, const struct key_ref *to)
+{
+    struct shard *a = keyspace_shard(k, from->hash), *b = keyspace_shard(k, to->hash);
+    spinlock_take(a < b ? &a->lock : &b->lock);
+    if (a != b) spinlock_take(a < b ? &b->lock : &a->lock);
+    const struct reader_view by = keyspace_view(k, a);
+    return (struct key_pair){ key_open(k, from, by), key_open(k, to, by) };
+}
+
+void pair_unlock(const struct key_pair *pair)
+{
+    if (pair->from.s != pair->to.s) spinlock_give(&pair->to.s->lock);
+    spinlock_give(&pair->from.s->lock);
+}
+
 void key_yield(struct open_key *o)
 {
     const struct key_ref key = o->key;

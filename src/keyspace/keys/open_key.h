@@ -28,6 +28,13 @@ void key_unlock(const struct open_key *o);
 /* Lets other threads take the lock for a moment. */
 void key_yield(struct open_key *o);
 
+/* Two keys, locked in the order of their shards. */
+struct key_pair {
+    struct open_key from, to;
+};
+struct key_pair pair_lock(struct keyspace *k, const struct key_ref *from, const struct key_ref *to);
+void pair_unlock(const struct key_pair *pair);
+
 /* The key of the plain counter with this stored name and hash. */
 static inline struct key_ref key_of_counter(uint64_t hash, struct bytes stored)
 {

@@ -5,7 +5,10 @@
 #include "keyspace/hash/order.h"
 
 #define DRAWS_PER_MEMBER 16u /* a draw may hit a deleted member, or one that was drawn before */
-#define RUNS_PER_MEMBER 32u  /* skipping so many runs of a cell set takes as long as reading a member */
+#define MEMBERS_PER_DRAW                                                                                               \
+    8u                      /* further draws, for a set that SPOP has left mostly deleted; still cheaper than a pass   \
+                             */
+#define RUNS_PER_MEMBER 32u /* skipping so many runs of a cell set takes as long as reading a member */
 
 /* One slice. The functions that fill it return whether the sample is complete. */
 struct sampling {
@@ -95,7 +98,8 @@ static bool sample_slice(struct sampling *x, const struct seen *key)
             return true;
         if (sample->wanted <= DRAWN_MEMBERS_MAX && sample->wanted <= x->length / 2) {
             sample->stage = SAMPLE_BY_RANK;
-            sample->left = sample->wanted * DRAWS_PER_MEMBER;
+            sample->left =
+                sample->wanted * DRAWS_PER_MEMBER + key_collection(&x->key)->members.count / MEMBERS_PER_DRAW;
         }
     }
     return sample->stage == SAMPLE_BY_RANK ? sample_by_rank(x) : sample_in_one_pass(x);

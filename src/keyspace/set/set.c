@@ -73,3 +73,32 @@ enum err keyspace_set_write(struct keyspace *k, const struct key_ref *key, const
     key_unlock(&o);
     return err;
 }
+
+static enum err see_sets(const struct key_pair *pair, uint64_t *commit)
+{
+    struct seen from, to = { 0 };
+    enum err err = see_set(&pair->from, &from);
+    if (err == ERR_OK && from.exists) err = see_set(&pair->to, &to);
+    if (from.commit > *commit) *commit = from.commit;
+    if (to.commit > *commit) *commit = to.commit;
+    return err;
+}
+
+enum err keyspace_set_move(struct keyspace *k, const struct key_ref *from, const struct key_ref *to,
+                           struct member_value *member, uint64_t *ret_commit)
+{
+    struct key_pair pair = pair_lock(k, from, to);
+    *ret_commit = 0;
+    enum err err = see_sets(&pair, ret_commit);
+    if (err == ERR_OK) err = keyspace_may_write(k);
+    if (err == ERR_OK) (void)look_up(&pair.from, member, ret_commit);
+    if (err == ERR_OK && member->exists && !(from->db == to->db && bytes_equal(from->name, to->name))) {
+        struct member_value added = { .name = member->name };
+        err = write_member(&pair.to, &(struct set_write){ .kind = SET_ADD }, &added, ret_commit);
+        if (err == ERR_OK)
+            err = write_member(&pair.from, &(struct set_write){ .kind = SET_REMOVE }, member, ret_commit);
+        if (err == ERR_OK) err = see_sets(&pair, ret_commit);
+    }
+    pair_unlock(&pair);
+    return err;
+}

@@ -10,6 +10,8 @@
 #ifndef QUIPU_KEYSPACE_SET_H
 #define QUIPU_KEYSPACE_SET_H
 
+#include "base/random.h"
+#include "keyspace/keys/key_job.h"
 #include "keyspace/keys/members.h"
 
 MUST_USE enum err keyspace_set_contains(struct keyspace *k, const struct key_ref *key, struct member_value *members,
@@ -24,5 +26,21 @@ struct set_write {
  * can leave it partly applied. */
 MUST_USE enum err keyspace_set_write(struct keyspace *k, const struct key_ref *key, const struct set_write *write,
                                      struct member_value *members, uint32_t count, struct seen *ret_set);
+
+/* The next two fail like keyspace_change, and always set *ret_commit. */
+
+/* Removes the member from one set and adds it to the other. The type of `to` only matters if `from` exists. */
+MUST_USE enum err keyspace_set_move(struct keyspace *k, const struct key_ref *from, const struct key_ref *to,
+                                    struct member_value *member, uint64_t *ret_commit);
+
+struct set_pop {
+    uint64_t count;
+    struct random *random;
+    struct member_page *popped; /* empty at first */
+};
+/* Removes up to `count` random members, and puts them on the page. What exceeds a slice is left to *ret_job, which
+ * needs the page and `random`. Also ERR_READ_TOO_LONG. */
+MUST_USE enum err keyspace_set_pop(struct keyspace *k, const struct key_ref *key, const struct set_pop *pop,
+                                   uint64_t *ret_commit, struct key_job **ret_job);
 
 #endif

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
-  'combine.c',
   'order_tree.c',
   'range_snapshot.c',
   'ranges.c',

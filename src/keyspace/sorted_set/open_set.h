@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* open_set: what the operations on an open sorted set share. Private to this folder. */
+/* open_set: what the operations on an open sorted set share. Private to the keyspace. */
 #ifndef QUIPU_KEYSPACE_OPEN_SET_H
 #define QUIPU_KEYSPACE_OPEN_SET_H
 
@@ -24,5 +24,9 @@ MUST_USE static inline enum err sorted_set_remove(struct open_key *o, struct key
 {
     return key_member_assign(o, m, &(struct assign_request){ .kind = ASSIGN_REMOVE });
 }
+
+/* The members in a range, or NULL if there are none. It keeps the lock, so it always defers. Raises *commit. */
+MUST_USE enum err sorted_set_snapshot(struct open_key *o, const struct sorted_range *range, uint64_t *commit,
+                                      struct range_snapshot **ret_snapshot);
 
 #endif

@@ -27,6 +27,14 @@ void range_snapshot_free(struct range_snapshot *snapshot)
     mem_free(snapshot);
 }
 
+void range_snapshot_discard(struct range_snapshot *snapshot)
+{
+    struct shard *s = keyspace_shard(snapshot->k, snapshot->key.hash);
+    spinlock_take(&s->lock);
+    range_snapshot_free(snapshot);
+    spinlock_give(&s->lock);
+}
+
 static bool is_freed(const struct range_snapshot *snapshot, uint32_t number)
 {
     return cell_set_next(&snapshot->freed, number - 1) == number;

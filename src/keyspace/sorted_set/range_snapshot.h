@@ -25,6 +25,8 @@ struct range_snapshot {
 struct range_snapshot *range_snapshot_new(const struct open_key *o, const struct order_tree *tree,
                                           struct rank_span span, bool is_reversed);
 void range_snapshot_free(struct range_snapshot *snapshot);
+/* The same without the lock, which it takes. */
+void range_snapshot_discard(struct range_snapshot *snapshot);
 
 static inline bool range_snapshot_has_more(const struct range_snapshot *snapshot)
 {

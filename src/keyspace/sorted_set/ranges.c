@@ -40,7 +40,7 @@ static struct rank_span span_of_ranks(const struct sorted_range *range, uint32_t
     if (last >= length) last = (int64_t)length - 1;
     if (first > last) return (struct rank_span){ 0 };
     return (struct rank_span){ (uint32_t)(range->is_reversed ? length - 1 - last : first),
-                               (uint32_t)(last - first + 1) };
+                               .count = (uint32_t)(last - first + 1) };
 }
 
 /* How many members come before the range begins, or with is_high before it ends. */
@@ -62,7 +62,7 @@ static struct rank_span span_of_member(const struct open_key *o, const struct or
     if (m.cell == 0 || !member_score(o->s, m.cell, o->by, &score, &(uint64_t){ 0 })) return (struct rank_span){ 0 };
     const struct order_key key = score_index_key(o->s, ORDER_BY_SCORE_AND_NAME, score, name);
     const uint32_t rank = order_tree_rank(tree, &key, false);
-    return (struct rank_span){ rank, rank < tree->count };
+    return (struct rank_span){ rank, rank < tree->count, score };
 }
 
 static struct rank_span span_of(const struct open_key *o, const struct sorted_range *range)
@@ -71,7 +71,7 @@ static struct rank_span span_of(const struct open_key *o, const struct sorted_ra
     if (range->kind == RANGE_BY_RANK) return span_of_ranks(range, tree->count);
     if (range->kind == RANGE_OF_MEMBER) return span_of_member(o, tree, range->low.name);
     const uint32_t first = rank_of_bound(o, tree, range, false), end = rank_of_bound(o, tree, range, true);
-    return (struct rank_span){ first, end > first ? end - first : 0 };
+    return (struct rank_span){ first, .count = end > first ? end - first : 0 };
 }
 
 static struct rank_span apply_limit(struct rank_span span, const struct sorted_range *range)
@@ -79,7 +79,7 @@ static struct rank_span apply_limit(struct rank_span span, const struct sorted_r
     if (range->offset >= span.count) return (struct rank_span){ 0 };
     const uint32_t offset = (uint32_t)range->offset, left = span.count - offset;
     const uint32_t count = range->limit < left ? (uint32_t)range->limit : left;
-    return (struct rank_span){ span.first + (range->is_reversed ? left - count : offset), count };
+    return (struct rank_span){ span.first + (range->is_reversed ? left - count : offset), .count = count };
 }
 
 static enum err locate(struct open_key *o, const struct sorted_range *range, struct rank_span *ret_span,
@@ -138,17 +138,22 @@ static struct range_snapshot *snapshot_of(const struct open_key *o, struct rank_
     return range_snapshot_new(o, score_index_tree(o->s, key_collection(o)), span, range->is_reversed);
 }
 
-static void snapshot_discard(struct range_snapshot *snapshot)
+enum err sorted_set_snapshot(struct open_key *o, const struct sorted_range *range, uint64_t *commit,
+                             struct range_snapshot **ret_snapshot)
 {
-    struct shard *s = keyspace_shard(snapshot->k, snapshot->key.hash);
-    spinlock_take(&s->lock);
-    range_snapshot_free(snapshot);
-    spinlock_give(&s->lock);
+    struct sorted_range deferring = *range;
+    struct rank_span span;
+    struct seen set;
+    deferring.defers = true;
+    const enum err err = locate(o, &deferring, &span, &set);
+    if (set.commit > *commit) *commit = set.commit;
+    *ret_snapshot = span.count > 0 ? snapshot_of(o, span, range) : NULL;
+    return span.count > 0 && !*ret_snapshot ? ERR_NOMEM : err;
 }
 
 void scored_page_release(struct scored_page *page)
 {
-    if (page->rest) snapshot_discard(page->rest);
+    if (page->rest) range_snapshot_discard(page->rest);
     buffer_release(&page->bytes);
     *page = (struct scored_page){ 0 };
 }
@@ -237,7 +242,7 @@ static enum err removal_step(void *state, uint32_t members_max, uint64_t *commit
 static void removal_free(void *state)
 {
     struct removal *r = state;
-    snapshot_discard(r->snapshot);
+    range_snapshot_discard(r->snapshot);
     mem_free(r);
 }
 

@@ -69,6 +69,7 @@ bool keyspace_sort_step(struct keyspace *k, const struct key_ref *key);
 /* The ranks of a range, from the lowest member. */
 struct rank_span {
     uint32_t first, count;
+    double score; /* of the member, for RANGE_OF_MEMBER */
 };
 MUST_USE enum err keyspace_range_locate(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
                                         struct rank_span *ret_span, struct seen *ret_set);
@@ -91,33 +92,11 @@ MUST_USE enum err keyspace_range_read(struct keyspace *k, const struct key_ref *
 /* Replaces the page with the next one. ERR_NOMEM. */
 MUST_USE enum err scored_page_turn(struct scored_page *page);
 
-/* The next two are atomic on this node, except with thousands of members. They then leave a job (keys/key_job.h), which
- * goes on writing to *page. With ret_job NULL they finish it themselves. */
-
-/* With `pops`, it also puts the members on the page. A job spares those whose score changes before it gets to them. */
+/* Atomic on this node, except with thousands of members. It then leaves a job (keys/key_job.h), which goes on writing
+ * to *page. With ret_job NULL it finishes that itself. With `pops`, it also puts the members on the page. A job spares
+ * those whose score changes before it gets to them. */
 MUST_USE enum err keyspace_range_remove(struct keyspace *k, const struct key_ref *key, const struct sorted_range *range,
                                         bool pops, struct scored_page *page, uint64_t *ret_commit,
                                         struct key_job **ret_job);
-
-/* --- Combining sets --- */
-
-enum combination_kind { COMBINE_UNION, COMBINE_INTERSECTION, COMBINE_DIFFERENCE };
-enum score_aggregate { AGGREGATE_SUM, AGGREGATE_MIN, AGGREGATE_MAX };
-
-struct weighted_key {
-    struct key_ref key; /* a sorted set, or a set, whose scores are 1 */
-    double weight;
-};
-
-struct combination {
-    enum combination_kind kind;
-    enum score_aggregate aggregate;
-    struct key_ref target; /* of any type; it is replaced, and loses its TTL */
-    const struct weighted_key *sources;
-    uint32_t count; /* at least 1 */
-};
-/* A job reads each member of the sources at a moment of its own, and then writes the target member by member. */
-MUST_USE enum err keyspace_combine(struct keyspace *k, const struct combination *combination, struct scored_page *page,
-                                   uint64_t *ret_commit, struct key_job **ret_job);
 
 #endif

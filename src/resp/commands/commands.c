@@ -60,35 +60,47 @@ static void put_search(struct reply *r, const char *name, const char *type, uint
     reply_map(r, fields);
 }
 
-/* Where the names of counters are: from the first on, the last counted from it. */
+enum key_use { KEY_IS_CHECKED, KEY_IS_READ, KEY_IS_CHANGED, KEY_IS_REPLACED };
+
+static void put_spec_start(struct reply *r, enum key_use use, int64_t index)
+{
+    static const char *const words[] = { "RO", "RW", "OW", "access", "update" };
+    static const uint32_t flags[] = { 0x01, 0x09, 0x1a, 0x14 };
+    reply_map(r, 3);
+    reply_bulk_text(r, "flags");
+    put_words(r, flags[use], words);
+    put_search(r, "begin_search", "index", 1);
+    put_pair_integer(r, "index", index);
+}
+
+/* `last` is the index of the last key, or negative to count from the end. */
+static void put_range_spec(struct reply *r, enum key_use use, int first, int last, int step)
+{
+    put_spec_start(r, use, first);
+    put_search(r, "find_keys", "range", 3);
+    put_pair_integer(r, "lastkey", last < 0 ? last : last - first);
+    put_pair_integer(r, "keystep", step);
+    put_pair_integer(r, "limit", 0);
+}
+
 static void put_key_specs(struct reply *r, const struct command *c)
 {
-    static const char *const looks[] = { "RO", "access" }, *const changes[] = { "RW", "access", "update" };
-    reply_set(r, command_counts_keys(c) ? 2 : c->key_first > 0);
-    if (c->key_first == 0) return;
-    reply_map(r, 3);
-    reply_bulk_text(r, "flags");
-    if (c->flags & COMMAND_WRITE) {
-        put_words(r, 7, changes);
-    } else {
-        put_words(r, c->categories & CATEGORY_STRING ? 3 : 1, looks); /* EXISTS does not look at values */
+    const bool stores = c->traits & TRAIT_STORES_RESULT;
+    reply_set(r, command_has_keys(c) + stores);
+    if (stores) put_range_spec(r, KEY_IS_REPLACED, 1, 1, 1);
+    if (command_counts_keys(c)) {
+        put_spec_start(r, KEY_IS_READ, command_count_index(c));
+        put_search(r, "find_keys", "keynum", 3);
+        put_pair_integer(r, "keynumidx", 0);
+        put_pair_integer(r, "firstkey", 1);
+        put_pair_integer(r, "keystep", 1);
+    } else if (stores) {
+        put_range_spec(r, KEY_IS_READ, 2, c->key_last, 1);
+    } else if (c->key_first > 0) {
+        const bool shows_data = c->categories & (CATEGORY_STRING | CATEGORY_SET); /* unlike EXISTS */
+        const enum key_use use = c->flags & COMMAND_WRITE ? KEY_IS_CHANGED : shows_data ? KEY_IS_READ : KEY_IS_CHECKED;
+        put_range_spec(r, use, c->key_first, c->key_last, c->key_step);
     }
-    put_search(r, "begin_search", "index", 1);
-    put_pair_integer(r, "index", c->key_first);
-    put_search(r, "find_keys", "range", 3);
-    put_pair_integer(r, "lastkey", c->key_last < 0 ? c->key_last : c->key_last - c->key_first);
-    put_pair_integer(r, "keystep", c->key_step);
-    put_pair_integer(r, "limit", 0);
-    if (!command_counts_keys(c)) return;
-    reply_map(r, 3);
-    reply_bulk_text(r, "flags");
-    put_words(r, 3, looks);
-    put_search(r, "begin_search", "index", 1);
-    put_pair_integer(r, "index", COUNTED_FIRST_KEY - 1);
-    put_search(r, "find_keys", "keynum", 3);
-    put_pair_integer(r, "keynumidx", 0);
-    put_pair_integer(r, "firstkey", 1);
-    put_pair_integer(r, "keystep", 1);
 }
 
 static void put_info(struct reply *r, const struct entry_shown *e)
@@ -296,14 +308,14 @@ void command_getkeys(struct resp_session *s, const struct request *q)
     if (c && c->children && argc > 1) c = command_find_child(c, request_arg(q, 3));
     if (!c) {
         reply_error(&s->reply, "ERR Invalid command specified");
-    } else if (c->key_first == 0 && !(c->traits & TRAIT_RUNS_SCRIPT)) {
+    } else if (!command_has_keys(c) && !(c->traits & TRAIT_RUNS_SCRIPT)) {
         reply_error(&s->reply, "ERR The command has no key arguments");
     } else if (!command_takes(c, argc)) {
         reply_error(&s->reply, "ERR Invalid number of arguments specified for command");
     } else {
         const struct request inner = { .base = q->base, .spans = q->spans + 2, .argc = argc };
         const struct key_range keys = request_keys(&inner, c);
-        if (keys.gap > 0 && keys.end == keys.gap + 1) {
+        if (command_counts_keys(c) && keys.end == command_count_index(c) + 1) {
             reply_error(&s->reply, "ERR Invalid arguments specified for command");
             return;
         }

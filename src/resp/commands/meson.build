@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 resp_sources += files(
   'admin.c',
+  'algebra.c',
   'assign.c',
   'client.c',
   'commands.c',
@@ -16,14 +17,13 @@ resp_sources += files(
   'login.c',
   'meters.c',
   'own.c',
-  'random_fields.c',
+  'random_members.c',
   'refusal.c',
   'saving.c',
   'scan.c',
   'sets.c',
   'sorted_ranges.c',
   'sorted_sets.c',
-  'sorted_store.c',
   'text.c',
   'values.c',
   'wait.c',

@@ -1,12 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands on ranges of a sorted set. */
 #include "base/buffer_move.h"
+#include "command/algebra.h"
 #include "command/jobs.h"
 #include "command/score_text.h"
+#include "resp/commands/sets.h"
 #include "resp/commands/sorted_sets.h"
 #include "resp/consistency.h"
 
 /* Arguments */
+
+/* The argument that names the set to read. */
+static uint32_t source_index(const struct request *q)
+{
+    return q->command->traits & TRAIT_STORES_RESULT ? 2 : 1;
+}
 
 static bool read_score_bound(struct bytes text, struct range_bound *bound)
 {
@@ -31,7 +39,8 @@ static bool read_name_bound(struct bytes text, struct range_bound *bound)
 static bool read_bounds(struct resp_session *s, const struct request *q, struct sorted_range *range)
 {
     const bool is_swapped = range->is_reversed && range->kind != RANGE_BY_RANK;
-    const struct bytes low = request_arg(q, is_swapped ? 3 : 2), high = request_arg(q, is_swapped ? 2 : 3);
+    const uint32_t first = source_index(q) + 1;
+    const struct bytes low = request_arg(q, first + is_swapped), high = request_arg(q, first + !is_swapped);
     if (range->kind == RANGE_BY_RANK)
         return read_integer(s, low, &range->low.rank) && read_integer(s, high, &range->high.rank);
     const bool is_by_score = range->kind == RANGE_BY_SCORE;
@@ -63,8 +72,9 @@ static bool is_deferred(struct resp_session *s, const struct request *q, enum er
 {
     if (err != ERR_PARTIAL) return false;
     struct listing *l = &s->chore.listing;
-    l->hash = q->hash;
-    buffer_bytes(&l->name, request_arg(q, 1));
+    const struct key key = command_key(&s->context, request_arg(q, source_index(q)));
+    l->hash = key.hash;
+    buffer_bytes(&l->name, key.name);
     if (succeeded(s, buffer_end(&l->name))) {
         consistency_repeat_later(s);
         chore_begin(s, sort_slice);
@@ -143,10 +153,10 @@ struct range_options {
 static bool read_options(struct resp_session *s, const struct request *q, struct range_options *o,
                          struct sorted_range *range)
 {
-    for (uint32_t i = 4; i < q->argc; i++) {
+    for (uint32_t i = source_index(q) + 3; i < q->argc; i++) {
         const struct bytes word = request_arg(q, i);
         const bool is_kind_open = o->may_choose && range->kind == RANGE_BY_RANK;
-        if (arg_is(word, "withscores")) {
+        if (!(q->command->traits & TRAIT_STORES_RESULT) && arg_is(word, "withscores")) {
             o->has_scores = true;
         } else if (arg_is(word, "limit") && i + 2 < q->argc) {
             if (!read_integer(s, request_arg(q, i + 1), &o->offset)) return false;
@@ -170,13 +180,22 @@ static bool read_options(struct resp_session *s, const struct request *q, struct
     return false;
 }
 
+/* False after an error reply. */
+static bool read_range(struct resp_session *s, const struct request *q, struct range_options *o,
+                       struct sorted_range *range)
+{
+    o->limit = -1;
+    if (!read_options(s, q, o, range) || !read_bounds(s, q, range)) return false;
+    range->is_limited = range->kind != RANGE_BY_RANK;
+    range->offset = (uint64_t)o->offset; /* a negative offset skips all, and a negative limit is none */
+    range->limit = (uint64_t)o->limit;
+    return true;
+}
+
 static void zrange(struct resp_session *s, const struct request *q, struct sorted_range range, bool may_choose)
 {
-    struct range_options options = { .may_choose = may_choose, .limit = -1 };
-    if (!read_options(s, q, &options, &range) || !read_bounds(s, q, &range)) return;
-    range.is_limited = range.kind != RANGE_BY_RANK;
-    range.offset = (uint64_t)options.offset; /* a negative offset skips all, and a negative limit is none */
-    range.limit = (uint64_t)options.limit;
+    struct range_options options = { .may_choose = may_choose };
+    if (!read_range(s, q, &options, &range)) return;
     struct seen set;
     const enum err err = command_range_read(&s->context, request_key(q), &range, &s->chore.scored, &set);
     if (!is_deferred(s, q, err)) reply_scored(s, err, options.has_scores ? layout_with_scores(s) : LAYOUT_NAMES);
@@ -212,6 +231,17 @@ void zset_zrevrangebylex(struct resp_session *s, const struct request *q)
     zrange(s, q, range_of(s, RANGE_BY_NAME, true), false);
 }
 
+void zset_zrangestore(struct resp_session *s, const struct request *q)
+{
+    struct command_context *c = &s->context;
+    struct sorted_range range = range_of(s, RANGE_BY_RANK, false);
+    if (!read_range(s, q, &(struct range_options){ .may_choose = true }, &range)) return;
+    const struct weighted_key source = { command_key_ref(c, command_key(c, request_arg(q, 2))), 1 };
+    const struct combination what = { .type = KEY_SORTED_SET, .sources = &source, .count = 1, .range = &range };
+    const enum err err = command_combine_store(c, &what, command_key(c, request_arg(q, 1)), &s->chore.scored);
+    if (!is_deferred(s, q, err)) reply_scored_count(s, err);
+}
+
 /* Counts and ranks */
 
 /* False if the reply is an error, or comes later. */
@@ -245,12 +275,24 @@ static void reply_rank(struct resp_session *s, const struct request *q, bool is_
     struct sorted_range range = range_of(s, RANGE_OF_MEMBER, false);
     struct rank_span span;
     struct seen set;
+    const bool has_score = q->argc > 3;
+    if (q->argc > 4) {
+        reply_errorf(&s->reply, "ERR wrong number of arguments for '%s' command", q->command->name);
+        return;
+    }
+    if (has_score && !arg_is(request_arg(q, 3), "withscore")) {
+        reply_syntax_error(s);
+        return;
+    }
     range.low.name = request_arg(q, 2);
     if (!locate(s, q, &range, &span, &set)) return;
-    if (span.count == 0)
-        reply_null(&s->reply);
-    else
-        reply_integer(&s->reply, is_reversed ? set.value - 1 - span.first : span.first);
+    if (span.count == 0) {
+        (has_score ? reply_null_array : reply_null)(&s->reply);
+        return;
+    }
+    if (has_score) reply_array(&s->reply, 2);
+    reply_integer(&s->reply, is_reversed ? set.value - 1 - span.first : span.first);
+    if (has_score) reply_score(&s->reply, span.score);
 }
 
 void zset_zrank(struct resp_session *s, const struct request *q)
@@ -296,18 +338,13 @@ void zset_zremrangebylex(struct resp_session *s, const struct request *q)
 
 static void zpop(struct resp_session *s, const struct request *q, bool is_reversed)
 {
-    int64_t count = 1;
-    if (q->argc > 3) {
-        reply_syntax_error(s);
-    } else if (q->argc == 3 && (bytes_to_int64(request_arg(q, 2), &count) != ERR_OK || count < 0)) {
-        reply_error(&s->reply, "ERR value is out of range, must be positive");
-    } else {
-        struct sorted_range range = range_of(s, RANGE_BY_RANK, is_reversed);
-        range.high.rank = -1;
-        range.is_limited = true;
-        range.limit = (uint64_t)count;
-        remove_range(s, q, &range, q->argc == 3 ? layout_with_scores(s) : LAYOUT_FLAT);
-    }
+    int64_t count;
+    if (!read_pop_count(s, q, &count)) return;
+    struct sorted_range range = range_of(s, RANGE_BY_RANK, is_reversed);
+    range.high.rank = -1;
+    range.is_limited = true;
+    range.limit = (uint64_t)count;
+    remove_range(s, q, &range, q->argc == 3 ? layout_with_scores(s) : LAYOUT_FLAT);
 }
 
 void zset_zpopmin(struct resp_session *s, const struct request *q)

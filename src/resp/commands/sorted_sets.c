@@ -123,7 +123,6 @@ void zset_zrem(struct resp_session *s, const struct request *q)
 
 bool zset_would_create(struct resp_session *s, const struct request *q)
 {
-    if (command_counts_keys(q->command)) return true;
     const struct key key = command_key(&s->context, request_arg(q, 1));
     uint32_t options = 0;
     for (uint32_t i = zadd_read_options(q, &options) + 1; i < q->argc && !(options & ZADD_XX); i += 2) {

@@ -2,6 +2,7 @@
 /* Sorted sets on several keyspaces. cluster_check compares every score index with the stored members. */
 #include "test/unit/keyspace/keyspace_cluster.h"
 
+#include "keyspace/algebra/algebra.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/sorted_set/sorted_set.h"
 
@@ -264,9 +265,10 @@ static enum err random_write(struct node *n, struct random *random, uint32_t mem
     uint64_t commit;
     const struct sorted_range range = { RANGE_BY_RANK, .low.rank = member, .high.rank = member + 5 };
     const struct weighted_key twice[] = { { key, 1 }, { key, 0.5 } };
-    const struct combination sum = { COMBINE_UNION, AGGREGATE_SUM, key, twice, 2 };
+    const struct combination sum = { .kind = COMBINE_UNION, .type = KEY_SORTED_SET, .sources = twice, .count = 2 };
+    struct combine_outcome outcome;
     const enum err err = member % 8 > 0 ? keyspace_range_remove(n->keyspace, &key, &range, true, &page, &commit, NULL)
-                                        : keyspace_combine(n->keyspace, &sum, &page, &commit, NULL);
+                                        : keyspace_combine_store(n->keyspace, &sum, &key, &page, &outcome, NULL);
     scored_page_release(&page);
     return err;
 }

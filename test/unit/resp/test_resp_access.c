@@ -211,7 +211,7 @@ static void check_right(const struct command *parent, const struct command *c)
     char name[COMMAND_FULL_NAME_BYTES_MAX];
     command_full_name(parent, c, name);
     const uint32_t categories = command_categories(c);
-    const bool has_names = c->key_first > 0 || c->traits & TRAIT_RUNS_SCRIPT;
+    const bool has_names = command_has_keys(c) || c->traits & TRAIT_RUNS_SCRIPT;
     const bool reads = c->flags & COMMAND_READONLY, writes = c->flags & COMMAND_WRITE;
     bool is_right = c->right != RIGHT_UNDECIDED && (c->right == RIGHT_OPEN) == !!(c->flags & COMMAND_NO_AUTH);
     if (categories & CATEGORY_ADMIN) is_right = c->right == RIGHT_ADMIN;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HRANDFIELD. It takes a sample of different fields, and replies with those or with draws from them. */
+/* HRANDFIELD and SRANDMEMBER. They take a sample of different members, and reply with those or with draws from them. */
 #include "base/alloc.h"
 #include "base/buffer_move.h"
 #include "base/random.h"
 #include "command/listing.h"
+#include "resp/commands/sets.h"
 #include "resp/commands/values.h"
 
 #include <inttypes.h>
@@ -44,9 +45,9 @@ struct drawing {
     struct draw draw;
     struct member_sample sample;
     enum stage stage;
-    uint32_t *offsets; /* of the fields in the page, if they may repeat */
+    uint32_t *offsets; /* of the members in the page, if they may repeat */
     uint32_t indexed;
-    uint64_t left; /* fields to reply with */
+    uint64_t left; /* members to reply with */
 };
 
 static void drawing_free(void *state)
@@ -91,19 +92,19 @@ static enum err index_sample(struct drawing *x, struct member_page *page)
     return ERR_OK;
 }
 
-static enum err write_fields(struct resp_session *s, struct drawing *x, struct member_page *page)
+static enum err write_members(struct resp_session *s, struct drawing *x, struct member_page *page)
 {
     struct reply r = held_reply(s);
     for (struct key_slice slice = { 0 }; x->left > 0 && !r.out->failed; x->left--) {
-        struct member_value field;
+        struct member_value member;
         if (slice_is_exceeded(&slice)) return ERR_PARTIAL;
         if (x->offsets) page->read = x->offsets[random_below(s->service->random, page->count)];
-        REQUIRE(member_page_next(page, &field));
+        REQUIRE(member_page_next(page, &member));
         if (x->draw.has_values && r.version > 2) reply_array(&r, 2);
-        reply_bulk(&r, field.name);
-        if (x->draw.has_values) reply_member_value(&r, &field);
+        reply_bulk(&r, member.name);
+        if (x->draw.has_values) reply_member_value(&r, &member);
         if (r.out->len > READ_BYTES_MAX) return ERR_READ_TOO_LONG;
-        slice_add(&slice, (struct key_slice){ 1, field.text.len });
+        slice_add(&slice, (struct key_slice){ 1, member.text.len });
     }
     return buffer_end(r.out);
 }
@@ -116,7 +117,7 @@ static bool drawing_slice(struct resp_session *s)
     while (err == ERR_OK && x->stage != FINISHED) {
         if (x->stage == SAMPLING) err = take_sample(s, x);
         if (x->stage == INDEXING) err = index_sample(x, page);
-        if (x->stage == REPLYING) err = write_fields(s, x, page);
+        if (x->stage == REPLYING) err = write_members(s, x, page);
         if (err == ERR_OK) x->stage++;
     }
     if (err == ERR_PARTIAL) return false;
@@ -124,22 +125,33 @@ static bool drawing_slice(struct resp_session *s)
     return true;
 }
 
-void hash_hrandfield(struct resp_session *s, const struct request *q)
+static void reply_drawn(struct resp_session *s, const struct request *q, enum key_type type)
 {
     struct draw d;
     if (!draw_read(s, q, &d)) return;
-    struct drawing *x = mem_alloc(sizeof *x);
-    if (!succeeded(s, x ? ERR_OK : ERR_NOMEM)) return;
-    *x = (struct drawing){ d, .sample = { KEY_HASH, draw_size(&d), .random = s->service->random } };
-    struct chore *c = &s->chore;
-    const struct key key = request_key(q);
-    c->state = x;
-    c->free_state = drawing_free;
-    c->listing.hash = key.hash;
-    c->listing.page.omits_values = !d.has_values;
-    buffer_bytes(&c->listing.name, key.name);
-    if (!succeeded(s, buffer_end(&c->listing.name)) || drawing_slice(s))
+    struct listing *l = &s->chore.listing;
+    l->hash = q->hash;
+    l->page.omits_values = !d.has_values;
+    buffer_bytes(&l->name, request_arg(q, 1));
+    struct drawing *x = l->name.failed ? NULL : mem_alloc(sizeof *x);
+    if (!x) {
+        reply_refused(s, ERR_NOMEM);
         chore_release(s);
+        return;
+    }
+    *x = (struct drawing){ d, .sample = { type, draw_size(&d), .random = s->service->random } };
+    chore_run(s, drawing_slice, x, drawing_free);
+}
+
+void hash_hrandfield(struct resp_session *s, const struct request *q)
+{
+    reply_drawn(s, q, KEY_HASH);
+}
+
+void set_srandmember(struct resp_session *s, const struct request *q)
+{
+    if (q->argc > 3)
+        reply_syntax_error(s);
     else
-        chore_continue(s, drawing_slice);
+        reply_drawn(s, q, KEY_SET);
 }
