@@ -428,6 +428,19 @@ def test_charts_and_members_show_figures_at_every_width(cluster, browser):
         assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
 
 
+def test_member_list_names_the_relay(cluster, browser):
+    node, peer = cluster.start(2)
+    relay, report = "quipu-1.quipu.production.svc.cluster.local:8000", node.http.get("/v1/cluster").json
+    next(member for member in report["members"] if member["node"] == peer.id)["relay"] = relay
+    browser.open(node)
+    browser("page.route('**/v1/cluster', (route) => route.fulfill({ json: % })).then(() => null)", report)
+    browser.sees(f"relayed by {relay}", "#members tr.relayed")
+    browser.sees(f"{peer.id} is reachable only through other members", "#verdict")
+    for width in (1280, 700, 320):
+        browser("page.setViewportSize({ width: %, height: 800 })", width)
+        assert browser("page.evaluate(() => document.documentElement.scrollWidth)") == width
+
+
 def test_latency_is_the_99th_percentile_of_new_observations(cluster, browser):
     """Each poll adds 98 requests under 1 ms and 2 between 1 and 5 ms. The slow ones are older than the page."""
     buckets = [(f'quipu_request_duration_seconds_bucket{{protocol="{protocol}",le="{bound}"}}', old, new)
