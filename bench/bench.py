@@ -21,7 +21,7 @@ import redis
 
 from load import run_together
 from rows import ROWS
-from servers import BenchError, Product, running
+from servers import BenchError, Product
 from workloads import Size, Workload
 
 BUILD = Path(__file__).resolve().parents[1] / "build"
@@ -31,7 +31,7 @@ def measure(row: Workload, products: list[Product], size: Size) -> dict[str, lis
     """Returns, by unit, each product's values. The list is empty if the workload does not apply to the product."""
     values: dict[str, list[list[float]]] = {}
     with contextlib.ExitStack() as stack:
-        results = [row.measure(stack.enter_context(running(product, row.config)), size) for product in products]
+        results = [row.start(product, size, stack) for product in products]
         for _ in range(size.runs):
             for column, runs in enumerate(results):
                 result: dict[str, float] = next(runs, {})

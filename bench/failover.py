@@ -5,7 +5,6 @@ Needs root: three hosts are network namespaces on a private bridge. docs/BENCHMA
 """
 import argparse
 import contextlib
-import ctypes
 import os
 import subprocess
 import sys
@@ -14,58 +13,19 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, Callable, Iterator
+from typing import Any, Callable
 
 import redis
 from redis.sentinel import Sentinel
 
 from bench import print_cells, summary
+from netns import HOSTS, inside, namespace, network, set_connected
 from servers import DIE_WITH_PARENT, BenchError
 
-HOSTS = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 PORT, SENTINEL_PORT = 6379, 26379
 DOWN_AFTER_MS = 3000  # Quipu's default peer timeout
 CLIENT_TIMEOUT_S, CLIENT_PAUSE_S = 0.5, 0.005
 SETTLE_TIMEOUT_S = 90
-CLONE_NEWNET = 0x40000000
-
-
-def namespace(host: str) -> str:
-    return f"quipu-failover-{os.getpid()}-{host}"
-
-
-def ip(command: str) -> None:
-    result = subprocess.run(["ip", *command.split()], capture_output=True, text=True, check=False)
-    if result.returncode != 0:
-        raise BenchError(f"ip {command} failed: {result.stderr.strip()}")
-
-
-def enter(host: str) -> None:
-    """Moves the calling thread to the host's network."""
-    with open(f"/run/netns/{namespace(host)}") as file:
-        if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), CLONE_NEWNET) != 0:
-            raise BenchError(f"cannot enter the network of {host}: {os.strerror(ctypes.get_errno())}")
-
-
-def set_connected(host: str, is_connected: bool) -> None:
-    """The host keeps its carrier, so packets vanish without an error."""
-    ip(f"-n {namespace('switch')} link set to{host} up {'master switch' if is_connected else 'nomaster'}")
-
-
-@contextlib.contextmanager
-def network() -> Iterator[None]:
-    with contextlib.ExitStack() as stack:
-        for host in ["switch", *HOSTS]:
-            ip(f"netns add {namespace(host)}")
-            stack.callback(ip, f"netns del {namespace(host)}")
-        ip(f"-n {namespace('switch')} link add switch up type bridge")
-        for host in HOSTS:
-            ip(f"-n {namespace('switch')} link add to{host} type veth peer name eth0 netns {namespace(host)}")
-            for command in f"addr add {host}/24 dev eth0", "link set eth0 up", "link set lo up":
-                ip(f"-n {namespace(host)} {command}")
-            set_connected(host, True)
-        enter(HOSTS[0])
-        yield
 
 
 def call(host: str, port: int, *words: str) -> Any:
@@ -147,16 +107,16 @@ class Deployment:
 def increment(host: str, sentinel_port: int, stop: threading.Event) -> tuple[float, list[str]]:
     """Returns the longest time without an acknowledgement, and the acknowledged keys. Each attempt has its own key,
     so that an unacknowledged increment cannot hide a lost one."""
-    enter(host)
     sentinels = [(peer, sentinel_port) for peer in sorted(HOSTS, key=lambda peer: peer != host)]
     client = Sentinel(sentinels, socket_timeout=CLIENT_TIMEOUT_S).master_for("mymaster")
     keys, times = [], [time.monotonic()]
-    while not stop.wait(CLIENT_PAUSE_S):
-        key = f"{host}:{time.monotonic_ns()}"
-        with contextlib.suppress(redis.RedisError):
-            client.incr(key)
-            keys.append(key)
-            times.append(time.monotonic())
+    with inside(namespace(host)):
+        while not stop.wait(CLIENT_PAUSE_S):
+            key = f"{host}:{time.monotonic_ns()}"
+            with contextlib.suppress(redis.RedisError):
+                client.incr(key)
+                keys.append(key)
+                times.append(time.monotonic())
     times.append(time.monotonic())
     return max(later - earlier for earlier, later in zip(times, times[1:])), keys
 

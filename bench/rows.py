@@ -2,6 +2,9 @@
 """The rows of ./dev bench, one line each; workloads.py has their options.
 
 Defaults: one node, async durability, 50 connections, pipelines of 64, and --counters keys of 14 bytes."""
+import math
+
+from bad_link import BadLink
 from meters import METER_ROWS
 from request_log import RequestLog
 from servers import Config
@@ -77,6 +80,8 @@ ROWS: list[Workload] = [
                on_one_node=True),
     Throughput("exact-1ms", "`exact-sync` with a round trip of 1 ms between nodes", EXACT_APART, keys=1000, pipeline=1),
     Throughput("exact-1ms-3", "`exact-1ms` with 3 connections", EXACT_APART, keys=1000, pipeline=1, connections=3),
+    BadLink("link-cut", "`exact-sync` while one link is cut", one_way_s=math.inf),
+    BadLink("link-slow", "`exact-sync` while one link takes 50 ms each way", one_way_s=0.05),
     Visitors("pfadd-small", "PFADD, sketches of 100 elements, sync", SYNC),
     Throughput("pfadd-one", "PFADD, random elements of one sketch, sync", SYNC, setup="PFADD h {n}",
                command="PFADD h {n}"),

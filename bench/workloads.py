@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The kinds of measurement. Each is a generator that prepares its servers and then yields one result per run, so that
 the caller can alternate between products."""
+import contextlib
 import random
 import statistics
 import time
@@ -8,7 +9,7 @@ from dataclasses import dataclass
 from typing import Iterator, Optional
 
 from load import CONNECTIONS, fill, redis_benchmark, spread, wrk
-from servers import Config, Server, running, wait_replicated, writable
+from servers import Config, Product, Server, running, wait_replicated, writable
 
 Results = Iterator[dict[str, float]]  # values by unit
 INCR = "INCR k:{n}"
@@ -28,6 +29,10 @@ class Workload:
     title: str
     config: Config = Config()
     setup: str = INCR  # creates key number {n}; see load.send_batch
+
+    def start(self, product: Product, size: Size, stack: contextlib.ExitStack) -> Results:
+        """By default, all runs use the same servers, which the stack stops."""
+        return self.measure(stack.enter_context(running(product, self.config)), size)
 
     def measure(self, servers: list[Server], size: Size) -> Results:
         raise NotImplementedError

@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 from cluster import QUIPU, ROOT
+from test_partition import network  # noqa: F401 (fixture)
 
 
 def bench(*arguments):
@@ -20,6 +21,13 @@ def test_selected_rows_have_a_column_for_every_server():
     assert re.findall(r"Quipu / (\w+)", header) == ["Redis", "Other", "baseline"]
     assert "`random-ttl`" in result.stdout and "`memory-ttl`" in result.stdout and "`hot`" not in result.stdout
     assert all(len(re.findall(r"\d \(\S+–\S+\)", line)) == 4 for line in lines)
+
+
+def test_bad_link_row_compares_with_the_healthy_cluster(network):  # noqa: F811 (skips without namespaces)
+    result = bench("link-slow", "--runs", "1", "--seconds", "0.4")
+    assert result.returncode == 0, result.stderr
+    for unit in "rate afterwards / healthy", "longest wait ms":
+        assert re.search(rf"\| {unit} \| \d", result.stdout), result.stdout
 
 
 def test_error_replies_fail_the_row_and_later_rows_still_run():
