@@ -8,9 +8,9 @@ import sys
 import tempfile
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
-from typing import Iterator
+from typing import Any, Iterator
 
 import redis
 
@@ -77,9 +77,11 @@ def probe(host: str, stop: threading.Event) -> list[tuple[int, float]]:
     return replies
 
 
-def rate_over(seconds: float) -> float:
+def rate_over(seconds: float, probes: list[Future[Any]]) -> float:
+    """Fails as soon as a probe does."""
     before, began = total("quipu_increments_total"), time.monotonic()
-    time.sleep(seconds)
+    for ended in wait(probes, seconds, FIRST_EXCEPTION).done:
+        ended.result()
     return (total("quipu_increments_total") - before) / (time.monotonic() - began)
 
 
@@ -106,14 +108,14 @@ class BadLink(Workload):
                     "INCR k:__rand_int__".split()))
             pool = stack.enter_context(ThreadPoolExecutor(len(HOSTS)))
             stack.callback(stop.set)
-            rate_over(seconds / 2)  # warms up
             fallbacks = total("quipu_lock_fallbacks_total")
             probes = [pool.submit(probe, host, stop) for host in HOSTS]
-            healthy = rate_over(1.5 * seconds)
+            rate_over(seconds / 2, probes)  # warms up
+            healthy = rate_over(1.5 * seconds, probes)
             # The clients run on the first host, which keeps both of its links.
             first, second = (Endpoint(namespace(host), host) for host in HOSTS[1:])
             with delayed(first, second, self.one_way_s):
-                onset, afterwards = rate_over(seconds), rate_over(1.5 * seconds)
+                onset, afterwards = rate_over(seconds, probes), rate_over(1.5 * seconds, probes)
                 stop.set()
                 values, waits = zip(*(reply for each in probes for reply in each.result()))
                 fallbacks = total("quipu_lock_fallbacks_total") - fallbacks
