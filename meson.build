@@ -34,6 +34,7 @@ subdir('sim')
 
 cmocka = dependency('cmocka', required: get_option('tests'))
 if cmocka.found()
+  subdir('test/sim')
   subdir('test/unit')
   subdir('fuzz')
 endif

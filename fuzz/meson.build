@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # A fuzz target is fuzz_<name>.c, a folder corpus/<name>, perhaps dict/<name>.dict, and one line in this table: its
-# library. `./dev test` replays the corpus under the sanitizers; `./dev fuzz <name>` looks for more with libFuzzer.
+# library. `./dev test` replays the corpus, with `--all` under the sanitizers; `./dev fuzz <name>` looks for more.
 
 fuzz_targets = {
   'activity': command,

@@ -104,7 +104,7 @@ def run(command: list[str], profile: str, **options) -> None:
 
 
 def run_unit_tests() -> None:
-    run(["/usr/bin/meson", "test", "-C", str(BUILD), "--no-rebuild"], "unit-%p.profraw")
+    run(["/usr/bin/meson", "test", "-C", str(BUILD), "--no-rebuild", "--suite", "unit"], "unit-%p.profraw")
 
 
 def run_corpora() -> None:

@@ -352,7 +352,7 @@ def check_function_lengths(root: Path, every: list[Source]) -> Iterator[Finding]
     if not paths:
         return
     if not shutil.which("ctags"):
-        yield Finding("tools/lint.py", 1, "function-length", "ctags is missing; run ./dev setup --test")
+        yield Finding("tools/lint.py", 1, "function-length", "ctags is missing; ./dev lint installs it")
         return
     run = subprocess.run(
         ["ctags", "--options=NONE", "--language-force=C", "--kinds-C=f", "--fields=+ne", "-L", "-", "-o", "-"],

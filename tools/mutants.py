@@ -8,7 +8,7 @@ scenario runs only if the mutant names it. The product's sources hold nothing of
     tools/mutants.py [NAME...] [--quick] [--jobs N] [--cpu SECONDS] [--starts N] [--first SEED] [--with FAULT]...
     tools/mutants.py --check       only whether each mistake's place is where the list says; builds nothing
 
-The build folder of the flavour `mutants` must be up to date; `./dev mutants` sees to it. Afterwards the simulator
+The build folder of the flavour `sim` must be up to date; `./dev mutants` sees to it. Afterwards the simulator
 without any mistake runs the seeds that failed, and must find nothing.
 """
 import argparse
@@ -249,7 +249,7 @@ def main() -> int:
     parser.add_argument("--first", type=int, default=0, help="is added to the starting seeds: other ones")
     parser.add_argument("--with", dest="faults", action="append", default=[], metavar="FAULT",
                         help="a fault that is off, for mutants that wait for it")
-    parser.add_argument("--build", default="build/mutants", help=argparse.SUPPRESS)
+    parser.add_argument("--build", default="build/sim", help=argparse.SUPPRESS)
     parser.add_argument("names", nargs="*", metavar="NAME")
     options = parser.parse_args()
     try:

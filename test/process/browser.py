@@ -4,9 +4,7 @@ import json
 import subprocess
 from typing import Any
 
-import pytest
-
-from npm_clients import MODULES, start_node_js
+from npm_clients import start_node_js
 from programs import needs
 from waiting import SLOW
 
@@ -17,8 +15,6 @@ class Browser:
     """One for several tests; `fresh` between them."""
 
     def __init__(self) -> None:
-        if not (MODULES / "playwright-core").exists():
-            pytest.skip("playwright-core is not there: ./dev setup --test fetches it where the npm registry is reached")
         self.process = start_node_js("browser.js", needs("chromium"), str(int(WAIT_MS * SLOW)),
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 

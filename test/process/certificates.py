@@ -5,6 +5,8 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple, Optional
 
+from programs import needs
+
 
 class Pair(NamedTuple):
     cert: Path
@@ -21,7 +23,7 @@ class Authority:
 
     @staticmethod
     def openssl(*words: object) -> None:
-        subprocess.run(["openssl", *map(str, words)], check=True, capture_output=True)
+        subprocess.run([needs("openssl"), *map(str, words)], check=True, capture_output=True)
 
     @staticmethod
     def new_key(path: Path) -> tuple:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures of the process tests, and the nodes' logs beside a failure."""
+import shutil
 import signal
 import subprocess
 
@@ -15,24 +16,10 @@ from waiting import eventually
 signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
-# Left out of the quick suite: exhaustive fault injection, long timeouts, and tests that build other programs.
-SLOW_FILES = {f"test_{name}" for name in """
-    backup chaos client_limits disk expiry_faults failing_calls formats hostile instructions libraries lint lint_scripts
-    large_values members model
-    pitfalls power_loss prometheus races random_sessions recipes released_names routing simulator tls versions
-    web""".split()}
 # These start first, so that no suite ends with one long file running alone.
 LONG_FILES = {f"test_{name}" for name in """
     backup cli connections failing_calls failures model recipes tidy users versions watch web""".split()}
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "slow: runs under ./dev test --slow and --all")
-
-
-def pytest_itemcollected(item):
-    if item.path.stem in SLOW_FILES or "earlier" in item.fixturenames:
-        item.add_marker("slow")
+FAILED = pytest.StashKey[bool]()
 
 
 def pytest_collection_modifyitems(items):
@@ -41,19 +28,32 @@ def pytest_collection_modifyitems(items):
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item, call):
-    """A failed test shows what its nodes had to say."""
+    """A failed test shows its nodes' logs and keeps its files. Any other test's files are removed."""
     outcome = yield
     report = outcome.get_result()
-    cluster = getattr(item, "funcargs", {}).get("cluster")
+    fixtures = getattr(item, "funcargs", {})
+    cluster = fixtures.get("cluster")
     if report.failed and cluster is not None:
         for node in cluster.nodes:
             report.sections.append((f"end of the log of {node.id}", node.log_tail(80)))
+    item.stash[FAILED] = report.failed or item.stash.get(FAILED, False)
+    if report.when == "teardown" and not item.stash[FAILED] and "tmp_path" in fixtures:
+        # A killed process may still be writing here. remove_shared_files gets what is left.
+        shutil.rmtree(fixtures["tmp_path"], ignore_errors=True)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def remove_shared_files(request, tmp_path_factory):
+    """Removes the folders of module fixtures after a run without failures."""
+    yield
+    if request.session.testsfailed == 0:
+        shutil.rmtree(tmp_path_factory.getbasetemp(), ignore_errors=True)
 
 
 @pytest.fixture
 def cluster(tmp_path):
     """An empty cluster; whatever is started in it is ended with the test."""
-    assert QUIPU.exists(), f"no program at {QUIPU}; run ./dev build"
+    assert QUIPU.exists(), f"no program at {QUIPU}; run ./dev debug or ./dev build"
     made = Cluster(tmp_path)
     try:
         yield made

@@ -1,19 +1,70 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Programs of Debian's packages that some tests need, and those made with its hiredis."""
+"""What a test needs besides pytest and Redis: programs, Python modules and other builds.
+
+A test declares each with one of these functions. `packages_for` in ./dev maps the names to Debian packages. The full
+suite installs them all first, and `./dev test NAME` installs each when a test asks for it.
+"""
+import fcntl
+import functools
+import importlib.util
+import os
 import shutil
 import subprocess
 from pathlib import Path
+from types import ModuleType
+from typing import NoReturn
 
 import pytest
 
-from cluster import ROOT, clean_environment
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def dev(*arguments: str) -> None:
+    """One call at a time, because parallel tests share apt and the build folders."""
+    with open(ROOT / "dev") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run([ROOT / "dev", *arguments], check=True)
+
+
+@functools.cache
+def install(name: str) -> None:
+    if os.environ.get("QUIPU_TEST_INSTALL"):
+        dev("setup", "--for", name)
+
+
+def missing(reason: str) -> NoReturn:
+    """Skips the test for lack of a dependency. Under CI it fails, so that no test drops out unnoticed."""
+    if os.environ.get("CI", "").lower() not in ("", "0", "false"):
+        pytest.fail(reason, pytrace=False)
+    pytest.skip(reason)
 
 
 def needs(program: str) -> str:
-    found = shutil.which(program)
-    if not found:
-        pytest.skip(f"{program} is not installed")
-    return found
+    """Returns the program's path."""
+    install(Path(program).name)
+    return shutil.which(program, path=os.environ["PATH"] + ":/usr/sbin:/sbin") or missing(f"{program} is not installed")
+
+
+def needs_module(name: str) -> ModuleType:
+    """Call it in a test or fixture, so that collecting the file does not need the module."""
+    install(name)
+    importlib.invalidate_caches()
+    if importlib.util.find_spec(name) is None:
+        missing(f"the Python module {name} is not installed")
+    return importlib.import_module(name)
+
+
+def needs_npm(name: str) -> Path:
+    """Returns the node_modules folder of `clients` or `web`."""
+    install(f"npm-{name}")
+    modules = ROOT / "build" / name / "node_modules"
+    return modules if modules.exists() else missing(f"{modules} is missing; ./dev setup --test fetches it from npm")
+
+
+def needs_build(configuration: str, target: str) -> Path:
+    """Builds a program in one of ./dev's configurations, and returns its path."""
+    dev("compile", configuration, target)
+    return ROOT / "build" / configuration / target
 
 
 def compile_hiredis(folder: Path, name: str) -> str:
@@ -25,6 +76,7 @@ def compile_hiredis(folder: Path, name: str) -> str:
 
 def compile_go_redis(folder: Path) -> str:
     """docs/clients/go_redis.go, with the program that counts. Go finds packages by where they are below GOPATH."""
+    version = subprocess.check_output([needs("gccgo"), "-dumpversion"], text=True).strip()
     packages = folder / "go" / "src"
     for place, source in {"gopkg.in": ROOT / "build" / "go_redis" / "usr" / "share" / "gocode" / "src" / "gopkg.in",
                           "github.com/redis/go-redis/v9": ROOT / "test" / "clients" / "go" / "redis",
@@ -34,7 +86,6 @@ def compile_go_redis(folder: Path) -> str:
     shutil.copy(ROOT / "docs" / "clients" / "go_redis.go", packages / "quipu")
     cache = {"GO111MODULE": "off", "GOPATH": str(folder / "go"), "GOCACHE": str(ROOT / "build" / "go_cache")}
     program = folder / "count_go_redis"
-    version = subprocess.check_output([needs("gccgo"), "-dumpversion"], text=True).strip()
     subprocess.run([needs(f"go-{version}"), "build", "-o", str(program), "count"], check=True, cwd=folder,
-                   env=clean_environment(cache))
+                   env={**os.environ, **cache})
     return str(program)

@@ -10,6 +10,7 @@ import pytest
 
 from certificates import Authority
 from cluster import QUIPU, clean_environment, free_port
+from programs import needs
 from test_cli import fails, on_terminal, out, quipu
 from test_users import hash_of
 from waiting import eventually
@@ -108,6 +109,7 @@ def test_own_address_variable_does_not_affect_a_node(cluster, node):
 
 def test_packaged_config_is_used_unless_a_node_has_the_default_address(tmp_path):
     """In a network namespace of its own, with its own /etc."""
+    needs("ip")
     namespaces = ["unshare", "--mount", "--net"]
     if subprocess.run([*namespaces, "true"], check=False).returncode != 0:
         pytest.skip("namespaces are not available")

@@ -8,11 +8,10 @@ import signal
 import subprocess
 
 import pytest
-import yaml
 
 import test_partition
 from cluster import QUIPU, ROOT, Process, clean_environment
-from programs import needs
+from programs import needs, needs_module
 from test_names import with_own
 from waiting import eventually
 
@@ -91,7 +90,7 @@ def count_through_replacement(engine, containers, *login):
 
 
 def test_compose_file(engine):
-    services = yaml.safe_load((FILES / "compose.yaml").read_text())["services"]
+    services = needs_module("yaml").safe_load((FILES / "compose.yaml").read_text())["services"]
     count_through_replacement(engine, [([name], service["environment"]) for name, service in services.items()])
     for service in services.values():
         assert engine.run(QUIPU, *service["healthcheck"]["test"][2:], variables=service["environment"]).returncode == 0
@@ -102,7 +101,7 @@ def test_compose_file(engine):
 
 
 def test_stateful_set(engine, tmp_path):
-    *_, stateful_set = yaml.safe_load_all((FILES / "kubernetes.yaml").read_text())
+    *_, stateful_set = needs_module("yaml").safe_load_all((FILES / "kubernetes.yaml").read_text())
     spec = stateful_set["spec"]
     container, = spec["template"]["spec"]["containers"]
     (tmp_path / "peers.secret").write_text("0123456789abcdef" * 4)
@@ -118,6 +117,6 @@ def test_stateful_set(engine, tmp_path):
     for address in count_through_replacement(engine, pods, *login):
         for probe in ("livenessProbe", "readinessProbe"):
             url = f"http://{address}:{container['ports'][0]['containerPort']}{container[probe]['httpGet']['path']}"
-            eventually(lambda: engine.run("curl", "-f", "--noproxy", "*", url).returncode == 0, 20)
+            eventually(lambda: engine.run(needs("curl"), "-f", "--noproxy", "*", url).returncode == 0, 20)
     for service in ("quipu", "quipu.shop", "quipu.shop.svc.cluster.local"):
         assert engine.run(QUIPU, "get", "hits", "--node", service, *login).stdout == "6\n"

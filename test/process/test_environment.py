@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from cluster import wait_counts
+from programs import needs
 from test_names import with_own
 from waiting import eventually
 
@@ -24,6 +25,7 @@ def test_a_name_that_resolves_to_loopback_is_reported(cluster):
 
 
 def test_the_ipv6_wildcard_accepts_ipv4(cluster):
+    needs("ip")
     if subprocess.run(["unshare", "--net", "true"]).returncode != 0 or not os.path.exists("/proc/net/if_inet6"):
         pytest.skip("needs network namespaces and IPv6")
     node = cluster.new("--insecure", prefix=["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"])

@@ -13,6 +13,7 @@ import subprocess
 import pytest
 
 from cluster import QUIPU, ROOT, clean_environment, wait_counts
+from programs import needs, needs_module
 
 GUIDES = sorted((ROOT / "docs" / "guides").glob("*.md")) + [ROOT / "README.md"]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -37,6 +38,9 @@ def as_doctest(block):
 
 @pytest.mark.parametrize("guide", GUIDES, ids=lambda path: path.stem)
 def test_examples_print_what_the_guide_shows(cluster, redis_port, guide):
+    needs("curl")
+    if "from limits import" in guide.read_text():
+        needs_module("limits")
     nodes = cluster.start(3)
     for node in nodes:
         node.wait_ready()

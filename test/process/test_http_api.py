@@ -2,7 +2,6 @@
 """/v1 from end to end on three nodes, health, and metrics as a scraper reads them."""
 import base64
 import re
-import shutil
 import subprocess
 import threading
 import time
@@ -10,6 +9,7 @@ import time
 import pytest
 
 from cluster import wait_counts, wait_digests, wait_mesh
+from programs import needs
 from waiting import eventually
 
 
@@ -380,9 +380,8 @@ def test_metrics_are_what_a_scraper_wants(nodes):
     assert set(after["quipu_peer_up"]) == {f'peer="{other.id}"' for other in nodes[1:]}
     assert all(after[name][labels] >= before[name].get(labels, 0)
                for name in after if name.endswith("_total") for labels in after[name])
-    if shutil.which("promtool"):
-        run = subprocess.run(["promtool", "check", "metrics"], input=answer.body, capture_output=True, check=False)
-        assert run.returncode == 0, run
+    run = subprocess.run([needs("promtool"), "check", "metrics"], input=answer.body, capture_output=True, check=False)
+    assert run.returncode == 0, run
 
 
 def test_pipelined_requests_are_answered_in_order(node):

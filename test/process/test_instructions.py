@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from cluster import ROOT
-from programs import needs
+from programs import needs, needs_build
 
 BASELINE = ROOT / "bench" / "instructions.txt"
 TOLERANCE = 0.03  # other patch levels of the compiler and the C library
@@ -23,9 +23,7 @@ def baseline() -> dict[str, float]:
 
 @pytest.fixture(scope="module")
 def program():
-    build = ROOT / "build" / "release"
-    subprocess.run(["ninja", "-C", str(build), "bench/hot_paths"], check=True, stdout=subprocess.DEVNULL)
-    return build / "bench" / "hot_paths"
+    return needs_build("release", "bench/hot_paths")
 
 
 def instructions(program, path: str, operations: int) -> int:

@@ -19,7 +19,7 @@ import redis
 
 from cluster import ROOT, Cluster, Process, clean_environment, free_port, wait_digests
 from npm_clients import start_node_js
-from programs import needs
+from programs import needs, needs_module
 from raw_resp import Raw
 from waiting import eventually
 
@@ -42,6 +42,9 @@ def start_driver(language):
     script, pipes = f"libraries/limiters.{language}", {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     if language == "js":
         return start_node_js(script, **pipes)
+    if language == "py":
+        needs_module("limits")
+        needs_module("django_redis")
     program = needs({"py": sys.executable, "php": "/usr/bin/php", "rb": "/usr/bin/ruby"}[language])
     return subprocess.Popen([program, ROOT / "test" / "clients" / script], text=True, env=clean_environment(), **pipes)
 

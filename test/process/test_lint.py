@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from programs import needs
+
 LINT = Path(__file__).resolve().parents[2] / "tools" / "lint.py"
 NAP = "sle" "ep(1)"  # in two parts, or the lint would find it here
 SPDX = "/* SPDX-License-Identifier: Apache-2.0 */\n"
@@ -13,6 +15,7 @@ SPDX = "/* SPDX-License-Identifier: Apache-2.0 */\n"
 
 def findings(root: Path, files: dict[str, str]) -> list[str]:
     """Writes the files, runs the lint, and returns `file:line: rule` of each finding."""
+    needs("ctags")
     for name, text in files.items():
         path = root / name
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -6,12 +6,16 @@ import sys
 import pytest
 
 from cluster import ROOT
+from programs import needs, needs_module
 
 UNTYPED = "def double(x):\n    return 2 * x\n"
 UNQUOTED = "#!/bin/sh\nls $1\n"
 
 
 def lint(root, files):
+    needs_module("flake8")
+    needs_module("mypy")
+    needs("shellcheck")
     for name, text in {"tools/lint_exempt.txt": "tools/old.py\nold.sh\n", **files}.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)

@@ -7,7 +7,6 @@ import pytest
 from cluster import ROOT
 
 MODEL = runpy.run_path(str(ROOT / "test" / "model" / "meters.py"))
-pytestmark = pytest.mark.slow
 
 
 def test_histories_satisfy_the_oracles():

@@ -7,7 +7,6 @@ by small helper processes inside the namespaces, since nothing outside can reach
 import json
 import os
 import random
-import shutil
 import subprocess
 import sys
 import time
@@ -16,6 +15,7 @@ import pytest
 
 from cluster import Node, clean_environment
 from http_client import NoAnswer
+from programs import needs
 from waiting import SLOW, eventually
 
 PORT = 8000
@@ -120,8 +120,7 @@ class Network:
 
 @pytest.fixture
 def network():
-    if not shutil.which("ip"):
-        pytest.skip("the program ip is not installed")
+    needs("ip")
     try:
         made = Network()
     except OSError as error:

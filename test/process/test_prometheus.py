@@ -8,18 +8,21 @@ import subprocess
 from urllib.parse import urlencode
 
 import pytest
-import yaml
 
 from certificates import Authority
 from cluster import ROOT, Process, free_port
 from http_client import Http
-from programs import needs
+from programs import needs, needs_module
 from raw_resp import Raw
 from waiting import eventually
 
 FOLDER = ROOT / "packaging" / "monitoring"
-RULES = [rule for group in yaml.safe_load((FOLDER / "alerts.yml").read_text())["groups"] for rule in group["rules"]]
 DASHBOARD = json.loads((FOLDER / "grafana-dashboard.json").read_text())
+
+
+def rules():
+    groups = needs_module("yaml").safe_load((FOLDER / "alerts.yml").read_text())["groups"]
+    return [rule for group in groups for rule in group["rules"]]
 
 
 def promtool(*words, stdin=None):
@@ -30,7 +33,7 @@ def promtool(*words, stdin=None):
 def test_every_rule_has_a_passing_test():
     promtool("test", "rules", "alerts_test.yml")
     tested = re.findall(r"alertname: (\w+)", (FOLDER / "alerts_test.yml").read_text())
-    assert set(tested) == {rule["alert"] for rule in RULES}
+    assert set(tested) == {rule["alert"] for rule in rules()}
 
 
 @pytest.fixture
@@ -44,7 +47,7 @@ def nodes(cluster, tmp_path):
 def query(nodes, tmp_path):
     """Evaluates PromQL, with Grafana's variables filled in, in a Prometheus that scrapes the nodes."""
     targets = [f"127.0.0.1:{node.port}" for node in nodes]
-    (tmp_path / "prometheus.yml").write_text(yaml.safe_dump({
+    (tmp_path / "prometheus.yml").write_text(needs_module("yaml").safe_dump({
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
         "rule_files": [str(FOLDER / "alerts.yml")],
         "scrape_configs": [{"job_name": "quipu", "static_configs": [{"targets": targets}]}]}))
@@ -89,7 +92,7 @@ def test_dashboard_and_alerts_work_on_scraped_data(nodes, query):
     send_requests(nodes[0])
     eventually(lambda: check_dashboard(query), 15)
     promtool("check", "metrics", stdin=nodes[0].http.get("/metrics").body)
-    for rule in RULES:
+    for rule in rules():
         for name in re.findall(r"\b(?:quipu|process)_\w+", rule["expr"]):
             assert query(name), f"{rule['alert']} uses {name}, which no node exports"
 

@@ -5,12 +5,10 @@ import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
-from cluster import ROOT, wait_digests, wait_mesh
+from cluster import wait_digests, wait_mesh
+from programs import needs_build
 from waiting import eventually
 
-PROGRAM = ROOT / "build" / "tsan" / "src" / "quipu"
 NAMES = 3000
 BALLAST = "x" * 1000  # makes the journal long enough for a snapshot
 
@@ -66,13 +64,12 @@ def have_snapshots(nodes):
 
 def start(cluster, durability, peers):
     node = cluster.new("--durability", durability, peers=peers, environment={"TSAN_OPTIONS": "halt_on_error=1"})
-    node.program = PROGRAM
+    node.program = needs_build("tsan", "src/quipu")
     if durability == "sync":
         node.with_default_workers()  # so that connections move
     return node.start(within=60)
 
 
-@pytest.mark.skipif(not PROGRAM.exists(), reason="`./dev test --slow` builds the program with ThreadSanitizer")
 def test_mixed_load_on_several_workers_has_no_race_and_adds_up(cluster):
     nodes = [start(cluster, "async", [])]
     nodes.append(start(cluster, "sync", nodes))

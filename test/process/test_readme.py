@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from cluster import QUIPU, ROOT, clean_environment, free_port
+from programs import needs
 from waiting import eventually
 
 
@@ -27,6 +28,7 @@ def shell(cluster):
 
 
 def test_first_example(shell):
+    needs("curl")
     example = re.search(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)[1]
     ports = sorted(free_port() for _ in range(3))
     build, *lines = re.sub(r"\b800([012])\b", lambda port: str(ports[int(port[1])]), example).splitlines()

@@ -2,14 +2,11 @@
 """The entries of a replaced disk are freed once their counters have expired or were deleted."""
 import shutil
 
-import pytest
-
 from cluster import Cluster, wait_counts, wait_digests
 from test_tidy import MEMORY
 from waiting import eventually
 
 
-@pytest.mark.slow
 def test_memory_returns_after_a_disk_is_replaced(cluster):
     nodes = cluster.start(3, *Cluster.QUICK, "--retire-deleted-after-ms", "5s")
     first, _, lost = nodes

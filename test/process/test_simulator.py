@@ -2,17 +2,17 @@
 """The simulator from outside: a seed repeats itself, and status 0 means that all has run which was asked for."""
 import re
 import subprocess
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-SIMULATOR = ROOT / "build" / "sim" / "sim" / "quipu-sim"
+from programs import ROOT, needs_build
+
+SIMULATOR = ROOT / "build" / "debug" / "sim" / "quipu-sim"
 
 
 @pytest.fixture(scope="module", autouse=True)
 def built():
-    subprocess.run([ROOT / "dev", "sim", "--list"], check=True, stdout=subprocess.DEVNULL)
+    needs_build("debug", "sim/quipu-sim")
 
 
 def simulate(*arguments, before=":"):
@@ -56,7 +56,8 @@ def test_a_range_that_is_cut_short_fails_and_the_log_says_so(tmp_path, inherited
 
 
 def test_small_clusters_are_measured_with_real_and_with_played_nodes():
-    run = subprocess.run([ROOT / "dev", "scale", "3", "--one", "3"], text=True, capture_output=True, check=False)
+    program = needs_build("debug", "sim/quipu-scale")
+    run = subprocess.run([program, "3", "--one", "3"], text=True, capture_output=True, check=False)
     assert run.returncode == 0, run.stderr
     assert "| 3 | 3 |" in run.stdout and "| 3 | 1 |" in run.stdout
     loaded = run.stdout.split("visible after")[1].split("\n\n")[0].splitlines()[2:]

@@ -12,11 +12,9 @@ from decimal import Decimal
 
 import pytest
 import redis
-from django.conf import settings
-from django.test import RequestFactory
-from django.utils.module_loading import import_string
 
 from cluster import Cluster
+from programs import needs_module
 from waiting import eventually
 
 LIMIT = 10
@@ -55,6 +53,11 @@ def admitted_at_once(addresses, hit) -> int:
 
 def test_django_rest_framework_throttles(addresses):
     """It keeps a pickled list of request times in the cache."""
+    needs_module("rest_framework")
+    needs_module("django_redis")
+    from django.conf import settings
+    from django.test import RequestFactory
+    from django.utils.module_loading import import_string
     if not settings.configured:
         settings.configure(USE_I18N=False,
                            REST_FRAMEWORK={"DEFAULT_AUTHENTICATION_CLASSES": [], "UNAUTHENTICATED_USER": None})

@@ -19,6 +19,7 @@ import pytest
 from books import count_each
 from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from power import read_directory
+from programs import missing, needs
 from waiting import SLOW, always, eventually
 
 VERSIONS = ROOT / "docs" / "VERSIONS.md"
@@ -36,17 +37,16 @@ def listed_formats() -> list[tuple[str, str]]:
 
 
 def git(*words: str) -> Optional[bytes]:
-    if shutil.which("git") is None:
-        return None
     # The tree may belong to another user than the tests run as, in a container for example.
-    run = subprocess.run(["git", "-c", f"safe.directory={ROOT}", "-C", ROOT, *words], capture_output=True, check=False)
+    run = subprocess.run([needs("git"), "-c", f"safe.directory={ROOT}", "-C", ROOT, *words], capture_output=True,
+                         check=False)
     return run.stdout if run.returncode == 0 else None
 
 
 def commit_of(name: str) -> str:
     """In full. A clone may know main by its other name, or not at all; a shallow one has to ask for a commit."""
     if git("rev-parse", "--git-dir") is None:
-        pytest.skip("this folder is no clone, or git is not there")
+        missing("this folder is not a git clone")
     candidates = (name, f"origin/{name}", "HEAD") if name == "main" else (name,)
     for candidate in candidates:
         found = git("rev-parse", "--verify", "--quiet", f"{candidate}^{{commit}}")

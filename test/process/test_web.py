@@ -8,7 +8,8 @@ import pytest
 
 from browser import Browser
 from cluster import ROOT, Cluster, clean_environment, wait_counts
-from npm_clients import MODULES, NODE_JS
+from npm_clients import node_js
+from programs import needs_npm
 from power import PoweredNode
 from test_cli_options import NAMES, PATTERNS
 from test_tokens import quipu
@@ -55,11 +56,9 @@ def listed(browser: Browser) -> list[str]:
 
 def test_page_is_what_its_source_gives(tmp_path):
     """./dev web was run, and its result committed."""
-    modules, made = ROOT / "build" / "web" / "node_modules", tmp_path / "dashboard.html"
-    if not modules.exists() or not MODULES.exists():
-        pytest.skip("esbuild is not there: ./dev setup --test fetches it where the npm registry is reached")
+    modules, made = needs_npm("web"), tmp_path / "dashboard.html"
     subprocess.run([modules / ".bin" / "tsc"], cwd=ROOT / "web", check=True)
-    subprocess.run([NODE_JS, ROOT / "web" / "build.js", made], check=True,
+    subprocess.run([node_js(), ROOT / "web" / "build.js", made], check=True,
                    env=clean_environment({"NODE_PATH": str(modules)}))
     served = (ROOT / "src" / "http" / "routes" / "dashboard.html").read_bytes()
     assert made.read_bytes() == served, "run ./dev web, and commit src/http/routes/dashboard.html with its source"

@@ -7,9 +7,8 @@
 threads = dependency('threads')
 threaded_programs = [quipu] # test_races.py runs it under ThreadSanitizer
 
-# Left out of the quick suite: each takes over ten seconds under the sanitizers.
-slow_tests = ['block', 'damage', 'faults', 'hot', 'keyspace_resets', 'keyspace_threads', 'keyspace_twins', 'lanes',
-  'membership', 'node', 'protocol_limits', 'snapshot', 'tidy', 'transaction']
+# Each takes over ten seconds even without sanitizers, so only `./dev test --all` runs them.
+slow_tests = ['block', 'node', 'server_threads']
 
 foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'replication', 'sim', 'access',
     'command', 'resp', 'http', 'os', 'config', 'net', 'disk', 'server', 'cli']
@@ -20,7 +19,7 @@ foreach folder : ['base', 'crdt', 'keyspace', 'journal', 'cluster', 'node', 'rep
       dependencies: [cmocka, threads, llhttp.partial_dependency(compile_args: true), how.get('needs', [])],
       link_with: how['link'])
     test(name, test_program,
-      suite: [name in slow_tests ? 'slow' : 'unit'] + (how['threaded'] ? ['threaded'] : []),
+      suite: ['unit'] + (name in slow_tests ? ['slow'] : []) + (how['threaded'] ? ['threaded'] : []),
       protocol: 'tap',
       env: ['CMOCKA_MESSAGE_OUTPUT=TAP'],
       timeout: 300)

@@ -175,7 +175,7 @@ static void test_a_flipped_bit_in_any_block_costs_what_only_that_block_had(void 
         pair_free(&l.pair);
     }
     assert_true(renewed > 20);
-    print_message("%u went on under a new id, %u lost nothing of their own\n", renewed, kept);
+    print_message("# %u went on under a new id, %u lost nothing of their own\n", renewed, kept);
 }
 
 /* Damages the first node's disk; false if it was of no use. */

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules of the process tests themselves: missing dependencies, and which files stay."""
+import os
+import subprocess
+import sys
+
+import pytest
+
+from programs import ROOT
+
+
+def run_tests(folder, source, **variables):
+    (folder / "test_sample.py").write_text(f"from programs import needs, needs_module\n{source}")
+    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "test" / "process"), **variables}
+    return subprocess.run([sys.executable, "-m", "pytest", "-q", "-p", "conftest", "--basetemp", folder / "files"],
+                          cwd=folder, env=environment, capture_output=True, text=True, timeout=120).stdout
+
+
+@pytest.mark.parametrize("ci, summary", [("", "2 skipped"), ("true", "2 failed")])
+def test_a_missing_dependency_fails_only_under_ci(tmp_path, ci, summary):
+    source = "def test_program(): needs('no-such-program')\ndef test_module(): needs_module('no_such_module')"
+    assert summary in run_tests(tmp_path, source, CI=ci)
+
+
+@pytest.mark.parametrize("passes, left", [(True, []), (False, ["second"])])
+def test_only_a_failed_test_leaves_files(tmp_path, passes, left):
+    source = ("def test_first(tmp_path): (tmp_path / 'first').touch()\n"
+              f"def test_second(tmp_path): (tmp_path / 'second').touch(); assert {passes}\n")
+    assert f"{1 + passes} passed" in run_tests(tmp_path, source)
+    assert [path.name for path in (tmp_path / "files").rglob("*") if path.is_file()] == left
+    assert (tmp_path / "files").exists() != passes

@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: Apache-2.0
+# The simulator runs of `./dev test`. The full suite runs every scenario, whether or not it is listed here.
+
+quick_scenarios = [
+  'SIM-2h', 'SIM-3', 'SIM-13', 'SIM-15', 'SIM-16', 'SIM-18', # replication, partitions and disks
+  'SIM-8', 'SIM-8b', 'SIM-8d', 'SIM-50', 'SIM-50f', 'SIM-60', 'SIM-70', # deletes and garbage collection
+  'SIM-25', 'SIM-25f', 'SIM-28', 'SIM-41', 'SIM-80', 'SIM-81', 'SIM-82', # ids, TTLs, exact consistency and all types
+]
+
+foreach line : import('fs').read('../../sim/seeds.txt').split('\n')
+  if line != '' and not line.startswith('#')
+    run = line.split(' -- ')[0]
+    test('seed ' + run, quipu_sim, args: ['--seed', run.split()],
+      suite: ['sim'] + (line.contains(' -- slow') ? ['slow'] : []), timeout: 600)
+  endif
+endforeach
+
+foreach name : quick_scenarios
+  test('scenario ' + name, quipu_sim, args: ['--seed', '1', '--scenario', name], suite: 'sim', timeout: 600)
+endforeach
+
+test('fresh seeds', quipu_sim, args: ['--minutes', '0.1', '--small', '--no-scenarios', '--jobs', '1'], suite: 'sim',
+  timeout: 600)
