@@ -48,7 +48,7 @@ spec:
           labelSelector: {matchLabels: {app: quipu}}
       containers:
         - name: quipu
-          image: quipu:0.3.0
+          image: quipu:0.5.0
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}

@@ -79,7 +79,7 @@ static void request(struct sim *s, uint32_t node)
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING) continue;
-        const bool is_asked = open < QUERIES_MAX && (l->options & OPTION_FORMAT_4) && node_may_answer(l);
+        const bool is_asked = open < QUERIES_MAX && l->is_greeted && node_may_answer(l);
         q->peers[q->peers_count++] =
             (struct connected_peer){ l->id, node_named(s, bytes_of_text(link_name(n, l))), .is_asked = is_asked };
     }

@@ -101,23 +101,6 @@ static void note_told(struct claim *claim, const struct digest_item *item)
     claim->told_print = item->print;
 }
 
-static uint64_t lower_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-/* Up to `complete` this node holds each of the peer's entries or a later version, so it may repeat the fingerprint. */
-static void cap_to_claim(struct digest_item *item, const struct replicas *replicas, uint32_t replica,
-                         const struct claim *claim)
-{
-    if (item->known <= claim->known) return;
-    item->known = claim->known;
-    item->nonce = trail_nonce_at(replicas_trail(replicas, replica), item->known);
-    item->durable = lower_of(item->durable, item->known);
-    item->pledged = lower_of(item->pledged, item->known);
-    if (replicas_known(replicas, replica)->complete >= item->known) item->print = claim->print;
-}
-
 enum err digest_tell(struct digest *d, const struct replicas *replicas, uint32_t only, struct buffer *out,
                      uint32_t *ret_count)
 {
@@ -131,9 +114,6 @@ enum err digest_tell(struct digest *d, const struct replicas *replicas, uint32_t
     for (uint32_t i = first; i < last; i++) {
         struct digest_item item = digest_item_of(replicas, i);
         if (!d->knows_bare) item.print ^= replicas_known(replicas, i)->bare;
-        if (d->is_capped) item.firm = 0; /* so the peer takes nothing for stable, and removes nothing */
-        if (d->is_capped && !id128_equal(&item.replica, &d->peer_replica))
-            cap_to_claim(&item, replicas, i, &d->claims[i]);
         if (is_told(&d->claims[i], &item)) continue;
         digest_put(out, &item);
         note_told(&d->claims[i], &item);

@@ -42,10 +42,6 @@ struct digest {
     bool heard_whole; /* the peer's first, whole digest has come */
     bool told_whole;
     bool knows_bare; /* its fingerprints leave bare entries out, as this node's do: it has OPTION_TIDY */
-    /* The peer cannot fetch entries from this node, so it is told of no more than it claims itself, except of its own
-     * replica. */
-    bool is_capped;
-    struct id128 peer_replica;
 };
 
 void digest_release(struct digest *d);

@@ -14,7 +14,7 @@
 #include "cluster/link.h"
 
 #define FRAME_HEAD_BYTES 16u
-#define FRAME_BODY_BYTES_MAX (6u << 20) /* release 0.3.0 reads 4 MiB; only text needs more */
+#define FRAME_BODY_BYTES_MAX (6u << 20) /* only entries with text need more than 4 MiB */
 /* Builders of bulk frames stop here: on a link of 10 KB a second one takes less than a second, so that heartbeats do
  * not wait long behind it, and who asked for it sees that it is being served. */
 #define FRAME_BODY_BYTES_GOAL (8u << 10)
@@ -44,7 +44,7 @@
     X(OVERDUE, 22)  /* members absent for the grace period */                                                          \
     X(CHECKPOINT, 23) /* fingerprints that end a transfer */                                                           \
     X(RESYNC, 24)     /* which of these entries were collected? */                                                     \
-    X(QUERY, 25)      /* a question about the running process, or its answer; to peers with OPTION_FORMAT_4 */
+    X(QUERY, 25)      /* a question about the running process, or its answer */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

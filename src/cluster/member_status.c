@@ -34,19 +34,13 @@ static void read_consistency(struct reader *r, struct member_status *status)
     if (region.len > 0) memcpy(status->region, region.ptr, region.len);
 }
 
-/* The fields that release 0.3.0 does not send. Returns the replacements. */
-static struct bytes read_extension(struct reader *r, struct member_status *status)
+static void read_settings(struct reader *r, struct member_status *status)
 {
-    if (reader_left(r) == 0) return bytes_of(NULL, 0);
-    status->primary = reader_u64(r);
     const uint32_t count = reader_u8(r);
     for (uint32_t i = 0; i < count; i++) {
         const uint64_t fingerprint = reader_varint(r);
         if (i < SHARED_SETTING_COUNT) status->usage.settings[i] = fingerprint;
     }
-    const struct bytes replacements = reader_string(r, reader_left(r));
-    read_consistency(r, status);
-    return replacements;
 }
 
 enum err member_status_read(struct bytes body, struct member_status *ret_status, struct bytes *ret_replacements)
@@ -62,13 +56,17 @@ enum err member_status_read(struct bytes body, struct member_status *ret_status,
     status.usage.memory_bytes = reader_varint(&r);
     status.usage.disk_bytes = reader_varint(&r);
     status.usage.disk_free_bytes = reader_varint(&r);
-    *ret_replacements = read_extension(&r, &status);
+    status.primary = reader_u64(&r);
+    read_settings(&r, &status);
+    const struct bytes replacements = reader_string(&r, reader_left(&r));
+    read_consistency(&r, &status);
     if (r.failed) return ERR_CORRUPT;
     for (size_t i = 0; i < version.len; i++) {
         if (version.ptr[i] < ' ' || version.ptr[i] > '~') return ERR_CORRUPT;
         status.usage.version[i] = (char)version.ptr[i];
     }
     *ret_status = status;
+    *ret_replacements = replacements;
     return ERR_OK;
 }
 

@@ -38,8 +38,8 @@ struct member_status {
     bool is_outranked; /* it knows of a member that precedes it as the primary */
     uint32_t rank;     /* 0: not caught up. Members that caught up earlier have lower ranks */
     struct member_usage usage;
-    uint64_t primary;     /* name hash of its choice of primary; 0: it has none, or runs release 0.3.0 */
-    bool has_consistency; /* it has reported the next two, which release 0.3.0 does not */
+    uint64_t primary;     /* name hash of its choice of primary; 0: it has none */
+    bool has_consistency; /* it has reported a level that this version knows */
     enum consistency consistency;
     char region[REGION_BYTES];
 };

@@ -72,7 +72,6 @@ struct member {
     bool has_shut_down;            /* it said goodbye, and has not been reachable since */
     bool has_no_listener;          /* its host refused the last connection */
     struct removal_timer removal;
-    bool is_outdated;            /* it ran the previous release when it was last linked */
     uint32_t differing_settings; /* as last logged */
     struct member_status status; /* its last report; read it with readiness_of */
     link_id status_link;         /* that carried the report; 0: it is void */

@@ -17,7 +17,7 @@
 #define NODE_BYTES_MAX (ADDRESS_BYTES_MAX - 1)
 
 #define FEATURE_SCOPED_NAMES 1u
-#define FEATURES_FORMAT_3 3u /* release 0.3.0 refuses any other bit, so format version 4 is a link option */
+#define FEATURES_FORMAT_3 3u /* peers refuse any other bit, so format version 4 is a link option */
 
 struct hello {
     uint16_t version;
@@ -72,14 +72,10 @@ bool want_next(struct reader *items, struct want *ret_want);
  * passes it over, as any replica that it does not know. */
 #define OPTION_TIDY 1u
 #define OPTION_LEAVING 2u    /* it is about to go for good: nothing may be left to it */
-#define OPTION_ENDS 4u       /* behind the last entry of a replica it says where that ends (lanes.c), and then CUT */
 #define OPTION_DISKLESS 8u   /* what it calls durable is in its memory alone */
-#define OPTION_LZ4 16u       /* it takes FRAME_LZ4 */
 #define OPTION_SCRIPTS 64u   /* it takes FRAME_SCRIPTS */
-#define OPTION_FORMAT_3 128u /* the sender reads format version 3 and its frames */
-#define OPTION_FORMAT_4 256u /* the sender reads format version 4, and takes lock requests */
-/* Every release that passes the handshake sends the first three, and 0.3.0 checks for them. */
-#define OPTIONS_ALWAYS (OPTION_ENDS | OPTION_LZ4 | OPTION_FORMAT_3 | OPTION_FORMAT_4)
+#define OPTION_FORMAT_4 256u /* required: the sender reads format version 4, and takes lock requests */
+/* Release 0.4.0 also sends 4, 16 and 128, which must not get a new meaning. */
 void options_put(struct buffer *out, uint64_t options);
 /* Whether the want is one; its `from` has the options. */
 bool want_is_options(const struct want *want);

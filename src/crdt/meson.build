@@ -7,7 +7,6 @@ crdt_sources = files(
   'decimal.c',
   'entry.c',
   'gc.c',
-  'legacy/legacy_merge.c',
   'legacy/legacy_ttl.c',
   'lifetime.c',
   'name.c',

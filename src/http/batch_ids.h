@@ -2,11 +2,7 @@
 /* batch_ids: the ids that the items of a batch derive from its Idempotency-Key.
  *
  * An id applies to one counter, so an item's id depends on its occurrence: the number of earlier items of that counter
- * that derived an id. A batch that is rebuilt in another order is then still a replay.
- *
- * Release 0.3.0 uses the item's position instead. So that a batch can be retried on any node during an upgrade, an item
- * takes whichever of the two ids its counter already has, and a new item uses the position while a member runs 0.3.0.
- */
+ * that derived an id. A batch that is rebuilt in another order is then still a replay. */
 #ifndef QUIPU_HTTP_BATCH_IDS_H
 #define QUIPU_HTTP_BATCH_IDS_H
 
@@ -16,16 +12,14 @@
 struct batch_ids {
     json_t *counts;        /* an object from a counter's name to its items so far */
     uint32_t *occurrences; /* by position */
-    bool has_positional_member;
 };
 
 /* ERR_NOMEM. Release it in either case. */
-MUST_USE enum err batch_ids_init(struct batch_ids *ids, const struct service *service, size_t items);
+MUST_USE enum err batch_ids_init(struct batch_ids *ids, size_t items);
 void batch_ids_release(struct batch_ids *ids);
 /* Call once for each item that has no id of its own, in order. ERR_NOMEM. */
 MUST_USE enum err batch_ids_add(struct batch_ids *ids, size_t position, struct bytes name);
-/* The id of an item that was added, and whose name the user may write. */
-struct request_id batch_ids_get(const struct batch_ids *ids, const struct exchange *x, size_t position,
-                                struct bytes name);
+/* The id of an item that was added. */
+struct request_id batch_ids_get(const struct batch_ids *ids, struct request_id header, size_t position);
 
 #endif

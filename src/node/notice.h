@@ -14,7 +14,6 @@
     X(PEER_UP, INFO)         /* first heard, or again */                                                               \
     X(PEER_DOWN, WARN)       /* off the peer list; detail: why */                                                      \
     X(PEER_INDIRECT, WARN)   /* off the peer list; others hear it */                                                   \
-    X(PEER_OUTDATED, WARN)   /* it runs the previous release */                                                        \
     X(PEER_LEFT, INFO)       /* no member any more; detail: who said so */                                             \
     X(MEMBER_NEW, INFO)      /* a member met for the first time, or after it had left; detail: from whom */            \
     X(RETRY, INFO)           /* node: address; number: milliseconds to the next attempt; detail: what failed */        \

@@ -29,7 +29,6 @@ typedef bool query_responder(void *context, struct bytes question, struct buffer
     X(NOT_YET, "the range has not ended on every member")                                                              \
     X(SKEWED, "this node's clock differs from its peers', so the range may not have ended")                            \
     X(UNREACHABLE, "a member is unreachable; restore it, or remove it with quipu forget")                              \
-    X(OUTDATED, "a member runs an older release")                                                                      \
     X(UNCONFIRMED, "not every member has confirmed in time that this node holds its data")                             \
     X(STOPPING, "the node is shutting down")                                                                           \
     X(FULL, "cannot record the change: no space left on the disk")

@@ -87,7 +87,6 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     if (!member_counts(m)) return; /* it lags behind nothing: nobody waits for it */
     shown->status = readiness_of(m);
     shown->has_report = readiness_has_report(m);
-    shown->is_outdated = m->is_outdated;
     shown->is_replaced = m->successor != 0;
     shown->is_stopped = m->has_shut_down || m->has_no_listener;
     shown->differing_settings = readiness_differing_settings(n, m);

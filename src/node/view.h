@@ -20,7 +20,6 @@ struct view_member {
     bool is_self;
     bool is_candidate;           /* clients are routed to it: see node/routing.h */
     bool is_excused;             /* garbage collection does not wait for it */
-    bool is_outdated;            /* it runs the previous release, and gets no writes from this node */
     bool is_replaced;            /* it does not count toward the majority: see cluster/quorum.h */
     bool has_report;             /* it is reachable and `status` is current */
     bool is_stopped;             /* it said goodbye or its port is closed, so it is not behind a partition */

@@ -13,7 +13,6 @@ static const char *const templates[NOTICE_COUNT] = {
     [NOTICE_PEER_UP] = "peer %n is up",
     [NOTICE_PEER_DOWN] = "peer %n is down: %d",
     [NOTICE_PEER_INDIRECT] = "peer %n is reachable only through other members: %d",
-    [NOTICE_PEER_OUTDATED] = "member %n runs an older release and gets no writes from this node until it is upgraded",
     [NOTICE_PEER_LEFT] = "%n is no longer a member (source: %d)",
     [NOTICE_MEMBER_NEW] = "member %n joined (source: %d)",
     [NOTICE_RETRY] = "connect to %n failed: %d; next attempt in %u ms",

@@ -14,9 +14,8 @@ CHECKS: tuple[Check, ...] = (
     scripts.scripted, scripts.many_windows, promises.as_redis, promises.sliding, promises.fixed, promises.mixed,
     promises.outage, promises.drains, promises.duplicates, promises.diverges, promises.corrected_clock,
     promises.wrong_clock, migration.quiescent, migration.mid_replication, migration.unheard_ttl,
-    migration.released_hash, migration.rolling_upgrade, migration.after_upgrade, migration.outliving_field,
-    migration.superseded_ttl, migration.late_expiry, migration.fast_old_node, migration.refreshed_by_turns,
-    migration.upgrade_with_silent_merges)
+    migration.released_hash, migration.mixed_period, migration.after_upgrade, migration.outliving_field,
+    migration.superseded_ttl, migration.late_member)
 
 # For each rule, a check and a seed that fail without it.
 MUTATIONS: dict[str, tuple[Check, int]] = {
@@ -39,7 +38,6 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "join": (scripts.scripted, 0),
     "merge": (scripts.many_windows, 0),
     "merge-newest": (scripts.many_windows, 0),
-    "recorded": (migration.late_expiry, 1),
     "merge-late": (scripts.many_windows, 0),
     "parts": (scripts.scripted, 0),
     "reset-expired": (promises.mixed, 7),
@@ -66,22 +64,13 @@ MUTATIONS: dict[str, tuple[Check, int]] = {
     "legacy-stale": (migration.mid_replication, 408),
     "legacy-cleared": (migration.quiescent, 90),
     "legacy-extended": (migration.mid_replication, 8),
-    "legacy-window": (migration.upgrade_with_silent_merges, 19),
-    "legacy-ttl": (migration.upgrade_with_silent_merges, 2),
+    "legacy-window": (migration.mixed_period, 19),
+    "legacy-ttl": (migration.mixed_period, 2),
     "legacy-head": (migration.released_hash, 0),
     "legacy-since": (migration.released_hash, 0),
     "legacy-observed": (migration.unheard_ttl, 0),
     "legacy-only-extends": (migration.outliving_field, 0),
     "legacy-superseded": (migration.superseded_ttl, 0),
-    "legacy-range": (migration.refreshed_by_turns, 0),
-    "keep-all": (migration.refreshed_by_turns, 0),
-    "keep-counts": (migration.refreshed_by_turns, 0),
-    "keep-value": (migration.rolling_upgrade, 1684),
-    "keep-once": (migration.late_expiry, 6),
-    "keep-stamp": (migration.late_expiry, 1),
-    "keep-skew": (migration.fast_old_node, 0),
-    "adopt-ttl": (migration.rolling_upgrade, 117),
-    "adopt-skew": (migration.fast_old_node, 0),
 }
 
 

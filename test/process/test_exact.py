@@ -9,7 +9,6 @@ import pytest
 from cluster import wait_mesh
 from raw_resp import Raw, encode
 from test_cli import on_terminal
-from test_versions import earlier  # noqa: F401
 from waiting import SLOW, eventually, pass_time
 
 EXACT = ("--consistency", "exact")
@@ -272,20 +271,3 @@ def test_writes_wait_while_a_node_changes_its_replica_id(cluster):
     with ThreadPoolExecutor(len(writers)) as pool:
         counts = list(pool.map(until_rotated, writers))
     assert int(client.get("k")) == sum(counts[:-1])
-
-
-def test_no_node_waits_for_the_previous_release(cluster, earlier):  # noqa: F811
-    old = cluster.new(*PATIENT)
-    old.program = earlier
-    old.start().increment()
-    a = cluster.new(*PATIENT, *EXACT, peers=[old]).start()
-    b = cluster.new(*PATIENT, *EXACT, peers=[old, a]).start()
-    wait_mesh([old, a, b])
-    for node in a, b:
-        node.wait_ready()
-        eventually(lambda: node.members()[old.id].get("version"))
-    old.freeze()
-    stall(a, lambda: None)
-    a.thaw()
-    assert sorted(on_all([a, b], lambda client: [client.incr("k") for _ in range(10)])) == list(range(1, 81))
-    assert level(a) == "local" and a.metric("quipu_barrier_timeouts_total") == 0

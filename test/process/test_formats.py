@@ -7,13 +7,16 @@ import time
 import pytest
 
 from cluster import QUIPU, clean_environment, wait_counts, wait_digests
-from test_versions import build, commit_of, listed_formats, listed_versions, release, run_on, start_earlier
+from test_versions import DAY_MS, build, commit_of, listed_formats, listed_versions, release, run_on, start_earlier
 from waiting import eventually
 
 # 0.1.0 has neither backups nor TTLs, and a test of its own.
 COMMITS = {name: commit for name, commit in listed_versions() + listed_formats() if name != "0.1.0"}
-NEWEST_FORMAT = {"0.2.0": 1, "0.3.0": 3}
+NEWEST_FORMAT = {"0.2.0": 1, "0.3.0": 3, "0.4.0": 4}
 EXPIRY = 4_000_000_000
+# A command, which also names its key, and what read_value returns.
+OTHER_TYPES = [(("INCRBYFLOAT", "0.1"), b"0.1"), (("SET", b"text\xff"), b"text\xff"), (("SADD", "a"), {b"a"}),
+               (("ZINCRBY", "1.5", "a"), [(b"a", 1.5)]), (("PFADD", "a", "b"), 2)]
 
 
 def write(node, suffix, version):
@@ -35,6 +38,14 @@ def write(node, suffix, version):
     if version >= 3:
         assert increment_once(node, suffix) == [3, 3, 0]
         expected[0, b"billed" + suffix] = (b"3", -1)
+    if version >= 4:
+        for words, value in OTHER_TYPES:
+            key = words[0].encode() + suffix
+            client.execute_command(words[0], key, *words[1:])
+            assert client.expireat(key, EXPIRY)
+            expected[0, key] = (value, EXPIRY * 1000)
+        client.execute_command("QUIPU.RECORD", b"QUIPU.RECORD" + suffix, "2.5")
+        expected[0, b"QUIPU.RECORD" + suffix] = (b"2.5", -1)
     return expected
 
 
@@ -43,13 +54,24 @@ def increment_once(node, suffix):
     return node.redis().execute_command("INCREX", b"billed" + suffix, "BYINT", 3, "ID", "event")
 
 
+def read_value(client, key):
+    if key.startswith(b"PFADD"):
+        return client.pfcount(key)
+    if key.startswith(b"QUIPU.RECORD"):
+        today = int(time.time()) // 86400 * DAY_MS
+        usage = client.execute_command("QUIPU.USAGE", key, today - DAY_MS, today + DAY_MS, "STEP", "day")
+        return usage[usage.index(b"total_string") + 1]
+    readers = {b"hash": client.hgetall, b"set": client.smembers,
+               b"zset": lambda name: client.zrange(name, 0, -1, withscores=True)}
+    return readers.get(client.type(key), client.get)(key)
+
+
 def read(node, databases=(0, 15)):
     found = {}
     for db in databases:
         client = node.redis(db=db)
         for key in client.keys():
-            value = client.hgetall(key) if client.type(key) == b"hash" else client.get(key)
-            found[db, key] = (value, client.execute_command("PEXPIRETIME", key))
+            found[db, key] = (read_value(client, key), client.execute_command("PEXPIRETIME", key))
     return found
 
 
@@ -95,7 +117,7 @@ def test_directories_of_the_first_release_open_whole(cluster):
         node.stop()
 
 
-def test_previous_release_refuses_a_backup_of_an_upgraded_node(cluster, tmp_path):
+def test_format_3_refuses_a_backup_of_an_upgraded_node(cluster, tmp_path):
     node, restored, backup = cluster.new(), cluster.new(), tmp_path / "backup.tar"
     node.program = restored.program = release("0.3.0")
     node.start().increment()
@@ -171,7 +193,7 @@ def write_to_each(rng, nodes, expected):
 
 
 @pytest.mark.parametrize("seed", [1])
-def test_random_data_of_the_previous_release_keeps_its_values_and_expiry_times(cluster, seed):
+def test_random_data_of_format_3_keeps_its_values_and_expiry_times(cluster, seed):
     rng = random.Random(seed)
     nodes = start_earlier(cluster, release("0.3.0"), 3)
     *alive, dead = nodes

@@ -10,7 +10,7 @@ import pytest
 from certificates import Authority
 from cluster import QUIPU, Cluster, free_port, wait_counts, wait_mesh
 from test_cli import fails
-from test_versions import build, commit_of, listed_versions
+from test_versions import release
 from waiting import always, eventually
 
 OLD, NEW, OTHER = "the old secret of this cluster", "the next secret of this cluster", "somebody else's secret"
@@ -225,7 +225,7 @@ def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines,
     nodes = []
     for _ in range(3):
         nodes.append(cluster.new(*flags, peers=nodes[:1]))
-        nodes[-1].program = build(commit_of(dict(listed_versions())["0.3.0"]))
+        nodes[-1].program = release("0.4.0")
         nodes[-1].start()
     wait_mesh(nodes)
     for upgraded, node in enumerate(nodes, 1):
@@ -234,4 +234,4 @@ def test_rolling_upgrade_from_verbatim_secrets(cluster, secret, tmp_path, lines,
         node.start()
         wait_mesh(nodes)
         node.increment(1)
-        wait_counts(nodes[:upgraded], upgraded)
+        wait_counts(nodes, upgraded)

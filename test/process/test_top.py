@@ -4,10 +4,9 @@ import json
 import select
 import socket
 
-from cluster import Cluster, wait_mesh
-from test_cli import fails, out, quipu
+from cluster import Cluster
+from test_cli import fails, out
 from test_users import hash_of
-from test_versions import release
 from waiting import eventually
 
 LIMIT = "return redis.call('INCREX', KEYS[1], 'UBOUND', 1)"
@@ -116,18 +115,6 @@ def test_users_see_only_their_prefixes(cluster):
     first.login = ("root", "root-password")
     first.http = first.new_http()
     assert len(names(first, "limit=1000")) == 301
-
-
-def test_previous_release_is_named_and_stays_connected(cluster):
-    old = cluster.new(*Cluster.QUICK)
-    old.program = release("0.3.0")
-    new = cluster.new(*Cluster.QUICK, peers=[old.start()]).start()
-    wait_mesh([old, new])
-    new.increment(1, "a")
-    assert top(new)["missing_nodes"] == [old.id] and names(new, "") == ["a"]
-    assert "older release" in fails(1, "top", "--sort", "rejections", node=old)
-    assert quipu("top", node=old).returncode == 0 and "value" in out("explain", "a", node=new)
-    assert new.metric("quipu_peer_frames_bad_total") == 0 and "broken" not in old.log_text() + new.log_text()
 
 
 def test_scans_rank_all_keys_of_every_type(cluster):

@@ -25,6 +25,7 @@ from waiting import SLOW, always, eventually
 VERSIONS = ROOT / "docs" / "VERSIONS.md"
 BUILT = ROOT / "build" / "versions"  # a folder for each commit, kept
 LLHTTP = ROOT / "build" / "llhttp"
+DAY_MS = 86_400_000
 
 
 def listed_versions() -> list[tuple[str, str]]:
@@ -127,8 +128,8 @@ def run_on(programs: list[Path], nodes: list[Node]) -> None:
     wait_mesh(nodes)
 
 
-def start_earlier(cluster: Cluster, earlier: Path, count: int, **options) -> list[Node]:
-    nodes = [cluster.new(*Cluster.QUICK, **options) for _ in range(count)]
+def start_earlier(cluster: Cluster, earlier: Path, count: int, *flags: object, **options) -> list[Node]:
+    nodes = [cluster.new(*Cluster.QUICK, *flags, **options) for _ in range(count)]
     for node in nodes:
         node.flags[node.flags.index("--peers") + 1] = ",".join(peer.id for peer in nodes if peer is not node)
     run_on([earlier] * count, nodes)
@@ -159,24 +160,28 @@ def consistency_of_a_fresh_read(node: Node) -> str:
 
 
 class Traffic:
-    """A load balancer in front of clients that set a TTL with every write. A failed request fails the test."""
+    """A load balancer in front of clients that write every type, with a TTL. A failed request fails the test."""
 
     SHORT_TTL_S = int(5 * SLOW)
 
     def __init__(self, nodes: list[Node]):
         self.clients = {node.id: node.redis() for node in nodes}
-        self.answered: Counter = Counter()
+        self.replies: list[int] = []  # of the counter, in order
+        self.today = int(time.time()) // 86400 * DAY_MS
         self.lock, self.over = threading.Lock(), threading.Event()
 
     def request(self, client) -> None:
-        number = self.answered["sliding"]
-        user, field = f"user:{number % 50}", f"field:{number % 7}"
+        number = len(self.replies)
+        user = f"user:{number % 7}"
         with client.pipeline(transaction=False) as batch:
-            batch.incr("sliding").expire("sliding", self.SHORT_TTL_S)
-            batch.hincrby("hash", field).expire("hash", self.SHORT_TTL_S)
+            batch.incr("counter").incrbyfloat("decimal", 0.25).set("string", f"text {number}")
+            batch.hincrby("hash", user).zincrby("zset", 2, user).sadd("set", number).pfadd("hyperloglog", user)
+            for key in ("counter", "decimal", "string", "hash", "zset", "set", "hyperloglog"):
+                batch.expire(key, self.SHORT_TTL_S)
             batch.incr(user).execute_command("EXPIRE", user, 600, "NX")
-            batch.execute_command("INCREX", "billed", "ID", number).execute()
-        self.answered.update(["sliding", "billed", user, field])
+            batch.execute_command("QUIPU.RECORD", "meter", 3, "ID", number)
+            batch.execute_command("INCREX", "billed", "ID", number)
+            self.replies.append(batch.execute()[0])
 
     def run(self) -> None:
         while not self.over.wait(0.01):
@@ -193,145 +198,108 @@ class Traffic:
             self.clients[node.id] = node.redis()
 
     def is_shown_by(self, node: Node) -> bool:
-        client = node.redis()
-        shown = {key: client.get(key) for key in client.keys() if key != b"hash"} | client.hgetall("hash")
-        assert {name.decode(): int(value) for name, value in shown.items()} == dict(self.answered), node.id
+        client, count = node.redis(decode_responses=True), len(self.replies)
+        users = Counter(f"user:{number % 7}" for number in range(count))
+        assert client.mget("counter", "billed", "string") == [str(count), str(count), f"text {count - 1}"]
+        assert float(client.get("decimal")) == count / 4
+        assert {user: int(client.get(user)) for user in users} == users
+        assert {user: int(value) for user, value in client.hgetall("hash").items()} == users
+        assert dict(client.zrange("zset", 0, -1, withscores=True)) == users + users
+        assert client.smembers("set") == {str(number) for number in range(count)}
+        assert client.pfcount("hyperloglog") == len(users)
+        usage = client.execute_command("QUIPU.USAGE", "meter", self.today, self.today + 2 * DAY_MS, "STEP", "day")
+        assert usage[usage.index("total") + 1] == 3 * count
         return True
 
 
-@pytest.mark.parametrize("data", [None, "none"], ids=["disk", "diskless"])
-def test_rolling_upgrade_under_ttl_traffic_loses_nothing(cluster, earlier, data):
-    nodes = start_earlier(cluster, earlier, 3, data=data)
+@pytest.mark.parametrize("data, level", [(None, "local"), ("none", "local"), (None, "exact")])
+def test_rolling_upgrade_under_ttl_traffic_loses_nothing(cluster, earlier, data, level):
+    nodes = start_earlier(cluster, earlier, 3, "--consistency", level, "--barrier-timeout-ms", 5000, data=data)
     traffic = Traffic(nodes)
     with ThreadPoolExecutor(1) as pool:
         running = pool.submit(traffic.run)
 
         def serve(requests: int, until: float = 0) -> None:
-            goal = traffic.answered["sliding"] + requests
-            eventually(lambda: running.done() or (traffic.answered["sliding"] >= goal and time.time() > until), 30)
+            goal = len(traffic.replies) + requests
+            eventually(lambda: running.done() or (len(traffic.replies) >= goal and time.time() > until), 30)
 
         try:
-            serve(60)
+            serve(30)
             last_old_expiry = 0.0
             for node in nodes:
                 traffic.remove(node)
                 last_old_expiry = time.time() + traffic.SHORT_TTL_S
                 upgrade(node)
-                traffic.add(node)
                 wait_one_primary(nodes)
-                serve(60)
+                traffic.add(node)
+                serve(30)
             serve(1, until=last_old_expiry)
         finally:
             traffic.over.set()
         running.result()
     eventually(lambda: all(traffic.is_shown_by(node) for node in nodes), 10)
+    assert level != "exact" or traffic.replies == list(range(1, len(traffic.replies) + 1))
     wait_digests(nodes)
     assert all(0 < node.redis().ttl("user:0") <= 600 for node in nodes)
     assert not any(node.log_lines("broken|divergent|rolled back") for node in nodes)
 
 
-def test_keys_that_only_one_release_refreshes_for_a_whole_ttl_lose_nothing(cluster, earlier):
-    nodes = start_earlier(cluster, earlier, 4)
-    upgraded, old = nodes[:2], nodes[2:]
-    clients = {node.id: node.redis() for node in nodes}
-    ttl_ms, answered = int(2000 * SLOW), Counter()
-
-    def hit(node: Node, ttl: int = ttl_ms) -> None:
-        batch = clients[node.id].pipeline(transaction=False)
-        batch.incr("counter").pexpire("counter", ttl).hincrby("hash", "shared").hincrby("hash", node.id)
-        batch.pexpire("hash", ttl).execute()
-        answered.update(["shared", node.id])
-
-    def is_shown_by(shown_by: list[Node]) -> bool:
-        for client in (clients[node.id] for node in shown_by):
-            assert client.get("counter") == b"%d" % answered["shared"]
-            assert {field.decode(): int(value) for field, value in client.hgetall("hash").items()} == answered
-        return True
-
-    def refresh_for_a_ttl(group: list[Node]) -> None:
-        end = time.time() + 1.1 * ttl_ms / 1000
-        eventually(lambda: [hit(node) for node in group] and time.time() > end, 30)
-
-    for node in nodes:
-        hit(node, 600_000)
-    eventually(lambda: is_shown_by(nodes))
-    for node in upgraded:
-        upgrade(node)
-    wait_one_primary(nodes)
-    for node in old:
-        hit(node)
-    for group in (upgraded, old, upgraded):
-        refresh_for_a_ttl(group)
-    for node in (old[0], *upgraded):
-        hit(node, 600_000)
-    eventually(lambda: is_shown_by(upgraded))
-    for node in (*old, *upgraded):
-        upgrade(node)
-    eventually(lambda: is_shown_by(nodes), 10)
-    wait_digests(nodes)
-
-
-def test_a_mixed_cluster_replicates_one_way(cluster, earlier):
-    nodes = new, old, other = start_earlier(cluster, earlier, 3)
-    new.increment(1)
-    wait_counts(nodes, 1)
+def test_a_mixed_cluster_corrects_duplicates_and_collects_garbage(cluster, earlier):
+    nodes = new, old = start_earlier(cluster, earlier, 2)
+    old.stop()
     upgrade(new)
+    assert new.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 0]
+    new.stop()
+    assert old.start().redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 0]
+    new.start()
     wait_one_primary(nodes)
-    new_client, old_client = new.redis(single_connection_client=True), old.redis(single_connection_client=True)
-    new_client.incrby("default", 10)
-    assert new_client.execute_command("WAIT", 1, 200) == 0
-    assert old_client.execute_command("INCREX", "default", "BYINT", 100, "ID", "x") == [101, 100, 0]
-    assert old_client.execute_command("WAIT", 2, 5000) == 2
-    assert new_client.execute_command("INCREX", "default", "BYINT", 100, "ID", "x") == [111, 100, 1]
-    assert consistency_of_a_fresh_read(old) == "local"
-    eventually(lambda: consistency_of_a_fresh_read(new) == "fresh")
-
-    old.kill()
-    old.start().wait_ready(5)  # without the 10 s for which a node waits for missing entries
-    wait_one_primary(nodes)
-    assert [node.count() for node in nodes] == [111, 101, 101]
-    status = command(new, "status", "--check")
-    assert status.returncode == 0 and f"member {old.id} runs an older release" in status.stderr
-    assert len(new.log_lines(f"member {old.id} runs an older release")) == 1
-
-    assert command(other, "leave").returncode == 0 and other.wait_end() == 0
-    upgrade(old)
-    wait_counts([new, old], 111)
-    eventually(lambda: "older release" not in command(new, "status").stderr)
+    for node in nodes:
+        count_each(node, [f"many-{number}" for number in range(500)])
+        eventually(lambda: consistency_of_a_fresh_read(node) == "fresh")
+    wait_digests(nodes)
+    old.redis().delete(*old.redis().keys("many-*"))
+    wait_counts(nodes, 1, 15)
+    eventually(lambda: new.redis().dbsize() == 1 and [node.metric("quipu_tombstones") for node in nodes] == [0, 0], 60)
+    assert command(new, "leave").returncode == 0 and new.wait_end() == 0
     assert not any(node.log_lines("broken") for node in nodes)
 
 
-def test_only_the_older_node_of_a_mixed_pair_can_leave(cluster, earlier):
-    nodes = new, old = start_earlier(cluster, earlier, 2)
-    new.increment(1)
-    wait_counts(nodes, 1)
-    upgrade(new)
-    new.increment(10)
-    old.increment(100)
-    assert command(new, "leave").returncode == 1
-    assert command(old, "leave").returncode == 0 and old.wait_end() == 0
-    assert new.count() == 111
+def test_directories_from_an_unfinished_upgrade_to_format_4_open_whole(cluster):
+    """Release 0.4.0 sent nothing to 0.3.0 nodes, and kept as a value the counts that expired only there."""
+    nodes = upgraded, old = start_earlier(cluster, release("0.3.0"), 2)
+    ttl_ms, answered = int(2000 * SLOW), Counter()
 
+    def hit(node: Node, ttl: int) -> bool:
+        batch = node.redis().pipeline(transaction=False)
+        batch.incr("counter").pexpire("counter", ttl).hincrby("hash", "shared").hincrby("hash", node.id)
+        batch.pexpire("hash", ttl).execute()
+        answered.update(["shared", node.id])
+        return True
 
-def test_collection_and_correction_resume_after_the_last_upgrade(cluster, earlier):
-    nodes = new, old = start_earlier(cluster, earlier, 2)
-    upgrade(new)
-    names = [f"many-{number}" for number in range(5000)]
-    count_each(old, names)
-    for node in nodes:  # the older node does not learn of the id, so it counts a duplicate
-        assert node.redis().execute_command("INCREX", "default", "ID", "x") == [1, 1, 0]
-    wait_counts([new], 2)
-    full = [node.metric("quipu_counters_memory_bytes") for node in nodes]
+    def is_shown_by(node: Node) -> bool:
+        client = node.redis()
+        assert client.get("counter") == b"%d" % answered["shared"]
+        assert {field.decode(): int(value) for field, value in client.hgetall("hash").items()} == answered
+        return True
 
-    def are_freed() -> list[bool]:
-        return [node.metric("quipu_counters_memory_bytes") < size / 2 for node, size in zip(nodes, full)]
-
-    old.redis().delete(*names)
-    eventually(lambda: new.redis().dbsize() == 1)
-    always(lambda: not any(are_freed()) and (new.count(), old.count()) == (2, 1), 3)
-    upgrade(old)
-    wait_counts(nodes, 1, 15)
-    eventually(lambda: all(are_freed()), 30, "the tombstones are collected")
+    for node in nodes:
+        hit(node, 600_000)
+    eventually(lambda: all(is_shown_by(node) for node in nodes))
+    upgraded.stop()
+    upgraded.program = release("0.4.0")
+    upgraded.start()
+    wait_one_primary(nodes)
+    hit(old, ttl_ms)
+    expired = time.time() + 1.1 * ttl_ms / 1000
+    eventually(lambda: hit(upgraded, ttl_ms) and time.time() > expired, 30)
+    for node in (old, upgraded):
+        hit(node, 600_000)
+    eventually(lambda: is_shown_by(upgraded))
+    for node in nodes:
+        node.stop()
+    run_on([QUIPU, QUIPU], nodes)
+    eventually(lambda: all(is_shown_by(node) for node in nodes), 10)
+    wait_digests(nodes)
 
 
 def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster, earlier):
@@ -342,9 +310,6 @@ def test_new_node_completes_its_initial_sync_from_a_busy_earlier_version(cluster
     new = cluster.new(peers=[old]).start()
     eventually(lambda: old.increment() and new.http.get("/readyz").status == 200, 20)
     assert new.count("many-19999") == 1
-    new.stop()
-    old.stop()
-    assert_earlier_refuses(new.start(), earlier)
 
 
 def test_a_forgotten_node_resyncs_with_the_previous_release(cluster, earlier):
@@ -404,7 +369,7 @@ def test_scripts_do_not_disturb_an_earlier_version(cluster, earlier):
     assert second.redis().evalsha(sha, 0) == 1
     first.redis().script_flush()
     first.increment()
-    wait_counts([first, second], 2)
+    wait_counts([old, first, second], 2)
     assert not old.log_lines("no frame|malformed frame")
 
 
@@ -430,8 +395,8 @@ def test_older_releases_are_refused_but_their_directories_open(cluster, version)
     old = cluster.new(*Cluster.QUICK, peers=[new])
     old.program = release(version)
     old.start().increment(7)
-    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.3.0 cannot join"), 10)
-    assert old.id not in new.members()
+    eventually(lambda: new.log_lines(f"link with {old.id} refused: releases before 0.4.0 cannot join"), 10)
+    assert new.redis().dbsize() == 0
     old.kill()
     old.program = QUIPU
     old.start()

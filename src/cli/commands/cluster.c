@@ -154,7 +154,7 @@ int verb_forget(const struct options *o, struct output *out)
     return status;
 }
 
-#define UNDRAINED_UNKNOWN (-1) /* the node runs release 0.3.0, or took too long */
+#define UNDRAINED_UNKNOWN (-1) /* the node did not say, or took too long */
 
 /* In all databases. */
 static int64_t count_undrained(const struct options *o)

@@ -187,8 +187,6 @@ bool status_warn(const struct output *out, const json_t *cluster)
         const char *node = ask_text(member, "node");
         if (node && json_is_true(json_object_get(member, "excused")))
             output_complain(out, "member %s is excused: memory is freed without it until it returns", node);
-        if (node && json_is_true(json_object_get(member, "outdated")))
-            output_complain(out, "member %s runs an older release and gets no writes from upgraded nodes", node);
         if (node) warned |= warn_of_relay(out, ask_text(cluster, "node"), node, ask_text(member, "relay"));
         if (node) warned |= warn_of_settings(out, node, json_object_get(member, "differing_settings"));
     }

@@ -180,7 +180,7 @@ static void put_missing_nodes(const struct top *t, bool is_screen)
     const char *first = json_string_value(json_array_get(nodes, 0));
     char text[256] = "", more[40] = "";
     if (json_array_size(nodes) > 1) snprintf(more, sizeof more, " and %zu more", json_array_size(nodes) - 1);
-    if (first) snprintf(text, sizeof text, "without %.100s%s: no answer, or an older release", first, more);
+    if (first) snprintf(text, sizeof text, "without %.100s%s: no answer", first, more);
     if (first && !is_screen) output_complain(t->out, "%s", text);
     if (!is_screen) return;
     buffer_text(&t->out->text, "\x1b[H\x1b[JRequests and rejected increments on all nodes, in the last minute\n");
@@ -220,21 +220,15 @@ int verb_top(const struct options *o, struct output *out)
     }
     struct buffer path = { 0 };
     struct top t = { .options = o, .out = out, .seconds = 1 };
-    bool is_older_release = false;
     write_path(o, sort, &path);
-    struct question q = { .node = &o->node,
-                          .caller = &o->caller,
-                          .method = "GET",
-                          .db = o->db,
-                          .path = (const char *)path.ptr,
-                          .may_be_missing = true };
+    struct question q = {
+        .node = &o->node, .caller = &o->caller, .method = "GET", .db = o->db, .path = (const char *)path.ptr
+    };
     if (path.failed) output_complain(out, "%s", err_text(ERR_NOMEM));
-    if (!path.failed) t.latest = ask(out, &q, &is_older_release);
-    q.may_be_missing = false;
+    if (!path.failed) t.latest = ask(out, &q, NULL);
     const int status = follow(&t, &q);
     json_decref(t.latest);
     json_decref(t.previous);
     buffer_release(&path);
-    if (is_older_release && o->sort) output_complain(out, "%s runs an older release; use --sort change", o->node.text);
-    return is_older_release && !o->sort ? top_show_changes(o, out) : status;
+    return status;
 }

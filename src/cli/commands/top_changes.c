@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* top --sort change: which counters change fastest. It watches the node's changes and asks for nothing else, so it also
- * works with release 0.3.0. */
+/* top --sort change: which counters change fastest. It watches the node's changes. */
 #include "cli/commands/top.h"
 
 #include "cli/events.h"

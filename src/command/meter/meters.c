@@ -123,7 +123,6 @@ void incompleteness_describe(const struct command_context *c, enum completeness 
         [INCOMPLETE_RANGE_NOT_ENDED] = order_result_text(ORDER_RESULT_NOT_YET),
         [INCOMPLETE_CLOCK_SKEW] = order_result_text(ORDER_RESULT_SKEWED),
         [INCOMPLETE_MEMBER_UNREACHABLE] = order_result_text(ORDER_RESULT_UNREACHABLE),
-        [INCOMPLETE_MEMBER_OUTDATED] = order_result_text(ORDER_RESULT_OUTDATED),
         [INCOMPLETE_NOT_CONFIRMED] = c->is_atomic ? "a transaction or script cannot wait for the members"
                                                   : order_result_text(ORDER_RESULT_UNCONFIRMED),
         [INCOMPLETE_DUPLICATES_WAITING] =
@@ -146,8 +145,6 @@ static enum completeness completeness_of(enum order_result result)
         return INCOMPLETE_CLOCK_SKEW;
     case ORDER_RESULT_UNREACHABLE:
         return INCOMPLETE_MEMBER_UNREACHABLE;
-    case ORDER_RESULT_OUTDATED:
-        return INCOMPLETE_MEMBER_OUTDATED;
     default:
         return INCOMPLETE_NOT_CONFIRMED;
     }

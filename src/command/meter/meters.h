@@ -28,7 +28,6 @@ MUST_USE enum err command_list_buckets(struct command_context *c, struct key key
     X(RANGE_NOT_ENDED, "range_not_ended")                                                                              \
     X(CLOCK_SKEW, "clock_skew")                                                                                        \
     X(MEMBER_UNREACHABLE, "member_unreachable")                                                                        \
-    X(MEMBER_OUTDATED, "member_outdated")                                                                              \
     X(NOT_CONFIRMED, "not_confirmed")                                                                                  \
     X(DUPLICATES_WAITING, "duplicates_waiting")                                                                        \
     X(REPAIR_PENDING, "repair_pending")

@@ -62,17 +62,6 @@ static uint64_t carried_end_ms(const struct share *shares, uint32_t count, const
     return is_extended ? latest->at_ms : own->at_ms;
 }
 
-uint64_t legacy_end_ms(const struct share *shares, uint32_t count, struct stamp set)
-{
-    uint64_t end_ms = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct legacy_ttl *ttl = carried(&shares[i]);
-        const uint64_t at_ms = ttl && stamp_equal(ttl->set, set) ? carried_end_ms(shares, count, &shares[i]) : 0;
-        if (at_ms > end_ms) end_ms = at_ms;
-    }
-    return end_ms;
-}
-
 /* The TTL's setter listed the share, but a reset has cleared all increments that it saw. */
 static bool observed_only_cleared(const struct legacy_ttl *ttl, const struct share *shares, uint32_t count,
                                   uint32_t which)

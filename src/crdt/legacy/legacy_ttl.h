@@ -21,9 +21,6 @@ static inline bool extras_are_legacy(const struct extras *x)
 generation_id legacy_part_generation(const struct share *shares, uint32_t count, uint32_t which);
 generation_id legacy_value_generation(const struct share *shares, uint32_t count, uint64_t stamp);
 
-/* When the TTL with that timestamp passes, after extensions; 0 if no share carries it. */
-uint64_t legacy_end_ms(const struct share *shares, uint32_t count, struct stamp set);
-
 /* Add to the lifetime what its holders say, so that it competes with newer TTL records by timestamp. */
 void legacy_counter_ttls(const struct replicas *replicas, struct lifetime *l);
 void legacy_collection_ttls(const struct replicas *replicas, struct lifetime *l);

@@ -17,7 +17,7 @@ static void write_id(struct buffer *out, const struct id128 *id)
 static void write_status(struct buffer *out, const struct member_status *status, bool is_primary)
 {
     const struct member_usage *usage = &status->usage;
-    if (!usage->version[0]) return; /* an older release, or not reached yet */
+    if (!usage->version[0]) return; /* not reached yet */
     buffer_printf(out, ",\"ready\":%s,\"synced\":%s,\"primary\":%s,\"version\":", status->is_ready ? "true" : "false",
                   status->rank > 0 ? "true" : "false", is_primary ? "true" : "false");
     json_write_text(out, bytes_of_text(usage->version));
@@ -56,7 +56,6 @@ static void write_member(struct buffer *out, const struct view *view, const stru
         json_write_text(out, bytes_of_text(member->relay));
     }
     if (member->is_excused) buffer_text(out, ",\"excused\":true");
-    if (member->is_outdated) buffer_text(out, ",\"outdated\":true");
     if (member->is_replaced) buffer_text(out, ",\"replaced\":true");
     write_differing_settings(out, member->differing_settings);
     write_status(out, &member->status, member == view->primary);

@@ -196,8 +196,7 @@ static void batch_read_item(const struct batch *batch, size_t at, struct wish *r
     const struct exchange *x = batch->exchange;
     struct increment_id id = exchange_header_id(x);
     REQUIRE(item_read(json_array_get(batch->items, at), ret_wish));
-    if (derives_id(x, ret_wish))
-        id.value = batch_ids_get(&batch->ids, x, at, bytes_of(ret_wish->name.ptr, ret_wish->name.len));
+    if (derives_id(x, ret_wish)) id.value = batch_ids_get(&batch->ids, x->request->key.id, at);
     REQUIRE(wish_default_id(ret_wish, id));
 }
 
@@ -211,7 +210,7 @@ static bool batch_check(struct batch *batch)
         return false;
     }
     if (x->request->key.state == KEY_VALID &&
-        !exchange_succeeded(x, batch_ids_init(&batch->ids, x->service, json_array_size(items))))
+        !exchange_succeeded(x, batch_ids_init(&batch->ids, json_array_size(items))))
         return false;
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct wish wish;

@@ -168,8 +168,7 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
         answer_fail(x->answer, FAULT_INVALID, "the body must be a JSON array");
         return false;
     }
-    if (x->request->key.state == KEY_VALID &&
-        !exchange_succeeded(x, batch_ids_init(ids, x->service, json_array_size(items))))
+    if (x->request->key.state == KEY_VALID && !exchange_succeeded(x, batch_ids_init(ids, json_array_size(items))))
         return false;
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct item item;

@@ -4,7 +4,6 @@ keyspace_sources += files(
   'keyspace_commit.c',
   'keyspace_drop.c',
   'keyspace_join.c',
-  'keyspace_legacy.c',
   'keyspace_retire.c',
   'keyspace_split.c',
   'keyspace_steps.c',

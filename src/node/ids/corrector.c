@@ -41,7 +41,7 @@ static bool is_elected(const struct node *n, uint64_t *ret_clock_ms)
     for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct receipt_link *link = &n->links[i]->receipts;
-        if (n->links[i]->stage != LINK_TALKING || n->links[i]->is_one_way || !link->elects_this_node) continue;
+        if (n->links[i]->stage != LINK_TALKING || !link->elects_this_node) continue;
         missing--;
         if (link->clock_ms < *ret_clock_ms) *ret_clock_ms = link->clock_ms;
     }

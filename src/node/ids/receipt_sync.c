@@ -107,7 +107,7 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
     struct buffer body = { 0 };
     uint32_t linked = 0;
     buffer_u8(&body, RECEIPTS_REPORT);
-    buffer_u8(&body, !l->is_one_way && receipt_sync_corrector(n) == n->members.members[l->member].name);
+    buffer_u8(&body, receipt_sync_corrector(n) == n->members.members[l->member].name);
     buffer_u64(&body, keyspace_clock_ms(n->keyspace));
     for (uint32_t i = 0; i < n->links_count; i++) linked += n->links[i]->stage == LINK_TALKING;
     buffer_u32(&body, linked);
@@ -158,7 +158,7 @@ static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, ui
 bool receipt_sync_send(struct node *n, struct peer_link *l)
 {
     struct receipts *r = n->receipts;
-    if (r->logs_count == 0 || l->stage != LINK_TALKING || !l->digest.heard_whole || l->is_one_way) return true;
+    if (r->logs_count == 0 || l->stage != LINK_TALKING || !l->digest.heard_whole) return true;
     node_fail(n, grow_cursors(&l->receipts, r->logs_count));
     for (uint32_t i = 0; i < r->logs_count && !n->failed; i++) {
         const struct receipt_log *log = r->logs[i];

@@ -10,9 +10,7 @@ enum order_result full_poll_obstacle(const struct node *n)
     if (missing == 0 && !membership_is_alone(&n->members)) return ORDER_RESULT_UNREACHABLE;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !member_counts(&n->members.members[l->member])) continue;
-        if (l->is_one_way) return ORDER_RESULT_OUTDATED;
-        missing--;
+        if (l->stage == LINK_TALKING && member_counts(&n->members.members[l->member])) missing--;
     }
     return missing > 0 ? ORDER_RESULT_UNREACHABLE : ORDER_RESULT_DONE;
 }

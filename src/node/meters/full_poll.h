@@ -19,7 +19,7 @@ struct full_poll {
     uint64_t append, retry_at_ms;
 };
 
-/* ORDER_RESULT_DONE if every member can be asked. Otherwise ORDER_RESULT_UNREACHABLE or ORDER_RESULT_OUTDATED. */
+/* ORDER_RESULT_DONE if every member can be asked. Otherwise ORDER_RESULT_UNREACHABLE. */
 enum order_result full_poll_obstacle(const struct node *n);
 struct full_poll full_poll_start(struct node *n);
 /* Polls again when that may help. */

@@ -7,7 +7,6 @@ node_sources += files(
   'outage.c',
   'peer_link.c',
   'peering.c',
-  'previous_release.c',
   'query.c',
   'readiness.c',
   'region.c',

@@ -181,7 +181,7 @@ void outage_send(struct node *n, struct peer_link *l)
         if (!m->absence.is_overdue) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
-        buffer_u8(&body, FORMAT_3); /* what the member reads; only release 0.3.0 uses it */
+        buffer_u8(&body, FORMAT_3); /* unused, but release 0.4.0 expects the byte */
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
     l->outage.version_sent = n->outage.version;

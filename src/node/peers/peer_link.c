@@ -109,6 +109,13 @@ void link_close(struct node *n, struct peer_link *l, const char *why)
     release_transfers(l);
 }
 
+void link_close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why)
+{
+    node_notice(n, strcmp(why, MERGE_REFUSAL) == 0 ? NOTICE_MERGE_REFUSED : NOTICE_LINK_REFUSED, peer, 0, why);
+    l->was_refused = true;
+    link_close(n, l, why);
+}
+
 void link_broken(struct node *n, struct peer_link *l, const char *what)
 {
     if (l->stage == LINK_CLOSING) return;

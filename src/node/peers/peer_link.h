@@ -40,7 +40,6 @@ struct peer_link {
     uint64_t nonce;                 /* of the peer's boot */
     uint64_t options;               /* OPTION_* that it understands */
     bool is_greeted;                /* digests may be sent: see gossip.c */
-    bool is_one_way;                /* see previous_release.h */
     struct script_link scripts;
     struct receipt_link receipts;
     struct barrier_link barrier;
@@ -88,6 +87,7 @@ struct peer_link *link_new(struct node *n, link_id id, const char *remote);
 void link_free(struct peer_link *l); /* the caller removes it from n->links */
 void link_dial(struct node *n, struct contact *c);
 void link_close(struct node *n, struct peer_link *l, const char *why);
+void link_close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why); /* and logs it */
 void link_broken(struct node *n, struct peer_link *l, const char *what);
 
 #endif

@@ -50,13 +50,6 @@ void link_up(struct node *n, link_id id, const char *address)
     if (n->stopping) link_close(n, l, "this node is stopping");
 }
 
-static void close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why)
-{
-    node_notice(n, strcmp(why, MERGE_REFUSAL) == 0 ? NOTICE_MERGE_REFUSED : NOTICE_LINK_REFUSED, peer, 0, why);
-    l->was_refused = true;
-    link_close(n, l, why);
-}
-
 static void refuse(struct node *n, struct peer_link *l, const struct hello *hello, const char *why)
 {
     char name[ADDRESS_BYTES_MAX];
@@ -65,7 +58,7 @@ static void refuse(struct node *n, struct peer_link *l, const struct hello *hell
     struct buffer body = { 0 };
     buffer_text(&body, why);
     node_send_body(n, l, FRAME_REFUSE, &body);
-    close_refused(n, l, name, why);
+    link_close_refused(n, l, name, why);
 }
 
 /* Why two nodes may not talk; the text goes to the other side and to the log. */
@@ -199,7 +192,7 @@ static void refused(struct node *n, struct peer_link *l, struct bytes why)
     size_t len = why.len < sizeof text ? why.len : sizeof text - 1;
     for (size_t i = 0; i < len; i++) text[i] = why.ptr[i] >= ' ' && why.ptr[i] <= '~' ? (char)why.ptr[i] : '?';
     text[len] = '\0';
-    close_refused(n, l, l->remote, text);
+    link_close_refused(n, l, l->remote, text);
 }
 
 static void frame_before_talk(struct node *n, struct peer_link *l, const struct frame *frame)

@@ -37,7 +37,7 @@ static void ask_peers(struct node *n, struct query *q, struct bytes question)
 {
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !(l->options & OPTION_FORMAT_4) || !node_may_answer(l)) continue;
+        if (l->stage != LINK_TALKING || !l->is_greeted || !node_may_answer(l)) continue;
         struct buffer body = { 0 };
         buffer_u8(&body, QUERY_QUESTION);
         buffer_u64(&body, q->id);

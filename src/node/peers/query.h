@@ -4,7 +4,7 @@
  *
  *  (1) Each ORDER_QUERY gets exactly one ACTION_ORDERED: once all asked peers have answered or disconnected, after
  *      QUERY_TIMEOUT_MS, or when the node stops.
- *  (2) Peers that run release 0.3.0 are not asked. */
+ *  (2) A peer is asked only once it has passed the version check (gossip.c). */
 #ifndef QUIPU_NODE_PEERS_QUERY_H
 #define QUIPU_NODE_PEERS_QUERY_H
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/apply.h"
 
-#include "crdt/legacy/legacy_ttl.h"
-#include "keyspace/merge/keyspace_legacy.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
@@ -104,18 +102,6 @@ static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint
     return err;
 }
 
-/* Recovery writes nothing: the journal has what this node wrote about such an entry. */
-static enum err ahead_join_with_legacy(struct ahead *a, uint32_t which, struct node *n, uint32_t replica,
-                                       const struct block_reader *reader)
-{
-    const struct extras *x = a->entries[which].extras;
-    const bool may_write = x && n->started, has_ttl = may_write && extras_are_legacy(x);
-    enum err err = ERR_OK;
-    if (may_write) err = keyspace_keep_legacy_counts(n->keyspace, a->hashes[which], a->names[which], &x->assigned);
-    if (err == ERR_OK) err = ahead_join(a, which, n, replica, reader);
-    return err == ERR_OK && has_ttl ? keyspace_adopt_legacy_ttl(n->keyspace, a->cells[which]) : err;
-}
-
 /* recent: where to note them; or NULL. */
 static enum err join_all(struct node *n, uint32_t replica, struct block_reader *reader, struct recent *recent)
 {
@@ -125,7 +111,7 @@ static enum err join_all(struct node *n, uint32_t replica, struct block_reader *
         read = ahead_read(&ahead, n, reader);
         for (uint32_t i = 0; i < ahead.count && err == ERR_OK; i++) {
             const uint64_t seq = ahead.entries[i].seq;
-            err = ahead_join_with_legacy(&ahead, i, n, replica, reader);
+            err = ahead_join(&ahead, i, n, replica, reader);
             if (err == ERR_OK && recent && seq > recent->top) recent_add(recent, seq, ahead.cells[i]);
         }
         ahead_release(&ahead);

@@ -10,9 +10,9 @@
  *  (2) It replies only directly after its newest entry, because a delta omits entries superseded beyond its end.
  *  (3) A reply counts once the entries before it are merged here. If this node has dropped some, as with a full disk,
  *      their retransmission does not satisfy (2), so it asks again after merging that.
- *  (4) A round concerns the members of this node's region. It does not wait for one that is disconnected, runs an
- *      older release, or is lagging, and is then incomplete. A peer that misses the timeout is lagging until it
- *      answers a background request in time.
+ *  (4) A round concerns the members of this node's region. It does not wait for one that is disconnected or
+ *      lagging, and is then incomplete. A peer that misses the timeout is lagging until it answers a background
+ *      request in time.
  *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. For a
  *      lock request it does the same, but does not wait for the received blocks.
  *  (6) No round starts while clients wait for the node to catch up (catch_up.h). */

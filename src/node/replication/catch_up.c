@@ -94,7 +94,7 @@ static bool awaits_member(struct node *n, struct member *m)
 {
     const struct catch_up *c = &n->catch_up;
     const uint32_t timeout_ms = n->barrier.timeout_ms;
-    if (!member_counts(m) || m->is_outdated) return false;
+    if (!member_counts(m)) return false;
     struct peer_link *l = region_link(n, m);
     const bool is_early = n->now_ms < c->began_ms + timeout_ms;
     if (!l) {

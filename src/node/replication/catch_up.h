@@ -4,7 +4,7 @@
  *
  *  (1) It starts after a restart, and after a stall: a step that comes STALL_MS later than the node had planned.
  *  (2) It waits one barrier timeout for a member, and longer only while that member's entries keep arriving. It does
- *      not wait for a member that has stopped or runs an older release.
+ *      not wait for a member that has stopped.
  *  (3) It also fetches what peers hold from members that this node cannot reach.
  *  (4) Clients wait at most CATCH_UP_TIMEOUTS barrier timeouts.
  *  (5) Writes that meet the fence of a replica ID change (fork.c) wait in the same rounds, with the same bound. */

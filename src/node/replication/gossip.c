@@ -9,7 +9,6 @@
 #include "node/replication/gossip.h"
 #include "crdt/bases.h"
 #include "node/internal.h"
-#include "node/peers/previous_release.h"
 #include "node/replication/apply.h"
 #include "node/replication/fork.h"
 
@@ -164,10 +163,13 @@ static void greet(struct node *n, struct peer_link *l)
 
 static void take_options(struct node *n, struct peer_link *l, uint64_t options)
 {
+    if (!(options & OPTION_FORMAT_4)) { /* release 0.3.0, whose HELLO is the same as that of later ones */
+        link_close_refused(n, l, link_name(n, l), FORMAT_REFUSAL);
+        return;
+    }
     l->options = n->tidies ? options : options & ~(uint64_t)OPTION_TIDY;
     l->digest.knows_bare = l->options & OPTION_TIDY;
     n->readiness.is_due = true;
-    previous_release_check(n, l);
     if (l->options & OPTION_TIDY) horizons_send(n, l); /* before the digest confirms entries */
     greet(n, l);
 }
@@ -185,7 +187,6 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     const bool fits = claims_fit(n, l, body);
     if (first) initial_sync_peer_met(n, l);
     if (first) checkpoint_send(n, l, REPLICA_NONE);
-    if (l->is_one_way) sync_send_digest(n, l, REPLICA_NONE); /* the cap has risen */
     if (!fits) {
         l->cursor =
             UINT64_MAX; /* it gets nothing of this node's own until that is settled: by a split and a new link */

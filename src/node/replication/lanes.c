@@ -81,7 +81,7 @@ static void add_serving(struct node *n, struct peer_link *l, uint32_t replica, u
 void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from)
 {
     struct replica_sync *sync = sync_of(n, replica);
-    if (!sync || l->stage != LINK_TALKING || l->is_one_way) return;
+    if (!sync || l->stage != LINK_TALKING) return;
     if (l->sweep && sweep_is_pending(l->sweep, replica)) return;
     if (replica == n->own) {
         fresh_clear(&n->fresh);

@@ -84,7 +84,7 @@ static void take_messages(struct node *n, struct peer_link *l)
 static void ask(struct node *n, struct peer_link *l)
 {
     struct lock *k = &n->lock;
-    if (!(l->options & OPTION_FORMAT_4) || l->barrier.out[BARRIER_LOCK].requested > 0) return;
+    if (!l->is_greeted || l->barrier.out[BARRIER_LOCK].requested > 0) return;
     barrier_request_lock(n, l, k->timestamp > 0 ? k->timestamp : ++k->clock);
     region_check_distance(n, l);
 }
@@ -138,9 +138,9 @@ static void collect(struct node *n, struct lock_state *s)
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         if (!region_includes(m)) continue;
-        const bool is_needed = !m->is_outdated && pursue(n, m, s);
+        const bool is_needed = pursue(n, m, s);
         s->is_partial |= !is_needed;
-        s->skips_member |= !is_needed && !m->is_outdated;
+        s->skips_member |= !is_needed;
         const uint64_t until_ms = permission_until_ms(region_link(n, m));
         if (is_needed && until_ms < s->valid_until_ms) s->valid_until_ms = until_ms;
     }

@@ -18,7 +18,6 @@ void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica)
 void resync_send(struct node *n, struct peer_link *l, enum resync_message type, struct bytes list)
 {
     struct buffer body = { 0 };
-    if (l->is_one_way) return;
     buffer_u8(&body, (uint8_t)type);
     buffer_bytes(&body, list);
     node_send_body(n, l, FRAME_RESYNC, &body);

@@ -207,7 +207,7 @@ static void answer(struct node *n, struct peer_link *l, struct bytes query)
     struct reader r;
     struct counter_versions counter;
     struct buffer body = { 0 };
-    buffer_u8(&body, RESYNC_ANSWER_3);
+    buffer_u8(&body, RESYNC_ANSWER);
     reader_init(&r, query);
     while (discards_next(n, &r, &counter)) {
         keyspace_select_collected(n->keyspace, &counter);
@@ -219,7 +219,8 @@ static void answer(struct node *n, struct peer_link *l, struct bytes query)
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reconcile_run *run = &n->resync.run;
-    if (body.len == 0 || body.ptr[0] > RESYNC_LAST || !discards_are_valid(n, list_of(body))) {
+    if (body.len == 0 || body.ptr[0] > RESYNC_LAST || body.ptr[0] == RESYNC_UNUSED ||
+        !discards_are_valid(n, list_of(body))) {
         link_broken(n, l, "malformed resync message");
     } else if (body.ptr[0] == RESYNC_QUERY) {
         answer(n, l, list_of(body));

@@ -16,10 +16,10 @@
 /* The first byte of a FRAME_RESYNC. */
 enum resync_message {
     RESYNC_QUERY,
-    RESYNC_ANSWER,   /* from release 0.3.0 below format version 3 */
-    RESYNC_ANSWER_3, /* means the same */
-    RESYNC_RETIRED,  /* the sender has just retired these (replication/retire.h) */
-    RESYNC_REQUEST,  /* the sender has nothing to remove, so the receiver may hold retired entries */
+    RESYNC_UNUSED,
+    RESYNC_ANSWER,
+    RESYNC_RETIRED, /* the sender has just retired these (replication/retire.h) */
+    RESYNC_REQUEST, /* the sender has nothing to remove, so the receiver may hold retired entries */
     RESYNC_LAST = RESYNC_REQUEST,
 };
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Checks that the data of release 0.3.0 keeps its meaning, and what a rolling upgrade preserves."""
+"""Checks that the data of release 0.3.0 keeps its meaning, also if it was written beside nodes of 0.4.0."""
 from random import Random
 
 import expiry as released
@@ -111,83 +111,18 @@ def counts_once(node: Node) -> bool:
     return len(writes) == len(set(writes))
 
 
-def mixed_pair(rng: Random, workload: str) -> Upgrade:
-    """Node 0 stays on the released version and has counted. The others have extended the TTL until it expires there."""
-    c = Upgrade(rng)
-    for i in (1, 0):
-        c.hit(i, workload)
-        c.exchange()
-    c.upgrade(1)
-    c.upgrade(2)
-    c.wait(TTL - 2)
-    c.hit(1, workload)
-    c.exchange()
-    c.wait(2)
-    return c
-
-
-def late_expiry(rng: Random) -> None:
-    """The old node's reset and what the others write about it arrive in any order. A concurrent DEL prevails."""
-    c = mixed_pair(rng, "sliding")
-    before, deletes = c.reading(1)[0], rng.random() < 0.3
-    if deletes:
-        c.nodes[2].delete()
-    c.wait(1)
-    unseen = {c.nodes[1].add(), c.hit(0, "sliding")}
-    for _ in range(4):
-        source, target = rng.sample(range(3), 2)
-        if source and target and rng.random() < 0.5:  # without the entry that caused it
-            c.nodes[target].merge("x", source, c.nodes[source].own("x"))
-        else:
-            c.deliver(source, target)
-        assert counts_once(c.nodes[1]) and counts_once(c.nodes[2]), "counts twice"
-    c.exchange()
-    c.upgrade(0)
-    c.exchange()
-    assert all(c.reading(i)[0] == (set() if deletes else before) | unseen for i in range(3)), "lost or revived"
-    c.finish()
-
-
-def fast_old_node(rng: Random) -> None:
-    """A fixed window ends, although the old node starts the next one before the others' clocks get there."""
-    c = mixed_pair(rng, "fixed")
-    c.time -= 2
-    c.nodes[1].expire(2)
-    c.exchange()
-    c.time, c.old[0].skew = c.time + 1, 1
-    write = c.hit(0, "fixed")
-    c.exchange()
-    assert not c.nodes[1].own("x").value, "keeps counts that are about to expire"
-    c.wait(1)
-    assert c.reading(1)[0] == {write}, "the window goes on"
-
-
-def refreshed_by_turns(rng: Random) -> None:
-    """Old nodes see a key expire twice, and reset it one at a time. One of them carries an older TTL."""
-    c, written = Upgrade(rng), set[int]()
-    for i in (2, 0, 2, None, 2, 2, 2, 2, 1, 0, 2, 2, 2, 2, 2, 0):
-        if i is None:
-            c.upgrade(2)
-            continue
-        c.wait(1 if 2 in c.old else 3)
-        written.add(c.hit(i, "sliding"))
-        c.exchange()
-        assert c.reading(2)[0] == written, f"a write is lost after {c.log}"
-
-
-def rolling_upgrade(rng: Random, merges_write: bool = True) -> None:
-    """No write ends before its reported expiry, none counts twice, and a sliding key keeps all. Old nodes hear of no
-    extension by upgraded ones, and reset what they wrote when they see the key expire."""
+def mixed_period(rng: Random) -> None:
+    """The entries that a rolling upgrade to 0.4.0 leaves. No write ends before its reported expiry, none counts twice,
+    and a sliding key keeps all. Old nodes hear of no extension by upgraded ones, so one refreshes the key in time."""
     c, workload, steps = Upgrade(rng), rng.choice(LIMITERS), rng.randint(4, 24)
     upgrades = sorted(rng.randrange(1, steps) for _ in range(3))
     written, promised, refreshed = dict[int, int](), dict[int, int](), 0
-    c.merges_write = merges_write
     for step in range(steps):
         for _ in range(upgrades.count(step)):
             c.upgrade(max(c.old))
             c.exchange()
         i = c.wait(1, 3, 5).index
-        i = 0 if not merges_write and workload == "sliding" and c.old and c.time - refreshed > TTL - 6 else i
+        i = 0 if workload == "sliding" and c.old and c.time - refreshed > TTL - 6 else i
         refreshed = c.time if i in c.old else refreshed
         write = c.hit(i, workload)
         value, expiry = c.reading(i)
@@ -202,9 +137,25 @@ def rolling_upgrade(rng: Random, merges_write: bool = True) -> None:
     c.finish()
 
 
-def upgrade_with_silent_merges(rng: Random) -> None:
-    """A merge during recovery writes nothing. That is enough as long as some old node refreshes the key in time."""
-    rolling_upgrade(rng, merges_write=False)
+def late_member(rng: Random) -> None:
+    """A node that was cut off is upgraded last. Its resets end no write that the others took after their upgrade."""
+    c = Upgrade(rng)
+    for i in rng.choices(range(3), k=4):
+        c.wait(1, 3)
+        c.hit(i, "sliding")
+        c.exchange()
+    c.upgrade(1)
+    c.upgrade(2)
+    written = set[int]()
+    for _ in range(rng.randint(3, 6)):
+        c.wait(3)
+        written.add(c.hit(1, "sliding"))
+        c.deliver(1, 2)
+    c.hit(0, "sliding")
+    c.upgrade(0)
+    c.exchange()
+    assert written <= c.reading(0)[0], f"a write is lost after {c.log}"
+    c.finish()
 
 
 def after_upgrade(rng: Random) -> None:

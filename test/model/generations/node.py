@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from random import Random
 
-from . import previous_release
 from .reader import Reader
 from .state import (DISCARDED, FIRST, LEGACY_PERSISTENT, NEVER, TICKS, UNRECORDED, Entries, Entry, Part, Record, Ttl,
                     born, generation, rule)
@@ -61,12 +60,6 @@ class Node:
         if entry != self.own(field):
             self.store(field, self.me, entry._replace(seq=next(self.world.numbers)))
 
-    def merge(self, field: str, replica: int, entry: Entry) -> None:
-        previous_release.keep_counts(self, field, entry)
-        self.store(field, replica, entry)
-        if entry.legacy:
-            previous_release.adopt_ttl(self)
-
     def receive(self, other: Node, whole: bool = True) -> None:
         """An unfinished transfer delivers any subset of the sender's entries and records."""
         chance = self.world.rng.random
@@ -77,7 +70,7 @@ class Node:
             for r, e in entries.items():
                 known = self.fields.get(field, {})
                 if (r not in known or e.seq > known[r].seq) and (whole or chance() < 0.7):
-                    self.merge(field, r, e)
+                    self.store(field, r, e)
         self.hlc = max(self.hlc, other.hlc) if rule("hlc") else self.hlc
         self.behind = self.behind - {other.index} if whole and not other.behind else self.behind | {other.index}
         if whole:
@@ -112,7 +105,7 @@ class Node:
 
     def add(self, field: str = "x", into: int | None = None) -> int:
         g, write, parts = into or self.join(), next(self.world.numbers), list(self.own(field).parts)
-        may_extend = parts and (parts[-1].generation != UNRECORDED or g == LEGACY_PERSISTENT or not rule("recorded"))
+        may_extend = parts and (parts[-1].generation != UNRECORDED or g == LEGACY_PERSISTENT)
         if may_extend and g == self.open_generation(field):
             parts[-1] = Part(parts[-1].generation, (*parts[-1].writes, write))
         else:
@@ -157,7 +150,7 @@ class Node:
     def record(self, ttl: Ttl) -> None:
         """A legacy generation drops to its entry's own TTL when an old node starts a window, so cover that too."""
         read, since = self.read, ttl.since
-        if since < FIRST and read.legacy and read.lives(read.legacy[0].since) and rule("legacy-range"):
+        if since < FIRST and read.legacy and read.lives(read.legacy[0].since):
             since = min(since, read.legacy[0].since)
         _, own, ended = self.records.get(self.me, Record())
         if own and own.since < since:  # the TTL that this one replaces may cover writes that have not arrived

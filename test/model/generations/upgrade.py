@@ -45,12 +45,11 @@ class Upgrade(Cluster):
         super().__init__(rng, 0)
         self.old = {i: released.Replica(i, 0, self) for i in range(3)}
         self.log: list[str] = []
-        self.merges_write = True
 
-    def load(self, node: Node, old: released.Replica, writes: bool = False) -> Node:
+    def load(self, node: Node, old: released.Replica) -> Node:
         for r, e in {old.index: old.mine, **old.known}.items():
             if e["seq"] > node.fields["x"].get(r, Entry()).seq:
-                (node.merge if writes else node.store)("x", r, decode(e))
+                node.store("x", r, decode(e))
         node.hlc = max(node.hlc, old.latest)
         return node
 
@@ -72,7 +71,7 @@ class Upgrade(Cluster):
             self.old[target].hear(self.old[source].mine)
             self.old[target].commit()
         elif source in self.old:
-            self.load(self.nodes[target], self.old[source], self.merges_write)
+            self.load(self.nodes[target], self.old[source])
         elif target not in self.old:
             self.nodes[target].receive(self.nodes[source])
 

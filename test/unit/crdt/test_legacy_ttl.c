@@ -2,7 +2,6 @@
 /* Entries that release 0.3.0 wrote keep their value and expiry, and take new writes. */
 #include "test/unit/crdt/counter_fixture.h"
 
-#include "crdt/legacy/legacy_merge.h"
 #include "crdt/legacy/legacy_ttl.h"
 
 static void old_add(struct counter *c, uint32_t replica, int64_t delta)
@@ -172,85 +171,6 @@ static void test_the_ttl_counter_of_a_hash_extends_its_fields_and_ends_none(void
     assert_int_equal(lifetime_end_ms(&l, GENERATION_LEGACY_PERSISTENT), EXPIRY_NEVER);
 }
 
-/* Node A still runs 0.3.0. Its TTL, set at 10 ms, passes at 100 ms; B has extended it. */
-static void count_on_both_releases(struct counter *c)
-{
-    old_add(c, B, 20);
-    old_add(c, A, 5);
-    observe(c, old_expire(c, A, 10, 100), B);
-    add(c, B, 100, 300);
-    expire(c, B, 100, 50, 900);
-}
-
-static bool keep_counts(struct counter *c, uint32_t replica, uint64_t set_ms, uint64_t now_ms)
-{
-    const uint64_t seq_open = entry_of(c, replica)->seq + 1;
-    const struct lifetime l = lifetime_at(c, now_ms);
-    const struct legacy_expiry expiry = { c->replicas, &l, set_ms * 1000, now_ms };
-    if (!legacy_expiry_loses(&expiry, view_of(c))) return false;
-    assert_ok(legacy_keep_counts(&expiry, view_of(c), seq_open));
-    return true;
-}
-
-static void old_restart(struct counter *c, uint64_t set_ms)
-{
-    struct extras *x = edit(c, A);
-    assert_ok(base_list_raise(&x->bases, &x->legacy.observed));
-    mem_free(x->legacy.observed.items);
-    x->legacy = (struct legacy_ttl){ 0 };
-    del(c, A, SEES_OWN, set_ms);
-}
-
-static void test_counts_survive_each_expiry_on_the_previous_release(void **state)
-{
-    struct counter *c = *state;
-    count_on_both_releases(c);
-    assert_true(keep_counts(c, B, 10, 150));
-    assert_value(c, 150, 325);
-    assert_false(keep_counts(c, C, 10, 150));
-    old_restart(c, 10);
-    old_add(c, A, 1000);
-    old_expire(c, A, 150, 240);
-    expire(c, B, 100, 200, 950);
-    assert_true(keep_counts(c, C, 150, 300));
-    old_restart(c, 150);
-    assert_value(c, 949, 1325);
-    assert_absent(c, 950);
-}
-
-static void test_kept_counts_are_added_to_a_value_with_a_fraction(void **state)
-{
-    struct counter *c = *state;
-    count_on_both_releases(c);
-    edit(c, C)->assigned =
-        (struct assignment){ { 5000, C }, true, .value = 1, .fraction = DECIMAL_ONE / 2, .generation = 100 };
-    assert_true(keep_counts(c, B, 10, 150));
-    old_restart(c, 10);
-    assert_true(read_at(c, 150).value == 326 && read_at(c, 150).fraction == DECIMAL_ONE / 2);
-}
-
-static void test_counts_that_have_expired_on_both_releases_are_not_kept(void **state)
-{
-    struct counter *c = *state;
-    count_on_both_releases(c);
-    assert_false(keep_counts(c, B, 10, 900));
-}
-
-static void test_a_legacy_ttl_extends_only_a_record_that_was_running(void **state)
-{
-    struct counter *c = *state;
-    struct ttl ttl;
-    add(c, B, born_at(10), 5);
-    expire(c, B, born_at(10), 10, 100);
-    old_expire(c, A, 100, 190);
-    struct lifetime l = lifetime_at(c, 99); /* A's clock is ahead */
-    assert_false(legacy_ttl_extends(&l, &ttl));
-    old_expire(c, A, 90, 180);
-    l = lifetime_at(c, 99);
-    assert_true(legacy_ttl_extends(&l, &ttl));
-    assert_true(ttl.since == born_at(10) && ttl.stamp == 90000 && ttl.at_ms == 180);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -261,10 +181,6 @@ int main(void)
         counter_test(test_a_value_ends_with_a_later_ttl_only),
         counter_test(test_a_new_generation_never_follows_the_ttl_of_an_overwritten_value),
         counter_test(test_a_new_ttl_record_replaces_a_legacy_ttl),
-        counter_test(test_counts_survive_each_expiry_on_the_previous_release),
-        counter_test(test_kept_counts_are_added_to_a_value_with_a_fraction),
-        counter_test(test_counts_that_have_expired_on_both_releases_are_not_kept),
-        counter_test(test_a_legacy_ttl_extends_only_a_record_that_was_running),
         counter_test(test_a_later_legacy_ttl_replaces_a_new_record),
         counter_test(test_a_new_increment_expires_with_the_legacy_key),
         counter_test(test_the_ttl_of_a_hash_extends_fields_that_were_live_at_its_first_expire),

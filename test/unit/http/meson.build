@@ -2,7 +2,6 @@
 unit_tests = {
   'http_access': { 'link': http, 'threaded': false },
   'http_backup': { 'link': http, 'threaded': false },
-  'http_batch_ids': { 'link': http, 'threaded': false },
   'http_counters': { 'link': http, 'threaded': false },
   'http_framing': { 'link': http, 'threaded': false },
   'http_habit': { 'link': http, 'threaded': false },

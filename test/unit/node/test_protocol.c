@@ -145,9 +145,24 @@ static void test_who_may_not_talk_hears_why(void **state)
     expect_refusal(&hello, "it requires features that this version lacks; upgrade this node", false);
     hello = peer_hello("bad:1", 3);
     hello.reads_scoped = false;
-    expect_refusal(&hello, "releases before 0.3.0 cannot join this cluster; upgrade the older node", false);
+    expect_refusal(&hello, "releases before 0.4.0 cannot join this cluster; upgrade the older node", false);
     hello = peer_hello(LONE_NAME, 3);
     expect_refusal(&hello, "another process uses the same node ID; give each node its own --node-id", true);
+}
+
+static void test_a_peer_that_cannot_read_format_4_is_refused(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *l = enemy(s);
+    struct buffer body = { 0 };
+    options_put(&body, OPTION_TIDY);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_WANT, &body));
+    assert_true(is_over(l));
+    assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].node, "bad:1");
+    assert_string_equal(s->w.last[NOTICE_LINK_REFUSED].detail, FORMAT_REFUSAL);
+    check_serves(s);
+    stage_free(s);
 }
 
 static void test_a_later_version_may_say_more_in_its_hello(void **state)
@@ -374,6 +389,7 @@ int main(void)
         cmocka_unit_test(test_what_is_damaged_outside_a_frame_ends_its_link_alone),
         cmocka_unit_test(test_a_second_hello_ends_the_link),
         cmocka_unit_test(test_who_may_not_talk_hears_why),
+        cmocka_unit_test(test_a_peer_that_cannot_read_format_4_is_refused),
         cmocka_unit_test(test_a_later_version_may_say_more_in_its_hello),
         cmocka_unit_test(test_a_link_to_itself_is_answered_and_closed),
         cmocka_unit_test(test_a_digest_that_cannot_be_ends_the_link),

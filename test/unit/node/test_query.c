@@ -6,7 +6,7 @@
 #include "test/unit/node/lone_peer.h"
 
 static struct lone w;
-static struct lone_link *a, *b, *old;
+static struct lone_link *a, *b, *unchecked;
 
 static struct lone_link *meet(const char *name, uint8_t number, uint64_t options)
 {
@@ -23,9 +23,11 @@ static int set_up(void **state)
     (void)state;
     memset(&w, 0, sizeof w);
     assert_ok(lone_start(&w, LONE_NAME, NULL, 1));
-    a = meet("a:1", 2, OPTIONS_ALWAYS);
-    b = meet("b:1", 3, OPTIONS_ALWAYS);
-    old = meet("c:1", 4, OPTIONS_ALWAYS & ~OPTION_FORMAT_4);
+    a = meet("a:1", 2, OPTION_FORMAT_4);
+    b = meet("b:1", 3, OPTION_FORMAT_4);
+    const struct hello hello = peer_hello("c:1", 4);
+    assert_ok(lone_accept(&w, &unchecked));
+    assert_ok(lone_say_hello(&w, unchecked, &hello));
     return 0;
 }
 
@@ -64,13 +66,13 @@ static void expect_answers(uint32_t ordered, const char *answers)
     assert_true(bytes_equal(bytes_of(w.answers, w.answers_len), bytes_of_text(answers)));
 }
 
-static void test_each_current_peer_answers_once(void **state)
+static void test_each_accepted_peer_answers_once(void **state)
 {
     (void)state;
     struct frame frame;
     ask();
     expect_frame(a, QUERY_QUESTION, 1, "?");
-    assert_false(lone_hears(old, FRAME_QUERY, &frame));
+    assert_false(lone_hears(unchecked, FRAME_QUERY, &frame));
     say(a, QUERY_ANSWER, 1, "x");
     say(a, QUERY_ANSWER, 1, "again");
     say(b, QUERY_ANSWER, 2, "unasked");
@@ -127,7 +129,7 @@ static void test_node_answers_through_its_responder(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_each_current_peer_answers_once),
+        TEST(test_each_accepted_peer_answers_once),
         TEST(test_query_ends_without_a_peer_that_is_silent_declines_or_breaks),
         TEST(test_open_queries_are_bounded_and_end_when_the_node_stops),
         TEST(test_node_answers_through_its_responder),

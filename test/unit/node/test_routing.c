@@ -193,11 +193,9 @@ static void test_status_may_grow_but_not_shrink(void **state)
     struct buffer body = { 0 };
     struct bytes replacements;
     member_status_write(&body, &sent, bytes_of_text("list"));
-    const size_t released_len = body.len - (8 + 1 + SHARED_SETTING_COUNT + 5 + 1 + 3);
     for (size_t len = 0; len < body.len; len++) {
         const enum err err = member_status_read(bytes_of(body.ptr, len), &read, &replacements);
-        assert_int_equal(err, len == released_len ? ERR_OK : ERR_CORRUPT);
-        if (err == ERR_OK) assert_int_equal(shared_settings_differing(&read.usage, &sent.usage), 0);
+        assert_int_equal(err, ERR_CORRUPT);
     }
     buffer_u8(&body, 9);
     assert_ok(member_status_read(buffer_view(&body), &read, &replacements));

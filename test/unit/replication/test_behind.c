@@ -15,7 +15,7 @@
 static enum err say_options(struct stage *s, const struct lone_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
     return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
 }
 
@@ -90,7 +90,7 @@ static enum err confirm_queries(struct stage *s, struct lone_link *l)
     while (err == ERR_OK && lone_hears(l, FRAME_RESYNC, &frame)) {
         if (frame.body.ptr[0] != RESYNC_QUERY) continue;
         struct buffer answer = { 0 };
-        buffer_u8(&answer, RESYNC_ANSWER_3);
+        buffer_u8(&answer, RESYNC_ANSWER);
         buffer_bytes(&answer, bytes_of(frame.body.ptr + 1, frame.body.len - 1));
         err = lone_say_buffer(&s->w, l, FRAME_RESYNC, &answer);
     }
@@ -477,7 +477,7 @@ static struct lone_link *current_peer(struct stage *s)
 {
     struct lone_link *l = enemy(s);
     struct buffer options = { 0 };
-    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_WANT, &options));
     return l;
 }
@@ -531,7 +531,7 @@ static void test_an_ownerless_entry_below_a_peers_horizon_is_removed_and_then_re
     assert_ok(say_checkpoint(s, l, 2, 10, 1));
     assert_true(lone_hears(l, FRAME_RESYNC, &frame));
     assert_true(resync_is_pending(s->w.node));
-    struct buffer answer = version_message(RESYNC_ANSWER_3, "old0", 1, NONCE);
+    struct buffer answer = version_message(RESYNC_ANSWER, "old0", 1, NONCE);
     assert_ok(lone_say_buffer(&s->w, l, FRAME_RESYNC, &answer));
     assert_false(resync_is_pending(s->w.node));
     assert_int_equal(keyspace_count(node_keyspace(s->w.node)), 9);

@@ -25,7 +25,7 @@ static struct stage *stage_busy(struct lone_link **ret_other)
     struct stage *s = stage_new();
     struct buffer body = { 0 };
     assert_ok(lone_meet(&s->w, "other:1", 3, ret_other));
-    options_put(&body, OPTIONS_ALWAYS);
+    options_put(&body, OPTION_FORMAT_4);
     assert_ok(lone_say_buffer(&s->w, *ret_other, FRAME_WANT, &body));
     assert_ok(lone_run_ms(&s->w, PACE_MS));
     assert_ok(count_one(&s->w, "first"));

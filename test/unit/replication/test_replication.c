@@ -57,7 +57,7 @@ static struct stage *returns_while_hot_is_counted(void)
     struct stage *s = stage_new();
     struct buffer options = { 0 }, floors = { 0 };
     const struct floor_item floor = { peer_id(DEAD), 50 };
-    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
     const struct item had[] = { { "cold", 5, 5 }, { "gone", 6, 6 }, { "hot", 10, 1000 } };
     assert_ok(say_items(s, s->good, 0, 10, 0, had, 3));
@@ -248,7 +248,7 @@ static void test_the_longest_entry_that_nodes_write_is_taken_in(void **state)
 static enum err say_options(struct stage *s, const struct lone_link *l)
 {
     struct buffer options = { 0 };
-    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
     return lone_say_buffer(&s->w, l, FRAME_WANT, &options);
 }
 

@@ -385,7 +385,7 @@ static void test_nothing_goes_while_a_peer_keeps_versions_from_before(void **sta
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 };
     struct flush flush = { 0 };
-    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
     assert_ok(count_one(&s->w, "ours"));
     while (!flush.has_ended) assert_ok(keyspace_flush(k, &flush, 100));
@@ -431,7 +431,7 @@ static void test_an_entry_goes_when_its_owner_says_that_all_have_it(void **state
     struct keyspace *k = node_keyspace(s->w.node);
     const uint64_t first = keyspace_bytes(k);
     struct buffer options = { 0 }, spread = { 0 }, other = { 0 };
-    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
     assert_ok(lone_say_buffer(&s->w, s->good, FRAME_WANT, &options));
     say_theirs(s);
     for (uint32_t i = 0; i < 5; i++) say_all_is_there(s, 1);
@@ -469,7 +469,7 @@ static void test_peers_hear_of_new_members_before_they_can_let_anything_go(void 
     struct stage *s = stage_new();
     struct lone *w = &s->w;
     struct buffer options = { 0 };
-    options_put(&options, OPTIONS_ALWAYS | OPTION_TIDY);
+    options_put(&options, OPTION_FORMAT_4 | OPTION_TIDY);
     assert_ok(lone_say_buffer(w, s->good, FRAME_WANT, &options));
     uint32_t cuts = 0;
     for (uint8_t i = 0; i < 60; i++) {
