@@ -47,6 +47,7 @@ static void take_options(struct node *n, const struct node_options *o)
     n->outage.grace_ms = o->grace_ms;
     n->retire.retention_ms = o->retention_ms;
     n->initial_sync.serves_partial = o->serves_partial;
+    n->initial_sync.is_first_seed = o->seeds_count > 0 && strcmp(o->seeds[0], o->name) == 0;
     n->keeps_id = o->keeps_id;
     n->snapshot_bytes = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
     n->nonce = o->nonce;

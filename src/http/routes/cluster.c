@@ -193,6 +193,7 @@ void ready_get(struct exchange *x)
     enum err refused = status_writes_refused(x->service);
     const char *reason = "ok";
     if (!view->ready) reason = "not ready: recovering, or no peer reached yet";
+    if (!view->ready && view->awaits_first_peer) reason = "not ready: no peer reached yet; check --peers and the log";
     if (!view->ready && view->sync_state == SYNC_LOADING) reason = "not ready: initial sync in progress";
     if (view->is_refused) reason = "not ready: its peers refuse this node; see the log";
     if (refused != ERR_OK) reason = "not ready: writes are refused";

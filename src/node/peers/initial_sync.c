@@ -45,6 +45,7 @@ void initial_sync_start(struct node *n)
     struct initial_sync *s = &n->initial_sync;
     const uint64_t held = sequences_held(n);
     s->is_new = s->is_unfinished || held == replicas_known(n->replicas, n->own)->known;
+    s->needs_peer = held == 0 && n->members.forget_after_ms > 0 && !s->serves_partial;
     s->began_ms = n->now_ms;
     s->connect_by_ms = n->now_ms + CONNECT_WAIT_MS;
     if (s->is_unfinished || (held == 0 && !membership_is_alone(&n->members))) set_state(n, SYNC_CONNECTING);
@@ -129,6 +130,19 @@ static bool awaits_digest(const struct node *n, bool untried_only)
     return false;
 }
 
+bool initial_sync_awaits_peer(const struct node *n)
+{
+    const struct membership *m = &n->members;
+    if (!n->initial_sync.needs_peer || m->contacts_count == 0) return false;
+    const bool is_founder = n->initial_sync.is_first_seed || m->contacts[0].reached_self; /* seeds are added first */
+    for (uint32_t i = 0; i < m->contacts_count; i++) {
+        const struct contact *c = &m->contacts[i];
+        /* The addresses of a DNS name have no order, so none of them is the first. */
+        if (contact_is_configured(c) && !c->reached_self && !(is_founder && c->is_seed)) return true;
+    }
+    return false;
+}
+
 /* --- Transitions --- */
 
 static void begin_loading(struct node *n)
@@ -159,7 +173,8 @@ static void stall(struct node *n, const char *why)
 
 void initial_sync_peer_met(struct node *n, const struct peer_link *l)
 {
-    const struct initial_sync *s = &n->initial_sync;
+    struct initial_sync *s = &n->initial_sync;
+    s->needs_peer = false;
     if (!s->is_new) return;
     uint64_t unseen = 0;
     bool offers_more = false;

@@ -7,7 +7,10 @@
  *      the busiest counters. A replica is complete when its sender claims exactly what has arrived.
  *  (3) A node waits for data, never for a peer's readiness, so new nodes cannot block each other.
  *  (4) A node that already serves starts a sync only if a peer offers more new data than the node holds.
- *  (5) The journal marks a sync as unfinished before its first block, so it resumes after a restart. */
+ *  (5) The journal marks a sync as unfinished before its first block, so it resumes after a restart.
+ *  (6) Where machines are replaced automatically, an empty node is not ready before it has a peer's digest. Otherwise
+ *      a rollout with a wrong peer name would replace every node by an empty one. The node that its own list of peers
+ *      names first is exempt, so that a cluster can be founded one node at a time. */
 #ifndef QUIPU_NODE_INITIAL_SYNC_H
 #define QUIPU_NODE_INITIAL_SYNC_H
 
@@ -19,6 +22,8 @@ struct initial_sync {
     atomic_bool is_loading; /* initial_sync_blocks, for other threads */
     bool serves_partial;    /* the setting: clients never wait */
     bool is_new;            /* it started without peers' data and has not met all peers yet: a sync may still begin */
+    bool needs_peer;        /* (6): it started empty, and has had no digest */
+    bool is_first_seed;     /* its list of peers starts with its own name */
     bool is_unfinished;     /* the marker of (5) */
     bool marker_due;        /* ... has changed and is not in the journal yet */
     uint64_t connect_by_ms; /* first connection attempts are awaited until then */
@@ -35,6 +40,8 @@ void initial_sync_peer_met(struct node *n, const struct peer_link *l);
 void initial_sync_step(struct node *n, bool timed);
 /* Whether reads, resets and conditional writes must wait. */
 bool initial_sync_blocks(const struct node *n);
+/* Whether (6) keeps the node from being ready. */
+bool initial_sync_awaits_peer(const struct node *n);
 /* By sequence numbers, so an estimate. 100 only if no sync is pending. */
 uint32_t initial_sync_percent(const struct node *n);
 

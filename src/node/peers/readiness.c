@@ -10,7 +10,8 @@
 
 bool readiness_serves(const struct node *n)
 {
-    return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && !n->readiness.is_refused;
+    return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && !initial_sync_awaits_peer(n) &&
+           !n->readiness.is_refused;
 }
 
 bool readiness_has_report(const struct member *m)

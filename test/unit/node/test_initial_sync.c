@@ -253,9 +253,39 @@ static void test_lag_stays_low_under_writes_and_grows_after_a_restart(void **sta
     sim_free(s);
 }
 
+static void test_empty_node_among_replaced_machines_waits_for_a_peer(void **state)
+{
+    (void)state;
+    struct sim *s = sim_new(
+        &(struct sim_options){ .nodes = 3, .seed = 1, .seeds = 2, .backoff_ms_max = 1000, .forget_after_ms = 600000 });
+    sim_cut_both(s, 0, 1);
+    sim_cut_both(s, 0, 2);
+    sim_cut_both(s, 1, 2);
+    for (uint32_t node = 0; node < 3; node++) sim_start(s, node);
+    sim_run_ms(s, 6 * READY_AFTER_MS);
+    assert_true(is_ready(s, 0)); /* the first of its own peers */
+    assert_false(is_ready(s, 1) || is_ready(s, 2));
+    assert_ok(sim_add(s, 0, "hot", 1));
+    sim_mend_all(s);
+    for (uint32_t ms = 0; !is_ready(s, 1); ms++) {
+        assert_true(ms < 5000);
+        sim_run_ms(s, 1);
+    }
+    sim_run_ms(s, 3000);
+    assert_true(is_ready(s, 2));
+    assert_int_equal(counters(s, 2), 1);
+    for (uint32_t node = 0; node < 3; node++) sim_stop(s, node);
+    sim_run_ms(s, 3000);
+    sim_start(s, 2);
+    sim_run_ms(s, 2 * READY_AFTER_MS);
+    assert_true(is_ready(s, 2)); /* it has data */
+    sim_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_empty_node_among_replaced_machines_waits_for_a_peer),
         cmocka_unit_test(test_node_waits_for_counters_that_are_rewritten_during_the_transfer),
         cmocka_unit_test(test_restart_resumes_only_an_unfinished_sync),
         cmocka_unit_test(test_node_serves_while_its_only_source_is_dead),
