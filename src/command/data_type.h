@@ -34,6 +34,12 @@ static inline bool data_type_is_scalar(enum data_type type)
     return data_types_have(DATA_TYPES_SCALAR, type);
 }
 
+/* A counter, a decimal and a string are forms of one value, and turn into each other. */
+static inline bool data_types_agree(enum data_type a, enum data_type b)
+{
+    return a == b || (data_type_is_scalar(a) && data_type_is_scalar(b));
+}
+
 /* Whether its members can be listed. */
 static inline bool data_type_has_members(enum data_type type)
 {

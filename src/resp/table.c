@@ -427,7 +427,7 @@ static const struct command commands[] = {
       ABOUT("0.4.0", "hyperloglog", "Merges in a HyperLogLog in the format of Redis.") },
     { NAME("quipu.record"), NEEDS(WRITE), .arity = -3, .flags = CHANGE, ONE_KEY, .traits = TRAIT_INCREMENTS,
       .handler = quipu_record, ABOUT("0.4.0", "meter", "Adds an amount to a meter.") },
-    { NAME("quipu.setbucket"), NEEDS(WRITE), .arity = 4, .flags = CHANGE, ONE_KEY, .handler = quipu_setbucket,
+    { NAME("quipu.setbucket"), NEEDS(WRITE), .arity = -4, .flags = CHANGE, ONE_KEY, .handler = quipu_setbucket,
       ABOUT("0.4.0", "meter", "Sets one bucket of a meter.") },
     { NAME("quipu.usage"), NEEDS(READ), .arity = -4, .flags = COMMAND_READONLY, ONE_KEY, .handler = quipu_usage,
       ABOUT("0.4.0", "meter", "Returns a meter's sums over a range of time.") },

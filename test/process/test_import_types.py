@@ -10,7 +10,7 @@ import redis
 from cluster import Node
 from test_cli import out, quipu
 from test_import import NAMES, expiries, redis_server
-from test_import_redis import dry_run_near_maxmemory, proxy, source_server
+from test_import_redis import proxy
 
 VALUES = [*NAMES, b"", b"007", b"1.50", b"-2.5", b"1,234", b" 1", b"0.30000000000000004", b"inf", b"HYLL", b"a\nb",
           b"9223372036854775807.000000000001", b"x" * 21]
@@ -18,10 +18,12 @@ SCORES = [0.1, -1e300, 5e-324, 1e20, 1.234, 7, float("inf"), float("-inf")]
 ACCEPTED = [(b"a,1.50", b"1.5"), (b"a;-1,5", b"-1.5"), (b"name,value\na,1.234", b"1.234"), (b"a\t2.5E-05", b"0.000025"),
             ("a,\u22120.5".encode(), b"-0.5"), (b'{"name":"a","value":1000000.000000000001}', b"1000000.000000000001"),
             (b'[{"name":"a","type":"string","value":"007"}]', b"007"), (b"Name,Text\r\na,NULL\r\n", b"NULL"),
-            (b"name,value,text\na,2,\\N", b"2"), (b'{"name":"a","text":""}', b"")]
+            (b"name,value,text\na,2,\\N", b"2"), (b'{"name":"a","text":""}', b""), (b"name,type,text\na,string,", b""),
+            (b'{"name":"a","type":"string","value":""}', b"")]
 REFUSED = [(b"a;1.234", "thousands"), (b'a,"1,234"', "thousands"), (b'a,"1,234.5"', "thousands"),
            (b"a,1.2E+12", "rounded"), (b"name,value\na,gold", "column text"), (b"name,value,text\na,1,x", "more than"),
-           (b"name,value,text\na,,", "no value"), (b"name,type,value\na,counter,1.5", "plain integer"),
+           (b"name,value,text\na,,", "no value"), (b"name,type,value\na,string,\\N", "column text"),
+           (b"name,type,value\na,counter,1.5", "plain integer"),
            (b"name,type,member,score\na,zset,m,nan", "not a number"), (b"name,type,value\na,set,m", "field is missing"),
            (b"name,type,text\na,hyperloglog,HYLL", "HyperLogLog"), (b"name,type,value\na,list,1", "not one of"),
            (b"name,type,field,value\na,meter,yesterday,1", "bucket"), (b"name,text\na," + b"x" * 524289, "512 KiB")]
@@ -164,10 +166,16 @@ def test_copy_from_redis(node, tmp_path):
     assert [report[kind] for kind in ("zsets", "sets", "hyperloglogs", "decimals", "hashes")] == [2, 1, 2, 2, 2]
 
 
-def test_large_values_cause_no_eviction(node, tmp_path):
-    with source_server(tmp_path) as (source, url):
-        for at in range(40):
-            source.hset(f"session:{at}", mapping={"hits": 1, "page": b"x" * 300000})
-            source.set(f"page:{at}", b"x" * 300000)
-        result, _ = dry_run_near_maxmemory(node, source, url, "--types", "all")
-    assert (result["hashes"], result["strings"]) == (40, 40)
+def test_results_of_incrbyfloat_are_rounded_and_reported(node, tmp_path):
+    exact = {"short": "9.5"}
+    texts = {"padded": "01.0000000000001", "zeros": "1.00000000000010", "plus": "+1.0000000000001"}
+    floats = {"sum": ("1000.09999999999999998", b"1000.1"), "whole": ("-999.99999999999999994", b"-1000"),
+              "long": ("1234567890123456789.12345678901234567", b"1234567890123456789.123456789012")}
+    with redis_server(tmp_path, db=0) as (source, url):
+        source.mset({**exact, **texts, **{name: text for name, (text, _) in floats.items()}})
+        assert "would round 3 to 12 decimal places" in out("import", url, "--types", "decimal", "--dry-run", node=node)
+        report = json.loads(out("import", url, "--types", "counter,decimal", "--json", node=node))
+        assert (report["decimals"], report["rounded"]["keys"], report["skipped"][0]["keys"]) == (4, 3, len(texts))
+        assert contents(node.redis()) == {b"short": b"9.5", **{name.encode(): floats[name][1] for name in floats}}
+        assert "round" not in out("import", url, "--types", "all", node=node)
+        assert contents(node.redis()) == contents(source)

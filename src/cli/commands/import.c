@@ -4,10 +4,12 @@
 #include "cli/commands/saving.h"
 #include "cli/transfer/import_redis.h"
 #include "cli/transfer/loader.h"
+#include "cli/transfer/row_history.h"
 #include "cli/transfer/row_reader.h"
 #include "cli/verbs.h"
 #include "command/glob.h"
 #include "os/clock.h"
+#include "os/entropy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,10 +27,12 @@ struct import {
     int fd;
     uint64_t size;  /* for the progress display; 0: unknown */
     uint64_t limit; /* bytes to read: the second pass stops where the first did */
-    bool is_validated, writes, needs_resp;
+    bool is_validated, needs_resp;
+    bool loads, writes; /* this pass gives its rows to the loader; ... which is not a dry run */
     uint32_t databases; /* a bit for each that the file names */
     uint64_t rows, expired, zeros, unselected;
     struct input input;
+    struct row_history history;
     struct loader loader;
 };
 
@@ -60,9 +64,11 @@ static bool take_row(void *context, const struct row *parsed)
         m->expired++;
         return true;
     }
+    const bool may_conflict = m->arguments.sets || m->arguments.is_dry_run; /* the node refuses a wrong increment */
+    if (may_conflict && !m->is_validated && !row_history_add(&m->history, &m->input, &row)) return false;
     m->rows++;
     m->needs_resp |= !loader_is_plain(&m->loader, &row);
-    return !m->writes || loader_add(&m->loader, &row);
+    return !m->loads || loader_add(&m->loader, &row);
 }
 
 static bool fail_io(const struct import *m)
@@ -104,10 +110,29 @@ static bool read_pass(struct import *m)
     row_reader_init(&reader, &m->input, m->arguments.encoding);
     const bool ok = feed(m, &reader);
     row_reader_release(&reader);
+    row_history_release(&m->history);
     output_progress(NULL);
     if (m->input.error[0])
         output_complain(m->out, "%s, %s %" PRIu64 ": %s%s", m->name, row_unit(m->input.has_items), m->input.line,
                         m->input.error, m->writes ? "" : " (nothing was imported)");
+    return ok;
+}
+
+static struct loader loader_of(const struct import *m, enum loader_mode mode)
+{
+    return (struct loader){ .options = m->options, .out = m->out, .mode = mode, .sets = m->arguments.sets };
+}
+
+/* Checks the rows against each other and against the node. */
+static bool check_pass(struct import *m, enum loader_mode mode)
+{
+    m->loader = loader_of(m, mode);
+    m->loads = true;
+    bool ok = loader_open(&m->loader);
+    if (m->loader.is_offline && mode == LOADER_DRY_RUN)
+        output_complain(m->out, "warning: " LOADER_OFFLINE_WARNING ": %s", m->loader.node.failure.text);
+    ok = loader_close(&m->loader, ok && read_pass(m));
+    if (m->loader.refused > 0 && mode == LOADER_VALIDATE) output_complain(m->out, "nothing was imported");
     return ok;
 }
 
@@ -117,16 +142,16 @@ static bool import_file(struct import *m)
     if (m->fd < 0 || fstat(m->fd, &about) != 0) return fail_io(m);
     const off_t start = S_ISREG(about.st_mode) ? lseek(m->fd, 0, SEEK_CUR) : -1;
     if (start >= 0 && about.st_size > start) m->size = (uint64_t)(about.st_size - start);
-    if (m->arguments.is_dry_run) return read_pass(m);
+    if (m->arguments.is_dry_run) return check_pass(m, LOADER_DRY_RUN);
     if (start >= 0) {
-        if (!read_pass(m)) return false;
+        if (!(m->arguments.sets ? check_pass(m, LOADER_VALIDATE) : read_pass(m))) return false;
         if (m->rows == 0) return true;
         if (lseek(m->fd, start, SEEK_SET) < 0) return fail_io(m);
         m->is_validated = true;
-    } else {
-        m->loader.batch_rows = LOADER_SMALL_BATCH_ROWS;
     }
-    m->writes = loader_open(&m->loader) && (!m->needs_resp || loader_require_resp(&m->loader));
+    m->loader = loader_of(m, LOADER_WRITE);
+    if (!m->is_validated) m->loader.batch_rows = LOADER_SMALL_BATCH_ROWS;
+    m->loads = m->writes = loader_open(&m->loader) && (!m->needs_resp || loader_require_resp(&m->loader));
     interruptions_note();
     return loader_close(&m->loader, m->writes && read_pass(m));
 }
@@ -135,11 +160,13 @@ static void report(const struct import *m)
 {
     struct buffer *text = &m->out->text;
     const char *action = m->arguments.sets ? "set" : "added";
+    const uint64_t overwritten = m->history.overwritten;
     if (m->out->json) {
         buffer_printf(text, "{\"%s\":%" PRIu64, action, m->rows);
         if (m->expired > 0) buffer_printf(text, ",\"expired\":%" PRIu64, m->expired);
         if (m->zeros > 0) buffer_printf(text, ",\"zeros\":%" PRIu64, m->zeros);
         if (m->unselected > 0) buffer_printf(text, ",\"other_types\":%" PRIu64, m->unselected);
+        if (overwritten > 0) buffer_printf(text, ",\"overwritten\":%" PRIu64, overwritten);
         buffer_text(text, m->arguments.is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
     } else {
         const char *verb = m->arguments.is_dry_run ? "would be" : m->rows == 1 ? "was" : "were";
@@ -148,6 +175,7 @@ static void report(const struct import *m)
             buffer_printf(text, "skipped %" PRIu64 ": adding 0 creates no counter; --set does\n", m->zeros);
         if (m->expired > 0) buffer_printf(text, "skipped %" PRIu64 ": already expired\n", m->expired);
         if (m->unselected > 0) buffer_printf(text, "skipped %" PRIu64 ": not among --types\n", m->unselected);
+        if (overwritten > 0) buffer_printf(text, "overwritten by a later row: %" PRIu64 "\n", overwritten);
     }
 }
 
@@ -163,7 +191,8 @@ int verb_import(const struct options *o, struct output *out)
         output_complain(out, "the URL must start with redis:// or rediss://");
         return EXIT_FAILED;
     }
-    m.loader = (struct loader){ .options = o, .out = out, .sets = m.arguments.sets };
+    m.loader = loader_of(&m, LOADER_WRITE);
+    m.history = (struct row_history){ .seed = entropy_u64(), .sets = m.arguments.sets };
     const bool ok = import_file(&m);
     if (!is_stdin && m.fd >= 0) (void)close(m.fd); /* it was only read */
     if (ok)

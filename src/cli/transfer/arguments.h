@@ -8,7 +8,7 @@
 #include "cli/transfer/row.h"
 
 #define IMPORT_OPTIONS                                                                                                 \
-    "  --dry-run         validate and count, but write nothing\n"                                                      \
+    "  --dry-run         check the rows, also against the node, but write nothing\n"                                   \
     "  --match PATTERN   only keys that match this glob pattern\n"                                                     \
     "  --set             replace values instead of adding to them (always on for Redis and with --types)\n"            \
     "  --format FORMAT   jsonl, csv or tsv (default: detect); only tsv has the escapes \\\\ and \\xHH\n"               \

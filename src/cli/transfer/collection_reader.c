@@ -2,9 +2,11 @@
 #include "cli/transfer/collection_reader.h"
 
 #define GROUP_FIELDS 1000
+#define MEMBER_MEMORY_BYTES_MAX 2048 /* what Redis needs for a member of NAME_BYTES_MAX, with a margin */
 #define FIELD_WITHOUT_TTL (-1)
 #define SKIP_LONG_FIELD "hash with a field name over 1024 bytes"
 #define SKIP_LONG_MEMBER "set or sorted set with a member over 1024 bytes"
+#define SKIP_HUGE_MEMBER "set or sorted set that seems to have a member over 1 MiB"
 #define SKIP_LONG_VALUE "hash with a value over 512 KiB"
 
 static const struct {
@@ -43,17 +45,49 @@ static int64_t read_length(struct pipeline *p)
     return length;
 }
 
-static bool fits_group(const struct scanned_collection *key)
+static void request_size(const struct collection_reader *r, const struct scanned_collection *key)
+{
+    struct pipeline *p = r->server;
+    if (commands[r->type].length) {
+        pipeline_command(p, commands[r->type].length, 1);
+        pipeline_bytes(p, key->name);
+    }
+    if (r->is_quipu) return;
+    pipeline_command(p, "MEMORY", 4);
+    pipeline_bytes(p, bytes_of_text("USAGE"));
+    pipeline_bytes(p, key->name);
+    pipeline_bytes(p, bytes_of_text("SAMPLES"));
+    pipeline_integer(p, GROUP_FIELDS); /* exact for any collection that fits a group */
+}
+
+/* Redis cannot tell the length of a member without sending it. A table that has just lost most of its members looks
+ * like a huge member too, so the size decides only where reading could evict keys. */
+static void read_size(const struct collection_reader *r, struct scanned_collection *key)
+{
+    key->length = commands[r->type].length ? read_length(r->server) : -1;
+    key->bytes = r->is_quipu ? 0 : read_length(r->server);
+    if (r->may_evict && r->type != DATA_HASH && key->length >= 0 && key->bytes > REPLY_BYTES_WANTED &&
+        (key->bytes - REPLY_BYTES_WANTED) / MEMBER_MEMORY_BYTES_MAX > key->length)
+        skip(key, SKIP_HUGE_MEMBER);
+}
+
+static bool has_few_members(const struct scanned_collection *key)
 {
     return key->length >= 0 && key->length <= GROUP_FIELDS;
+}
+
+static bool fits_group(const struct scanned_collection *key)
+{
+    return has_few_members(key) && key->bytes >= 0 && key->bytes <= REPLY_BYTES_WANTED;
 }
 
 static struct group next_group(struct scanned_collection *begin, const struct scanned_collection *end)
 {
     struct group g = { .begin = begin, .end = begin + 1 };
-    int64_t fields = begin->length;
-    while (fits_group(begin) && g.end < end && fits_group(g.end) && fields + g.end->length <= GROUP_FIELDS)
-        fields += g.end++->length;
+    int64_t fields = begin->length, bytes = begin->bytes;
+    while (fits_group(begin) && g.end < end && fits_group(g.end) && (fields += g.end->length) <= GROUP_FIELDS &&
+           (bytes += g.end->bytes) <= REPLY_BYTES_WANTED)
+        g.end++;
     return g;
 }
 
@@ -263,7 +297,7 @@ static bool read_together(struct collection_reader *r, const struct group *g)
 static bool read_group(struct collection_reader *r, struct group *g)
 {
     const bool measures = r->type == DATA_HASH && !r->is_quipu;
-    g->has_short_values = !measures || fits_group(g->begin);
+    g->has_short_values = r->is_quipu || (measures ? has_few_members(g->begin) : fits_group(g->begin));
     if (g->has_short_values && measures) read_field_names(r->server, g);
     if (g->has_short_values && measures) measure_values(r, g);
     release_replies(g);
@@ -275,12 +309,8 @@ static bool read_group(struct collection_reader *r, struct group *g)
 
 bool collection_reader_run(struct collection_reader *r, struct scanned_collection *keys, size_t count)
 {
-    const char *length = commands[r->type].length;
-    for (size_t i = 0; length && i < count; i++) {
-        pipeline_command(r->server, length, 1);
-        pipeline_bytes(r->server, keys[i].name);
-    }
-    for (size_t i = 0; i < count; i++) keys[i].length = length ? read_length(r->server) : -1;
+    for (size_t i = 0; i < count; i++) request_size(r, &keys[i]);
+    for (size_t i = 0; i < count; i++) read_size(r, &keys[i]);
     for (struct group g = { .end = keys }; g.end < keys + count;) {
         g = next_group(g.end, keys + count);
         if (!read_group(r, &g)) return false;

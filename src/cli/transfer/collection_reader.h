@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* collection_reader: reads hashes, sorted sets, sets and meters, without making the server send large values.
  *
- * Redis counts unread replies toward maxmemory and evicts keys to make room for them. So hashes are read in groups of
- * at most 1,000 fields, and only after HSTRLEN has shown that every value is short. A hash with more fields, or one
- * that the user may not measure, is read alone: the first page has one field, and no later page asks for more fields
- * than have been found to be valid, or for more than about 1 MiB. A collection is held in memory until all of it is
- * valid. */
+ * Redis counts unread replies toward maxmemory and evicts keys to make room for them. So collections of every type
+ * are measured first, and read in groups of at most 1,000 members and 1 MiB. A larger one, or one that the user may not
+ * measure, is read alone: the first page has one member, and no later page asks for more members than have been found
+ * to be valid, or for more than about 1 MiB. Where the sizes show a value or member that cannot be copied, the
+ * collection is skipped unread. A collection is held in memory until all of it is valid. */
 #ifndef QUIPU_CLI_TRANSFER_COLLECTION_READER_H
 #define QUIPU_CLI_TRANSFER_COLLECTION_READER_H
 
@@ -33,6 +33,7 @@ struct scanned_collection {
     int64_t longest_ttl_ms; /* of the fields that expire */
 
     int64_t length;    /* in members; -1: not known */
+    int64_t bytes;     /* in the memory of Redis; -1: not known */
     redisReply *reply; /* the field names, then the current page */
 };
 
@@ -44,6 +45,7 @@ struct collection_reader {
     enum data_type type; /* of all the collections */
     bool takes_text;     /* otherwise a hash is skipped unless all its values are integers */
     bool is_quipu;       /* it evicts nothing, and no field has a TTL */
+    bool may_evict;
     enum field_ttls field_ttls;
 };
 

@@ -189,14 +189,19 @@ static bool read_number(struct input *in, const char *what, struct bytes text, s
     return !reason || input_reject(in, what, text, reason);
 }
 
+static const char *missing_value_reason(const struct input *in, const struct row *row)
+{
+    if (!in->reads_all_types) return "has no value; " INPUT_TYPES_HINT;
+    return row->type == DATA_STRING ? "has no value; a string, also an empty one, belongs in the column text"
+                                    : "has no value";
+}
+
 static bool read_numbers(struct input *in, const struct bytes *cells, struct value_room *room, struct row *row)
 {
     const struct bytes value = cells[COLUMN_VALUE], copy = cells[COLUMN_VALUE_STRING];
     struct row copied = *row;
     struct cell_number copy_room;
-    if (value.len == 0 && copy.len == 0)
-        return input_reject(in, "the name", row->name,
-                            in->reads_all_types ? "has no value" : "has no value; " INPUT_TYPES_HINT);
+    if (value.len == 0 && copy.len == 0) return input_reject(in, "the name", row->name, missing_value_reason(in, row));
     if (!read_number(in, "the value", value.len > 0 ? value : copy, &room->number, row)) return false;
     if (copy.len == 0) return true;
     if (!read_number(in, "value_string", copy, &copy_room, &copied)) return false;
@@ -212,7 +217,9 @@ static enum column text_column(const struct input *in, const struct bytes *cells
     if (cells[COLUMN_VALUE].len > 0) return row->type == DATA_STRING ? COLUMN_VALUE : COLUMN_IGNORED;
     const bool may_be_empty = row->type == DATA_STRING || row->type == DATA_HASH || in->format == FILE_JSONL;
     if (may_be_empty && cells[COLUMN_TEXT].ptr && cells[COLUMN_VALUE_STRING].len == 0) return COLUMN_TEXT;
-    return row->type == DATA_STRING && cells[COLUMN_VALUE].ptr ? COLUMN_VALUE : COLUMN_IGNORED;
+    /* JSON tells an empty value from a missing one. In a table, the text may have been in a column that is gone. */
+    const bool has_empty_value = in->format == FILE_JSONL && cells[COLUMN_VALUE].ptr;
+    return row->type == DATA_STRING && has_empty_value ? COLUMN_VALUE : COLUMN_IGNORED;
 }
 
 static bool read_text(struct input *in, const struct bytes *cells, enum column column, struct buffer *room,

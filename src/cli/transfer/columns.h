@@ -34,7 +34,8 @@ enum input_warning {
     WARN_NOT_UTF8,
     WARN_TOTAL,
     WARN_DELIMITER,
-    WARN_NULL
+    WARN_NULL,
+    WARN_REPEATED
 };
 
 #define INPUT_ERROR_BYTES 512

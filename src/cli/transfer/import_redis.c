@@ -189,12 +189,13 @@ static bool check_role(struct migration *m, struct pipeline *p, enum redis_role 
     return true;
 }
 
-/* Whether the open server has all of its data. This runs before anything is written, and after the server's scan. */
+/* Whether the open server has all of its data. This runs before anything is written, and around its scan. */
 static bool check_server(struct migration *m, size_t at)
 {
     struct pipeline *p = &m->scanner.details; /* the connection that was used last */
     struct redis_status status;
     const bool ok = redis_status_read(&status, p) && check_role(m, p, status.role);
+    m->scanner.may_evict = status.may_evict;
     if (ok) warn_of_other_databases(m, &status);
     redis_status_release(&status);
     if (!ok || m->cluster.map.count == 0) return ok;
@@ -220,7 +221,7 @@ static bool copy_row(void *context, const struct row *row)
     struct migration *m = context;
     struct row moved = *row;
     moved.db = m->target_db;
-    return m->arguments->is_dry_run || loader_add(&m->loader, &moved);
+    return loader_add(&m->loader, &moved);
 }
 
 /* TTLs are relative, so rows must not wait long for a full batch when few keys match. */
@@ -236,8 +237,8 @@ static bool copy_servers(struct migration *m)
 {
     bool ok = true;
     for (size_t at = 0; ok && at < server_count(m); at++)
-        ok = open_server_at(m, at) && scanner_run(&m->scanner, m->url.db) && check_server(m, at) &&
-             loader_flush(&m->loader);
+        ok = open_server_at(m, at) && check_server(m, at) && scanner_run(&m->scanner, m->url.db) &&
+             check_server(m, at) && loader_flush(&m->loader);
     if (m->scanner.may_lack_field_ttls)
         warn(m, "the source refused HPTTL, so hash fields with their own TTL may have been copied without it");
     return ok;
@@ -248,6 +249,14 @@ static bool copy_servers(struct migration *m)
 static bool is_other_type(enum data_type type)
 {
     return type != DATA_COUNTER && type != DATA_HASH;
+}
+
+static void write_changed_keys(struct buffer *text, const char *name, const struct skipped *changed)
+{
+    if (changed->keys == 0) return;
+    buffer_printf(text, ",\"%s\":{\"keys\":%" PRIu64 ",\"example\":", name, changed->keys);
+    json_write_text(text, bytes_of_text(changed->example));
+    buffer_u8(text, '}');
 }
 
 static void report_json(const struct migration *m, struct buffer *text)
@@ -269,11 +278,8 @@ static void report_json(const struct migration *m, struct buffer *text)
     for (enum data_type type = 0; s->types && type < DATA_TYPES_COUNT; type++)
         if (is_other_type(type)) buffer_printf(text, ",\"%ss\":%" PRIu64, data_type_name(type), s->keys[type]);
     if (m->cluster.map.count > 0) buffer_printf(text, ",\"primaries\":%zu", m->cluster.map.count);
-    if (s->field_ttls.keys > 0) {
-        buffer_printf(text, ",\"field_ttls_dropped\":{\"keys\":%" PRIu64 ",\"example\":", s->field_ttls.keys);
-        json_write_text(text, bytes_of_text(s->field_ttls.example));
-        buffer_u8(text, '}');
-    }
+    write_changed_keys(text, "field_ttls_dropped", &s->field_ttls);
+    write_changed_keys(text, "rounded", &s->rounded);
     text->failed |= m->warnings.failed;
     if (m->warnings.len > 0) buffer_printf(text, ",\"warnings\":[%.*s]", (int)m->warnings.len, m->warnings.ptr);
     buffer_text(text, m->arguments->is_dry_run ? ",\"dry_run\":true}\n" : "}\n");
@@ -299,6 +305,9 @@ static void report_text(const struct migration *m, struct buffer *text)
         buffer_printf(text, "%s the TTLs of single fields in %" PRIu64 " %s, such as \"%s\"\n",
                       is_dry_run ? "would drop" : "dropped", s->field_ttls.keys,
                       s->field_ttls.keys == 1 ? "hash" : "hashes", s->field_ttls.example);
+    if (s->rounded.keys > 0)
+        buffer_printf(text, "%s %" PRIu64 " to %d decimal places, such as \"%s\"\n",
+                      is_dry_run ? "would round" : "rounded", s->rounded.keys, DECIMAL_PLACES, s->rounded.example);
     if (m->cluster.map.count > 1)
         buffer_printf(text, "read all %zu primaries of the Redis Cluster\n", m->cluster.map.count);
 }
@@ -306,8 +315,8 @@ static void report_text(const struct migration *m, struct buffer *text)
 static bool migrate(struct migration *m)
 {
     const bool is_dry_run = m->arguments->is_dry_run;
-    const bool starts =
-        inspect_source(m) && (is_dry_run || (loader_open(&m->loader) && loader_require_resp(&m->loader)));
+    const bool starts = inspect_source(m) && loader_open(&m->loader) && loader_require_resp(&m->loader);
+    if (m->loader.is_offline) warn(m, LOADER_OFFLINE_WARNING ": %.400s", m->loader.node.failure.text);
     interruptions_note();
     bool ok = starts && copy_servers(m);
     scanner_close(&m->scanner, m->out);
@@ -331,8 +340,12 @@ int import_redis(const struct options *o, const struct transfer_arguments *argum
                      .context = &m,
                      .match = arguments->match,
                      .types = o->types,
+                     .rounds_floats = !data_types_have(o->types, DATA_STRING),
                      .progress = { .what = "scanned", .unit = "keys", .began_ms = clock_ms() } },
-        .loader = { .options = o, .out = out, .sets = true },
+        .loader = { .options = o,
+                    .out = out,
+                    .mode = arguments->is_dry_run ? LOADER_DRY_RUN : LOADER_WRITE,
+                    .sets = true },
     };
     int status = EXIT_USAGE;
     const char *reason = redis_url_parse(arguments->source, &m.url);

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "cli/ask.h"
+#include "cli/transfer/type_check.h"
 #include "http/json.h"
 #include "os/text.h"
 
@@ -27,33 +28,53 @@ static bool has_expiry(const struct row *row)
 
 static void report_refusal(struct loader *l)
 {
-    const struct row *first = l->refusal.first, *last = l->refusal.last;
-    char name[128], place[64] = "";
-    if (!first) return;
-    text_show(first->name, name, sizeof name);
-    if (first == last) {
-        if (first->line > 0) snprintf(place, sizeof place, "%s %" PRIu64 ": ", row_unit(l->has_items), first->line);
-        output_complain(l->out, "%s%s was not %s: %s", place, name, past_tense(l), l->refusal.reason);
-    } else {
-        if (first->line > 0)
-            snprintf(place, sizeof place, "%ss %" PRIu64 " to %" PRIu64 ": ", row_unit(l->has_items), first->line,
-                     last->line);
-        output_complain(l->out, "%s%s and %td more were not %s: %s", place, name, last - first, past_tense(l),
-                        l->refusal.reason);
-    }
-    l->refusal.first = NULL;
+    const uint64_t count = l->refusal.count, first = l->refusal.first_line;
+    const char *verb = l->mode == LOADER_DRY_RUN ? "would not be" : count == 1 ? "was not" : "were not";
+    char place[64] = "", more[48] = "";
+    if (count == 0) return;
+    if (first > 0 && count == 1) snprintf(place, sizeof place, "%s %" PRIu64 ": ", row_unit(l->has_items), first);
+    if (first > 0 && count > 1)
+        snprintf(place, sizeof place, "%ss %" PRIu64 " to %" PRIu64 ": ", row_unit(l->has_items), first,
+                 l->refusal.last_line);
+    if (count > 1) snprintf(more, sizeof more, " and %" PRIu64 " more", count - 1);
+    output_complain(l->out, "%s%s%s %s %s: %s", place, l->refusal.name, more, verb, past_tense(l), l->refusal.reason);
+    l->refusal.count = 0;
 }
 
 static void refuse(struct loader *l, struct row *row, const char *reason)
 {
-    if (!l->refusal.first || l->refusal.last + 1 != row || strcmp(reason, l->refusal.reason) != 0) {
+    if (l->refusal.count == 0 || l->refusal.next != row || strcmp(reason, l->refusal.reason) != 0) {
         report_refusal(l);
-        l->refusal.first = row;
+        l->refusal.first_line = row->line;
+        text_show(row->name, l->refusal.name, sizeof l->refusal.name);
         snprintf(l->refusal.reason, sizeof l->refusal.reason, "%s", reason);
     }
-    l->refusal.last = row;
+    l->refusal.next = row + 1;
+    l->refusal.last_line = row->line;
+    l->refusal.count++;
     l->refused++;
-    row->expires_at_ms = row->ttl_ms = 0; /* for expire_collections */
+    row->is_omitted = true;
+}
+
+/* Checks */
+
+/* A file stops, so that it can be resumed. A copy from a server is repeated as a whole. */
+static void refuse_after_check(void *context, struct row *row, const char *reason)
+{
+    struct loader *l = context;
+    refuse(l, row, reason);
+    l->tolerated += l->mode != LOADER_WRITE || row->line == 0;
+}
+
+static bool check_batch(struct loader *l, struct row_batch *batch)
+{
+    const struct row_objector objector = { refuse_after_check, l };
+    if (l->mode == LOADER_WRITE && !l->sets) return true;
+    const bool ok = type_check_rows(&l->node, batch->rows, batch->count, l->sets, objector) &&
+                    meter_check_rows(&l->meters, &l->node, batch->rows, batch->count, objector);
+    report_refusal(l);
+    if (!ok) output_complain(l->out, "%s", l->node.failure.text);
+    return ok;
 }
 
 /* RESP */
@@ -114,6 +135,7 @@ static void queue_member(struct loader *l, const struct row *row)
 static void read_result(struct loader *l, struct row *row)
 {
     int64_t deleted;
+    if (row->is_omitted) return;
     if (row->starts_key && !pipeline_expect_integer(&l->node, "DEL", &deleted)) return;
     redisReply *reply = pipeline_read(&l->node);
     if (!reply) return;
@@ -126,12 +148,16 @@ static void read_result(struct loader *l, struct row *row)
     freeReplyObject(reply);
 }
 
+static bool has_collection_ttl(const struct row *row)
+{
+    return !row->is_omitted && !data_type_is_scalar(row->type) && has_expiry(row);
+}
+
 /* Whether this is the last of consecutive rows that give one collection a TTL. */
 static bool sets_collection_ttl(const struct row *row, const struct row *end)
 {
     const struct row *next = row + 1;
-    if (data_type_is_scalar(row->type) || !has_expiry(row)) return false;
-    return next == end || data_type_is_scalar(next->type) || !has_expiry(next) || !bytes_equal(next->name, row->name);
+    return has_collection_ttl(row) && (next == end || !has_collection_ttl(next) || !bytes_equal(next->name, row->name));
 }
 
 /* Runs after the fields are acknowledged. Otherwise a refused field could put its TTL on a counter of the same name. */
@@ -231,28 +257,39 @@ static bool post_increments(struct loader *l)
 
 /* Batches */
 
+static void clear(struct row_batch *batch)
+{
+    batch->count = 0;
+    buffer_clear(&batch->names);
+}
+
 static bool complete_sent(struct loader *l)
 {
     if (l->sent.count == 0) return !l->failed;
     const bool is_acknowledged = l->uses_http ? post_increments(l) : read_results(l);
     report_refusal(l);
     if (is_acknowledged) l->acknowledged_line = l->sent.rows[l->sent.count - 1].line;
-    l->sent.count = 0;
-    buffer_clear(&l->sent.names);
-    l->failed = !is_acknowledged || l->refused > 0;
+    clear(&l->sent);
+    l->failed = !is_acknowledged || l->refused > l->tolerated;
     return !l->failed;
 }
 
 static bool send_batch(struct loader *l)
 {
     if (l->filling.count == 0) return true;
-    if (!complete_sent(l) || (!l->uses_http && !prepare(l, l->filling.rows[0].db))) return false;
+    if (!complete_sent(l)) return false;
+    if (!l->uses_http && !(prepare(l, l->filling.rows[0].db) && check_batch(l, &l->filling))) return false;
+    if (l->mode != LOADER_WRITE) {
+        clear(&l->filling);
+        return true;
+    }
     const struct row_batch empty = l->sent;
     l->sent = l->filling;
     l->filling = empty;
     if (l->uses_http) return complete_sent(l);
     for (size_t i = 0; i < l->sent.count; i++) {
-        (data_type_is_scalar(l->sent.rows[i].type) ? queue_scalar : queue_member)(l, &l->sent.rows[i]);
+        const struct row *row = &l->sent.rows[i];
+        if (!row->is_omitted) (data_type_is_scalar(row->type) ? queue_scalar : queue_member)(l, row);
         if (i % LOADER_SMALL_BATCH_ROWS == 0 && !pipeline_flush(&l->node)) break; /* lets the node start */
     }
     return pipeline_flush(&l->node) || complete_sent(l);
@@ -280,8 +317,9 @@ bool loader_open(struct loader *l)
     if (connect_node(l)) return true;
     l->uses_http = l->node.needs_http;
     l->batch_rows = LOADER_SMALL_BATCH_ROWS;
-    if (!l->uses_http) output_complain(l->out, "%s", l->node.failure.text);
-    return l->uses_http;
+    l->is_offline = !l->uses_http && l->mode != LOADER_WRITE;
+    if (!l->uses_http && !l->is_offline) output_complain(l->out, "%s", l->node.failure.text);
+    return l->uses_http || l->is_offline;
 }
 
 bool loader_is_plain(const struct loader *l, const struct row *row)
@@ -300,6 +338,7 @@ bool loader_require_resp(const struct loader *l)
 bool loader_add(struct loader *l, const struct row *row)
 {
     struct row_batch *batch = &l->filling;
+    if (l->is_offline) return true;
     if (!loader_is_plain(l, row) && !loader_require_resp(l)) return false;
     if (batch->count > 0 && batch->rows[0].db != row->db && !send_batch(l)) return false;
     REQUIRE(row->name.len <= NAME_BYTES_MAX && row->field.len <= NAME_BYTES_MAX && row->text.len <= TEXT_BYTES_MAX);
@@ -336,9 +375,13 @@ bool loader_close(struct loader *l, bool is_complete)
 {
     is_complete = is_complete && send_batch(l);
     is_complete = complete_sent(l) && is_complete;
-    if (l->old_buckets > 0)
-        output_complain(l->out, "warning: dropped %" PRIu64 " meter bucket%s beyond the node's retention",
-                        l->old_buckets, output_plural(l->old_buckets));
+    if (is_complete) meter_check_finish(&l->meters, (struct row_objector){ refuse_after_check, l });
+    report_refusal(l);
+    is_complete &= l->refused == 0;
+    const uint64_t old_buckets = l->mode == LOADER_DRY_RUN ? l->meters.expired : l->old_buckets;
+    if (old_buckets > 0)
+        output_complain(l->out, "warning: %s %" PRIu64 " meter bucket%s beyond the node's retention",
+                        l->mode == LOADER_DRY_RUN ? "would drop" : "dropped", old_buckets, output_plural(old_buckets));
     if (!is_complete && l->acknowledged_line > 0) report_resumption(l);
     pipeline_close(&l->node);
     mem_free(l->filling.rows);

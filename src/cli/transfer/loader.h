@@ -3,12 +3,15 @@
  *
  * No batch is sent before the previous one is acknowledged, and none is retried, so after a failure the loader can say
  * which lines were applied. If the address turns out to be an HTTP proxy, plain increments go through /v1/increments.
- */
+ *
+ * Before a batch replaces values, it is checked against the node (type_check.h, meter_check.h). A dry run does only
+ * that, and also for increments, which the node would refuse by itself. */
 #ifndef QUIPU_CLI_TRANSFER_LOADER_H
 #define QUIPU_CLI_TRANSFER_LOADER_H
 
 #include "cli/options.h"
 #include "cli/output.h"
+#include "cli/transfer/meter_check.h"
 #include "cli/transfer/pipeline.h"
 #include "cli/transfer/row.h"
 
@@ -20,24 +23,37 @@ struct row_batch {
     struct buffer names; /* allocated once, because the rows point into it */
 };
 
+enum loader_mode {
+    LOADER_WRITE,
+    LOADER_DRY_RUN,
+    LOADER_VALIDATE, /* a dry run that leaves the warnings to the write that follows */
+};
+
 struct loader {
     const struct options *options;
     const struct output *out;
+    enum loader_mode mode;
     bool sets;
     size_t batch_rows; /* 0: the default */
 
     struct pipeline node;
     bool uses_http, failed;
-    bool has_items; /* as the rows say */
+    bool is_offline; /* a dry run without a node; node.failure says why */
+    bool has_items;  /* as the rows say */
     uint32_t db;
     struct row_batch filling, sent;
     uint64_t acknowledged_line, refused;
+    uint64_t tolerated;   /* refused rows that do not stop the loader, so that it can name all of them */
     uint64_t old_buckets; /* of meters, which the node has dropped */
+    struct meter_check meters;
     struct {
-        const struct row *first, *last;
-        char reason[256];
+        const struct row *next; /* only compared */
+        uint64_t count, first_line, last_line;
+        char name[128], reason[256];
     } refusal; /* consecutive rows with the same error, not yet reported */
 };
+
+#define LOADER_OFFLINE_WARNING "the rows were not checked against the node"
 
 /* False after a message. */
 MUST_USE bool loader_open(struct loader *l);

@@ -5,6 +5,7 @@ static void read_info(struct redis_status *status, const char *info)
 {
     status->is_quipu = strstr(info, "\nquipu_version:");
     status->is_cluster = !status->is_quipu && strstr(info, "\ncluster_enabled:1");
+    status->may_evict = !strstr(info, "\nmaxmemory:0\r") && !strstr(info, "\nmaxmemory_policy:noeviction");
     if (status->is_quipu || !strstr(info, "\nrole:slave"))
         status->role = ROLE_PRIMARY;
     else if (strstr(info, "\nmaster_link_status:up"))
@@ -29,7 +30,7 @@ static void read_hello(struct redis_status *status, const redisReply *hello)
 
 bool redis_status_read(struct redis_status *status, struct pipeline *p)
 {
-    *status = (struct redis_status){ .role = ROLE_UNKNOWN };
+    *status = (struct redis_status){ .role = ROLE_UNKNOWN, .may_evict = true };
     pipeline_command(p, "INFO", 0);
     redisReply *reply = pipeline_read(p);
     if (reply && reply->type == REDIS_REPLY_STRING) {

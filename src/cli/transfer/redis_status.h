@@ -17,6 +17,7 @@ enum redis_role {
 struct redis_status {
     enum redis_role role;
     bool is_cluster, is_quipu;
+    bool may_evict;   /* also if that is not known */
     redisReply *info; /* NULL if the server refused INFO */
 };
 

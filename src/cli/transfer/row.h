@@ -23,6 +23,7 @@ struct row {
     bool has_db, has_text;
     bool is_item;    /* from a file that is counted in JSON objects, not lines */
     bool starts_key; /* the first row of a complete collection */
+    bool is_omitted; /* by the loader: it is refused, or would change nothing */
 };
 
 static inline void row_set_value(struct row *row, struct bytes value)
@@ -36,6 +37,12 @@ static inline const char *row_unit(bool is_item)
 {
     return is_item ? "item" : "line";
 }
+
+/* Where the checks of a batch report. The callback sets is_omitted. */
+struct row_objector {
+    void (*refuse)(void *context, struct row *row, const char *reason);
+    void *context;
+};
 
 /* The row is valid during the call. False stops the producer; the consumer reports the reason. */
 typedef bool row_consumer(void *context, const struct row *row);

@@ -6,8 +6,12 @@
 #include "command/hyperloglog.h"
 #include "os/text.h"
 
+#include <ctype.h>
+
 #define PAGE_KEYS 1000
 #define TTL_NONE (-1)
+#define FLOAT_PLACES_MAX 17
+#define FLOAT_BYTES_MAX (DECIMAL_TEXT_BYTES_MAX - DECIMAL_PLACES + FLOAT_PLACES_MAX)
 #define SKIP_TEXT "string that is not a 64-bit integer"
 #define SKIP_LONG_TEXT "string over 512 KiB"
 
@@ -90,12 +94,31 @@ static void ask_about(struct scanner *s, const struct key_page *page, enum key_s
 
 /* Strings */
 
+/* Redis prints a long double with up to 17 places, and without an exponent or trailing zeroes. False for any other
+ * text, and for one that needs no rounding. */
+static bool round_float(struct bytes text, decimal *ret_number)
+{
+    const uint8_t *point = text.len > 0 ? memchr(text.ptr, '.', text.len) : NULL;
+    if (!point) return false;
+    const size_t sign = text.ptr[0] == '-', whole = (size_t)(point - text.ptr) - sign,
+                 places = text.len - sign - whole - 1;
+    if (whole == 0 || places <= DECIMAL_PLACES || places > FLOAT_PLACES_MAX) return false;
+    if ((whole > 1 && text.ptr[sign] == '0') || text.ptr[text.len - 1] == '0') return false;
+    for (size_t i = sign; i < text.len; i++)
+        if (!isdigit(text.ptr[i]) && text.ptr + i != point) return false;
+    return decimal_parse(text, ret_number) == ERR_OK;
+}
+
 static bool emit_string(struct scanner *s, struct scanned_key *key, struct bytes value)
 {
-    if (!select_type(s, key,
-                     hll_parse(value, NULL) == ERR_OK ? DATA_HYPERLOGLOG
-                                                      : data_type_of_form(value_of_bytes(value).form)))
-        return true;
+    decimal number;
+    struct decimal_text room;
+    const bool is_rounded = s->rounds_floats && round_float(value, &number);
+    enum data_type type = is_rounded ? DATA_DECIMAL : data_type_of_form(value_of_bytes(value).form);
+    if (hll_parse(value, NULL) == ERR_OK) type = DATA_HYPERLOGLOG;
+    if (!select_type(s, key, type)) return true;
+    if (is_rounded) value = decimal_format(number, &room);
+    if (is_rounded && s->rounded.keys++ == 0) text_show(key->name, s->rounded.example, sizeof s->rounded.example);
     struct row row = row_of(s, key);
     row_set_value(&row, value);
     row.starts_key = key->type == DATA_HYPERLOGLOG;
@@ -106,7 +129,7 @@ static bool emit_string(struct scanner *s, struct scanned_key *key, struct bytes
 /* Whether a string of this length can have a selected type. */
 static bool may_be_selected(const struct scanner *s, const struct scanned_key *key)
 {
-    if (key->length <= (int64_t)DECIMAL_TEXT_BYTES_MAX || data_types_have(s->types, DATA_STRING)) return true;
+    if (key->length <= (int64_t)FLOAT_BYTES_MAX || data_types_have(s->types, DATA_STRING)) return true;
     return data_types_have(s->types, DATA_HYPERLOGLOG) && memcmp(key->start, "HYLL", strlen("HYLL")) == 0;
 }
 
@@ -219,6 +242,7 @@ static bool emit_collections_of(struct scanner *s, const struct key_page *page, 
                                         .type = type,
                                         .takes_text = s->types != 0,
                                         .is_quipu = s->is_quipu,
+                                        .may_evict = s->may_evict,
                                         .field_ttls = s->server_field_ttls };
     const bool ok = collection_reader_run(&reader, room, count);
     s->server_field_ttls = reader.field_ttls;

@@ -27,7 +27,8 @@ struct scanner {
     const char *match;   /* a glob pattern, or NULL */
     bool reads_absolute; /* rows get expires_at_ms instead of ttl_ms */
     data_types types;    /* 0: counters, and hashes of integers */
-    bool is_quipu;
+    bool rounds_floats;  /* the results of INCRBYFLOAT in Redis become decimals, not strings */
+    bool is_quipu, may_evict;
     struct progress progress;
 
     struct pipeline pages, details;
@@ -37,6 +38,7 @@ struct scanner {
     struct skipped skipped[SKIP_REASONS_MAX];
     size_t skipped_count;
     struct skipped field_ttls; /* the hashes that were copied without the TTLs of their fields; no reason */
+    struct skipped rounded;    /* by rounds_floats; no reason */
     enum field_ttls server_field_ttls;
     bool may_lack_field_ttls; /* a server refused to tell them */
 };

@@ -77,15 +77,17 @@ enum err command_record(struct command_context *c, struct key key, const struct 
     return ERR_OK;
 }
 
-enum err command_set_bucket(struct command_context *c, struct key key, struct bucket_amount bucket, bool *ret_is_set,
-                            char ret_detail[METER_DETAIL_BYTES])
+enum err command_set_bucket(struct command_context *c, struct key key, struct bucket_amount bucket, bool is_dry_run,
+                            bool *ret_is_set, char ret_detail[METER_DETAIL_BYTES])
 {
     enum err err = command_check_key(c, RIGHT_WRITE, key.name);
     if (err != ERR_OK) return err;
     const struct key_ref ref = command_key_ref(c, key);
     const struct meter_times retention = retention_of(c);
     struct recorded recorded;
-    err = keyspace_meter_set(c->service->keyspace, &ref, &retention, bucket.bucket, bucket.amount, &recorded);
+    struct keyspace *k = c->service->keyspace;
+    err = is_dry_run ? keyspace_meter_check_set(k, &ref, &retention, bucket.bucket, &recorded)
+                     : keyspace_meter_set(k, &ref, &retention, bucket.bucket, bucket.amount, &recorded);
     command_depend_on(c, recorded.commit);
     if (err != ERR_OK) command_audit_refusal(c, err);
     *ret_is_set = recorded.outcome == RECORD_APPLIED;

@@ -18,9 +18,9 @@ struct record_result {
 };
 MUST_USE enum err command_record(struct command_context *c, struct key key, const struct meter_event *event,
                                  struct record_result *ret_result);
-/* *ret_is_set is false if the bucket is past the retention, or has been freed. */
+/* *ret_is_set is false if the bucket is past the retention, or has been freed. A dry run changes nothing. */
 MUST_USE enum err command_set_bucket(struct command_context *c, struct key key, struct bucket_amount bucket,
-                                     bool *ret_is_set, char ret_detail[METER_DETAIL_BYTES]);
+                                     bool is_dry_run, bool *ret_is_set, char ret_detail[METER_DETAIL_BYTES]);
 MUST_USE enum err command_list_buckets(struct command_context *c, struct key key, struct buffer *leaves);
 
 /* Why the answer to a query may still change. */

@@ -43,6 +43,10 @@ MUST_USE enum err keyspace_meter_record(struct keyspace *k, const struct key_ref
 /* Makes the bucket a leaf with this value, by raising the floors of the finer resolutions to its end. */
 MUST_USE enum err keyspace_meter_set(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
                                      struct bucket bucket, decimal amount, struct recorded *ret_recorded);
+/* The outcome that keyspace_meter_set would have. It changes nothing. */
+MUST_USE enum err keyspace_meter_check_set(struct keyspace *k, const struct key_ref *key,
+                                           const struct meter_times *retention, struct bucket bucket,
+                                           struct recorded *ret_recorded);
 
 /* Consecutive periods. Sums may exceed the range of a decimal. */
 struct usage_query {

@@ -148,3 +148,15 @@ enum err keyspace_meter_set(struct keyspace *k, const struct key_ref *key, const
     key_unlock(&o);
     return err;
 }
+
+enum err keyspace_meter_check_set(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
+                                  struct bucket bucket, struct recorded *ret_recorded)
+{
+    struct open_key o = key_lock(k, key);
+    const enum err err = begin_write(&o, ret_recorded);
+    if (err == ERR_OK)
+        (void)accepts_time(&o, retention, meter_floors(&o).ms[bucket.resolution], bucket_start_ms(bucket),
+                           ret_recorded);
+    key_unlock(&o);
+    return err;
+}

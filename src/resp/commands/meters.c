@@ -156,18 +156,23 @@ void quipu_buckets(struct resp_session *s, const struct request *q)
     buffer_release(&leaves);
 }
 
-/* QUIPU.SETBUCKET name bucket amount */
+/* QUIPU.SETBUCKET name bucket amount [DRYRUN] */
 void quipu_setbucket(struct resp_session *s, const struct request *q)
 {
     struct bucket_amount bucket;
     char detail[METER_DETAIL_BYTES];
     bool is_set;
+    const bool is_dry_run = q->argc == 5 && arg_is(request_arg(q, 4), "dryrun");
+    if (q->argc > 4 && !is_dry_run) {
+        reply_syntax_error(s);
+        return;
+    }
     if (!bucket_text_parse(request_arg(q, 2), &bucket.bucket)) {
         reply_error(&s->reply,
                     "ERR a bucket is minute:, hour: or day: and its start in UTC, as in hour:2026-12-01T09:00:00Z");
         return;
     }
     if (!read_decimal_amount(s, request_arg(q, 3), &bucket.amount)) return;
-    if (meter_succeeded(s, command_set_bucket(&s->context, request_key(q), bucket, &is_set, detail), detail))
-        reply_integer(&s->reply, is_set);
+    const enum err err = command_set_bucket(&s->context, request_key(q), bucket, is_dry_run, &is_set, detail);
+    if (meter_succeeded(s, err, detail)) reply_integer(&s->reply, is_set);
 }

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/transfer/meter_check.h"
+
+#include "base/alloc.h"
+#include "command/bucket_text.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define RECORD_HINT "to add to the meter, use quipu record or POST /v1/records; to replace it, delete it first"
+
+struct bucket_row {
+    struct row *row;
+    struct bucket bucket;
+    bool is_dropped; /* the node would not set it */
+    bool is_expired; /* ... nor its day */
+};
+
+struct meter_batch {
+    struct meter_check *check;
+    struct pipeline *node;
+    struct row_objector objector;
+    struct bucket_row *rows, *end;
+};
+
+/* Asking the node */
+
+static void queue_dry_run(struct pipeline *node, struct bytes name, struct bucket bucket)
+{
+    pipeline_command(node, "QUIPU.SETBUCKET", 4);
+    pipeline_bytes(node, name);
+    pipeline_bytes(node, bytes_of_text(bucket_text_of(bucket).text));
+    pipeline_integer(node, 0);
+    pipeline_bytes(node, bytes_of_text("DRYRUN"));
+}
+
+/* Release 0.4.0 has no DRYRUN, so the loader learns of its dropped buckets only when it writes. */
+static bool read_is_dropped(const struct meter_batch *b, struct row *row)
+{
+    redisReply *reply = pipeline_read(b->node);
+    const bool is_dropped = reply && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0;
+    if (redis_reply_is_error(reply, "") && !redis_reply_is_error(reply, "ERR wrong number of arguments"))
+        b->objector.refuse(b->objector.context, row, reply->str);
+    freeReplyObject(reply);
+    return is_dropped;
+}
+
+static bool find_dropped(const struct meter_batch *b)
+{
+    struct bucket_row *r;
+    for (r = b->rows; r < b->end; r++) queue_dry_run(b->node, r->row->name, r->bucket);
+    for (r = b->rows; r < b->end; r++) r->is_dropped = read_is_dropped(b, r->row);
+    for (r = b->rows; r < b->end; r++)
+        if (r->is_dropped) queue_dry_run(b->node, r->row->name, bucket_at(RESOLUTION_DAY, bucket_start_ms(r->bucket)));
+    for (r = b->rows; r < b->end; r++) {
+        r->is_expired = r->is_dropped && read_is_dropped(b, r->row);
+        b->check->expired += r->is_expired;
+    }
+    return !b->node->failed;
+}
+
+/* They are in the order of time. */
+static bool read_leaves(struct pipeline *node, struct bytes name, struct buffer *leaves)
+{
+    pipeline_command(node, "QUIPU.BUCKETS", 2);
+    pipeline_bytes(node, name);
+    pipeline_integer(node, 0);
+    redisReply *reply = pipeline_read(node);
+    bool ok = redis_reply_is_page(reply);
+    for (size_t i = 0; ok && i + 1 < reply->element[1]->elements; i += 2) {
+        redisReply *const *pair = reply->element[1]->element + i;
+        struct bucket_amount leaf = { .amount = DECIMAL_MAX };
+        ok = bucket_text_parse(redis_reply_bytes(pair[0]), &leaf.bucket) &&
+             decimal_parse(redis_reply_bytes(pair[1]), &leaf.amount) != ERR_NOT_NUMBER;
+        buffer_bytes(leaves, bytes_of(&leaf, sizeof leaf));
+    }
+    if (!ok) pipeline_reject(node, "QUIPU.BUCKETS", reply);
+    freeReplyObject(reply);
+    return ok && (!leaves->failed || pipeline_fail(node, "%s", err_text(ERR_NOMEM)));
+}
+
+/* Buckets that the meter has merged */
+
+void meter_check_finish(struct meter_check *m, struct row_objector objector)
+{
+    char reason[256];
+    if (!m->merged.is_open) return;
+    m->merged.is_open = false;
+    if (m->merged.sum == m->merged.target.amount) return;
+    snprintf(reason, sizeof reason, "the meter keeps that time only as %s, and the rows for it have another sum; %s",
+             bucket_text_of(m->merged.target.bucket).text, RECORD_HINT);
+    objector.refuse(objector.context, &m->merged.first, reason);
+}
+
+static void add_merged(const struct meter_batch *b, struct row *row, struct bucket_amount target)
+{
+    struct meter_check *m = b->check;
+    const bool continues = m->merged.is_open && m->merged.first.db == row->db &&
+                           bytes_equal(m->merged.first.name, row->name) &&
+                           m->merged.target.bucket.resolution == target.bucket.resolution &&
+                           m->merged.target.bucket.number == target.bucket.number;
+    if (!continues) {
+        meter_check_finish(m, b->objector);
+        m->merged.is_open = true;
+        m->merged.first =
+            (struct row){ .name = bytes_of(memcpy(m->merged.name, row->name.ptr, row->name.len), row->name.len),
+                          .line = row->line,
+                          .db = row->db };
+        m->merged.target = target;
+        m->merged.sum = 0;
+    }
+    decimal amount = decimal_make(row->value, 0);
+    REQUIRE(!row->has_text || decimal_parse(row->text, &amount) == ERR_OK);
+    m->merged.sum += amount;
+    row->is_omitted = true;
+}
+
+/* One meter */
+
+struct leaves {
+    const struct bucket_amount *next, *end;           /* those that end after the start of the current row */
+    const struct bucket_amount *shorter[RESOLUTIONS]; /* the first that is shorter than this resolution, or NULL */
+};
+
+static void check_bucket(const struct meter_batch *b, const struct bucket_row *r, struct leaves *leaves)
+{
+    char reason[256];
+    const uint64_t start_ms = bucket_start_ms(r->bucket);
+    const struct bucket_amount *shorter = leaves->shorter[r->bucket.resolution];
+    while (leaves->next < leaves->end && bucket_end_ms(leaves->next->bucket) <= start_ms) leaves->next++;
+    if (r->is_dropped && leaves->next < leaves->end && bucket_start_ms(leaves->next->bucket) <= start_ms) {
+        add_merged(b, r->row, *leaves->next);
+    } else if (r->is_dropped) {
+        b->objector.refuse(b->objector.context, r->row,
+                           "the meter keeps only longer buckets of that time; " RECORD_HINT);
+    } else if (shorter && bucket_start_ms(shorter->bucket) < bucket_end_ms(r->bucket)) {
+        snprintf(reason, sizeof reason, "the meter would lose its shorter buckets from %s on; " RECORD_HINT,
+                 bucket_text_of(shorter->bucket).text);
+        b->objector.refuse(b->objector.context, r->row, reason);
+    }
+}
+
+static bool check_meter(const struct meter_batch *b, const struct bucket_row *begin, const struct bucket_row *end)
+{
+    struct buffer stored = { 0 };
+    const bool ok = read_leaves(b->node, begin->row->name, &stored);
+    struct leaves leaves = { .next = (const void *)stored.ptr };
+    leaves.end = stored.len > 0 ? leaves.next + stored.len / sizeof *leaves.next : leaves.next;
+    for (const struct bucket_amount *leaf = leaves.next; leaf != leaves.end; leaf++) {
+        for (enum resolution r = leaf->bucket.resolution + 1; r < RESOLUTIONS; r++)
+            if (!leaves.shorter[r]) leaves.shorter[r] = leaf;
+    }
+    for (const struct bucket_row *r = begin; ok && r < end; r++)
+        if (!r->row->is_omitted && !r->is_expired) check_bucket(b, r, &leaves);
+    buffer_release(&stored);
+    return ok;
+}
+
+static int by_meter_and_time(const void *left, const void *right)
+{
+    const struct bucket_row *a = left, *b = right;
+    const uint64_t a_ms = bucket_start_ms(a->bucket), b_ms = bucket_start_ms(b->bucket);
+    const struct bytes a_name = a->row->name, b_name = b->row->name;
+    if (a_name.len != b_name.len) return a_name.len < b_name.len ? -1 : 1;
+    const int order = memcmp(a_name.ptr, b_name.ptr, a_name.len);
+    return order != 0 ? order : (a_ms > b_ms) - (a_ms < b_ms);
+}
+
+bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *rows, size_t count,
+                      struct row_objector objector)
+{
+    struct meter_batch b = { m, node, objector, .rows = mem_alloc_zero(count, sizeof *b.rows) };
+    if (!b.rows) return pipeline_fail(node, "%s", err_text(ERR_NOMEM));
+    b.end = b.rows;
+    for (struct row *row = rows; row < rows + count; row++) {
+        if (row->type != DATA_METER || row->is_omitted) continue;
+        if (bucket_text_parse(row->field, &b.end->bucket))
+            (b.end++)->row = row;
+        else
+            objector.refuse(objector.context, row, "the source gave an invalid bucket");
+    }
+    qsort(b.rows, (size_t)(b.end - b.rows), sizeof *b.rows, by_meter_and_time);
+    bool ok = find_dropped(&b);
+    for (const struct bucket_row *begin = b.rows, *end = begin; ok && begin < b.end; begin = end) {
+        while (end < b.end && bytes_equal(end->row->name, begin->row->name)) end++;
+        ok = begin->row->line == 0 || check_meter(&b, begin, end); /* a meter from a server replaces the whole key */
+    }
+    mem_free(b.rows);
+    return ok;
+}

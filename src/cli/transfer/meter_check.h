@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* meter_check: refuses the buckets that would cost a meter on the node some of its data, or that it would drop. It
+ * changes nothing.
+ *
+ *  (1) Setting a bucket merges all shorter buckets up to its end, so the meter must have none.
+ *  (2) Buckets that the meter has already merged into a longer one cannot be set. They are accepted, and omitted, if
+ *      they add up to that bucket, as they do when an old export is imported again.
+ *  (3) Buckets beyond the node's retention are counted. The node drops them. */
+#ifndef QUIPU_CLI_TRANSFER_METER_CHECK_H
+#define QUIPU_CLI_TRANSFER_METER_CHECK_H
+
+#include "cli/transfer/pipeline.h"
+#include "cli/transfer/row.h"
+#include "node/meters.h"
+
+struct meter_check {
+    uint64_t expired; /* by (3) */
+    struct {
+        bool is_open;
+        struct row first; /* its name is in `name` */
+        uint8_t name[NAME_BYTES_MAX];
+        struct bucket_amount target;
+        decimal sum;
+    } merged; /* the rows of (2) for one bucket, which may continue in the next batch */
+};
+
+/* Passes over the rows that are omitted or of other types. No reply may be outstanding. False if the connection has
+ * failed. */
+MUST_USE bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *rows, size_t count,
+                               struct row_objector objector);
+/* After the last batch. */
+void meter_check_finish(struct meter_check *m, struct row_objector objector);
+
+#endif
