@@ -47,10 +47,10 @@
     X(barrier_timeouts, "Times a peer missed --barrier-timeout-ms.")                                                   \
     X(lock_waits, "Times a client waited for the region lock.")                                                        \
     X(lock_fallbacks, "Requests or pipelines of the level exact that ran without some member of the region.")          \
-    X(stalls, "Times this node stalled and then caught up with its peers.")                                            \
+    X(stalls, "Times this node stalled.")                                                                              \
     X(catch_up_waits, "Times a client waited for this node to catch up after a stall or restart.")                     \
     X(catch_up_timeouts, "Times clients went on before this node had caught up.")                                      \
-    X(requests_discarded, "Scripts and conditional writes discarded because their client left during a stall.")        \
+    X(requests_discarded, "Writes discarded because their client closed the connection during a stall.")               \
     X(peer_bytes_in, "Bytes received from peers.")                                                                     \
     X(peer_bytes_out, "Bytes sent to peers.")                                                                          \
     X(peer_entries_in, "Entries merged from peers.")                                                                   \

@@ -207,13 +207,3 @@ bool command_client_has_closed(const struct command_context *c)
 {
     return c->service->barriers && c->service->barriers->options.is_closed(c->blocked.wake_context);
 }
-
-bool command_is_abandoned(const struct command_context *c)
-{
-    const struct barrier_queue *q = c->service->barriers;
-    if (!may_wait_for_peers(c) || !catch_up_follows_stall(q->options.admission.catch_up, q->options.now_ms()))
-        return false;
-    if (!command_client_has_closed(c)) return false;
-    stats_add(c->service->stats, STAT_requests_discarded, 1);
-    return true;
-}

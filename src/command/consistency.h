@@ -101,8 +101,6 @@ bool command_await_unfenced(struct command_context *c);
 
 /* Rule (4). Needed only if barrier.hold is set. */
 void command_end_feed(struct command_context *c, bool has_slices_left);
-/* Whether a script or conditional write must not run, because its client gave up during a stall. */
-bool command_is_abandoned(const struct command_context *c);
 /* Whether the client has closed its end of the connection. It costs a system call. */
 bool command_client_has_closed(const struct command_context *c);
 

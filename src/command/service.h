@@ -11,6 +11,7 @@
 #include "node/ack.h"
 #include "node/counters.h"
 #include "node/order.h"
+#include "node/stall.h"
 #include "node/view.h"
 
 #include <stdbool.h>
@@ -135,7 +136,9 @@ struct service {
     struct key_locks *locks;        /* NULL: this is the only worker */
     struct barrier_queue *barriers; /* NULL: the node never has peers */
     enum consistency consistency;   /* --consistency */
-    bool may_be_behind;             /* as of this turn of the loop: the node catches up, or has just stalled */
+    enum input_state input;         /* of the session that is being fed */
+    uint64_t input_delay_ms;        /* at most, if that is INPUT_DELAYED */
+    bool may_be_behind;             /* as of this feed: the node catches up, or the input is not timely */
     uint64_t meter_retention_ms[3]; /* by enum resolution */
     /* --idempotency-key */
     bool ignores_id_header, is_id_header_strict;

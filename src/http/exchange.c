@@ -14,7 +14,7 @@ uint32_t process_mark(const struct service *service)
     return atomic_compare_exchange_strong(&mark, &old, drawn) ? drawn : old;
 }
 
-bool exchange_is_current(struct exchange *x, bool is_conditional_write)
+bool exchange_is_current(struct exchange *x)
 {
     if (x->context->is_atomic) return true; /* a section was admitted before it began */
     if (status_is_loading(x->service)) {
@@ -23,11 +23,6 @@ bool exchange_is_current(struct exchange *x, bool is_conditional_write)
         return false;
     }
     if (!x->service->may_be_behind) return true;
-    if (is_conditional_write && command_is_abandoned(x->context)) {
-        answer_fail(x->answer, FAULT_CLOSING, DISCARDED_TEXT);
-        x->answer->close = true;
-        return false;
-    }
     x->is_deferred = command_await_catch_up(x->context);
     return !x->is_deferred;
 }

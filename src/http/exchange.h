@@ -79,7 +79,7 @@ void ack_begin(struct exchange *x);
  * finish once the result is ready. That may block again. */
 void exchange_block(struct exchange *x, enum err started, handler *finish);
 /* Call before anything that depends on existing values. False: the exchange was answered or deferred. */
-bool exchange_is_current(struct exchange *x, bool is_conditional_write);
+bool exchange_is_current(struct exchange *x);
 /* Call before an increment that may have an id. False: the header is invalid, and the exchange was answered. */
 bool exchange_check_key(struct exchange *x);
 struct increment_id exchange_header_id(const struct exchange *x);

@@ -250,23 +250,29 @@ static void session_run_jobs(struct http_session *s, struct feeding *f)
     session_conclude(s, &x, f);
 }
 
-/* Of the requests that need existing values, a POST is a drain or has a precondition. */
-static bool is_conditional_write(const struct request *r)
+/* node/stall.h */
+static bool is_discarded(const struct exchange *x)
 {
-    return r->method == METHOD_POST ||
-           (r->method != METHOD_GET && r->method != METHOD_HEAD && request_is_conditional(r));
+    if (x->service->input != INPUT_ABANDONED || x->is_admin) return false;
+    const enum method method = x->request->method;
+    return method == METHOD_POST || method == METHOD_PUT || method == METHOD_DELETE;
 }
 
 /* Leaves an answer, or sets x->is_deferred. */
 static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
 {
+    if (is_discarded(x)) {
+        stats_add(x->service->stats, STAT_requests_discarded, 1);
+        answer_fail(x->answer, FAULT_CLOSING, DISCARDED_TEXT);
+        return;
+    }
     if (x->level != CONSISTENCY_LOCAL) {
         x->is_deferred = command_await_level(&s->context, x->level);
         if (x->is_deferred) return;
         s->answer.consistency = consistency_name(s->context.barrier.fell_back ? CONSISTENCY_LOCAL : x->level);
     }
     if (x->is_admin) audit(s);
-    if (!x->needs_data || exchange_is_current(x, is_conditional_write(&s->request))) handle(x);
+    if (!x->needs_data || exchange_is_current(x)) handle(x);
     if (s->answer.is_fenced) x->is_deferred = command_await_unfenced(&s->context);
 }
 

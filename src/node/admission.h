@@ -8,24 +8,18 @@
 
 #include "base/lock.h"
 #include "node/barrier_rounds.h"
+#include "node/stall.h"
 
 struct catch_up_status {
     /* A round ends once the node has caught up and takes writes. It is incomplete if writes are still fenced. */
     struct barrier_rounds rounds;
-    atomic_uint_fast64_t current_until_ms;  /* 0 while the node catches up */
-    atomic_uint_fast64_t discards_until_ms; /* until then, input may have waited through a stall */
-    atomic_uint_fast64_t settled_until_ms;  /* before this, neither of the next two functions is true */
+    atomic_uint_fast64_t current_until_ms; /* 0 while the node catches up */
+    struct stall_status stall;
 };
 
 static inline bool catch_up_is_needed(const struct catch_up_status *s, uint64_t now_ms)
 {
     return now_ms >= atomic_load(&s->current_until_ms);
-}
-
-static inline bool catch_up_follows_stall(const struct catch_up_status *s, uint64_t now_ms)
-{
-    const uint64_t until_ms = atomic_load(&s->current_until_ms);
-    return (until_ms > 0 && now_ms >= until_ms) || now_ms < atomic_load(&s->discards_until_ms);
 }
 
 /* The node keeps the lock while it has holders. A thread counts itself first and then reads is_open; the node clears

@@ -9,6 +9,7 @@ node_sources = files(
   'records.c',
   'rotation.c',
   'routing.c',
+  'stall.c',
   'view.c',
 )
 subdir('ids')

@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/consistency.h"
 
-#include "resp/commands/zadd_options.h"
-
 static void resume(struct resp_session *s)
 {
     s->pause.repeats = false;
 }
 
-/* The options of SET and INCREX. */
+/* The options of INCREX. */
 static bool has_condition(const struct request *q)
 {
-    static const char *const words[] = { "nx", "xx", "get", "lbound", "ubound", "enx" };
+    static const char *const words[] = { "lbound", "ubound", "enx" };
     for (uint32_t i = 2; i < q->argc; i++) {
         for (size_t k = 0; k < sizeof words / sizeof words[0]; k++) {
             if (arg_is(request_arg(q, i), words[k])) return true;
@@ -20,36 +18,28 @@ static bool has_condition(const struct request *q)
     return false;
 }
 
-bool request_is_conditional_write(const struct request *q, const struct command *c)
+bool increment_is_conditional(const struct request *q, const struct command *c)
 {
-    if (c->traits & (TRAIT_RUNS_SCRIPT | TRAIT_CONDITIONAL)) return true;
-    if (c->categories & CATEGORY_SORTEDSET && c->flags & COMMAND_DENYOOM) return zadd_is_conditional(q);
     return c->traits & TRAIT_TTL_OPTION && has_condition(q);
 }
 
-/* Later commands are dropped too: they may rely on this one, as an INCR does on the SET NX that gives it a TTL. */
-static bool discards(struct resp_session *s, bool is_conditional)
+/* A delayed pipeline waits as a whole. If its client gave up between an INCR that ran and an EXPIRE that waited, the
+ * key would be left without a TTL. A delayed INCREX waits because it compares expiry times (commands/expiry.c). */
+static bool needs_catch_up(const struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (!is_conditional || !command_is_abandoned(&s->context)) return false;
-    if (s->mode == REPLY_ON) reply_error(&s->reply, "ERR " DISCARDED_TEXT);
-    s->close = true;
-    return true;
+    if (!s->service->may_be_behind || s->consistency == CONSISTENCY_EXACT) return false;
+    if (s->service->input == INPUT_DELAYED && (q->end < s->input_bytes || c->traits & TRAIT_TTL_OPTION)) return true;
+    return !(c->traits & TRAIT_INCREMENTS) || increment_is_conditional(q, c);
 }
 
-bool consistency_defers(struct resp_session *s, const struct request *q, enum queue_state queue)
+bool consistency_defers(struct resp_session *s, const struct request *q, bool is_in_multi)
 {
     const struct command *c = q->command;
     if (c && c->children && q->argc > 1) c = command_find_child(c, request_arg(q, 1));
     if (!c || !s->context.user) return false;
-    const bool uses_data = queue != QUEUE_NONE ? c->traits & TRAIT_RUNS_QUEUE : command_scope(c) != SCOPE_NONE;
+    const bool uses_data = is_in_multi ? c->traits & TRAIT_RUNS_QUEUE : command_scope(c) != SCOPE_NONE;
     if (!uses_data) return false;
-    bool waits = false;
-    if (s->service->may_be_behind) {
-        const bool is_conditional = queue == QUEUE_CONDITIONAL || request_is_conditional_write(q, c);
-        if (discards(s, is_conditional)) return true;
-        const bool decides = is_conditional || !(c->traits & TRAIT_INCREMENTS);
-        waits = decides && s->consistency != CONSISTENCY_EXACT && command_await_catch_up(&s->context);
-    }
+    const bool waits = needs_catch_up(s, q, c) && command_await_catch_up(&s->context);
     if (!waits && !command_await_level(&s->context, s->consistency)) return false;
     session_block(s, ERR_OK, resume);
     return true;

@@ -2,6 +2,7 @@
 #include "resp/loading.h"
 
 #include "resp/commands/counter.h"
+#include "resp/consistency.h"
 #include "resp/transaction.h"
 
 /* Clients send EXPIRE once, after the INCR that created the counter. That INCR was accepted, so rejecting the EXPIRE
@@ -16,7 +17,7 @@ static bool may_set_ttl(struct resp_session *s, const struct request *q)
 
 bool loading_forbids(struct resp_session *s, const struct request *q, const struct command *c)
 {
-    if (c->traits & TRAIT_INCREMENTS) return request_is_conditional_write(q, c);
+    if (c->traits & TRAIT_INCREMENTS) return increment_is_conditional(q, c);
     if (c->traits & TRAIT_SETS_TTL && !(c->flags & COMMAND_DENYOOM)) return !may_set_ttl(s, q); /* not SETEX */
     return command_scope(c) != SCOPE_NONE;
 }

@@ -157,6 +157,19 @@ static bool is_deaf_to(struct resp_session *s, const struct command *parent, con
     return true;
 }
 
+/* node/stall.h */
+static bool is_discarded(const struct resp_session *s, const struct command *c)
+{
+    if (s->service->input != INPUT_ABANDONED || !c) return false;
+    return c->traits & TRAIT_RUNS_QUEUE ? transaction_writes(s) : command_may_write(c);
+}
+
+static void reply_discarded(struct resp_session *s, const struct command *c)
+{
+    stats_add(s->service->stats, STAT_requests_discarded, 1);
+    reply_errorf(&s->reply, "%s " DISCARDED_TEXT, refuse(s, c));
+}
+
 /* The command, or the subcommand that is meant; NULL after an error reply. */
 static const struct command *command_resolve(struct resp_session *s, const struct request *q)
 {
@@ -171,6 +184,8 @@ static const struct command *command_resolve(struct resp_session *s, const struc
         reply_unknown(s, q);
     else if (!command_takes(c, q->argc))
         reply_arity(s, parent, c);
+    else if (is_discarded(s, c))
+        reply_discarded(s, c);
     else if ((s->service->resp->access && !login_permits(s, q, parent, c)) ||
              (s->redirect.view && redirect_refuses(s, q, c)))
         return NULL;
@@ -321,8 +336,12 @@ static void pipeline_prefetch(const struct resp_session *s, const struct pipelin
 
 static bool is_deferred(struct resp_session *s, const struct request *q)
 {
+    if (is_discarded(s, q->command)) {
+        s->looks_closer = true; /* so that command_resolve refuses it */
+        return false;
+    }
     if (s->is_loading && loading_defers(s, q)) return true;
-    return consistency_defers(s, q, transaction_queue_state(s));
+    return consistency_defers(s, q, transaction_length(s) >= 0);
 }
 
 /* Returns how many commands were executed. */

@@ -82,8 +82,7 @@ enum command_trait {
     TRAIT_SELECTS_DB = 1 << 11,      /* decides where later commands write */
     TRAIT_CHANGES_TTL = 1 << 12,     /* of an existing key; a miss takes the read barrier */
     TRAIT_NODE_LOCAL = 1 << 13,      /* concerns this node's part of a key, so it is never redirected */
-    TRAIT_CONDITIONAL = 1 << 14,     /* a write that always depends on the current value, or returns it */
-    TRAIT_STORES_RESULT = 1 << 15,   /* replaces its first key with a result that it reads from the others */
+    TRAIT_STORES_RESULT = 1 << 14,   /* replaces its first key with a result that it reads from the others */
 };
 
 struct command {
@@ -117,6 +116,11 @@ const struct command *command_table_at(uint32_t index);
 static inline bool command_takes(const struct command *c, uint32_t argc)
 {
     return c->arity >= 0 ? argc == (uint32_t)c->arity : argc >= (uint32_t)-c->arity;
+}
+
+static inline bool command_may_write(const struct command *c)
+{
+    return c->flags & COMMAND_WRITE || (c->traits & TRAIT_RUNS_SCRIPT && !(c->flags & COMMAND_READONLY));
 }
 
 /* It has a count and that many keys, as in ZUNION. They follow its first key if it has one, as in ZUNIONSTORE. */

@@ -5,6 +5,7 @@
 #include "command/atomic.h"
 #include "resp/call.h"
 #include "resp/commands/counter.h"
+#include "resp/consistency.h"
 #include "resp/diagnostics/monitor.h"
 #include "resp/locking.h"
 
@@ -24,12 +25,11 @@ struct watched {
 };
 
 struct transaction {
-    bool is_open;        /* since MULTI, until EXEC has ended */
-    bool is_spoilt;      /* a command was refused */
-    bool is_running;     /* EXEC is under way */
-    bool is_conditional; /* some command in it is */
-    bool writes;         /* some command in it may */
-    lock_set locks;      /* of the queued commands and watched keys */
+    bool is_open;    /* since MULTI, until EXEC has ended */
+    bool is_spoilt;  /* a command was refused */
+    bool is_running; /* EXEC is under way */
+    bool writes;     /* some command in it may */
+    lock_set locks;  /* of the queued commands and watched keys */
     struct buffer text, names;
     struct span *spans; /* in text */
     struct kept *kept;
@@ -74,11 +74,9 @@ int64_t transaction_length(const struct resp_session *s)
     return s->transaction && s->transaction->is_open ? (int64_t)s->transaction->kept_count : -1;
 }
 
-enum queue_state transaction_queue_state(const struct resp_session *s)
+bool transaction_writes(const struct resp_session *s)
 {
-    const struct transaction *t = s->transaction;
-    if (!t || !t->is_open) return QUEUE_NONE;
-    return t->is_conditional || t->watched_count > 0 ? QUEUE_CONDITIONAL : QUEUE_PLAIN;
+    return s->transaction && s->transaction->writes;
 }
 
 /* Room for one more item. */
@@ -94,11 +92,6 @@ static bool list_grow(void **items, uint32_t *cap, uint32_t needed, size_t size)
 }
 
 /* --- Keeping commands --- */
-
-static bool may_write(const struct command *c)
-{
-    return c->flags & COMMAND_WRITE || (c->traits & TRAIT_RUNS_SCRIPT && !(c->flags & COMMAND_READONLY));
-}
 
 static bool keep(struct transaction *t, const struct request *q, const struct command *c)
 {
@@ -118,8 +111,7 @@ static bool keep(struct transaction *t, const struct request *q, const struct co
     }
     t->kept[t->kept_count++] = (struct kept){ q->command, c, t->spans_count, q->argc };
     t->spans_count += q->argc;
-    t->writes |= may_write(c);
-    t->is_conditional |= request_is_conditional_write(q, c);
+    t->writes |= command_may_write(c);
     return true;
 }
 
@@ -284,7 +276,7 @@ static bool watched_has_changed(struct resp_session *s)
 static bool sets_deadline(const struct request *q)
 {
     static const char *const words[] = { "ex", "px", "exat", "pxat" };
-    if (q->command->traits & TRAIT_RUNS_SCRIPT) return may_write(q->command);
+    if (q->command->traits & TRAIT_RUNS_SCRIPT) return command_may_write(q->command);
     if (q->command->traits & TRAIT_SETS_TTL) return true;
     if (!(q->command->traits & TRAIT_TTL_OPTION)) return false;
     for (uint32_t i = 2; i < q->argc; i++) {
@@ -390,10 +382,10 @@ static void run(struct resp_session *s)
     t->is_running = true;
     while (t->next < t->kept_count && !s->pause.waits) {
         const struct kept *kept = &t->kept[t->next++];
-        const bool affects_data = may_write(kept->run) || kept->run->traits & TRAIT_SELECTS_DB;
+        const bool affects_data = command_may_write(kept->run) || kept->run->traits & TRAIT_SELECTS_DB;
         if (s->is_abandoned && !affects_data && !(kept->run->flags & COMMAND_ADMIN)) continue;
         const bool is_cut = is_too_long(s, kept->run);
-        if (is_cut && !may_write(kept->run)) continue;
+        if (is_cut && !command_may_write(kept->run)) continue;
         const size_t out_len = s->reply.out->len;
         struct request q = { .base = t->text.ptr, .argc = kept->argc, .command = kept->command };
         request_prepare(s, &q, t->spans + kept->first);

@@ -15,7 +15,7 @@
 #ifndef QUIPU_RESP_TRANSACTION_H
 #define QUIPU_RESP_TRANSACTION_H
 
-#include "resp/consistency.h"
+#include "resp/handler.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -42,6 +42,6 @@ uint64_t transaction_bytes(const struct transaction *t); /* of its queue and its
 void transaction_discard(struct resp_session *s);          /* what is watched is forgotten as well */
 bool transaction_is_running(const struct resp_session *s); /* an EXEC is under way */
 int64_t transaction_length(const struct resp_session *s);  /* commands kept; -1 outside of MULTI */
-enum queue_state transaction_queue_state(const struct resp_session *s);
+bool transaction_writes(const struct resp_session *s);     /* a queued command may write */
 
 #endif

@@ -17,7 +17,6 @@ STALL_S = 0.9  # longer than an idle node can overlook
 TOKEN_BUCKET = """local left = tonumber(redis.call('GET', KEYS[1]) or ARGV[1])
     if left == 0 then return 0 end
     redis.call('SET', KEYS[1], left - 1, 'EX', 600) return 1"""
-TAKE_SLOT = "if tonumber(redis.call('GET', KEYS[1]) or 0) < 50 then return redis.call('INCR', KEYS[1]) end"
 
 
 def level(node, wanted="exact"):
@@ -138,33 +137,6 @@ def test_a_restarted_node_catches_up_but_increments_do_not_wait(cluster):
     assert b.redis().incr("other") == 1 == b.increment(counter="another")
     a.thaw()
     assert deciding.read() == b":0\r\n"
-
-
-@pytest.mark.parametrize("consistency", ["local", "exact"])
-def test_a_woken_node_discards_what_closed_connections_would_decide(cluster, consistency):
-    node, _ = start(cluster, 2, "--consistency", consistency)
-    abandoned = [[("EVAL", TAKE_SLOT, 1, "gauge")]] * 10 + [
-        [("INCR", "before"), ("SET", "window", 0, "NX", "EX", 9), ("INCR", "window")],
-        [("MULTI",), ("INCR", "gauge"), ("GETDEL", "before"), ("EXEC",)]]
-    counted = [[("INCR", "hits"), ("EXPIRE", "hits", 600)], [("MULTI",), ("INCR", "hits"), ("EXEC",)]]
-
-    def send_and_close():
-        for commands in abandoned + counted:
-            with node.connect() as connection:
-                connection.sendall(b"".join(map(encode, commands)))
-        with node.connect() as connection:
-            connection.sendall(b"POST /v1/counters/gauge/increment HTTP/1.1\r\nHost: localhost\r\n"
-                               b'Content-Length: 11\r\n\r\n{"upper":9}')
-        patient = connect(node)
-        patient.send("EVAL", TAKE_SLOT, 1, "patient")
-        return patient
-    patient = stall(node, send_and_close)
-    node.thaw()
-    assert patient.read() == b":1\r\n"
-    eventually(lambda: node.metric("quipu_requests_discarded_total") == len(abandoned) + 1)
-    client = node.redis()
-    eventually(lambda: client.mget("gauge", "window", "before", "hits") == [None, None, b"1", b"2"])
-    assert client.ttl("hits") > 0
 
 
 @pytest.mark.parametrize("fault", ["kill", "freeze", "stop"])

@@ -157,7 +157,7 @@ void route_increment(struct exchange *x)
     struct name name;
     struct wish wish;
     if (!exchange_counter(x, x->segment, false, &name) || !read_wish(x, MEMBERS_INCREMENT, &wish)) return;
-    if (has_condition(&wish) && !exchange_is_current(x, true)) return;
+    if (has_condition(&wish) && !exchange_is_current(x)) return;
     if (x->request->key.state != KEY_ABSENT) {
         if (!exchange_check_key(x)) return;
         if (!wish_default_id(&wish, exchange_header_id(x))) {
@@ -218,7 +218,7 @@ static bool batch_check(struct batch *batch)
             const struct bytes name = bytes_of(wish.name.ptr, wish.name.len);
             if (!exchange_permits(x, name)) return false;
             if (derives_id(x, &wish) && !exchange_succeeded(x, batch_ids_add(&batch->ids, at, name))) return false;
-            if (has_condition(&wish) && !exchange_is_current(x, true)) return false;
+            if (has_condition(&wish) && !exchange_is_current(x)) return false;
             continue;
         }
         char detail[sizeof wish.wrong + 64];

@@ -77,7 +77,7 @@ static void change_field(struct exchange *x, uint32_t members)
     struct target t;
     struct wish wish;
     if (!target_read(x, &t) || !read_wish(x, members, &wish)) return;
-    if (wish.only_new && !exchange_is_current(x, true)) return;
+    if (wish.only_new && !exchange_is_current(x)) return;
     const struct change change = wish_change(&wish);
     t.field.value = change.amount;
     const struct field_write write = { .kind = change.kind, .ttl_ms = change.at_ms, .keeps_ttl = wish.only_new };

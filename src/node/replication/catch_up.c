@@ -3,8 +3,6 @@
 
 #include "node/internal.h"
 
-#define DISCARD_MS 1000u /* for the workers to accept and read what has queued up during a stall */
-
 static uint32_t limit_ms_of(const struct node *n)
 {
     return CATCH_UP_TIMEOUTS * n->barrier.timeout_ms;
@@ -13,7 +11,6 @@ static uint32_t limit_ms_of(const struct node *n)
 void catch_up_begin(struct node *n)
 {
     struct catch_up *c = &n->catch_up;
-    atomic_store(&c->status.settled_until_ms, 0);
     atomic_store(&c->status.current_until_ms, 0);
     c->state = CATCH_UP_BLOCKING;
     c->began_ms = n->now_ms;
@@ -32,10 +29,12 @@ void catch_up_start(struct node *n)
 void catch_up_detect_stall(struct node *n)
 {
     struct catch_up *c = &n->catch_up;
-    if (c->stall_at_ms == 0 || n->now_ms < c->stall_at_ms) return;
-    atomic_store(&c->status.discards_until_ms, UINT64_MAX);
+    if (!stall_is_unnoticed(&c->status.stall, n->now_ms)) return;
+    atomic_store(&c->status.stall.began_ms, atomic_load(&c->status.stall.stepped_ms));
+    atomic_store(&c->status.stall.resumed_ms, n->now_ms);
+    atomic_store(&c->status.stall.discards_until_ms, UINT64_MAX);
     stats_add(n->stats, STAT_stalls, 1);
-    catch_up_begin(n);
+    if (!c->is_alone) catch_up_begin(n);
 }
 
 bool catch_up_has_backlog(struct node *n, struct peer_link *l)
@@ -128,14 +127,15 @@ static void publish(struct node *n)
 {
     struct catch_up *c = &n->catch_up;
     struct catch_up_status *s = &c->status;
-    const bool is_alone = atomic_load(&n->barrier.rounds.is_alone);
+    const uint64_t stall_at_ms = n->tick_at_ms + STALL_MS;
+    c->is_alone = atomic_load(&n->barrier.rounds.is_alone);
     c->tick_at_ms = n->tick_at_ms;
-    c->stall_at_ms = is_alone ? 0 : n->tick_at_ms + STALL_MS;
+    atomic_store(&s->stall.stall_at_ms, stall_at_ms);
+    atomic_store(&s->stall.stepped_ms, n->now_ms > 0 ? n->now_ms : 1);
     if (c->state == CATCH_UP_BLOCKING) return;
-    const uint64_t until_ms = is_alone ? UINT64_MAX : c->stall_at_ms;
-    if (atomic_load(&s->discards_until_ms) == UINT64_MAX) atomic_store(&s->discards_until_ms, n->now_ms + DISCARD_MS);
-    atomic_store(&s->current_until_ms, until_ms);
-    if (n->now_ms >= atomic_load(&s->discards_until_ms)) atomic_store(&s->settled_until_ms, until_ms);
+    if (atomic_load(&s->stall.discards_until_ms) == UINT64_MAX)
+        atomic_store(&s->stall.discards_until_ms, n->now_ms + DISCARD_MS);
+    atomic_store(&s->current_until_ms, c->is_alone ? UINT64_MAX : stall_at_ms);
 }
 
 static void end_round(struct node *n)
@@ -155,7 +155,7 @@ void catch_up_step(struct node *n)
     struct catch_up *c = &n->catch_up;
     const bool is_running = c->state != CATCH_UP_DONE;
     if (is_running) advance(n);
-    const bool has_first_peer = c->stall_at_ms == 0 && !atomic_load(&n->barrier.rounds.is_alone);
+    const bool has_first_peer = c->is_alone && !atomic_load(&n->barrier.rounds.is_alone);
     if (is_running || has_first_peer || c->tick_at_ms != n->tick_at_ms) publish(n);
     if (!barrier_has_ended(&c->status.rounds, atomic_load(&c->status.rounds.wanted))) end_round(n);
 }

@@ -3,6 +3,7 @@
  * merged what its reachable peers hold. It uses a poll (barrier.h). Private to src/node; clients see node/admission.h.
  *
  *  (1) It starts after a restart, and after a stall: a step that comes STALL_MS later than the node had planned.
+ *      It tells the workers of a stall (node/stall.h) even if it has no peers to catch up with.
  *  (2) It waits one barrier timeout for a member, and longer only while that member's entries keep arriving. It does
  *      not wait for a member that has stopped.
  *  (3) It also fetches what peers hold from members that this node cannot reach.
@@ -13,7 +14,6 @@
 
 #include "node/admission.h"
 
-#define STALL_MS 200u
 #define CATCH_UP_TIMEOUTS 8u
 
 enum catch_up_state {
@@ -27,7 +27,7 @@ struct catch_up {
     enum catch_up_state state;
     uint64_t began_ms, poll;
     uint64_t tick_at_ms;    /* the node's, as last published */
-    uint64_t stall_at_ms;   /* a step at or after this time is a stall; 0: none is */
+    bool is_alone;          /* likewise */
     uint64_t round_ends_ms; /* at the latest; 0: no client waits */
 };
 

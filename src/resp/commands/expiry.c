@@ -21,13 +21,28 @@ static void reply_bad_time(struct resp_session *s, const struct request *q)
     reply_errorf(&s->reply, "ERR invalid expire time in '%.*s' command", q->command->name_len, q->command->name);
 }
 
+/* Clients often compute an expiry time from their clock. If the request has waited through a stall, others may have set
+ * a later time in the same way, and the stale one would erase what they have counted. So a time that is earlier than
+ * the key's by no more than the delay leaves the TTL as it is. */
+__attribute__((cold, noinline)) static void keep_newer_expiry(struct resp_session *s, const struct request *q,
+                                                              struct moment m, struct change *change)
+{
+    struct seen seen;
+    if (command_peek(&s->context, command_key(&s->context, request_arg(q, 1)), &seen) != ERR_OK) return;
+    if (!seen.exists || seen.expires_ms <= change->at_ms) return;
+    if (seen.expires_ms - change->at_ms <= s->service->input_delay_ms + (uint64_t)m.unit_ms)
+        change->at_ms = seen.expires_ms;
+}
+
 /* The change is to end the counter then; what is past is 1970. False if it does not fit. */
-static bool moment_set(const struct resp_session *s, struct moment m, int64_t number, struct change *change)
+static bool moment_set(struct resp_session *s, const struct request *q, struct moment m, int64_t number,
+                       struct change *change)
 {
     int64_t now_ms = m.is_absolute ? 0 : (int64_t)status_clock_ms(s->service), ms, end_ms;
     if (__builtin_mul_overflow(number, m.unit_ms, &ms) || __builtin_add_overflow(ms, now_ms, &end_ms)) return false;
     change->life = m.is_absolute || ms <= 0 ? LIFE_ENDS : LIFE_LASTS;
     change->at_ms = ms > 0 ? (uint64_t)ms : 0;
+    if (m.is_absolute && s->service->input == INPUT_DELAYED) keep_newer_expiry(s, q, m, change);
     return true;
 }
 
@@ -66,7 +81,7 @@ bool expiry_apply(struct resp_session *s, const struct request *q, const struct 
     }
     int64_t number;
     if (!read_integer(s, e->time, &number)) return false;
-    if (number > 0 && moment_set(s, *moments[e->option], number, change)) return true;
+    if (number > 0 && moment_set(s, q, *moments[e->option], number, change)) return true;
     reply_bad_time(s, q);
     return false;
 }
@@ -116,7 +131,7 @@ static void expire(struct resp_session *s, const struct request *q, struct momen
     struct change change = { .kind = CHANGE_LIFE, .any_type = true };
     int64_t number;
     if (!conditions_read(s, q, &change.conditions) || !read_integer(s, request_arg(q, 2), &number)) return;
-    if (!moment_set(s, moment, number, &change)) {
+    if (!moment_set(s, q, moment, number, &change)) {
         reply_bad_time(s, q);
         return;
     }

@@ -25,11 +25,4 @@ static inline uint32_t zadd_read_options(const struct request *q, uint32_t *opti
     return at;
 }
 
-static inline bool zadd_is_conditional(const struct request *q)
-{
-    uint32_t options = 0;
-    (void)zadd_read_options(q, &options);
-    return options & (ZADD_NX | ZADD_XX | ZADD_GT | ZADD_LT);
-}
-
 #endif

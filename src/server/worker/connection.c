@@ -43,6 +43,7 @@ static const struct refusal tls_required = {
 
 static void session_free(struct connection *c)
 {
+    connection_cancel_backlog_wait(c);
     if (c->protocol == PROTOCOL_RESP) resp_session_free(c->session.resp);
     if (c->protocol == PROTOCOL_HTTP) http_session_free(c->session.http);
     if (c->protocol != PROTOCOL_UNKNOWN) atomic_fetch_sub(&c->set->options.traffic->clients, 1);
@@ -104,8 +105,6 @@ static void connection_linger(struct connection *c)
 
 /* Which protocol */
 
-static void on_wake(void *context);
-
 static void refuse_client(struct connection *c, enum sniff kind, const struct refusal *refusal)
 {
     if (kind == SNIFF_HTTP) {
@@ -131,12 +130,12 @@ static void begin_session(struct connection *c, enum sniff kind)
     }
     bool is_made;
     if (kind == SNIFF_HTTP) {
-        c->session.http = http_session_new(&set->options.service, &c->peer, on_wake, c);
+        c->session.http = http_session_new(&set->options.service, &c->peer, connection_wake, c);
         is_made = c->session.http != NULL;
     } else {
         c->session.resp = resp_session_new(&set->options.service, &c->peer);
         is_made = c->session.resp != NULL;
-        if (is_made) resp_session_set_wake(c->session.resp, on_wake, c);
+        if (is_made) resp_session_set_wake(c->session.resp, connection_wake, c);
     }
     if (is_made) {
         connections_unsilence(c);
@@ -245,18 +244,40 @@ static void note_since(const struct connection *c, bool is_so, bool is_another, 
         *since_ms = uv_now(c->set->options.loop);
 }
 
+/* The keyspace's clock is set once a turn, and again if the turn was held up. */
+static uint64_t begin_feed(struct connections *set)
+{
+    const uint64_t now_us = clock_us(), now_ms = now_us / 1000;
+    if (!set->fed) set->fed_at_us = now_us;
+    if (!set->fed || now_ms - set->stall_watch.served_ms >= STALL_MS) {
+        keyspace_tick_clock(set->options.service.keyspace, clock_wall_us(), now_us);
+        if (set->options.service.sample) sample_set_time(set->options.service.sample, now_ms);
+    }
+    set->fed = true;
+    return now_ms;
+}
+
+/* False: the session must not be fed yet. */
+static bool admit_input(struct connection *c, size_t read_bytes)
+{
+    struct connections *set = c->set;
+    const uint64_t now_ms = begin_feed(set);
+    const bool may_be_delayed = stall_begin_check(&set->stall_watch, &c->stall, now_ms, read_bytes > 0);
+    if (!may_be_delayed && c->stall.state != INPUT_DELAYED)
+        c->stall.served_ms = now_ms;
+    else if (!connection_check_stall(c, now_ms, read_bytes, may_be_delayed))
+        return false;
+    set->options.service.input = c->stall.state;
+    set->options.service.input_delay_ms = now_ms - c->stall.delayed_since_ms;
+    set->options.service.may_be_behind =
+        c->stall.state != INPUT_TIMELY || catch_up_is_needed(set->options.catch_up, now_ms);
+    return true;
+}
+
 static void feed_once(struct connection *c, struct bytes input, struct session_result *ret_result)
 {
     *ret_result = (struct session_result){ 0 };
     struct buffer *out = &c->out.bytes;
-    if (!c->set->fed) { /* once a turn */
-        c->set->fed_at_us = clock_us();
-        c->set->options.service.may_be_behind =
-            c->set->fed_at_us / 1000 >= atomic_load(c->set->options.settled_until_ms);
-        keyspace_tick_clock(c->set->options.service.keyspace, clock_wall_us(), c->set->fed_at_us);
-        if (c->set->options.service.sample) sample_set_time(c->set->options.service.sample, c->set->fed_at_us / 1000);
-    }
-    c->set->fed = true;
     if (!out->ptr) *out = connections_get_buffer(c->set);
     size_t before = out->len;
     serving_begin(c->set->options.serving, c->set->options.worker);
@@ -291,11 +312,15 @@ bool connection_is_stranger(const struct connection *c)
                                         : http_session_is_stranger(c->session.http);
 }
 
-/* Feeds as long as that leads anywhere. Returns how much of the input is done with. */
-static size_t feed(struct connection *c, struct bytes input)
+/* Feeds as long as that leads anywhere. Returns how much of the input is done with. read_bytes of it are new. */
+static size_t feed(struct connection *c, struct bytes input, size_t read_bytes)
 {
     size_t at = 0;
     if (c->protocol == PROTOCOL_UNKNOWN && !choose_protocol(c, input)) return 0;
+    if (!admit_input(c, read_bytes)) {
+        c->is_held = true;
+        return 0;
+    }
     for (;;) {
         struct session_result result;
         feed_once(c, bytes_of(input.len > at ? input.ptr + at : NULL, input.len - at), &result);
@@ -340,9 +365,9 @@ static void keep_rest(struct connection *c, struct bytes input, size_t consumed)
     }
 }
 
-static void take_input(struct connection *c, struct bytes input)
+static void take_input(struct connection *c, struct bytes input, size_t read_bytes)
 {
-    size_t consumed = feed(c, input);
+    size_t consumed = feed(c, input, read_bytes);
     if (c->phase == PHASE_CLOSED) return;
     keep_rest(c, input, consumed);
 }
@@ -357,14 +382,15 @@ static void go_on_unread(struct connection *c)
     struct session_result result;
     connections_give_buffer(c->set, &c->out.bytes);
     c->out = (struct outbox){ 0 };
+    (void)begin_feed(c->set);
     feed_once(c, bytes_of(NULL, 0), &result);
     if (!has_begun(c)) connection_call_off(c);
 }
 
 /* The answer that the session waited for is there, or something has changed that it listens for. */
-static void on_wake(void *context)
+void connection_wake(void *connection)
 {
-    struct connection *c = context;
+    struct connection *c = connection;
     if (c->phase == PHASE_OPEN && c->listens && connection_unread_bytes(c) > UNREAD_BYTES_MAX) {
         log_closed(LOG_INFO, c, "subscriber output buffer limit exceeded");
         connection_close(c);
@@ -377,10 +403,10 @@ static void on_wake(void *context)
     c->is_held = false;
     if (c->is_paused && !c->listens) {
         /* Only the current request may finish. The next ones wait until connection_go_on ends the pause. */
-        (void)feed(c, bytes_of(NULL, 0));
+        (void)feed(c, bytes_of(NULL, 0), 0);
         c->is_paused |= c->phase == PHASE_OPEN;
     } else {
-        take_input(c, connection_rest_of_input(c));
+        take_input(c, connection_rest_of_input(c), 0);
     }
     if (c->phase != PHASE_CLOSED) connection_go_on(c);
 }
@@ -431,7 +457,7 @@ __attribute__((cold, noinline)) static void time_request(struct connection *c)
 
 inline void connection_hear(struct connection *c, struct bytes input, size_t got)
 {
-    take_input(c, input);
+    take_input(c, input, got);
     if (request_timer_is_due(&c->timer)) time_request(c);
     if (c->set->options.has_users) mind_stranger(c, got);
 }
@@ -501,7 +527,7 @@ void connection_go_on(struct connection *c)
     while (connection_flush(c) && resumes(c)) {
         c->is_paused = false;
         c->head_since_ms = c->body_since_ms = 0;
-        if (c->streams || connection_rest_of_input(c).len > 0) take_input(c, connection_rest_of_input(c));
+        if (c->streams || connection_rest_of_input(c).len > 0) take_input(c, connection_rest_of_input(c), 0);
     }
     if (c->phase == PHASE_CLOSED) return;
     bool has_said_all = outbox_is_empty(&c->out) && !c->is_writing && !c->is_held && !c->streams;

@@ -14,6 +14,7 @@
 #include "command/service.h"
 #include "http/session.h"
 #include "net/tls_door.h"
+#include "node/admission.h"
 #include "resp/session.h"
 #include "server/disk/gate.h"
 #include "server/worker/balance.h"
@@ -61,7 +62,7 @@ struct connection;
 struct connections_options {
     uv_loop_t *loop;
     struct service service;
-    const atomic_uint_fast64_t *settled_until_ms; /* for service.may_be_behind */
+    const struct catch_up_status *catch_up;
     struct serving *serving;
     uint32_t worker;      /* its number there */
     struct tls_door *tls; /* NULL: nobody can speak it */
@@ -98,6 +99,8 @@ struct connections {
     struct moderation moderation;
     uint64_t fed_at_us; /* when `fed` was set */
     struct request_sampler resp_times, http_times;
+    struct stall_watch stall_watch;
+    uint64_t discards_logged; /* of STAT_requests_discarded */
     uint64_t swept_ms;
     int64_t unpublished_bytes; /* not yet added to traffic->memory */
 };

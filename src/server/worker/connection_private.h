@@ -61,6 +61,8 @@ struct connection {
     uint64_t gone_since_ms; /* nothing more comes from it, and its session waits; 0: not so */
     uint64_t heard;         /* for moderation_note */
     uint64_t reads;
+    struct stall_client stall;
+    void *backlog_wait;          /* while connection_stall.c holds it back */
     struct connection_move move; /* in PHASE_MOVING */
     struct peer_info peer;
 };
@@ -84,6 +86,13 @@ struct bytes connection_rest_of_input(const struct connection *c);
 /* Room for len more bytes behind what the session has left; NULL if there is no memory. */
 MUST_USE uint8_t *connection_input_room(struct connection *c, size_t len);
 void connection_end_session(struct connection *c); /* what it has under way is called off: only replies are left */
+void connection_wake(void *connection);            /* feeds it again, if it is held */
+/* connection_stall.c */
+/* Updates c->stall. read_bytes is 0 for input that was read earlier; may_be_delayed is stall_begin_check's result.
+ * False: the session must not be fed before connection_wake is called. */
+MUST_USE bool connection_check_stall(struct connection *c, uint64_t now_ms, size_t read_bytes, bool may_be_delayed);
+void connection_cancel_backlog_wait(struct connection *c);
+void connections_log_discards(struct connections *set);
 /* connection_tls.c */
 /* Its first bytes were those of TLS; they are still to be taken. False: it was closed. */
 MUST_USE bool connection_begin_tls(struct connection *c);

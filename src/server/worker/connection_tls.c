@@ -62,10 +62,9 @@ void connection_take_coded(struct connection *c, struct bytes coded)
             connection_close(c);
     } else {
         const size_t got = plain->len - before;
-        const bool has_ended = tls_has_ended(c->tls); /* a peer's session goes with it */
+        c->has_ended |= tls_has_ended(c->tls);
         if (got == 0 && !was_ready && tls_is_ready(c->tls)) acknowledge(c);
         if (got > 0) connection_hear(c, plain == &c->in ? connection_rest_of_input(c) : buffer_view(plain), got);
-        c->has_ended |= has_ended;
     }
     if (set->options.has_users) secret_wipe(set->plain.ptr, set->plain.len);
     buffer_clear(&set->plain);

@@ -419,6 +419,7 @@ void connections_sweep(struct connections *set)
     set->swept_ms = now_ms;
     request_sampler_begin_period(&set->resp_times);
     request_sampler_begin_period(&set->http_times);
+    connections_log_discards(set);
     evict_largest(set);
     for (struct connection *c = set->all; c; c = c->next) {
         if (c->phase == PHASE_CLOSED) continue;

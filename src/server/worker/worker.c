@@ -354,7 +354,7 @@ static enum err connections_open(struct worker *w)
                      .stats = &w->stats,
                      .responses = &w->responses,
                      .random = &w->random },
-        .settled_until_ms = &server->admission.catch_up->settled_until_ms,
+        .catch_up = server->admission.catch_up,
         .serving = server->serving,
         .worker = w->options.number,
         .has_users = server->site.access != NULL,

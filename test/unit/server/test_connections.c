@@ -37,9 +37,9 @@ static struct stage *stage_new(void)
     g->traffic.memory.bytes_max = 1u << 30;
     atomic_store(&g->traffic.open, 1);
     assert_ok(serving_new(1, &g->serving));
-    static const atomic_uint_fast64_t settled_until_ms = UINT64_MAX;
+    static const struct catch_up_status catch_up = { .current_until_ms = UINT64_MAX };
     const struct connections_options options = { .serving = g->serving,
-                                                 .settled_until_ms = &settled_until_ms,
+                                                 .catch_up = &catch_up,
                                                  .loop = &g->loop,
                                                  .service = g->f.service,
                                                  .gate = &g->gate,
