@@ -42,6 +42,7 @@
     X(WRITE_KEPT_EXCUSED, "... also while a member is excused")                                                        \
     X(WRITE_GONE, "... and not after it was deleted or overwritten, or has expired")                                   \
     X(COUNTED_ONCE, "... and at most once")                                                                            \
+    X(ABANDONED, "a stalled node runs no write of a client that has timed out, and turns no other away")               \
     X(AS_REDIS, "sequential commands behave as on Redis")                                                              \
     X(VALUE_WRITTEN, "a value is text that was written, or an exact sum of writes")                                    \
     X(CONFLICTS_RESOLVED, "the last writer wins, an add survives a concurrent remove, and what was removed stays so")  \

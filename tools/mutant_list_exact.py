@@ -5,6 +5,7 @@ from mutant_list import Mutant
 LOCK = "src/node/replication/lock.c"
 BARRIER = "src/node/replication/barrier.c"
 CATCH_UP = "src/node/replication/catch_up.c"
+STALL = "src/node/stall.c"
 
 # name, rule, file, old text, new text
 EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
@@ -39,13 +40,20 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("lock_waits_for_backoff", "a lost link is redialled at once", LOCK,
      "    if (!l) region_redial(n, m);\n", ""),
     ("stall_not_noticed", "a node catches up after a stall", CATCH_UP,
-     "    stats_add(n->stats, STAT_stalls, 1);\n    catch_up_begin(n);\n", ""),
+     "    if (!c->is_alone) catch_up_begin(n);\n", ""),
     ("stall_not_noticed_by_workers", "workers notice a stall before the node does", CATCH_UP,
-     "is_alone ? UINT64_MAX : c->stall_at_ms;", "UINT64_MAX;"),
+     "is_alone ? UINT64_MAX : stall_at_ms);", "is_alone ? UINT64_MAX : UINT64_MAX - 1);"),
     ("restart_not_caught_up", "a node catches up after a restart", CATCH_UP,
      "    if (!membership_has_members(&n->members)) return;\n", "    if (n->started) return;\n"),
     ("catch_up_takes_old_reply", "only a poll from after the stall shows that the node has caught up", CATCH_UP,
      "if (poll->answered >= c->poll) return false;", "if (poll->answered + 1 >= c->poll) return false;"),
+)) + tuple(Mutant(*fields, scenario="SIM-80") for fields in (
+    ("abandoned_write_runs", "after a stall, no write from a closed connection runs", STALL,
+     "if (c->state == INPUT_DELAYED && is_closed)", "if (c->state == INPUT_ABANDONED && is_closed)"),
+    ("short_stall_overlooked", "a worker finds a stall that the node has overlooked", STALL,
+     "else if (waited_ms >= STALL_MS)", "else if (waited_ms >= DISCARD_MS)"),
+    ("new_client_discarded", "a client that comes after a stall may send and close at once", STALL,
+     "if (c->served_ms > 0 || ", "if (c->state == INPUT_TIMELY || "),
 )) + (
     Mutant("lock_requested_while_behind", "a node that catches up does not compete for the lock", LOCK,
            " n->catch_up.state != CATCH_UP_DONE ||", "", scenario="SIM-41b"),

@@ -74,6 +74,23 @@ static void outage(struct application *a)
     if (draw(a, 4) > 0) write_to(a, node);
 }
 
+/* Most are too short for the node to notice. */
+static void short_stalls(struct application *a)
+{
+    struct sim *s = a->run.sim;
+    for (uint32_t stalls = draw(a, 4); stalls > 0; stalls--) {
+        const uint32_t node = draw(a, s->options.nodes);
+        if (!sim_is_up(s, node)) continue;
+        sim_pause(s, node);
+        run_ticks(&a->run, 0, 200);
+        write_to(a, node);
+        run_ticks(&a->run, 0, 800);
+        sim_resume(s, node);
+        if (draw(a, 2) == 0) poll_client(a); /* the worker wakes before the node */
+        run_ticks(&a->run, 0, 1500);
+    }
+}
+
 static void expect_memory_freed(struct sim *s)
 {
     s->tally->checks[CHECK_NOTHING_LEFT]++;
@@ -115,6 +132,7 @@ void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
     sim_plan_at(s, TICK_MS, PLAN_TICK, 0);
     run_ticks(&a.run, 1000, 10000);
     for (uint32_t rounds = 1 + draw(&a, 3); rounds > 0; rounds--) {
+        short_stalls(&a);
         forces_begin(&a.run);
         (draw(&a, 2) == 0 ? outage : random_faults)(&a);
         run_heal(&a.run);

@@ -6,6 +6,7 @@ sim_sources += files(
   'encodings.c',
   'history.c',
   'sequential.c',
+  'timeouts.c',
   'typed.c',
   'workloads.c',
 )

@@ -3,6 +3,7 @@
 
 #include "sim/application/history.h"
 #include "sim/application/sequential.h"
+#include "sim/application/timeouts.h"
 #include "sim/application/typed.h"
 #include "sim/world/world.h"
 
@@ -29,12 +30,15 @@ struct workloads {
     workload_set kinds;
     struct session sessions[SESSIONS_MAX], *active[SESSIONS_ACTIVE];
     uint32_t sessions_count;
+    struct timeouts timeouts;
 };
 
 static uint32_t draw(struct workloads *w, uint32_t below)
 {
     return (uint32_t)random_below(&w->random, below);
 }
+
+static void retry(void *context, void *session, uint32_t node);
 
 struct workloads *workloads_new(struct client *client, workload_set kinds, uint64_t seed)
 {
@@ -43,6 +47,8 @@ struct workloads *workloads_new(struct client *client, workload_set kinds, uint6
     w->client = client;
     w->kinds = kinds;
     random_init(&w->random, seed);
+    w->timeouts = (struct timeouts){ .client = client, .retry = retry, .context = w };
+    random_init(&w->timeouts.random, ~seed);
     return w;
 }
 
@@ -284,7 +290,9 @@ static bool is_starting(const struct session *s)
 
 static void write_session(struct workloads *w, struct session *s, uint32_t node)
 {
-    if (!client_can_reach(w->client, node) || is_finished(s) || is_starting(s)) return;
+    if (is_finished(s) || is_starting(s)) return;
+    timeouts_send(&w->timeouts, node, &s->history.key, s);
+    if (!client_can_reach(w->client, node)) return;
     if (s->history.operations_count == 0) s->home = node;
     if (node == s->home) s->home_ms = w->client->now_ms;
     if (s->kind == WORKLOAD_SEQUENTIAL)
@@ -293,12 +301,18 @@ static void write_session(struct workloads *w, struct session *s, uint32_t node)
         run_transaction(w, s, node);
 }
 
+static void retry(void *context, void *session, uint32_t node)
+{
+    write_session(context, session, node);
+}
+
 void workloads_advance(struct workloads *w)
 {
     for (struct session *s = w->sessions; s < w->sessions + w->sessions_count; s++) {
         history_advance(&s->history);
         sequential_advance(&s->sequential);
     }
+    timeouts_advance(&w->timeouts);
 }
 
 void workloads_write(struct workloads *w)
