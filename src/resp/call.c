@@ -24,7 +24,8 @@ void tally_take(struct resp_session *s)
 
 static void errors_count(struct resp_session *s)
 {
-    stats_add(s->service->stats, STAT_resp_errors, s->reply.errors);
+    stats_add(s->service->stats, STAT_resp_errors, s->reply.errors - s->reply.errors_repeated);
+    s->reply.errors_repeated = 0;
     for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
         if (s->reply.errors_of[i] > 0) count_add(&s->service->tally->errors[i], s->reply.errors_of[i]);
         s->reply.errors_of[i] = 0;

@@ -187,7 +187,7 @@ static void error_end(struct reply *r, size_t from)
     r->errors++;
 }
 
-static enum reply_error error_named(const char *text)
+enum reply_error reply_error_code(const char *text)
 {
 #define X(name) #name,
     static const char *const words[] = { REPLY_ERRORS(X) };
@@ -196,16 +196,22 @@ static enum reply_error error_named(const char *text)
     for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
         if (strlen(words[i]) == len && memcmp(words[i], text, len) == 0) return (enum reply_error)i;
     }
-    return REPLY_ERR;
+    return REPLY_ERROR_COUNT;
 }
 
-void reply_error(struct reply *r, const char *text)
+void reply_error_unlisted(struct reply *r, const char *text)
 {
-    r->errors_of[error_named(text)]++;
     reply_literal(r, "-");
     size_t from = r->out->len;
     buffer_text(r->out, text);
     error_end(r, from);
+}
+
+void reply_error(struct reply *r, const char *text)
+{
+    const enum reply_error code = reply_error_code(text);
+    r->errors_of[code < REPLY_ERROR_COUNT ? code : REPLY_ERR]++;
+    reply_error_unlisted(r, text);
 }
 
 void reply_errorf(struct reply *r, const char *format, ...)

@@ -14,6 +14,7 @@
 #define REPLY_ERRORS(X)                                                                                                \
     X(ERR)                                                                                                             \
     X(EXECABORT)                                                                                                       \
+    X(IDREUSED)                                                                                                        \
     X(INVALIDOBJ)                                                                                                      \
     X(LOADING)                                                                                                         \
     X(CLUSTERDOWN)                                                                                                     \
@@ -28,7 +29,8 @@ struct reply {
     struct buffer *out;
     uint8_t version;                       /* 2 or 3 */
     uint64_t errors;                       /* written so far */
-    uint64_t errors_of[REPLY_ERROR_COUNT]; /* the same, by their first word */
+    uint64_t errors_of[REPLY_ERROR_COUNT]; /* the same, by their first word, but for reply_error_unlisted */
+    uint64_t errors_repeated;              /* those of `errors` with which a script passed on an earlier one */
 };
 
 /* Room that was reserved before costs a compare. NULL if there is no memory. */
@@ -71,6 +73,10 @@ void reply_map(struct reply *r, uint64_t count);
 void reply_set(struct reply *r, uint64_t count);
 /* What the client is told without having asked; an array in version 2. */
 void reply_push(struct reply *r, uint64_t count);
+/* REPLY_ERROR_COUNT if the text begins with none of those words. */
+enum reply_error reply_error_code(const char *text);
+/* As reply_error, but the caller counts it under its code. */
+void reply_error_unlisted(struct reply *r, const char *text);
 /* A word of REPLY_ERRORS and text: "ERR syntax error". Line ends inside become blanks. */
 void reply_error(struct reply *r, const char *text);
 void reply_errorf(struct reply *r, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -8,7 +8,7 @@ import pytest
 
 from canary import Canary
 from cluster import QUIPU, Cluster, free_port
-from programs import needs
+from programs import needs, needs_redis_72
 from raw_resp import Raw
 from waiting import eventually
 
@@ -70,10 +70,8 @@ def canary(node):
         yield singing
 
 
-@pytest.fixture(scope="module")
-def redis_port(tmp_path_factory):
-    """Where Debian's redis-server listens."""
-    program, port = needs("redis-server"), free_port()
+def run_redis(program, tmp_path_factory):
+    port = free_port()
     process = subprocess.Popen([program, "--port", str(port), "--save", "", "--appendonly", "no"],
                                cwd=tmp_path_factory.mktemp("redis"), stdout=subprocess.DEVNULL)
     try:
@@ -82,6 +80,18 @@ def redis_port(tmp_path_factory):
     finally:
         process.kill()
         process.wait()
+
+
+@pytest.fixture(scope="module")
+def redis_port(tmp_path_factory):
+    """Where Debian's redis-server listens."""
+    yield from run_redis(needs("redis-server"), tmp_path_factory)
+
+
+@pytest.fixture(scope="module")
+def redis_72_port(tmp_path_factory):
+    """The same for the version that Quipu announces."""
+    yield from run_redis(needs_redis_72(), tmp_path_factory)
 
 
 @pytest.fixture

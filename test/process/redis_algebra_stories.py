@@ -51,6 +51,7 @@ ALGEBRA_STORIES = {
         EVAL redis.call('zrangestore',KEYS[1],KEYS[2],0,1);return(redis.call('zintercard',2,'k','s')) 2 k x
         EVAL_RO return(redis.call('sintercard',2,KEYS[1],KEYS[2])) 2 s t
         EVAL redis.call('smove',KEYS[1],KEYS[2],'a');return(redis.call('spop',KEYS[2],2)) 2 t m
+        EVAL return(redis.call('wait',0,0)) 0 / EVAL return(redis.pcall('wait',0,-1)) 0
         COMMAND GETKEYS ZUNION 2 a b WITHSCORES / COMMAND GETKEYS SINTERCARD 1 a LIMIT 1 / COMMAND GETKEYS ZDIFF 3 a b
         COMMAND GETKEYS SDIFFSTORE a b c / COMMAND GETKEYS ZRANGESTORE a b 0 1 / COMMAND GETKEYS SMOVE a b c""",
 }

@@ -14,11 +14,12 @@ SKETCH_STORIES = {
     "sets": """
         SCARD s / SMEMBERS s / SISMEMBER s a / SMISMEMBER s a b / SREM s a / SSCAN s 0 BOGUS / EXISTS s
         SADD s a / SMEMBERS s / SSCAN s 0 / SADD s a / SADD s a b b '' 1 / SCARD s / SMISMEMBER s a none '' 1 01
-        TYPE s / OBJECT ENCODING s / DBSIZE / SSCAN s 0 MATCH b COUNT 100 / SSCAN s x / SSCAN s 0 COUNT 0
+        TYPE s / DBSIZE / SSCAN s 0 MATCH b COUNT 100 / SSCAN s x / SSCAN s 0 COUNT 0
         SSCAN s 0 TYPE set / SSCAN s 0 MATCH / EXPIRE s 100 / SADD s c / TTL s / SREM s a a none
         WATCH s / SADD s d / MULTI / EXEC / WATCH s / SADD s d / SREM s none / MULTI / SADD s e / SCARD s / EXEC
         SREM s b '' 1 c d e / EXISTS s / SADD s a / TTL s
         EVAL return{redis.call('sadd',KEYS[1],'a'),redis.call('smembers',KEYS[1])} 1 s""",
+    "encoding of a set": f"SADD s {'too-long-for-a-listpack' * 3} / OBJECT ENCODING s",
     "hyperloglogs": """
         PFCOUNT h / PFCOUNT h g / PFADD h / PFADD h / TYPE h / OBJECT ENCODING h / PFCOUNT h / GET h
         PFADD h a b c a '' / PFADD h c / PFADD h c d / PFCOUNT h / GET h / PFADD g d e / PFCOUNT h g none h

@@ -40,6 +40,10 @@ SORTED_SET_STORIES = {
         EVAL redis.setresp(3);return{{redis.call('zscore','z','a'),redis.call('zpopmin','z',1)}} 0
         EVAL redis.call('zadd',KEYS[1],0.1,'a');return(redis.call('zunionstore',KEYS[1],2,'z','other')) 1 z / {SHOW}
         COMMAND GETKEYS ZUNIONSTORE d 2 a b WEIGHTS 1 2 / COMMAND GETKEYS ZUNIONSTORE d 5 a b""",
+    "ranks with scores": f"{FIVE} / SET n 1\n" + "\n".join(
+        f"{name} {rest} {option}" for name in ("ZRANK", "ZREVRANK")
+        for rest in ("z d", "z e", "z none", "none a", "n a")
+        for option in ("withscore", "WITHSCORES", "WITHSCORE WITHSCORE")),
     "options of zadd": "\n".join(
         f"DEL z / ZADD z 2 a / ZADD z {' '.join(options)} {members} / {SHOW}"
         for count in range(4) for options in itertools.combinations(("NX", "xx", "GT", "LT", "CH", "INCR"), count)

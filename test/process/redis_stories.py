@@ -24,6 +24,7 @@ ALLOWED = {
     ("SETRANGE", "b", "524288", "x"): (b"-ERR string exceeds maximum allowed size (512 KiB)\r\n",
                                        "a value has at most 512 KiB"),
     ("GET", ""): (BAD_NAME, "empty keys are refused"),
+    ("ROLE",): (b"*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n", "the replication offset is always 0"),
     ("READONLY",): (b"+OK\r\n", "accepted outside cluster mode"),
     ("READWRITE",): (b"+OK\r\n", "accepted outside cluster mode"),
     ("CONFIG", "SET", "slowlog-max-len", "-1"): (
@@ -639,6 +640,7 @@ ELSEWHERE = {
     "rename": "a copy and a deletion: concurrent increments on other nodes stay under the old name",
     "object encoding": "always `hashtable` for a hash or set, and `skiplist` for a sorted set",
     "zincrby": "sums are exact decimals, not rounded doubles",
+    "wait": "returns 0 in a script",
     "zadd": "a score of `-0` is stored as 0",
     "watch": "compares state, so it misses a counter that was changed back or set to the same value",
 }

@@ -76,7 +76,7 @@ def settings_page(help_text: str) -> str:
 COMMANDS_INTRODUCTION = """
 Other commands return `ERR unknown command`. [Redis protocol](../REDIS.md) describes size limits and concurrent writes.
 
-A test sends the same {total:,} commands to Redis 7.0 and Quipu, over RESP2 and RESP3, and compares the replies byte for
+A test sends the same {total:,} commands to Redis 7.2 and Quipu, over RESP2 and RESP3, and compares the replies byte for
 byte. The differences that it expects are noted below.
 """
 # The groups of COMMAND DOCS, in the order of the page.

@@ -14,6 +14,7 @@ import redis
 
 from raw_resp import Raw, encode, read_reply
 from redis_stories import ALLOWED, LATER, NOT_COMPARED, STORIES, TIMES, command_of, lines
+from redis_versions import differs_in_redis_70, with_short_doubles
 from waiting import eventually
 
 
@@ -25,8 +26,8 @@ def is_alike(command: tuple, theirs: bytes, ours: bytes) -> bool:
     return patience > 0 and min(numbers) > 0 and abs(numbers[0] - numbers[1]) <= patience
 
 
-@pytest.mark.parametrize("version", [2, 3])
-def test_same_replies(cluster, redis_port, version):
+def compare_stories(cluster, redis_port, version):
+    is_old = redis.Redis("127.0.0.1", redis_port).info("server")["redis_version"].startswith("7.0.")
     node = cluster.new("--data-dir", "none").start()
     wrong = []
     for name, story in STORIES.items():
@@ -34,16 +35,29 @@ def test_same_replies(cluster, redis_port, version):
         for server in (with_redis, with_us):
             assert server.ask("FLUSHALL") == b"+OK\r\n"
         # What only Redis takes would make a difference to all that follows.
-        theirs = with_redis.ask_all([("PING",) if command in ALLOWED else command for command in story])
+        batch = 1 if any("AUTH" in command for command in story) else 100  # 7.2 drops errors of pipelined logins
+        theirs = with_redis.ask_all([("PING",) if command in ALLOWED else command for command in story], batch)
         ours = with_us.ask_all(story)
         for command, expected, got in zip(story, theirs, ours):
             if command in ALLOWED:
                 expected = ALLOWED[command][0]
+            if is_old and (differs_in_redis_70(command) or expected != got == with_short_doubles(expected)):
+                continue
             if not is_alike(command, expected, got):
                 wrong.append(f"{name}: {' '.join(command)}: {expected!r}, but Quipu says {got!r}")
         with_redis.close()
         with_us.close()
     assert not wrong, f"{len(wrong)} replies differ:\n" + "\n".join(wrong[:40])
+
+
+@pytest.mark.parametrize("version", [2, 3])
+def test_same_replies(cluster, redis_port, version):
+    compare_stories(cluster, redis_port, version)
+
+
+@pytest.mark.parametrize("version", [2, 3])
+def test_same_replies_as_redis_72(cluster, redis_72_port, version):
+    compare_stories(cluster, redis_72_port, version)
 
 
 # What is told of each is compared; a single counter each, as events of one commit come in no order.
@@ -275,15 +289,17 @@ def all_commands(client: redis.Redis) -> list[str]:
     return [name.replace("|", " ") for name in names if name not in containers and not name.endswith("|help")]
 
 
-def test_commands_are_described_alike(cluster, redis_port):
+def test_commands_are_described_alike(cluster, redis_72_port):
     """Libraries and proxies go by COMMAND INFO: number of arguments, flags, where the keys are."""
     node = cluster.new("--data-dir", "none").start()
     names = [name.replace(" ", "|") for name in all_commands(node.redis())]
     theirs, ours = (client.execute_command("COMMAND INFO", *names)
-                    for client in (redis.Redis("127.0.0.1", redis_port), node.redis()))
+                    for client in (redis.Redis("127.0.0.1", redis_72_port), node.redis()))
     for name, expected, got in zip(names, theirs, ours):
         if expected:
-            expected[2] = [flag for flag in expected[2] if flag != b"no_async_loading"]
+            # Later patch releases serve the slot map while loading.
+            ignored = [b"no_async_loading", *[b"loading"] * name.startswith("cluster|")]
+            expected[2], got[2] = ([flag for flag in row[2] if flag not in ignored] for row in (expected, got))
             assert got[:6] == expected[:6], name
 
 

@@ -238,6 +238,30 @@ def test_a_large_set_that_a_late_extension_revives_is_sorted_again(cluster, comm
     assert Raw(second.host, second.port).ask_all(commands) == [b":1\r\n"] * commands_before + [expected, b":1\r\n"]
 
 
+@pytest.mark.parametrize("ann, bob", [(0.8201421999999, 0.8201421999998), (0.9999999999999, 0.9999999999998),
+                                      (-1e-13, -2e-13), (5.6e-10 + 1e-14, 5.6e-10)])
+def test_increments_keep_the_digits_that_break_a_tie(cluster, ann, bob):
+    """Two nodes add without seeing each other, and neither loses its increment."""
+    nodes = first, second = cluster.start(2)
+    first.redis().zadd("z", {"ann": ann, "bob": bob})
+    wait_digests(nodes)
+    second.kill()
+    assert [first.redis().zincrby("z", 5, name) for name in ("ann", "bob")] == [ann + 5, bob + 5]
+    first.kill()
+    second.start().redis().pipeline().zincrby("z", 5, "ann").zincrby("z", 5, "bob").execute()
+    first.start()
+    wait_digests(nodes)
+    expected = [("ann", ann + 10), ("bob", bob + 10)]
+    for node in nodes:
+        client = node.redis(decode_responses=True)
+        assert client.zrevrange("z", 0, -1, withscores=True) == expected
+    client.copy("z", "copied")
+    client.zunionstore("stored", ["z"])
+    client.zadd("z", {f"filler{number}": 0 for number in range(200)})
+    assert sorted(client.zscan_iter("z", match="???")) == expected
+    assert scores(node, "copied") == scores(node, "stored") == dict(expected)
+
+
 # --- One node
 
 @pytest.fixture

@@ -402,3 +402,21 @@ def test_older_releases_are_refused_but_their_directories_open(cluster, version)
     old.start()
     wait_counts([old, new], 7)
     assert_earlier_refuses(old, release(version))
+
+
+def test_fine_scores_and_stored_sets_converge_with_the_earlier_release(cluster, earlier):
+    nodes = old, new = start_earlier(cluster, earlier, 2)
+    old.redis().zadd("board", {"ann": 0.8201421999999})
+    upgrade(new)
+    new.redis().zadd("board", {"bob": 0.8201421999998})
+    new.redis().pipeline().sadd("day", "ann").sunionstore("week", "day").execute()
+    wait_digests(nodes)
+    for node in nodes:
+        node.redis().pipeline().zincrby("board", 5, "ann").zincrby("board", 5, "bob").execute()
+    wait_digests(nodes)
+    expected = [(b"ann", 0.8201421999999 + 10), (b"bob", 0.8201421999998 + 10)]
+    assert new.redis().zrevrange("board", 0, -1, withscores=True) == expected
+    assert old.redis().zscore("board", "bob") == pytest.approx(expected[1][1], abs=1e-12)
+    assert old.redis().smembers("week") == {b"ann"}
+    upgrade(old)
+    assert old.redis().zrevrange("board", 0, -1, withscores=True) == expected

@@ -52,6 +52,8 @@ static enum err assign_copy(const struct open_key *from, struct open_key *to, co
     struct assign_request request = { .kind = ASSIGN_KEEPING_TTL,
                                       .value = key_member_value(from, m, seen),
                                       .position = &position };
+    struct decimal_text room;
+    if (key_types[m->type].refine_value) key_types[m->type].refine_value(from, m, &request.value, &room);
     if (key_types[m->type].adjust_copy) key_types[m->type].adjust_copy(from, m, &request.value);
     struct key_member copy = key_member_find(to, m->type, m->name);
     return key_member_assign(to, &copy, &request);

@@ -11,7 +11,7 @@ const struct key_type_row key_types[KEY_TYPES] = {
     [KEY_HASH] = { "hash", "hashtable", NAME_FIELD, .set_event = FEED_HSET, FEED_HINCRBY, FEED_HDEL },
 
     [KEY_SORTED_SET] = { "zset", "skiplist", NAME_SCORED, .set_event = FEED_ZADD, FEED_ZINCR, FEED_ZREM,
-                         .add_wins = true, .index = &score_index_hooks },
+                         .add_wins = true, .refine_value = member_refine_value, .index = &score_index_hooks },
 
     [KEY_SET] = { "set", "hashtable", NAME_ELEMENT, .set_event = FEED_SADD, FEED_SADD, FEED_SREM },
     [KEY_HYPERLOGLOG] = { "string", "raw", NAME_REGISTERS, .set_event = FEED_PFADD, FEED_PFADD, 0, .copy = sketch_copy,

@@ -10,6 +10,7 @@
 
 enum key_type { KEY_COUNTER, KEY_HASH, KEY_SORTED_SET, KEY_SET, KEY_HYPERLOGLOG, KEY_METER, KEY_TYPES };
 
+struct decimal_text;
 struct derived_index;
 struct key_member;
 struct open_key;
@@ -25,6 +26,9 @@ struct key_type_row {
     uint64_t (*digest)(const struct open_key *o);
     /* For a type that is copied member by member, but not always as they read; otherwise NULL. */
     void (*adjust_copy)(const struct open_key *from, const struct key_member *m, struct value *value);
+    /* For a type whose members can be more precise than their stored value; otherwise NULL. It may borrow *room. */
+    void (*refine_value)(const struct open_key *o, const struct key_member *m, struct value *value,
+                         struct decimal_text *room);
     const struct derived_index *index; /* of sorted sets only (collection.h) */
 };
 

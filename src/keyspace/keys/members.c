@@ -15,10 +15,13 @@ struct scan {
 static struct member_value member_value_of(const struct open_key *o, const struct key_member *m,
                                            const struct seen *seen, struct decimal_text *room)
 {
-    struct member_value member = { .name = m->name, .value = seen->value, .exists = true, .form = seen->form };
-    if (seen->form == VALUE_INTEGER) return member;
-    const struct value value = key_member_value(o, m, seen);
-    member.text = value_bytes(&value, room);
+    struct value value = key_member_value(o, m, seen);
+    if (key_types[m->type].refine_value) key_types[m->type].refine_value(o, m, &value, room);
+    struct member_value member = { .name = m->name, .exists = true, .form = value.form };
+    if (value.form == VALUE_INTEGER)
+        member.value = value.integer;
+    else
+        member.text = value_bytes(&value, room);
     return member;
 }
 

@@ -145,11 +145,24 @@ bool member_score(struct shard *s, uint32_t number, struct reader_view by, doubl
     shard_see(s->keyspace, s, number, by, &seen);
     if (seen.commit > *commit) *commit = seen.commit;
     *ret_score = (double)seen.value;
-    if (seen.exists && seen.form != VALUE_INTEGER) {
+    if (!seen.exists) return false;
+    const struct bytes assigned = seen.form == VALUE_TEXT ? (struct bytes){ 0 } : shard_assigned_text(s, number, by);
+    if (seen.form != VALUE_INTEGER || assigned.ptr) {
         const struct value value = shard_value(s, number, by, &seen);
-        *ret_score = score_of_value(&value);
+        *ret_score = score_of_member(&value, assigned);
     }
-    return seen.exists;
+    return true;
+}
+
+void member_refine_value(const struct open_key *o, const struct key_member *m, struct value *value,
+                         struct decimal_text *room)
+{
+    const struct bytes assigned = shard_assigned_text(o->s, m->cell, o->by);
+    if (!assigned.ptr) return;
+    struct score_text text;
+    _Static_assert(sizeof text <= sizeof *room, "the room holds any score");
+    *value = value_of_score(score_of_member(value, assigned), &text);
+    if (value->form == VALUE_TEXT) value->text.ptr = memcpy(room->bytes, value->text.ptr, value->text.len);
 }
 
 static enum err follow(struct shard *s, struct collection *h, uint32_t number, struct reader_view by)
@@ -223,7 +236,8 @@ static const char *check_member(const struct shard *s, const struct collection *
     const struct lifetime l = h->since_ms > 0 ? collection_lifetime(s, h, by, &head_room) : (struct lifetime){ 0 };
     const struct evaluation e = counter_evaluate(by.replicas, view, &l);
     const struct value value = evaluation_value(&e);
-    const bool is_right = score_of_value(&value) == item->score || view_has_doubtful_base(view);
+    const struct bytes assigned = e.assigned ? assignment_value(e.assigned).text : (struct bytes){ 0 };
+    const bool is_right = score_of_member(&value, assigned) == item->score || view_has_doubtful_base(view);
     return is_right ? NULL : "a member of a sorted set is ranked by another score than its own";
 }
 

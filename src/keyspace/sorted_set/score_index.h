@@ -8,7 +8,7 @@
 #ifndef QUIPU_KEYSPACE_SCORE_INDEX_H
 #define QUIPU_KEYSPACE_SCORE_INDEX_H
 
-#include "keyspace/keys/collection.h"
+#include "keyspace/keys/open_key.h"
 #include "keyspace/sorted_set/order_tree.h"
 
 /* Its items are scores and cell numbers. */
@@ -18,6 +18,9 @@ size_t score_index_bytes(const struct shard *s, const struct collection *h);
 struct order_key score_index_key(const struct shard *s, enum order_by by, double score, struct bytes name);
 /* False if the member does not exist. Raises *commit to what that result depends on. */
 bool member_score(struct shard *s, uint32_t number, struct reader_view by, double *ret_score, uint64_t *commit);
+/* The hook of key_type.h: makes the value one that reads as the member's score. */
+void member_refine_value(const struct open_key *o, const struct key_member *m, struct value *value,
+                         struct decimal_text *room);
 
 /* Looks at up to members_max members. ERR_OK: (1) holds. ERR_PARTIAL: call again. ERR_NOMEM. */
 MUST_USE enum err score_index_repair(struct shard *s, struct collection *h, struct reader_view by,

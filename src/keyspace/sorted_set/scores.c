@@ -48,8 +48,8 @@ static enum err admit_write(const struct open_key *o, const struct score_write *
 /* Replaces *score, which is the increment, with the sum. */
 static enum err add_score(struct open_key *o, struct key_member *m, double old, double *score, uint64_t *commit)
 {
-    decimal delta, before;
-    if (!score_to_decimal(*score, &delta) || !score_to_decimal(old, &before)) {
+    decimal delta;
+    if (!score_to_decimal(*score, &delta) || !score_takes_increments(old)) {
         *score += old;
         return sorted_set_assign(o, m, ASSIGN_KEEPING_TTL, *score);
     }

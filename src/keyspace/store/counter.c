@@ -35,18 +35,38 @@ static bool cell_is_current(const struct shard *s, const struct cell *c, struct 
     return !h->is_ungrouped && collection_group(h, c).state == GROUP_CURRENT;
 }
 
+static struct evaluation cell_evaluate(const struct shard *s, const struct cell *c, struct counter_view view,
+                                       struct reader_view by)
+{
+    struct counter_room head_room;
+    const struct lifetime lifetime = cell_is_member(c) ? collection_lifetime(s, collection_of(s, c), by, &head_room)
+                                                       : counter_lifetime(by.replicas, view, view_ms(by));
+    return counter_evaluate(by.replicas, view, &lifetime);
+}
+
 struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by, const struct seen *seen)
 {
     if (seen->form == VALUE_INTEGER) return value_of_integer(seen->value);
     const struct cell *c = shard_cell(s, number);
     decimal cached;
     if (cell_get_decimal(c, &cached) && cell_is_current(s, c, by)) return value_of_decimal(cached);
-    struct counter_room room, head_room;
-    const struct counter_view view = cell_view(s, c, &room);
-    const struct lifetime lifetime = cell_is_member(c) ? collection_lifetime(s, collection_of(s, c), by, &head_room)
-                                                       : counter_lifetime(by.replicas, view, view_ms(by));
-    const struct evaluation e = counter_evaluate(by.replicas, view, &lifetime);
+    struct counter_room room;
+    const struct evaluation e = cell_evaluate(s, c, cell_view(s, c, &room), by);
     return evaluation_value(&e);
+}
+
+struct bytes shard_assigned_text(const struct shard *s, uint32_t number, struct reader_view by)
+{
+    const struct cell *c = shard_cell(s, number);
+    if (cell_is_compact(c) || cell_is_sum(c)) return (struct bytes){ 0 };
+    struct counter_room room;
+    const struct counter_view view = cell_view(s, c, &room);
+    for (const struct share *share = view.shares; share < view.shares + view.count; share++) {
+        if (!share->entry.extras || !share->entry.extras->assigned.text) continue;
+        const struct assignment *assigned = cell_evaluate(s, c, view, by).assigned;
+        return assigned ? assignment_value(assigned).text : (struct bytes){ 0 };
+    }
+    return (struct bytes){ 0 };
 }
 
 bool shard_has_local_counts(const struct shard *s, uint32_t number, struct reader_view by)

@@ -51,6 +51,8 @@ static inline void seen_set_value(struct seen *seen, enum value_form form, int12
 /* The whole value, after shard_see has reported `seen`. Text is valid until the counter changes or the lock is
  * released. */
 struct value shard_value(const struct shard *s, uint32_t number, struct reader_view by, const struct seen *seen);
+/* The text of the assignment that counts, also if increments have been added to it; or a NULL pointer. */
+struct bytes shard_assigned_text(const struct shard *s, uint32_t number, struct reader_view by);
 /* The integer that shard_see has just reported, before it was clamped to 64 bits. */
 int128 cell_exact_value(const struct cell *c);
 

@@ -205,13 +205,7 @@ static void put_commands(struct buffer *out, const struct sources *from)
 
 static void put_errors(struct buffer *out, const struct sources *from)
 {
-#define X(name) #name,
-    static const char *const words[] = { REPLY_ERRORS(X) };
-#undef X
-    for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
-        const uint64_t count = tallies_errors(&from->session->service->resp->tallies, (enum reply_error)i);
-        if (count > 0) buffer_printf(out, "errorstat_%s:count=%" PRIu64 "\r\n", words[i], count);
-    }
+    tallies_write_errors(&from->session->service->resp->tallies, out);
 }
 
 static void put_nothing(struct buffer *out, const struct sources *from)

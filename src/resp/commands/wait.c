@@ -60,7 +60,10 @@ void command_wait(struct resp_session *s, const struct request *q)
     int64_t peers;
     if (!read_integer(s, request_arg(q, 1), &peers) || !read_timeout(s, request_arg(q, 2), &wanted.timeout_ms)) return;
     wanted.peers = peers_of(peers);
-    ack_wait(s, &wanted, put_peers);
+    if (s->is_script_call) /* it cannot block, and its writes are not sent before it ends */
+        reply_integer(&s->reply, 0);
+    else
+        ack_wait(s, &wanted, put_peers);
 }
 
 void command_waitaof(struct resp_session *s, const struct request *q)

@@ -7,6 +7,10 @@
 
 #include <inttypes.h>
 
+#define X(name) #name,
+static const char *const codes[] = { REPLY_ERRORS(X) };
+#undef X
+
 struct tally *tally_new(struct tallies *all)
 {
     struct tally *t = mem_alloc_zero(1, sizeof *t);
@@ -63,14 +67,47 @@ static uint64_t errors_ever(struct tallies *all, enum reply_error error)
     return sum;
 }
 
-uint64_t tallies_errors(struct tallies *all, enum reply_error error)
+bool tallies_count_script_error(struct tallies *all, const char *text)
 {
-    const uint64_t since = atomic_load(&all->errors_since[error]);
-    return errors_ever(all, error) - since;
+    struct script_code code = { 0 };
+    const size_t len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-.");
+    if (len == 0 || len > SCRIPT_CODE_BYTES_MAX || text[len] != ' ') return false;
+    memcpy(code.text, text, len);
+    spinlock_take(&all->lock);
+    uint32_t i = 0;
+    while (i < all->script_codes_count && strcmp(all->script_codes[i].text, code.text) != 0) i++;
+    const bool has_room = i < SCRIPT_CODES_MAX;
+    if (has_room && i == all->script_codes_count) all->script_codes[all->script_codes_count++] = code;
+    if (has_room) all->script_codes[i].count++;
+    spinlock_give(&all->lock);
+    if (has_room) atomic_fetch_add(&all->script_errors, 1);
+    return has_room;
+}
+
+static void write_error(struct buffer *out, const char *code, uint64_t count)
+{
+    if (count > 0) buffer_printf(out, "errorstat_%s:count=%" PRIu64 "\r\n", code, count);
+}
+
+void tallies_write_errors(struct tallies *all, struct buffer *out)
+{
+    for (enum reply_error error = 0; error < REPLY_ERROR_COUNT; error++) {
+        const uint64_t since = atomic_load(&all->errors_since[error]);
+        write_error(out, codes[error], errors_ever(all, error) - since);
+    }
+    struct script_code copy[SCRIPT_CODES_MAX];
+    spinlock_take(&all->lock);
+    const uint32_t count = all->script_codes_count;
+    memcpy(copy, all->script_codes, count * sizeof *copy);
+    spinlock_give(&all->lock);
+    for (uint32_t i = 0; i < count; i++) write_error(out, copy[i].text, copy[i].count);
 }
 
 void tallies_reset(struct tallies *all)
 {
+    spinlock_take(&all->lock);
+    all->script_codes_count = 0;
+    spinlock_give(&all->lock);
     for (uint32_t i = 0; i < REPLY_ERROR_COUNT; i++) {
         atomic_store(&all->errors_since[i], errors_ever(all, (enum reply_error)i));
     }
@@ -103,9 +140,6 @@ static void write_command(struct tallies *all, struct buffer *out, const struct 
 
 void tallies_write_metrics(struct tallies *all, struct buffer *out)
 {
-#define X(name) #name,
-    static const char *const codes[] = { REPLY_ERRORS(X) };
-#undef X
     metric_header(out, "quipu_commands_total", "counter",
                   "Known Redis protocol commands, including those of scripts: ok, error, or rejected before they ran.");
     for (uint32_t i = 0; i < command_table_count(); i++) {
@@ -113,8 +147,9 @@ void tallies_write_metrics(struct tallies *all, struct buffer *out)
         write_command(all, out, NULL, c);
         for (uint32_t k = 0; k < c->children_count; k++) write_command(all, out, c, &c->children[k]);
     }
-    metric_header(out, "quipu_command_errors_total", "counter", "Redis protocol error replies by their first word.");
+    metric_header(out, "quipu_command_errors_total", "counter",
+                  "Redis protocol error replies by their first word; a script's own codes count as ERR.");
     for (enum reply_error error = 0; error < REPLY_ERROR_COUNT; error++)
         buffer_printf(out, "quipu_command_errors_total{code=\"%s\"} %" PRIu64 "\n", codes[error],
-                      errors_ever(all, error));
+                      errors_ever(all, error) + (error == REPLY_ERR ? atomic_load(&all->script_errors) : 0));
 }

@@ -18,6 +18,8 @@
 
 #define TALLY_COMMANDS_MAX 256u /* subcommands included */
 #define TALLY_SAMPLE 64u
+#define SCRIPT_CODES_MAX 128u
+#define SCRIPT_CODE_BYTES_MAX 31u
 
 struct command;
 
@@ -32,12 +34,21 @@ struct tally {
     atomic_uint_fast64_t errors[REPLY_ERROR_COUNT];
 };
 
+/* An error code that a script has made up. */
+struct script_code {
+    char text[SCRIPT_CODE_BYTES_MAX + 1];
+    uint64_t count;
+};
+
 /* Of the process. Zero-initialised is empty. */
 struct tallies {
     struct spinlock lock;
     struct tally *first;
     struct command_tally since[TALLY_COMMANDS_MAX]; /* at the last CONFIG RESETSTAT */
     atomic_uint_fast64_t errors_since[REPLY_ERROR_COUNT];
+    struct script_code script_codes[SCRIPT_CODES_MAX]; /* since the last CONFIG RESETSTAT; under the lock */
+    uint32_t script_codes_count;
+    atomic_uint_fast64_t script_errors; /* ever, with such a code */
 };
 
 /* NULL without memory. It goes with the tallies, as what it has counted must not. */
@@ -48,9 +59,12 @@ struct tally_sum {
     uint64_t calls, failed, rejected, us;
 };
 struct tally_sum tallies_sum(struct tallies *all, uint32_t number);
-uint64_t tallies_errors(struct tallies *all, enum reply_error error);
+/* Counts an error under its first word. False if that cannot be a code, or there are too many. */
+bool tallies_count_script_error(struct tallies *all, const char *text);
+/* The lines of INFO errorstats. */
+void tallies_write_errors(struct tallies *all, struct buffer *out);
 void tallies_reset(struct tallies *all);
-/* As Prometheus text. These counts ignore CONFIG RESETSTAT. */
+/* As Prometheus text. These counts ignore CONFIG RESETSTAT, and have scripts' own error codes under ERR. */
 void tallies_write_metrics(struct tallies *all, struct buffer *out);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The `redis` table. Error texts are those of Redis 7.0, which clients match. */
+/* The `redis` table. Error texts are those of Redis, which clients match. */
 #include "resp/commands/login.h"
 #include "resp/script/convert.h"
 #include "resp/script/run.h"
@@ -31,10 +31,11 @@ static int raise_error(lua_State *lua, const char *text)
 /* Lua's own conversion keeps only 14 digits. */
 static void put_number(struct buffer *out, lua_Number number)
 {
+    struct score_text room;
     if (number >= -0x1p63 && number < 0x1p63 && number == (lua_Number)(int64_t)number)
         buffer_decimal(out, (int64_t)number);
     else
-        buffer_printf(out, "%.17g", number);
+        buffer_bytes(out, score_format(number, &room));
 }
 
 /* Makes a request of the Lua arguments, with aborts deferred. Returns an error text, or NULL. */
@@ -80,7 +81,11 @@ static bool call_command(lua_State *lua)
         return false;
     }
     if (run->reply.failed) vm_abort(VM_OUT_OF_MEMORY);
-    if (convert_to_lua(lua, buffer_view(&run->reply))) return run->reply.ptr[0] != '-';
+    if (convert_to_lua(lua, buffer_view(&run->reply))) {
+        const bool is_error = run->reply.ptr[0] == '-';
+        if (is_error) convert_mark_counted(lua);
+        return !is_error;
+    }
     return_error(lua, "the command ran, but its reply cannot be converted to a Lua value");
     return false;
 }
@@ -176,7 +181,7 @@ static int api_setresp(lua_State *lua)
 /* Only validates: every write is journaled and replicated. */
 static int api_set_repl(lua_State *lua)
 {
-    if (lua_gettop(lua) != 1) return raise_error(lua, "redis.set_repl() requires two arguments.");
+    if (lua_gettop(lua) != 1) return raise_error(lua, "redis.set_repl() requires one argument.");
     if (lua_tointeger(lua, 1) & ~REPL_ALL)
         return raise_error(lua, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
     return 0;

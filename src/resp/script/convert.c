@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/script/convert.h"
 
+#include "node/counters.h"
 #include "resp/script/sandbox.h"
 
 #include <limits.h>
-#include <stdio.h>
 
 #define SLOTS_PER_LEVEL 6 /* of the Lua stack */
 #define SHORT_ARRAY_MAX 8
-#define FORMAT_BYTES 3u /* "txt", before the colon of a verbatim string */
+#define COUNTED_FIELD "ignore_error_stats_update" /* as in Redis */
+#define FORMAT_BYTES 3u                           /* "txt", before the colon of a verbatim string */
 
 /* --- RESP to Lua --- */
 
@@ -119,10 +120,37 @@ bool convert_to_lua(lua_State *lua, struct bytes reply)
     return false;
 }
 
+/* --- Errors --- */
+
+void convert_mark_counted(lua_State *lua)
+{
+    lua_pushliteral(lua, COUNTED_FIELD);
+    lua_pushboolean(lua, true);
+    lua_rawset(lua, -3);
+}
+
+bool convert_is_counted(lua_State *lua)
+{
+    if (!stack_push_field(lua, COUNTED_FIELD, LUA_TBOOLEAN)) return false;
+    const bool is_counted = lua_toboolean(lua, -1);
+    lua_pop(lua, 1);
+    return is_counted;
+}
+
+void convert_put_error(struct reply *reply, struct tallies *tallies, const char *text, bool is_counted)
+{
+    reply->errors_repeated += is_counted;
+    if (is_counted || (reply_error_code(text) == REPLY_ERROR_COUNT && tallies_count_script_error(tallies, text)))
+        reply_error_unlisted(reply, text);
+    else
+        reply_error(reply, text);
+}
+
 /* --- Lua to RESP. Each function writes the value on top of the stack; put_value cleans the stack up. --- */
 
 struct output {
     struct reply *reply;
+    struct tallies *tallies;
     size_t len_max;
     uint32_t depth;
     bool has_booleans;
@@ -216,13 +244,13 @@ static bool is_short_array(lua_State *lua)
 static bool put_typed(lua_State *lua, struct output *o)
 {
     if (stack_push_field(lua, "err", LUA_TSTRING)) {
-        reply_error(o->reply, lua_tostring(lua, -1));
+        lua_pushvalue(lua, -2);
+        convert_put_error(o->reply, o->tallies, lua_tostring(lua, -2), convert_is_counted(lua));
     } else if (stack_push_field(lua, "ok", LUA_TSTRING)) {
         put_line(o->reply, '+', bytes_of_text(lua_tostring(lua, -1)));
     } else if (stack_push_field(lua, "double", LUA_TNUMBER)) {
-        char text[LUAI_MAXNUMBER2STR];
-        REQUIRE(snprintf(text, sizeof text, "%.17g", lua_tonumber(lua, -1)) > 0);
-        put_line(o->reply, ',', bytes_of_text(text));
+        struct score_text room;
+        put_line(o->reply, ',', score_format(lua_tonumber(lua, -1), &room));
     } else if (stack_push_field(lua, "big_number", LUA_TSTRING)) {
         put_line(o->reply, '(', stack_bytes(lua, -1));
     } else if (stack_push_field(lua, "map", LUA_TTABLE)) {
@@ -272,9 +300,9 @@ static void put_value(lua_State *lua, struct output *o)
     lua_settop(lua, top - 1);
 }
 
-void convert_to_reply(lua_State *lua, struct reply *reply, uint8_t script_version)
+void convert_to_reply(lua_State *lua, struct reply *reply, struct tallies *tallies, uint8_t script_version)
 {
-    struct output o = { reply, reply->out->len + SCRIPT_REPLY_BYTES_MAX, 0, script_version >= 3 };
+    struct output o = { reply, tallies, reply->out->len + SCRIPT_REPLY_BYTES_MAX, 0, script_version >= 3 };
     vm_defer_aborts();
     put_value(lua, &o);
     vm_allow_aborts();

@@ -61,7 +61,7 @@ static const char *refusal(const struct script_run *run, const struct request *q
     return NULL;
 }
 
-/* A script cannot yield, so KEYS and FLUSHALL run all their slices now. Commands that block are NOSCRIPT. */
+/* A script cannot yield, so KEYS and FLUSHALL run all their slices now. No command of a script blocks. */
 static void finish_slices(struct resp_session *s)
 {
     REQUIRE(s->chore.slice);

@@ -43,7 +43,8 @@ struct engine {
 /* Turns any error value into the text of the reply, while the failing line is still on the call stack. */
 static int describe_error(lua_State *lua)
 {
-    const struct script_run *run = lua_touserdata(lua, lua_upvalueindex(1));
+    struct script_run *run = lua_touserdata(lua, lua_upvalueindex(1));
+    const bool is_counted = lua_istable(lua, 1) && convert_is_counted(lua);
     if (!lua_istable(lua, 1)) {
         lua_getglobal(lua, "tostring");
         lua_insert(lua, 1);
@@ -61,6 +62,7 @@ static int describe_error(lua_State *lua)
         lua_concat(lua, 4);
         break;
     }
+    run->is_error_counted = is_counted;
     return 1;
 }
 
@@ -81,7 +83,7 @@ static void setup_state(lua_State *lua, void *context)
 static void fail(struct engine *e, const char *text)
 {
     vm_defer_aborts();
-    reply_error(&e->run.session->reply, text);
+    convert_put_error(&e->run.session->reply, &e->service->resp->tallies, text, e->run.is_error_counted);
     vm_allow_aborts();
 }
 
@@ -174,7 +176,7 @@ static void compile_and_call(lua_State *lua, void *context)
     begin_run(&e->run, script);
     const int status = lua_pcall(lua, 0, 1, -2);
     if (status == 0)
-        convert_to_reply(lua, &e->run.session->reply, e->run.version);
+        convert_to_reply(lua, &e->run.session->reply, &e->service->resp->tallies, e->run.version);
     else
         fail(e, status == LUA_ERRRUN ? lua_tostring(lua, -1) : "ERR script failed while handling an error");
 }
@@ -243,7 +245,7 @@ static enum lookup enter(struct resp_session *s, const struct request *q, const 
     e->run.session = s;
     e->run.request = q;
     e->run.id = *id;
-    e->run.has_written = e->run.was_fenced = false;
+    e->run.has_written = e->run.was_fenced = e->run.is_error_counted = false;
     const size_t reply_start = s->reply.out->len;
     const enum vm_outcome outcome = vm_run(e->vm, scripting->timeout_ms, compile_and_call);
     if (outcome != VM_OK) {
