@@ -4,6 +4,7 @@
 A test declares each with one of these functions. `packages_for` in ./dev maps the names to Debian packages. The full
 suite installs them all first, and `./dev test NAME` installs each when a test asks for it.
 """
+import contextlib
 import fcntl
 import functools
 import importlib.util
@@ -12,24 +13,33 @@ import shutil
 import subprocess
 from pathlib import Path
 from types import ModuleType
-from typing import NoReturn
+from typing import IO, NoReturn, Optional
 
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def dev(*arguments: str) -> None:
+def dev(*arguments: str, output: Optional[IO[str]] = None) -> None:
     """One call at a time, because parallel tests share apt and the build folders."""
     with open(ROOT / "dev") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        subprocess.run([ROOT / "dev", *arguments], check=True)
+        subprocess.run([ROOT / "dev", *arguments], check=True, stdout=output, stderr=output)
+
+
+def open_terminal() -> contextlib.AbstractContextManager[Optional[IO[str]]]:
+    """For output that the user must see although pytest captures it. Gives None if there is no terminal."""
+    try:
+        return open("/dev/tty", "w")
+    except OSError:
+        return contextlib.nullcontext()
 
 
 @functools.cache
 def install(name: str) -> None:
     if os.environ.get("QUIPU_TEST_INSTALL"):
-        dev("setup", "--for", name)
+        with open_terminal() as terminal:
+            dev("setup", "--for", name, output=terminal)
 
 
 def missing(reason: str) -> NoReturn:
