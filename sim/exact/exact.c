@@ -5,6 +5,7 @@
 #include "node/replication/fork.h"
 #include "sim/exact/worker.h"
 #include "sim/scenarios/stories.h"
+#include "sim/world/bad_link.h"
 #include "sim/world/world.h"
 
 #define WORKERS_PER_NODE 2u
@@ -24,12 +25,14 @@ enum strike {
     STRIKE_POWER,
     STRIKE_STOP,
     STRIKE_DISK,
+    STRIKE_BAD_LINK,
     STRIKE_COUNT
 };
 
 struct exact {
     struct sim *sim;
     struct linearizability history;
+    struct bad_link bad_link;
     struct workload loads[EXACT_NODES_MAX];
     struct sim_worker workers[EXACT_NODES_MAX * WORKERS_PER_NODE];
 };
@@ -53,19 +56,24 @@ static void serve(struct exact *e, uint32_t ms)
         for (uint32_t node = 0; node < e->sim->options.nodes; node++) read_local(e, node);
         for (uint32_t k = 0; k < e->sim->options.nodes * WORKERS_PER_NODE; k++)
             sim_worker_step(&e->workers[k], &e->history, &e->loads[e->workers[k].node]);
+        bad_link_step(e->sim, &e->bad_link);
         sim_run_ms(e->sim, 1);
         linearizability_poll(&e->history);
     }
 }
 
+/* Cuts some of the node's links. That excuses nothing while one is left, since all nodes then have a common peer. */
 static void partition(struct exact *e, uint32_t node, uint32_t length_ms)
 {
     struct sim *s = e->sim;
+    const bool is_total = sim_random(s, 1) == 0;
+    const uint32_t spared = is_total ? node : (node + 1 + sim_random(s, s->options.nodes - 2)) % s->options.nodes;
+    const bool is_excused = is_total || linearizability_is_partitioned(&e->history);
     for (uint32_t other = 0; other < s->options.nodes; other++) {
-        if (other == node || sim_random(s, 2) == 0) continue;
+        if (other == node || other == spared || (!is_total && sim_random(s, 2) == 0)) continue;
         sim_cut(s, node, other);
         if (sim_random(s, 3) > 0) sim_cut(s, other, node);
-        linearizability_cut(&e->history, node, other, s->now_ms + length_ms);
+        if (is_excused) linearizability_cut(&e->history, node, other, s->now_ms + length_ms);
     }
     serve(e, length_ms);
     sim_mend_all(s);
@@ -118,6 +126,23 @@ static void stall_while_asking(struct exact *e, uint32_t node)
     sim_hold_disk(s, node, false);
 }
 
+/* Meanwhile a node at one end may fail too, and then has to find the other end through a third node. */
+static void fail_link(struct exact *e, uint32_t length_ms)
+{
+    struct sim *s = e->sim;
+    struct bad_link *link = &e->bad_link;
+    *link = bad_link_draw(s);
+    bad_link_begin(s, link);
+    serve(e, length_ms);
+    if (sim_random(s, 3) == 0) {
+        serve(e, WAIT_MS_MAX);
+        fail_node(e, link->b, sim_random(s, 1) ? STRIKE_KILL : STRIKE_PAUSE, 20 + sim_random(s, 1000));
+        serve(e, 2 * WAIT_MS_MAX);
+    }
+    bad_link_end(s, link);
+    serve(e, link->kind == BAD_LINK_SLOW ? 2 * link->ms : 0); /* until the delayed packets have arrived */
+}
+
 static void strike_once(struct exact *e)
 {
     static const uint32_t lengths_ms[] = { 20, 110, 200, 300, 600, 1000, 4500 };
@@ -132,6 +157,10 @@ static void strike_once(struct exact *e)
         fork_rotate(sim_node(s, node));
     else if (strike == STRIKE_CUT)
         partition(e, node, length_ms);
+    else if (strike == STRIKE_BAD_LINK && nodes > 2 && !linearizability_is_partitioned(&e->history))
+        fail_link(e, length_ms);
+    else if (strike == STRIKE_BAD_LINK)
+        serve(e, length_ms);
     else if (strike == STRIKE_SHORT_PAUSE)
         stall_while_asking(e, node);
     else
@@ -164,18 +193,24 @@ static void begin(struct exact *e, const struct sim_options *options, struct tal
     sim_run_ms(e->sim, FOUNDED_MS);
 }
 
-void story_exact(uint64_t seed, struct tally *tally)
+static struct sim_options draw_options(uint64_t seed, uint32_t nodes_min)
 {
     struct random random;
     random_init(&random, seed * 32452843 + 7);
     struct sim_options options = {
         .seed = seed, .unchecked = true, .tidies = true, .seeds = 2, .backoff_ms_max = 1000
     };
-    options.nodes = 2 + (uint32_t)random_below(&random, EXACT_NODES_MAX - 1);
+    options.nodes = nodes_min + (uint32_t)random_below(&random, EXACT_NODES_MAX + 1 - nodes_min);
     options.async = random_below(&random, 2) == 0;
     options.latency_ms_max = 1 + (uint32_t)random_below(&random, 8);
     options.sync_ms_max = 1 + (uint32_t)random_below(&random, 10);
     options.write_ms_max = (uint32_t)random_below(&random, 3);
+    return options;
+}
+
+void story_exact(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = draw_options(seed, 2);
     struct exact e;
     begin(&e, &options, tally);
     serve(&e, 500);
@@ -183,6 +218,17 @@ void story_exact(uint64_t seed, struct tally *tally)
         strike_once(&e);
         serve(&e, WAIT_MS_MAX + 200 + (sim_random(e.sim, 3) == 0 ? RECONNECT_MS : sim_random(e.sim, 500)));
     }
+    sim_free(e.sim);
+}
+
+void story_exact_with_bad_link(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = draw_options(seed, 3);
+    struct exact e;
+    begin(&e, &options, tally);
+    serve(&e, 500);
+    fail_link(&e, 500 + sim_random(e.sim, 5000));
+    serve(&e, RECONNECT_MS);
     sim_free(e.sim);
 }
 

@@ -6,8 +6,8 @@
  * earlier ones saw or wrote, the order of execution is a linearization, because each runs between its request and its
  * reply. The register checks that sets and deletes follow the same order.
  *
- * A node may miss what another did before that node's fault, or while the two were partitioned, until
- * RECONNECT_MS after the fault. Its own fault excuses nothing, nor does a broken link. */
+ * A node may miss what another did before that node's fault, or while the two had neither a link nor a common peer,
+ * until RECONNECT_MS after the fault. Its own fault excuses nothing, nor does a bad link. */
 #ifndef QUIPU_SIM_LINEARIZABILITY_H
 #define QUIPU_SIM_LINEARIZABILITY_H
 

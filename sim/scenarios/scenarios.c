@@ -101,6 +101,7 @@ static const struct scenario scenarios[] = {
     { "SIM-41b", "a node with a long backlog does not block its region", story_exact_with_backlog },
     { "SIM-41c", "a node warns when its clients wait for a distant peer", story_exact_at_a_distance },
     { "SIM-41d", "the region lock stays exact when a node takes new replica IDs", story_exact_with_rotations },
+    { "SIM-41e", "... and when one link is cut, rejected, flapping or slow", story_exact_with_bad_link },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       story_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", story_extension_by_an_excused_member },

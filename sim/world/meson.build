@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 sim_sources += files(
+  'bad_link.c',
   'by_name.c',
   'clients.c',
   'commands.c',

@@ -281,7 +281,7 @@ static void happen_connect(struct sim *s, const struct happening *h)
         return;
     }
     const struct machine *m = sim_machine(s, to);
-    if (!m->up) {
+    if (!m->up || network_path(s, from, to)->rejects) {
         end_schedule(s, HAPPEN_REFUSE, h->wire, 0, s->now_ms);
         return;
     }

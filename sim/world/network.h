@@ -49,6 +49,7 @@ struct stash;
 /* One direction between two nodes. */
 struct path {
     bool cut;
+    bool rejects; /* new connections are refused, as if the port were closed */
     uint32_t slow_ms;
     uint64_t slow_until_ms, clogged_until_ms;
     struct stash *stash; /* frames that are late or may come again */
