@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "cluster/member_status.h"
 #include "cluster/message.h"
+#include "cluster/relay_message.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "test/unit/node/lone_peer.h"
@@ -375,6 +376,26 @@ static void forge_scripts(struct random *r, struct buffer *out)
     for (int words = one_in(r, 2) ? 1 : 6; words > 0; words--) buffer_u64(out, random_below(r, 3));
 }
 
+/* Between the names of fuzz_frame.c. A tunnel carries a handshake, and then any frames. */
+static void forge_relay(struct random *r, struct buffer *out)
+{
+    static const char *const names[] = { "friend:1", "bad:1", "m:1", "a:1" };
+    struct buffer body = { 0 };
+    const enum frame_kind kind = one_in(r, 2) ? FRAME_HELLO : FRAME_DIGEST;
+    (kind == FRAME_HELLO ? forge_hello : forge_digest)(r, &body);
+    struct shared *inner = frame_new(kind, buffer_view(&body));
+    REQUIRE(inner);
+    struct relay_message message = { .type = (enum relay_type)random_below(r, RELAY_TYPES) };
+    message.is_last_hop = !one_in(r, 4);
+    message.peer = member_name_hash(names[random_below(r, 4)]);
+    message.id = random_below(r, 2);
+    message.count = one_in(r, 4) ? forge_seq(r) : 0;
+    if (message.type == RELAY_DATA) message.data = bytes_of(inner->ptr, inner->len);
+    relay_message_write(out, &message);
+    shared_drop(inner);
+    buffer_release(&body);
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -406,6 +427,9 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_SCRIPTS:
     case FRAME_QUERY: /* also a type and a number */
         forge_scripts(r, out);
+        break;
+    case FRAME_RELAY:
+        forge_relay(r, out);
         break;
     case FRAME_LZ4:
         forge_compressed(r, out);

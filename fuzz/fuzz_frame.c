@@ -13,7 +13,7 @@
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8 };
 
-#define KINDS (FRAME_QUERY + 1) /* and 0, which is none */
+#define KINDS (FRAME_RELAY + 1) /* and 0, which is none */
 
 static void count_one(struct lone *w)
 {
@@ -73,7 +73,7 @@ static void collect_answers(struct lone_link *l, struct buffer *out)
         bool hangs_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK || frame.kind == FRAME_TRAIL ||
                                 frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4 ||
                                 frame.kind == FRAME_STATUS || frame.kind == FRAME_SCRIPTS ||
-                                frame.kind == FRAME_BARRIER;
+                                frame.kind == FRAME_BARRIER || frame.kind == FRAME_RELAY;
         if (!hangs_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }

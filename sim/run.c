@@ -59,6 +59,7 @@ static void draw_world(struct run *r)
                                    .seed = r->options.seed,
                                    .async = run_draw(r, 2) == 0,
                                    .grow_only = r->grow_only,
+                                   .relays = run_has_relays(r->options.seed),
                                    .barriers = r->options.seed % 4 == 3,
                                    .latency_ms_max = 1 + run_draw(r, slow),
                                    .write_ms_max = run_draw(r, 10),

@@ -81,6 +81,12 @@ enum speed_kind {
 /* A load without faults, for the figure of speed: five nodes, 100 increments a second each, 1,000 counters. */
 void run_speed(uint64_t seed, uint32_t seconds, enum speed_kind kind, struct tally *tally);
 
+/* The other seeds cover longer chains of links, and clusters in which release 0.4.0 still runs. */
+static inline bool run_has_relays(uint64_t seed)
+{
+    return seed % 11 < 8;
+}
+
 uint32_t run_draw(struct run *r, uint32_t below);
 void run_burst(struct run *r, uint32_t node);   /* a client changes a row of counters there, if the node runs */
 void run_heal(struct run *r);                   /* ends all faults, and starts the nodes that are down */

@@ -46,6 +46,7 @@ struct sim_options {
     bool seeds_are_newest; /* a node knows the one before it instead, as when machines are replaced */
     bool unchecked;        /* the oracle looks away but at rest: for thousands of nodes */
     bool no_waits;         /* else one client in sixteen waits for other nodes' disks, as with WAIT */
+    bool relays;           /* else a cut link stays cut, as scripted topologies need */
     bool barriers;         /* one client in eight requests a read barrier */
     bool catches_up;  /* somebody was struck off, and may come back with what others let go of: until all agree, reads
                        * are not looked at */

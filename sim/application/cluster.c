@@ -19,6 +19,7 @@ void cluster_draw(struct run *r, uint32_t nodes, struct client *ret_client)
                                    .seed = r->options.seed,
                                    .commands = true,
                                    .tidies = true,
+                                   .relays = run_has_relays(r->options.seed),
                                    .unchecked = true,
                                    .retention_ms = 1,
                                    .seeds = 2,

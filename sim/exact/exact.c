@@ -186,6 +186,7 @@ static void draw_clients(struct exact *e)
 static void begin(struct exact *e, const struct sim_options *options, struct tally *tally)
 {
     *e = (struct exact){ .sim = sim_new(options) };
+    e->sim->options.relays = true;
     e->sim->tally = tally;
     e->history.sim = e->sim;
     draw_clients(e);

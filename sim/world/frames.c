@@ -65,6 +65,7 @@ static bool may_be_touched(const struct frame *frame)
     case FRAME_CHECKPOINT:
     case FRAME_RESYNC:
     case FRAME_QUERY:
+    case FRAME_RELAY:
     case FRAME_SCRIPTS:
     case FRAME_HELLO:
     case FRAME_REFUSE:

@@ -47,6 +47,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .forget_after_ms = s->options.forget_after_ms,
                                     .retention_ms = s->options.retention_ms,
                                     .is_diskless = m->is_diskless,
+                                    .no_relay = !s->options.relays,
                                     .tidies = s->options.tidies,
                                     .shards = SIM_SHARDS,
                                     .snapshot_bytes = s->options.snapshot_bytes,

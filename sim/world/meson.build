@@ -14,5 +14,6 @@ sim_sources += files(
   'machine.c',
   'network.c',
   'schedule.c',
+  'tunnels.c',
   'world.c',
 )

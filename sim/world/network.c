@@ -233,6 +233,7 @@ void network_send(struct sim *s, uint32_t node, link_id link, struct shared *byt
     sim_machine(s, node)->bytes_sent += bytes->len;
     if (bytes != s->frame_checked) oracle_frame(s, node, bytes_of(bytes->ptr, bytes->len));
     s->frame_checked = bytes;
+    tunnels_inspect(s, node, bytes_of(bytes->ptr, bytes->len));
     if (!find_end(s, node, link, &wire, &end) || s->network.wires[wire].ends[end].closed) return;
     oracle_sends(s, node, s->network.wires[wire].ends[!end].node, bytes_of(bytes->ptr, bytes->len));
     frames_pass(s, wire, end, bytes);
@@ -472,6 +473,7 @@ void network_release(struct sim *s)
         drop_pieces(&n->wires[i].ends[1]);
     }
     for (size_t i = 0; i < (size_t)n->nodes_cap * n->nodes_cap; i++) frames_forget(n->paths[i].stash);
+    tunnels_forget(n);
     free(n->wires);
     free(n->paths);
 }

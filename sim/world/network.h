@@ -45,6 +45,7 @@ struct wire {
 };
 
 struct stash;
+struct partial_frame;
 
 /* One direction between two nodes. */
 struct path {
@@ -67,6 +68,7 @@ struct network {
     struct path *paths;
     uint32_t nodes_cap;
     struct weather weather;
+    struct partial_frame *partial_frames;
 };
 
 /* A message to be lost, repeated or delayed as one, still whole. */
@@ -89,5 +91,9 @@ void network_put(struct sim *s, uint32_t wire, uint32_t end, struct bytes bytes)
 /* frames.c: passes a frame on, or does something worse. */
 void frames_pass(struct sim *s, uint32_t wire, uint32_t end, struct shared *frame);
 void frames_forget(struct stash *stash);
+
+/* tunnels.c: shows the oracles what this frame carries for a tunnel, if anything. */
+void tunnels_inspect(struct sim *s, uint32_t node, struct bytes sent);
+void tunnels_forget(struct network *network);
 
 #endif

@@ -54,6 +54,7 @@
     X(peer_bytes_in, "Bytes received from peers.")                                                                     \
     X(peer_bytes_out, "Bytes sent to peers.")                                                                          \
     X(peer_entries_in, "Entries merged from peers.")                                                                   \
+    X(relayed_bytes, "Bytes forwarded between two other members whose own link is bad.")                               \
     X(peer_connects, "Connection attempts to peers.")                                                                  \
     X(peer_frames_bad, "Frames from peers that were refused.")
 

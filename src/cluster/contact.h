@@ -11,6 +11,9 @@
 
 enum contact_kind { CONTACT_MEMBER, CONTACT_SEED, CONTACT_STRANGER };
 
+/* An attempt outside the backoff, whose failure does not lengthen it. */
+enum extra_dial { EXTRA_DIAL_NONE, EXTRA_DIAL_DUE, EXTRA_DIAL_RUNNING };
+
 struct contact {
     char address[ADDRESS_BYTES_MAX];
     enum contact_kind kind;
@@ -24,6 +27,7 @@ struct contact {
     link_id link;               /* dialling or up; 0: none */
     uint64_t next_ms;           /* not dialled before */
     struct backoff backoff;
+    enum extra_dial extra_dial;
     char error[LINK_ERROR_BYTES]; /* why the last attempt failed; empty if none has since it was last requested */
     bool was_refused;             /* ... in the handshake, so a retry will not help */
     bool was_reported;            /* NOTICE_PEER_UNREACHED was logged */

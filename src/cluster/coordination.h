@@ -10,11 +10,13 @@ struct coordination {
     /* node/peers/region.h */
     bool is_foreign;     /* it has reported another region */
     bool was_warned_of;  /* its round-trip time is too long */
-    uint64_t stopped_ms; /* when it last said goodbye, or its host refused a connection; 0: never */
+    uint64_t stopped_ms; /* when it last said goodbye, or its port was found closed; 0: never */
     uint64_t redial_ms;  /* no immediate redial before this */
     /* node/replication/lock.h */
     uint64_t awaited_ms; /* when its timeout last started; 0: it is not running */
     bool is_silent;
+    bool is_skipped;     /* the lock does not need its permission now */
+    bool is_skip_logged; /* that was logged, and it has given no permission since */
 };
 
 #endif

@@ -44,7 +44,8 @@
     X(OVERDUE, 22)  /* members absent for the grace period */                                                          \
     X(CHECKPOINT, 23) /* fingerprints that end a transfer */                                                           \
     X(RESYNC, 24)     /* which of these entries were collected? */                                                     \
-    X(QUERY, 25)      /* a question about the running process, or its answer */
+    X(QUERY, 25)      /* a question about the running process, or its answer */                                        \
+    X(RELAY, 26)      /* a message between two other members; to peers with OPTION_RELAY */
 
 #define X(name, number) FRAME_##name = number,
 enum frame_kind { FRAME_KIND_LIST(X) };

@@ -295,16 +295,21 @@ bool membership_name_replica(struct membership *m, uint32_t member, const struct
     return true;
 }
 
-void membership_skip_backoff(struct membership *m, const struct member *who, uint64_t now_ms)
+void membership_dial_extra(struct membership *m, const struct member *who)
 {
     struct contact *c = contact_find(m, bytes_of_text(who->name));
-    if (c && c->next_ms > now_ms) c->next_ms = now_ms;
+    if (c && c->link == 0) c->extra_dial = EXTRA_DIAL_DUE;
+}
+
+static uint64_t contact_due_ms(const struct contact *c)
+{
+    return c->extra_dial == EXTRA_DIAL_DUE ? 0 : c->next_ms;
 }
 
 static bool contact_is_due(const struct membership *m, const struct contact *c, uint64_t now_ms)
 {
-    if (c->gone || c->is_self || c->link != 0 || c->next_ms > now_ms) return false;
-    return c->member == MEMBER_NOBODY || m->members[c->member].link == 0;
+    if (c->gone || c->is_self || c->link != 0 || contact_due_ms(c) > now_ms) return false;
+    return c->member == MEMBER_NOBODY || !member_has_direct_link(&m->members[c->member]);
 }
 
 /* The first moment at which less than the most was dialled in the second before it. */
@@ -331,7 +336,8 @@ struct contact *membership_due(struct membership *m, uint64_t now_ms)
 void membership_dialled(struct membership *m, struct contact *c, link_id link, uint64_t now_ms)
 {
     c->link = link;
-    c->next_ms = now_ms;
+    c->extra_dial = c->next_ms > now_ms ? EXTRA_DIAL_RUNNING : EXTRA_DIAL_NONE;
+    if (c->extra_dial == EXTRA_DIAL_NONE) c->next_ms = now_ms;
     m->dialled_ms[m->dials++ % DIALS_PER_SECOND_MAX] = now_ms;
 }
 
@@ -346,7 +352,7 @@ struct contact *membership_contact_of(struct membership *m, link_id link)
 uint64_t membership_dial_ended(struct membership *m, struct contact *c, uint64_t lived_ms, uint64_t now_ms)
 {
     c->link = 0;
-    if (c->is_self) return 0;
+    if (c->is_self || (c->extra_dial == EXTRA_DIAL_RUNNING && lived_ms == 0)) return 0;
     if (lived_ms >= HEALTHY_AFTER_MS) backoff_reset(&c->backoff);
     uint64_t delay = backoff_fail(&c->backoff, m->random);
     c->next_ms = now_ms + delay;
@@ -417,10 +423,21 @@ void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms)
     m->version++;
 }
 
-void membership_set_listening(struct membership *m, uint32_t member, bool may_listen)
+void membership_port_closed(struct membership *m, uint32_t member, uint64_t at_ms)
 {
-    m->version += m->members[member].has_no_listener == may_listen;
-    m->members[member].has_no_listener = !may_listen;
+    struct member *who = &m->members[member];
+    m->version += !who->has_no_listener;
+    who->has_no_listener = true;
+    who->coordination.stopped_ms = at_ms;
+    who->health.reconnect_by_ms = 0;
+}
+
+void membership_may_run(struct membership *m, uint32_t member)
+{
+    struct member *who = &m->members[member];
+    m->version += who->has_no_listener;
+    who->has_no_listener = false;
+    who->coordination.stopped_ms = 0;
 }
 
 void membership_vouch(struct membership *m, uint32_t member)
@@ -506,7 +523,7 @@ uint64_t membership_wake_at_ms(const struct membership *m, uint64_t now_ms)
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         const struct contact *c = &m->contacts[i];
         if (!contact_is_due(m, c, UINT64_MAX)) continue;
-        uint64_t at = c->next_ms > allowed_ms ? c->next_ms : allowed_ms;
+        uint64_t at = contact_due_ms(c) > allowed_ms ? contact_due_ms(c) : allowed_ms;
         if (at < wake) wake = at;
     }
     return wake < now_ms ? now_ms : wake;

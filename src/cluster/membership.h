@@ -23,6 +23,7 @@
 #include "cluster/contact.h"
 #include "cluster/coordination.h"
 #include "cluster/link.h"
+#include "cluster/link_health.h"
 #include "cluster/member_state.h"
 #include "cluster/member_status.h"
 #include "cluster/standing.h"
@@ -66,15 +67,17 @@ struct member {
     uint64_t pledged;                /* of this node's replica, as it says */
     struct absence absence;
     struct coordination coordination;
+    struct link_health health;
     uint64_t name_hash;            /* member_name_hash */
     uint64_t added_ms, contact_ms; /* when it became a member, and when it last sent something; 0: before the start */
     uint64_t successor;            /* name hash of the member that replaced it (quorum.h); 0: none */
     bool has_shut_down;            /* it said goodbye, and has not been reachable since */
-    bool has_no_listener;          /* its host refused the last connection */
+    bool has_no_listener;          /* its host refused the last connection, and no relay reaches it */
     struct removal_timer removal;
     uint32_t differing_settings; /* as last logged */
     struct member_status status; /* its last report; read it with readiness_of */
     link_id status_link;         /* that carried the report; 0: it is void */
+    uint64_t status_nonce;       /* of the process that sent it */
 };
 
 struct membership {
@@ -99,9 +102,18 @@ static inline bool member_counts(const struct member *who)
 {
     return who->state != MEMBER_LEFT;
 }
+static inline bool member_has_direct_link(const struct member *who)
+{
+    return who->link != 0 && !who->health.is_relayed;
+}
+/* It has a link, or is about to have one again. */
+static inline bool member_is_connected(const struct member *who)
+{
+    return who->state == MEMBER_ALIVE && (who->link != 0 || who->health.reconnect_by_ms > 0);
+}
 static inline bool member_is_reachable(const struct member *who)
 {
-    return who->state == MEMBER_INDIRECT || (who->state == MEMBER_ALIVE && who->link != 0);
+    return who->state == MEMBER_INDIRECT || member_is_connected(who);
 }
 static inline struct standing member_standing(const struct member *who)
 {
@@ -138,8 +150,8 @@ MUST_USE enum err membership_invite(struct membership *m, struct bytes address, 
 /* The same for an address of a configured DNS name. */
 MUST_USE enum err membership_resolved(struct membership *m, struct bytes address, uint64_t now_ms);
 
-/* Makes the member's address due now. */
-void membership_skip_backoff(struct membership *m, const struct member *who, uint64_t now_ms);
+/* Makes the member's address due once more, outside its backoff, unless it is being dialled. */
+void membership_dial_extra(struct membership *m, const struct member *who);
 /* The next contact to dial now, or NULL; the caller dials it and calls membership_dialled. */
 struct contact *membership_due(struct membership *m, uint64_t now_ms);
 void membership_dialled(struct membership *m, struct contact *c, link_id link, uint64_t now_ms);
@@ -158,8 +170,10 @@ void membership_heard(struct membership *m, uint32_t member, uint64_t now_ms);
 void member_track_lag(struct member *who, uint64_t own, uint64_t now_ms);
 /* It said that it stops. */
 void membership_goodbye(struct membership *m, uint32_t member, uint64_t now_ms);
-/* The outcome of a failed attempt to dial it. */
-void membership_set_listening(struct membership *m, uint32_t member, bool may_listen);
+/* Its port was closed at that time, and no other member reaches it. */
+void membership_port_closed(struct membership *m, uint32_t member, uint64_t at_ms);
+/* Withdraws membership_port_closed. */
+void membership_may_run(struct membership *m, uint32_t member);
 /* Somebody asked hears it. */
 void membership_vouch(struct membership *m, uint32_t member);
 /* This process stood still: nobody is judged by what was not heard meanwhile. */

@@ -9,5 +9,6 @@ cluster_sources = files(
   'message.c',
   'quorum.c',
   'recent.c',
+  'relay_message.c',
   'sweep.c',
 )

@@ -75,6 +75,7 @@ bool want_next(struct reader *items, struct want *ret_want);
 #define OPTION_DISKLESS 8u   /* what it calls durable is in its memory alone */
 #define OPTION_SCRIPTS 64u   /* it takes FRAME_SCRIPTS */
 #define OPTION_FORMAT_4 256u /* required: the sender reads format version 4, and takes lock requests */
+#define OPTION_RELAY 512u    /* it takes and forwards FRAME_RELAY */
 /* Release 0.4.0 also sends 4, 16 and 128, which must not get a new meaning. */
 void options_put(struct buffer *out, uint64_t options);
 /* Whether the want is one; its `from` has the options. */

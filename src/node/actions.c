@@ -99,7 +99,13 @@ void node_send(struct node *n, struct peer_link *l, struct shared *frame)
         n->failed = true;
         return;
     }
-    struct action *a = l->stage == LINK_CLOSING ? NULL : action_add(n);
+    l->watch.bytes_out += frame->len;
+    if (link_is_tunnel(l) && l->stage != LINK_CLOSING) {
+        buffer_bytes(&l->tunnel.output, bytes_of(frame->ptr, frame->len));
+        n->failed |= l->tunnel.output.failed;
+        l->outstanding = l->tunnel.output.len;
+    }
+    struct action *a = l->stage == LINK_CLOSING || link_is_tunnel(l) ? NULL : action_add(n);
     if (!a) {
         shared_drop(frame);
         return;

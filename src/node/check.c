@@ -71,11 +71,16 @@ static const char *check_frame_cache(const struct node *n)
 static const char *check_link(const struct node *n, const struct peer_link *l)
 {
     if (l->dialled != (l->id % 2 == 1)) return "outgoing links have odd ids";
+    const struct tunnel *t = &l->tunnel;
+    if (t->sent - t->acknowledged > TUNNEL_WINDOW_BYTES) return "tunnel.h (2): the data in flight fits the window";
+    if (link_is_tunnel(l) && l->outstanding != t->output.len) return "tunnel.h (2): unsent data is outstanding";
+    if (link_is_tunnel(l) && (t->relay == t->peer || l->stage == LINK_STANDBY)) return "a tunnel has a third member";
     if (l->stage != LINK_TALKING)
         return l->sweep || l->serving_count > 0 || l->wants_count > 0 ? "only established links send entries" : NULL;
     if (l->member >= n->members.members_count) return "an established link has a member";
     const struct member *member = &n->members.members[l->member];
     if (member->link != l->id) return "a member has one established link";
+    if (member->health.is_relayed != link_is_tunnel(l)) return "a member is relayed if its link is a tunnel";
     if (member->successor != 0) return "quorum.h (3): a reachable member is not replaced";
     if (l->sweep_own_to > replicas_known(n->replicas, n->own)->durable)
         return "node.h (3): a full sync sends only synced entries";

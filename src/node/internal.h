@@ -20,6 +20,7 @@
  *   lock.c          the region lock
  *   catch_up.c      holding clients after a stall or restart
  *   barrier.c       read barriers, polls and lock requests
+ *   link_monitor.c  the choice between a direct link and a tunnel (tunnel.c, relay.c)
  *   records.c       metadata record encoders
  *   replica_sync.c  per-replica transfer state, outgoing digests and requests
  *   peer_link.c     the link table
@@ -51,6 +52,7 @@
 #include "node/peers/query.h"
 #include "node/peers/readiness.h"
 #include "node/peers/region.h"
+#include "node/peers/relay.h"
 #include "node/peers/roster.h"
 #include "node/peers/skew.h"
 #include "node/replication/acks.h"
@@ -108,6 +110,7 @@ struct node {
     struct lock lock;
     struct script_sharing scripts;
     struct queries queries;
+    struct relay relay;
     struct outage outage;
     struct skew skew;
     struct initial_sync initial_sync;
@@ -178,6 +181,8 @@ uint64_t lanes_wake_at_ms(const struct node *n, const struct peer_link *l);
 void link_up(struct node *n, link_id id, const char *address);
 void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes);
 void link_down(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure);
+/* Gives tunnels the events that sockets get from outside, and adopts chosen standby links. True if a link has ended. */
+bool peering_step(struct node *n);
 
 static inline uint64_t view_version_of(const struct node *n)
 {

@@ -53,6 +53,7 @@ static void take_options(struct node *n, const struct node_options *o)
     n->nonce = o->nonce;
     n->replica_offered = o->replica;
     n->stats = o->stats;
+    n->relay = (struct relay){ .wake_ms = UINT64_MAX, .options = o->no_relay ? 0 : OPTION_RELAY };
     n->link_last = UINT64_MAX; /* the first is 1 */
     random_init(&n->random, o->random_seed);
     uint32_t ask_wait_ms = o->heartbeat_ms < 500 ? o->heartbeat_ms : 500;
@@ -320,6 +321,10 @@ static void judge_stop(struct node *n)
     n->stopped = true;
     n->acks.due = true;
     acks_judge(n);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (link_is_tunnel(n->links[i])) say_goodbye(n, n->links[i]);
+    }
+    tunnels_flush(n); /* while their carriers are open */
     for (uint32_t i = 0; i < n->links_count; i++) say_goodbye(n, n->links[i]);
     orders_end(n);
     node_act(n, ACTION_STOPPED);
@@ -410,6 +415,7 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     catch_up_step(n);
     lock_step(n);
     pump_links(n, event);
+    if (n->relay.tunnels > 0) tunnels_flush(n);
     judge_stop(n);
     if (timed || n->members.version != n->member_wake_version) {
         n->member_wake_version = n->members.version;
@@ -429,9 +435,11 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     readiness_detect_stall(n);
     catch_up_detect_stall(n);
     take_event(n, event);
+    const bool has_lost_tunnel = n->now_ms >= n->relay.wake_ms && peering_step(n);
     /* Members and links are looked after by time, not with each commit and each frame. */
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
-                 event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->tick_at_ms;
+                 event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->tick_at_ms ||
+                 has_lost_tunnel;
     if (timed || n->has_due_keys) n->has_due_keys = keyspace_end_due(n->keyspace, EXPIRIES_PER_STEP);
     if (!n->failed) follow_up(n, event, timed);
     if (!n->failed) CHECK_INVARIANTS(node_check(n));
@@ -449,8 +457,9 @@ uint64_t node_wake_at_ms(const struct node *n)
     if (sweeper_wake_at_ms(n) < wake) wake = sweeper_wake_at_ms(n);
     if (n->confirmations.polled > 0 && n->now_ms + FULL_POLL_RETRY_MS < wake) wake = n->now_ms + FULL_POLL_RETRY_MS;
     if (n->pump_at_ms < wake) wake = n->pump_at_ms;
+    if (n->relay.wake_ms < wake) wake = n->relay.wake_ms;
     if (n->acks.count > 0 && n->acks.wake_ms < wake) wake = n->acks.wake_ms;
-    if (n->barrier.deadline_ms > 0 && n->barrier.deadline_ms < wake) wake = n->barrier.deadline_ms;
+    if (barrier_wake_at_ms(&n->barrier, n->now_ms) < wake) wake = barrier_wake_at_ms(&n->barrier, n->now_ms);
     if (n->scripts.waiters.len > 0 && sharing_deadline_ms(n) < wake) wake = sharing_deadline_ms(n);
     if ((n->lock.is_timed || catch_up_is_timed(&n->catch_up)) && n->now_ms + barrier_period_ms(&n->barrier) < wake)
         wake = n->now_ms + barrier_period_ms(&n->barrier);

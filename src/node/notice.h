@@ -16,6 +16,11 @@
     X(PEER_INDIRECT, WARN)   /* off the peer list; others hear it */                                                   \
     X(PEER_LEFT, INFO)       /* no member any more; detail: who said so */                                             \
     X(MEMBER_NEW, INFO)      /* a member met for the first time, or after it had left; detail: from whom */            \
+    X(LINK_RELAYED, WARN)    /* detail: the relay, and the cause */                                                    \
+    X(LINK_DIRECT, INFO)     /* ... and is not any more */                                                             \
+    X(LOCK_SKIPS_PEER, WARN) /* exact commands go on without it; detail: why */                                        \
+    X(LOCK_INCLUDES_PEER, INFO)                                                                                        \
+    X(LOCK_BYPASSED, WARN)   /* exact commands go on without any peer; detail: why */                                  \
     X(RETRY, INFO)           /* node: address; number: milliseconds to the next attempt; detail: what failed */        \
     X(LINK_REFUSED, WARN)    /* detail: why, as of another cluster or version */                                       \
     X(LINK_BROKEN, WARN)     /* a frame was damaged or not understood; detail: which */                                \

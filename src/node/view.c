@@ -95,7 +95,10 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     if (shown->lag_entries > 0 && m->lag_since_ms > 0 && now_ms > m->lag_since_ms)
         shown->lag_ms = now_ms - m->lag_since_ms;
     for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->id == m->link) shown->rtt_us = n->links[i]->rtt_us;
+        const struct peer_link *l = n->links[i];
+        if (l->id != m->link) continue;
+        shown->rtt_us = l->rtt_us;
+        if (link_is_tunnel(l)) memcpy(shown->relay, n->members.members[l->tunnel.relay].name, sizeof shown->relay);
     }
 }
 

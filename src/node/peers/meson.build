@@ -2,6 +2,7 @@
 node_sources += files(
   'heartbeat.c',
   'initial_sync.c',
+  'link_monitor.c',
   'merge_guard.c',
   'orders.c',
   'outage.c',
@@ -11,7 +12,9 @@ node_sources += files(
   'readiness.c',
   'region.c',
   'refusal.c',
+  'relay.c',
   'removal.c',
   'roster.c',
   'skew.c',
+  'tunnel.c',
 )

@@ -77,6 +77,8 @@ void link_free(struct peer_link *l)
     digest_release(&l->digest);
     receipt_link_release(&l->receipts);
     buffer_release(&l->input);
+    buffer_release(&l->tunnel.input);
+    buffer_release(&l->tunnel.output);
     mem_free(l->outage.overdue);
     mem_free(l);
 }
@@ -99,9 +101,11 @@ void link_dial(struct node *n, struct contact *c)
 void link_close(struct node *n, struct peer_link *l, const char *why)
 {
     if (l->stage == LINK_CLOSING) return;
-    struct action *a = node_act(n, ACTION_CLOSE);
-    if (!a) return;
-    a->as.link.link = l->id;
+    if (!link_is_tunnel(l)) { /* a tunnel ends in tunnels_flush */
+        struct action *a = node_act(n, ACTION_CLOSE);
+        if (!a) return;
+        a->as.link.link = l->id;
+    }
     l->stage = LINK_CLOSING;
     size_t len = strlen(why) < sizeof l->why ? strlen(why) : sizeof l->why - 1;
     memcpy(l->why, why, len);

@@ -7,7 +7,9 @@
 #include "cluster/link.h"
 #include "cluster/sweep.h"
 #include "node/ids/receipt_sync.h"
+#include "node/peers/link_monitor.h"
 #include "node/peers/outage.h"
+#include "node/peers/tunnel.h"
 #include "node/replication/barrier.h"
 #include "node/replication/tidy.h"
 #include "node/resync/reconcile.h"
@@ -19,6 +21,7 @@
 enum link_stage {
     LINK_DIALLING, /* not connected yet */
     LINK_OPENING,  /* connected; HELLO has not come */
+    LINK_STANDBY,  /* direct, and past the handshake, while the member's link is a tunnel: see link_monitor.h */
     LINK_TALKING,  /* the member's one link */
     LINK_CLOSING,  /* nothing is read or sent any more; the down event is to come */
 };
@@ -40,6 +43,9 @@ struct peer_link {
     uint64_t nonce;                 /* of the peer's boot */
     uint64_t options;               /* OPTION_* that it understands */
     bool is_greeted;                /* digests may be sent: see gossip.c */
+    struct id128 hello_replica;     /* that the peer named in its HELLO */
+    struct tunnel tunnel;
+    struct link_watch watch;
     struct script_link scripts;
     struct receipt_link receipts;
     struct barrier_link barrier;
@@ -73,6 +79,11 @@ struct peer_link {
     struct sweep_want *sweep_wants; /* for the next sweep */
     uint32_t serving_count, serving_cap, wants_count, wants_cap;
 };
+
+static inline bool link_is_tunnel(const struct peer_link *l)
+{
+    return l->tunnel.carrier != 0;
+}
 
 struct node;
 struct contact;

@@ -4,7 +4,11 @@
  *
  * Two nodes may dial each other at the same time, and a peer may come back before its old link is seen to be dead. One
  * link a pair stays: a new boot or a link from the same side replaces the old one, and so does any when the old one
- * has been silent; else the link dialled by the node with the smaller name stays. Both sides judge alike. */
+ * has been silent; else the link dialled by the node with the smaller name stays. Both sides judge alike.
+ *
+ * A tunnel (tunnel.h) replaces any link but one that has just come up, since its opener has found that link bad. A
+ * direct link replaces a tunnel only after a time as a standby (link_monitor.h). The side that ends this time starts to
+ * talk on it, and the other follows at the first such frame. */
 #include "base/force.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
@@ -130,21 +134,44 @@ static bool objected(struct node *n, struct peer_link *l, const struct hello *he
     return true;
 }
 
-/* Whether the link that talks to this member already is to stay rather than the new one. */
-static bool old_link_stays(struct node *n, const struct peer_link *old, const struct peer_link *new,
-                           const struct hello *hello)
+static bool is_same_incarnation(const struct peer_link *a, const struct peer_link *b)
 {
-    if (old->stage != LINK_TALKING || old->nonce != hello->nonce || old->dialled == new->dialled) return false;
+    return a->nonce == b->nonce && id128_equal(&a->hello_replica, &b->hello_replica);
+}
+
+/* Whether the link that talks to this member already is to stay rather than the new one. */
+static bool old_link_stays(struct node *n, const struct peer_link *old, const struct peer_link *new)
+{
+    if (!old || !is_same_incarnation(old, new) || old->id == new->tunnel.replaces) return false;
+    if (link_is_tunnel(new) && n->now_ms - old->talking_ms >= 2 * barrier_period_ms(&n->barrier)) return false;
+    if (link_is_tunnel(new) != link_is_tunnel(old)) return link_is_tunnel(new);
+    if (old->dialled == new->dialled) return false;
     if (n->now_ms - old->heard_ms > 3 * n->heartbeat_ms) return false;
     bool we_are_smaller = strcmp(n->name, n->members.members[old->member].name) < 0;
     return old->dialled == we_are_smaller;
 }
 
-static void begin_to_talk(struct node *n, struct peer_link *l)
+/* Makes it the member's link, unless the current one stays. */
+static void adopt(struct node *n, struct peer_link *l)
 {
+    struct member *member = &n->members.members[l->member];
+    struct peer_link *old = region_link(n, member);
+    if (old_link_stays(n, old, l)) {
+        link_close(n, l, "already connected");
+        return;
+    }
+    readiness_link_up(n, l);
+    link_monitor_linked(n, l, old);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *other = n->links[i];
+        if (other == old || (other->member == l->member && !is_same_incarnation(other, l)))
+            link_close(n, other, "replaced by a newer link");
+    }
+    roster_name_replica(n, l, &l->hello_replica);
     l->stage = LINK_TALKING;
     l->talking_ms = l->heard_ms = n->now_ms;
-    struct member *member = &n->members.members[l->member];
+    l->ping_ms = 0;
+    n->barrier.is_due = true;
     member->checked = false;
     member->pledged = 0;
     outage_link_up(n, l);
@@ -157,6 +184,10 @@ static void begin_to_talk(struct node *n, struct peer_link *l)
 
 static void hello_taken(struct node *n, struct peer_link *l, const struct hello *hello)
 {
+    if (link_is_tunnel(l) && membership_find(&n->members, hello->node) != l->tunnel.peer) {
+        link_broken(n, l, "the handshake names another member than the relay does");
+        return;
+    }
     if (objected(n, l, hello)) return;
     if (merge_guard_refuses(n, hello)) {
         refuse(n, l, hello, MERGE_REFUSAL);
@@ -173,17 +204,16 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     if (contact) contact->member = member;
     l->member = member;
     l->nonce = hello->nonce;
-    if (!l->dialled) send_hello(n, l);
-    struct peer_link *old = link_find(n, n->members.members[member].link);
-    if (old && old != l) {
-        if (old_link_stays(n, old, l, hello)) {
-            link_close(n, l, "already connected");
-            return;
-        }
-        link_close(n, old, "replaced by a newer link");
+    l->hello_replica = hello->replica;
+    const struct peer_link *old = region_link(n, &n->members.members[member]);
+    /* A HELLO in reply would make the opener of a tunnel give up the link that stays. */
+    if (!l->dialled && !(link_is_tunnel(l) && old_link_stays(n, old, l))) send_hello(n, l);
+    if (old && link_is_tunnel(old) && !link_is_tunnel(l) && is_same_incarnation(old, l)) {
+        l->stage = LINK_STANDBY;
+        l->ping_ms = 0;
+    } else {
+        adopt(n, l);
     }
-    roster_name_replica(n, l, &hello->replica);
-    begin_to_talk(n, l);
 }
 
 static void refused(struct node *n, struct peer_link *l, struct bytes why)
@@ -209,6 +239,17 @@ static void frame_before_talk(struct node *n, struct peer_link *l, const struct 
         link_broken(n, l, "malformed handshake");
     else
         hello_taken(n, l, &hello);
+}
+
+static void take_relay_frame(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct relay_message message;
+    const uint32_t origin = relay_receive(n, l, body, &message);
+    if (origin == MEMBER_NOBODY) return;
+    if (message.type == RELAY_PROBE || message.type == RELAY_PROBE_REPLY || message.type == RELAY_UNREACHABLE)
+        link_monitor_receive(n, l, &n->members.members[origin], &message);
+    else
+        tunnel_receive(n, l, origin, &message);
 }
 
 typedef void frame_handler(struct node *n, struct peer_link *l, struct bytes body);
@@ -263,6 +304,8 @@ static frame_handler *handler_of(enum frame_kind kind)
         return reconcile_receive;
     case FRAME_QUERY:
         return query_receive;
+    case FRAME_RELAY:
+        return take_relay_frame;
     case FRAME_HELLO:
     case FRAME_REFUSE:
         break;
@@ -304,17 +347,18 @@ static size_t take_frames(struct node *n, struct peer_link *l, struct bytes inpu
         enum err err = frame_read(bytes_of(input.ptr + taken, input.len - taken), &frame, &len);
         /* Strangers get no memory for a frame of 4 MiB that never ends. */
         size_t here = err == ERR_OK ? len : input.len - taken;
-        if (l->stage != LINK_TALKING && here > HANDSHAKE_BYTES_MAX) err = ERR_CORRUPT;
+        if (l->stage == LINK_OPENING && here > HANDSHAKE_BYTES_MAX) err = ERR_CORRUPT;
         if (err == ERR_PARTIAL) return taken;
         if (err != ERR_OK) {
             link_broken(n, l, "malformed frame");
             return input.len;
         }
+        if (l->stage == LINK_STANDBY && frame.kind != FRAME_RELAY) adopt(n, l);
         heard(n, l);
-        if (l->stage == LINK_TALKING)
-            frame_in_talk(n, l, &frame);
-        else
+        if (l->stage == LINK_OPENING)
             frame_before_talk(n, l, &frame);
+        else if (l->stage != LINK_CLOSING)
+            frame_in_talk(n, l, &frame);
         taken += len;
     }
     return input.len;
@@ -323,7 +367,8 @@ static size_t take_frames(struct node *n, struct peer_link *l, struct bytes inpu
 void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes)
 {
     if (l->stage == LINK_CLOSING || l->stage == LINK_DIALLING) return;
-    stats_add(n->stats, STAT_peer_bytes_in, bytes.len);
+    if (!link_is_tunnel(l)) stats_add(n->stats, STAT_peer_bytes_in, bytes.len);
+    l->watch.bytes_in += bytes.len;
     size_t taken = 0;
     if (l->input.len > 0) {
         buffer_bytes(&l->input, bytes);
@@ -342,8 +387,8 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason, 
 {
     struct contact *c = membership_contact_of(&n->members, l->id);
     if (!c) return;
-    if (c->member != MEMBER_NOBODY && n->members.members[c->member].link != l->id &&
-        n->members.members[c->member].link != 0) {
+    struct member *member = c->member == MEMBER_NOBODY ? NULL : &n->members.members[c->member];
+    if (member && member->link != l->id && member_has_direct_link(member)) {
         c->link = 0; /* the pair has another link: no failure */
         return;
     }
@@ -351,10 +396,8 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason, 
     memcpy(c->error, reason, len);
     c->error[len] = '\0';
     c->was_refused = l->was_refused || (failure == LINK_FAILURE_REJECTED && l->talking_ms == 0);
-    if (c->member != MEMBER_NOBODY && strcmp(c->address, n->members.members[c->member].name) == 0) {
-        membership_set_listening(&n->members, c->member, failure != LINK_FAILURE_NO_LISTENER);
-        if (failure == LINK_FAILURE_NO_LISTENER) n->members.members[c->member].coordination.stopped_ms = n->now_ms;
-    }
+    if (member && l->talking_ms == 0 && strcmp(c->address, member->name) == 0)
+        link_monitor_dial_failed(n, member, c->was_refused ? LINK_FAILURE_REJECTED : failure);
     uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->talking_ms : 0;
     uint64_t delay = membership_dial_ended(&n->members, c, lived_ms, n->now_ms);
     if (delay > 0 && !n->stopping && !l->to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);
@@ -367,11 +410,37 @@ void link_down(struct node *n, struct peer_link *l, const char *reason, enum lin
     if (l->member != MEMBER_NOBODY && n->members.members[l->member].link == l->id) {
         uint64_t delay = membership_unlinked(&n->members, l->member, n->now_ms);
         if (delay > 0 && !n->stopping) node_notice(n, NOTICE_RETRY, link_name(n, l), delay, why);
+        link_monitor_unlinked(n, l);
     }
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i] != l) continue;
         n->links[i] = n->links[--n->links_count];
         break;
     }
+    n->relay.tunnels -= link_is_tunnel(l);
     link_free(l);
+}
+
+static void read_tunnel(struct node *n, struct peer_link *l)
+{
+    if (l->stage == LINK_DIALLING) link_up(n, l->id, NULL);
+    if (l->tunnel.input.len == 0) return;
+    link_bytes(n, l, buffer_view(&l->tunnel.input));
+    buffer_release(&l->tunnel.input);
+}
+
+bool peering_step(struct node *n)
+{
+    bool has_ended = false;
+    link_monitor_step(n);
+    for (uint32_t i = n->links_count; i-- > 0 && !n->failed;) { /* link_down moves the last link to the free place */
+        struct peer_link *l = n->links[i];
+        if (l->stage == LINK_STANDBY && l->watch.is_chosen) adopt(n, l);
+        if (link_is_tunnel(l)) read_tunnel(n, l);
+        if (!l->tunnel.end) continue;
+        link_down(n, l, l->tunnel.end, LINK_FAILURE_OTHER);
+        has_ended = true;
+    }
+    n->pump_at_ms = 0;
+    return has_ended;
 }

@@ -16,7 +16,15 @@ bool readiness_serves(const struct node *n)
 
 bool readiness_has_report(const struct member *m)
 {
-    return member_is_reachable(m) && (m->state == MEMBER_INDIRECT ? m->status_link != 0 : m->status_link == m->link);
+    return member_is_connected(m) && m->status_link != 0;
+}
+
+void readiness_link_up(struct node *n, const struct peer_link *l)
+{
+    struct member *m = &n->members.members[l->member];
+    if (member_is_connected(m) && m->status_nonce == l->nonce) return;
+    m->status_link = 0; /* it may return with another rank */
+    n->view_version++;
 }
 
 struct member_status readiness_of(const struct member *m)
@@ -42,6 +50,7 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
         return;
     }
     m->status_link = l->id;
+    m->status_nonce = l->nonce;
     m->coordination.is_foreign = strcmp(m->status.region, n->readiness.own.region) != 0;
     if (has_adopted) n->readiness.has_changed = n->readiness.is_due = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
@@ -77,7 +86,6 @@ static void review_members(struct node *n)
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         reachable += member_is_reachable(m);
-        if (m->state == MEMBER_DOWN) m->status_link = 0; /* it will return with another rank */
         review_settings(n, m);
     }
     const bool awaits_first_peer = membership_awaits_first_peer(&n->members);

@@ -35,6 +35,8 @@ bool readiness_has_report(const struct member *m);
 uint32_t readiness_differing_settings(const struct node *n, const struct member *m);
 /* The member's last report, neither ready nor ranked if that has ended (4). */
 struct member_status readiness_of(const struct member *m);
+/* Call before the link becomes its member's. The last report stands if the link only replaces another. */
+void readiness_link_up(struct node *n, const struct peer_link *l);
 void readiness_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Call at the start of a step, before anything expires by the new time. */
 void readiness_detect_stall(struct node *n);

@@ -13,9 +13,9 @@ struct peer_link *region_link(struct node *n, const struct member *m)
 
 void region_redial(struct node *n, struct member *m)
 {
-    if (m->link != 0 || n->now_ms < m->coordination.redial_ms) return;
+    if (member_has_direct_link(m) || n->now_ms < m->coordination.redial_ms) return;
     m->coordination.redial_ms = n->now_ms + n->barrier.timeout_ms / 2;
-    membership_skip_backoff(&n->members, m, n->now_ms);
+    membership_dial_extra(&n->members, m);
     n->member_wake_ms = n->now_ms;
 }
 

@@ -26,7 +26,7 @@ static inline bool region_has_stopped(const struct member *m, uint64_t since_ms)
 
 /* The member's link if it has completed the handshake and is not closing, or NULL. */
 struct peer_link *region_link(struct node *n, const struct member *m);
-/* Dials an unlinked member without waiting for its backoff, at most twice per barrier timeout. */
+/* Dials a member that has no direct link, outside its backoff, at most twice per barrier timeout. */
 void region_redial(struct node *n, struct member *m);
 /* Call when clients wait for this peer. Warns once if it is far away. */
 void region_check_distance(struct node *n, const struct peer_link *l);

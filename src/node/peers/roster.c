@@ -4,14 +4,16 @@
 #include "base/force.h"
 #include "node/internal.h"
 
-/* The member's link, and dials that nobody wants any more: the contact behind them has gone. */
+/* The member's links, and dials that nobody wants any more: the contact behind them has gone. */
 static void close_links(struct node *n, const struct member *m)
 {
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        bool opening = l->dialled && (l->stage == LINK_DIALLING || l->stage == LINK_OPENING);
+        bool opening = l->dialled && !link_is_tunnel(l) && (l->stage == LINK_DIALLING || l->stage == LINK_OPENING);
         bool unwanted = opening && !membership_contact_of(&n->members, l->id);
-        if (l->id == m->link || unwanted) link_close(n, l, "it is no longer a member");
+        const uint32_t peer = link_is_tunnel(l) ? l->tunnel.peer : l->member;
+        if ((peer != MEMBER_NOBODY && &n->members.members[peer] == m) || unwanted)
+            link_close(n, l, "it is no longer a member");
     }
 }
 
@@ -225,8 +227,14 @@ static void tend_link(struct node *n, struct peer_link *l)
     bool opening = l->stage == LINK_DIALLING || l->stage == LINK_OPENING;
     if (opening && n->now_ms - l->opened_ms > n->members.peer_timeout_ms) link_close(n, l, "no response");
     if (l->outstanding > LINK_UNREAD_BYTES_MAX || FORCE(LINK_CLOSES)) link_close(n, l, "the peer has stopped reading");
-    if (l->stage != LINK_TALKING || n->now_ms - l->ping_ms < n->heartbeat_ms) return;
+    if (l->stage == LINK_STANDBY && member_has_direct_link(&n->members.members[l->member]) && l->dialled)
+        link_close(n, l, "already connected");
+    if (l->stage == LINK_STANDBY && n->now_ms - l->heard_ms > n->members.peer_timeout_ms)
+        link_close(n, l, "no response");
+    if (n->now_ms - l->ping_ms < n->heartbeat_ms) return;
     l->ping_ms = n->now_ms;
+    link_monitor_tick(n, l);
+    if (l->stage != LINK_TALKING) return;
     /* Where nothing leaves any more, another heartbeat would only lie in the queue. */
     if (node_may_answer(l)) heartbeat_send(n, l);
 }

@@ -180,7 +180,10 @@ static bool step_link(struct node *n, struct peer_link *l)
     }
     if (is_needed || link->is_lagging) ask(n, l, BARRIER_READ, round);
     if (is_needed) region_check_distance(n, l);
-    return is_needed && !link->is_lagging && n->members.members[l->member].state == MEMBER_ALIVE;
+    if (!is_needed || link->is_lagging) return false;
+    struct member *m = &n->members.members[l->member];
+    if (n->now_ms - read->requested_ms >= barrier_period_ms(b)) link_monitor_suspect(n, m);
+    return m->state == MEMBER_ALIVE;
 }
 
 static bool step_links(struct node *n)
@@ -188,6 +191,10 @@ static bool step_links(struct node *n)
     bool waits = false;
     n->barrier.is_due = false;
     for (uint32_t i = 0; i < n->links_count; i++) waits |= step_link(n, n->links[i]);
+    for (uint32_t i = 0; !waits && n->now_ms < n->barrier.deadline_ms && i < n->members.members_count; i++) {
+        const struct member *m = &n->members.members[i];
+        waits = m->health.reconnect_by_ms > 0 && member_is_connected(m) && region_includes(m);
+    }
     return waits;
 }
 

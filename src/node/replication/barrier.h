@@ -10,8 +10,8 @@
  *  (2) It replies only directly after its newest entry, because a delta omits entries superseded beyond its end.
  *  (3) A reply counts once the entries before it are merged here. If this node has dropped some, as with a full disk,
  *      their retransmission does not satisfy (2), so it asks again after merging that.
- *  (4) A round concerns the members of this node's region. It does not wait for one that is disconnected or
- *      lagging, and is then incomplete. A peer that misses the timeout is lagging until it answers a background
+ *  (4) A round concerns the members of this node's region. It does not wait for one that stays disconnected or
+ *      is lagging, and is then incomplete. A peer that misses the timeout is lagging until it answers a background
  *      request in time.
  *  (5) For a poll, the peer first commits and syncs its dirty counters and received blocks, and sends a digest. For a
  *      lock request it does the same, but does not wait for the received blocks.
@@ -74,6 +74,14 @@ struct barrier {
 static inline uint32_t barrier_period_ms(const struct barrier *b)
 {
     return (b->timeout_ms + 4) / 5;
+}
+
+/* During a round: when it may be time to suspect a link, or to give up. */
+static inline uint64_t barrier_wake_at_ms(const struct barrier *b, uint64_t now_ms)
+{
+    if (b->deadline_ms == 0) return UINT64_MAX;
+    const uint64_t suspect_ms = b->deadline_ms - b->timeout_ms + barrier_period_ms(b);
+    return now_ms < suspect_ms ? suspect_ms : b->deadline_ms;
 }
 
 struct node;

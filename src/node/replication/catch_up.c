@@ -95,14 +95,16 @@ static bool awaits_member(struct node *n, struct member *m)
     const uint32_t timeout_ms = n->barrier.timeout_ms;
     if (!member_counts(m)) return false;
     struct peer_link *l = region_link(n, m);
-    const bool is_early = n->now_ms < c->began_ms + timeout_ms;
+    const bool is_early =
+        n->now_ms < c->began_ms + timeout_ms || (c->state == CATCH_UP_BLOCKING && link_monitor_is_switching(n, m));
     if (!l) {
         if (!is_early || region_has_stopped(m, c->began_ms)) return false;
-        region_redial(n, m);
+        link_monitor_suspect(n, m);
         return true;
     }
     const struct barrier_outgoing *poll = &l->barrier.out[BARRIER_POLL];
     if (poll->answered >= c->poll) return false;
+    if (is_early && n->now_ms - poll->requested_ms >= barrier_period_ms(&n->barrier)) link_monitor_suspect(n, m);
     const bool is_merging = poll->reply == BARRIER_REPLY_IN_ORDER && !n->journal_full;
     if (c->state == CATCH_UP_BLOCKING && (is_merging || n->now_ms < l->talking_ms + timeout_ms)) return true;
     return is_early || n->now_ms < l->entries_ms + timeout_ms || catch_up_has_backlog(n, l);

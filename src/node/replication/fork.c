@@ -518,7 +518,8 @@ static void close_links(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         const bool has_said = l->stage == LINK_OPENING && l->dialled && !l->to_copy; /* its former id, in a HELLO */
-        if (l->stage == LINK_TALKING || has_said) link_close(n, l, "writes were reassigned to a new replica ID");
+        if (l->stage == LINK_TALKING || l->stage == LINK_STANDBY || has_said)
+            link_close(n, l, "writes were reassigned to a new replica ID");
     }
 }
 

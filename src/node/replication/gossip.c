@@ -167,9 +167,12 @@ static void take_options(struct node *n, struct peer_link *l, uint64_t options)
         link_close_refused(n, l, link_name(n, l), FORMAT_REFUSAL);
         return;
     }
+    const bool could_carry = relay_can_carry(l);
     l->options = n->tidies ? options : options & ~(uint64_t)OPTION_TIDY;
+    l->options &= n->relay.options | ~(uint64_t)OPTION_RELAY;
     l->digest.knows_bare = l->options & OPTION_TIDY;
     n->readiness.is_due = true;
+    if (!could_carry && relay_can_carry(l)) link_monitor_carrier_added(n);
     if (l->options & OPTION_TIDY) horizons_send(n, l); /* before the digest confirms entries */
     greet(n, l);
 }

@@ -78,6 +78,8 @@ static void take_messages(struct node *n, struct peer_link *l)
     const uint64_t until_ms = l->barrier.out[BARRIER_LOCK].requested_ms + lease_ms(n);
     if (until_ms <= n->now_ms) return;
     link->permission_until_ms = until_ms;
+    if (c->is_skip_logged) node_notice(n, NOTICE_LOCK_INCLUDES_PEER, link_name(n, l), 0, "");
+    c->is_skip_logged = false;
     restart_timeout(c);
 }
 
@@ -89,12 +91,12 @@ static void ask(struct node *n, struct peer_link *l)
     region_check_distance(n, l);
 }
 
-/* While entries arrive, the reply may be queued behind them. Not for ever: the peer may not hear this node. */
-static bool is_overdue(const struct node *n, const struct coordination *c, const struct peer_link *l)
+/* The reply may be queued behind arriving entries, or need a new link. Not for ever: it may never come. */
+static bool is_overdue(const struct node *n, const struct member *m, const struct peer_link *l)
 {
     const uint32_t timeout_ms = n->barrier.timeout_ms;
-    const bool is_sending = l && n->now_ms < l->entries_ms + timeout_ms / 2;
-    return n->now_ms - c->awaited_ms >= (is_sending ? CONGESTED_TIMEOUTS : 1) * timeout_ms;
+    const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
+    return n->now_ms - m->coordination.awaited_ms >= (is_heard ? CONGESTED_TIMEOUTS : 1) * timeout_ms;
 }
 
 static void time_out(struct node *n, struct member *m, struct peer_link *l)
@@ -125,9 +127,30 @@ static bool pursue(struct node *n, struct member *m, const struct lock_state *s)
         return !c->is_silent;
     }
     if (c->awaited_ms == 0) c->awaited_ms = n->now_ms;
-    if (!l) region_redial(n, m);
-    if (is_overdue(n, c, l)) time_out(n, m, l);
+    if (!l || n->now_ms - c->awaited_ms >= barrier_period_ms(&n->barrier)) link_monitor_suspect(n, m);
+    if (is_overdue(n, m, l)) time_out(n, m, l);
     return !c->is_silent;
+}
+
+static const char *skip_cause(const struct node *n, const struct member *m, const struct peer_link *l)
+{
+    if (!m->coordination.is_silent) return m->has_shut_down ? "it has shut down" : "its port is closed";
+    if (!l && m->health.is_refused) return "the link to it was refused";
+    const bool is_heard = l && n->now_ms - l->heard_ms < n->barrier.timeout_ms;
+    return is_heard ? "it is reachable, but gave no permission in time"
+                    : "it answers neither directly nor through another member";
+}
+
+/* Logs the start of each episode in which commands run without a member. */
+static void log_skipped(struct node *n)
+{
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        struct member *m = &n->members.members[i];
+        struct coordination *c = &m->coordination;
+        if (!region_includes(m) || !c->is_skipped || c->is_skip_logged) continue;
+        c->is_skip_logged = true;
+        node_notice(n, NOTICE_LOCK_SKIPS_PEER, m->name, 0, skip_cause(n, m, region_link(n, m)));
+    }
 }
 
 /* Rules (1) and (7). */
@@ -139,6 +162,7 @@ static void collect(struct node *n, struct lock_state *s)
         struct member *m = &n->members.members[i];
         if (!region_includes(m)) continue;
         const bool is_needed = pursue(n, m, s);
+        m->coordination.is_skipped = !is_needed;
         s->is_partial |= !is_needed;
         s->skips_member |= !is_needed;
         const uint64_t until_ms = permission_until_ms(region_link(n, m));
@@ -161,6 +185,15 @@ static bool gives_up(struct node *n, const struct lock_state *s)
     if (n->journal_full || n->stopping) return true;
     if (k->withdrawn_ms == 0 && k->timestamp > 0) k->withdrawn_ms = n->now_ms;
     return k->withdrawn_ms > 0 && n->now_ms - k->withdrawn_ms >= CATCH_UP_TIMEOUTS * n->barrier.timeout_ms;
+}
+
+static void log_bypass(struct node *n, const struct lock_state *s)
+{
+    if (n->lock.is_bypass_logged || n->stopping) return;
+    n->lock.is_bypass_logged = true;
+    const char *disk = n->journal_full ? "this node's disk is full" : "this node's disk is stuck";
+    node_notice(n, NOTICE_LOCK_BYPASSED, n->name, 0,
+                n->journal_full || s->is_disk_stuck ? disk : "this node is still catching up");
 }
 
 /* --- Taking turns --- */
@@ -238,7 +271,10 @@ void lock_step(struct node *n)
                      n->journal_full || n->stopping;
     s.is_wanted = (is_in_use(n) || has_waiters) && !s.is_withdrawn;
     collect(n, &s);
+    if (s.skips_member && s.is_wanted && s.valid_until_ms > 0) log_skipped(n);
+    k->is_bypass_logged &= s.is_withdrawn;
     if (gives_up(n, &s)) {
+        if (has_waiters || is_in_use(n)) log_bypass(n, &s);
         s.valid_until_ms = n->now_ms + n->barrier.timeout_ms / 2;
         s.is_partial = true;
     }

@@ -11,8 +11,8 @@
  *      A lock in use is renewed in the background. A permission also ends with its link, since rule (7) needs the
  *      version vector that came with it.
  *  (5) A peer is silent after one timeout without a timely permission or BARRIER_BUSY, until it sends one of those or
- *      a request. It has longer while its entries arrive. A node sends BARRIER_BUSY while it defers a request, unless
- *      its disk is stuck.
+ *      a request. It has longer while its entries arrive, or while it answers only through another member
+ *      (link_monitor.h). A node sends BARRIER_BUSY while it defers a request, unless its disk is stuck.
  *  (6) After its own stall, a node restarts all timeouts and considers no peer silent.
  *  (7) Before it takes the lock, it fetches what its peers hold of unreachable members' writes.
  *  (8) A node that catches up, or whose disk is stuck, does not compete for the lock. If that lasts for
@@ -24,8 +24,9 @@
 
 struct lock {
     struct region_lock shared;
-    bool is_active; /* a client or a peer has asked for it since the start */
-    bool is_timed;  /* the node has to be stepped every barrier_period_ms */
+    bool is_active;        /* a client or a peer has asked for it since the start */
+    bool is_timed;         /* the node has to be stepped every barrier_period_ms */
+    bool is_bypass_logged; /* in this episode of rule (8) */
     uint64_t clock;
     uint64_t timestamp; /* of the waiters; 0: there are none */
     uint64_t step_ms, resumed_ms, used_ms;

@@ -252,7 +252,8 @@ void tidy_tell_options(struct node *n, struct peer_link *l)
     const uint64_t diskless = n->is_diskless ? OPTION_DISKLESS : 0;
     const uint64_t scripts = n->scripts.cache ? OPTION_SCRIPTS : 0;
     struct buffer options = { 0 };
-    options_put(&options, OPTION_FORMAT_4 | leaving | diskless | scripts | (n->tidies ? OPTION_TIDY : 0));
+    options_put(&options,
+                OPTION_FORMAT_4 | n->relay.options | leaving | diskless | scripts | (n->tidies ? OPTION_TIDY : 0));
     node_send_body(n, l, FRAME_WANT, &options);
 }
 

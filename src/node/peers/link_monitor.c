@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/link_monitor.h"
+
+#include "node/internal.h"
+
+/* A link is replaced if its round trip exceeds about three through a relay plus two pauses. */
+#define CHECK_ROUNDS 3u
+#define PAUSE_MS 5u
+#define SLOW_US (UINT64_C(1000) * (CHECK_ROUNDS - 1) * PAUSE_MS)
+#define URGENT_RETRY_MS 10u
+#define ROUTINE_RELAYS 3u
+#define BULK_BYTES (32u << 10) /* during one check */
+#define PADDING_BYTES 1024u
+#define RECHECK_MS 60000u /* of a slow link that was the quickest way */
+#define STABLE_MS 60000u  /* a direct link that lasts this long clears the failures */
+#define PROBATION_PROBES 4u
+#define FAILURES_MAX 5u
+
+static uint32_t index_of(const struct node *n, const struct member *m)
+{
+    return (uint32_t)(m - n->members.members);
+}
+
+/* --- Checks --- */
+
+static bool leads_to(const struct peer_link *carrier, uint32_t member)
+{
+    if (!node_may_answer(carrier)) return false;
+    return carrier->member == member ? carrier->stage == LINK_STANDBY : relay_can_carry(carrier);
+}
+
+/* A probe is as long as the link's backlog, up to a bound. Otherwise it would outrun any queue, even if the relay has
+ * no more bandwidth than the link. delivered: how much of this node's output the peer has reported. */
+static struct relay_message probe_message(enum relay_type type, uint64_t id, const struct peer_link *l,
+                                          uint64_t delivered)
+{
+    static const uint8_t padding[PADDING_BYTES];
+    const uint64_t backlog = l && l->watch.bytes_out > delivered ? l->watch.bytes_out - delivered : 0;
+    return (struct relay_message){ .type = type,
+                                   .id = id,
+                                   .count = l ? l->watch.bytes_in : 0,
+                                   .data = bytes_of(padding, backlog < PADDING_BYTES ? backlog : PADDING_BYTES) };
+}
+
+/* Rule (4). */
+static void end_as_unreachable(struct node *n, struct member *m)
+{
+    struct link_health *h = &m->health;
+    h->check.state = LINK_CHECK_IDLE;
+    if (m->link != 0 || h->port_closed_ms == 0) return;
+    membership_port_closed(&n->members, index_of(n, m), h->port_closed_ms);
+}
+
+static void send_probes(struct node *n, struct member *m)
+{
+    struct link_check *c = &m->health.check;
+    const uint32_t member = index_of(n, m), count = n->links_count;
+    const uint32_t most = c->urgency == LINK_CHECK_URGENT && region_includes(m) ? count : ROUTINE_RELAYS;
+    const uint32_t first = count > most ? (uint32_t)random_below(&n->random, count) : 0;
+    struct relay_message probe = { .type = RELAY_PROBE, .id = n->now_us, .count = UINT64_MAX };
+    if (c->rounds > 0) probe = probe_message(RELAY_PROBE, n->now_us, region_link(n, m), c->bytes_out);
+    c->unanswered = 0;
+    for (uint32_t i = 0; i < count && c->unanswered < most; i++) {
+        struct peer_link *carrier = n->links[(first + i) % count];
+        if (!leads_to(carrier, member)) continue;
+        relay_send(n, carrier, member, probe);
+        c->unanswered++;
+    }
+    c->probe_us = n->now_us;
+    c->due_ms = n->now_ms + c->retry_ms;
+    if (c->unanswered == 0)
+        end_as_unreachable(n, m);
+    else
+        relay_wake_by(&n->relay, c->due_ms);
+}
+
+static void begin_round(struct node *n, struct member *m)
+{
+    struct link_check *c = &m->health.check;
+    c->state = LINK_CHECK_PROBING;
+    c->round_us = n->now_us;
+    c->retry_ms = c->rounds == 0 ? URGENT_RETRY_MS : n->barrier.timeout_ms / 2;
+    if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = 2 * n->heartbeat_ms;
+    send_probes(n, m);
+}
+
+/* Ends the check if the link has won the race or is gone. */
+static bool is_running(struct node *n, struct member *m)
+{
+    struct link_check *c = &m->health.check;
+    if (c->state == LINK_CHECK_IDLE) return false;
+    struct peer_link *l = region_link(n, m);
+    const bool is_same_link = c->link == (l ? l->id : 0), has_won = l && is_same_link && l->answered_us >= c->began_us;
+    if (has_won && l->watch.suspect_rtt_us > 0) {
+        l->watch.accepted_rtt_us = l->watch.suspect_rtt_us;
+        l->watch.suspect_rtt_us = 0;
+        l->watch.accepted_until_ms = n->now_ms + RECHECK_MS;
+    }
+    if (has_won || !is_same_link || n->stopping || !member_counts(m)) c->state = LINK_CHECK_IDLE;
+    return c->state != LINK_CHECK_IDLE;
+}
+
+/* Starts a check, or starts it again unless the member has already answered. */
+static void begin_check(struct node *n, struct member *m, enum link_check_urgency urgency)
+{
+    struct link_check *c = &m->health.check;
+    struct peer_link *l = region_link(n, m);
+    if (n->stopping || !member_counts(m)) return;
+    if (is_running(n, m)) {
+        if (c->urgency > urgency) urgency = c->urgency;
+        c->urgency = urgency;
+        if (c->rounds > 0) return;
+    }
+    *c = (struct link_check){ .urgency = urgency, .link = l ? l->id : 0, .began_ms = n->now_ms, .began_us = n->now_us };
+    begin_round(n, m);
+    if (l && c->state != LINK_CHECK_IDLE && node_may_answer(l)) heartbeat_send(n, l);
+}
+
+void link_monitor_suspect(struct node *n, struct member *m)
+{
+    const struct link_check *c = &m->health.check;
+    region_redial(n, m);
+    if (is_running(n, m) ? c->urgency != LINK_CHECK_URGENT : n->now_ms >= c->began_ms + barrier_period_ms(&n->barrier))
+        begin_check(n, m, LINK_CHECK_URGENT);
+}
+
+bool link_monitor_is_switching(const struct node *n, const struct member *m)
+{
+    const struct link_health *h = &m->health;
+    if (h->check.state != LINK_CHECK_IDLE && h->check.rounds > 0) return true;
+    return h->switched_ms > 0 && n->now_ms - h->switched_ms < n->barrier.timeout_ms;
+}
+
+static void switch_to(struct node *n, struct member *m, struct peer_link *carrier, const char *cause)
+{
+    m->health.switched_ms = n->now_ms;
+    if (carrier->stage == LINK_STANDBY) {
+        carrier->watch.is_chosen = true;
+        relay_wake_by(&n->relay, n->now_ms);
+    } else if (relay_can_carry(carrier) && carrier->member != index_of(n, m)) {
+        tunnel_open(n, carrier, index_of(n, m), cause);
+    }
+}
+
+/* Each side sends a heartbeat during a check, so a direction in which nothing has arrived is not working. If the
+ * probes were slow too, the link only has to keep up with them. */
+static bool is_moving_backlog(const struct node *n, const struct link_check *c, uint64_t bytes_in, uint64_t bytes_out)
+{
+    const uint64_t in = bytes_in - c->bytes_in, out = bytes_out - c->bytes_out;
+    const bool is_relay_slow = n->now_ms - c->began_ms >= barrier_period_ms(&n->barrier);
+    return in > 0 && out > 0 && in + out >= (is_relay_slow ? PADDING_BYTES : BULK_BYTES);
+}
+
+/* Rule (2). */
+static void end_round(struct node *n, struct member *m, struct peer_link *carrier, uint64_t bytes_out)
+{
+    struct link_check *c = &m->health.check;
+    const struct peer_link *l = region_link(n, m);
+    if (c->rounds++ == 0) {
+        c->bytes_in = l ? l->watch.bytes_in : 0;
+        c->bytes_out = bytes_out;
+    }
+    const bool awaits_dial =
+        !l && !m->health.has_dial_failed && n->now_ms - c->began_ms < barrier_period_ms(&n->barrier);
+    if (c->rounds < CHECK_ROUNDS || awaits_dial) {
+        c->state = LINK_CHECK_PAUSED;
+        c->due_ms = n->now_ms + PAUSE_MS;
+        relay_wake_by(&n->relay, c->due_ms);
+        return;
+    }
+    c->state = LINK_CHECK_IDLE;
+    if (!l)
+        switch_to(n, m, carrier, "no direct connection");
+    else if (!is_moving_backlog(n, c, l->watch.bytes_in, bytes_out))
+        switch_to(n, m, carrier, "the link was silent or slow");
+}
+
+/* --- Standby links --- */
+
+static void probe_standby(struct node *n, struct peer_link *l)
+{
+    if (l->watch.probe_us > 0) l->watch.score = 0;
+    l->watch.probe_us = n->now_us;
+    const struct relay_message probe = { .type = RELAY_PROBE, .id = n->now_us, .count = UINT64_MAX };
+    if (node_may_answer(l)) relay_send(n, l, l->member, probe);
+}
+
+/* Rule (3). The bound is below that of a check, so that a link near either does not change back and forth. */
+static void score_standby(struct node *n, struct peer_link *l)
+{
+    const struct member *m = &n->members.members[l->member];
+    const struct peer_link *tunnel = region_link(n, m);
+    const bool is_quick = !tunnel || n->now_us - l->watch.probe_us <= 2 * tunnel->rtt_us + SLOW_US / 2;
+    l->watch.probe_us = 0;
+    if (is_quick)
+        l->watch.score++;
+    else if (l->watch.score > 0)
+        l->watch.score--;
+    const uint32_t failures = m->health.failures;
+    l->watch.is_chosen |= l->watch.score >= (failures == 0 ? 1 : PROBATION_PROBES << (failures - 1));
+    if (l->watch.is_chosen) relay_wake_by(&n->relay, n->now_ms);
+}
+
+/* --- Events --- */
+
+/* Rule (1). One slow heartbeat may be the peer's stall, so it takes two. After a check, the round trip has to double
+ * before the next, or a link with jitter would be checked all the time. */
+static bool is_suspect(const struct node *n, struct peer_link *l)
+{
+    struct link_watch *w = &l->watch;
+    const uint64_t rtt_us = l->rtt_us < w->previous_rtt_us ? l->rtt_us : w->previous_rtt_us;
+    w->previous_rtt_us = l->rtt_us;
+    if (n->now_ms >= w->accepted_until_ms) w->accepted_rtt_us = 0;
+    if (rtt_us > 2 * w->accepted_rtt_us + SLOW_US) {
+        w->suspect_rtt_us = rtt_us;
+        return true;
+    }
+    const uint64_t answered_ms = l->answered_us > 0 ? l->answered_us / 1000 : l->talking_ms;
+    const uint64_t usual_us = rtt_us > w->accepted_rtt_us ? rtt_us : w->accepted_rtt_us;
+    return n->now_ms > answered_ms + n->heartbeat_ms * 3 / 2 + 2 * usual_us / 1000;
+}
+
+void link_monitor_tick(struct node *n, struct peer_link *l)
+{
+    if (l->stage == LINK_STANDBY && l->dialled) probe_standby(n, l);
+    uint32_t member = MEMBER_NOBODY;
+    if (l->stage == LINK_TALKING && is_suspect(n, l)) member = l->member;
+    if ((l->stage == LINK_DIALLING || l->stage == LINK_OPENING) && n->now_ms - l->opened_ms >= n->heartbeat_ms) {
+        const struct contact *contact = membership_contact_of(&n->members, l->id);
+        if (contact && contact->member != MEMBER_NOBODY && n->members.members[contact->member].link == 0)
+            member = contact->member;
+    }
+    if (member != MEMBER_NOBODY && !is_running(n, &n->members.members[member]))
+        begin_check(n, &n->members.members[member], LINK_CHECK_ROUTINE);
+}
+
+static void answer_probe(struct node *n, struct peer_link *carrier, const struct member *m,
+                         const struct relay_message *probe)
+{
+    struct peer_link *l = region_link(n, m);
+    if (n->stopping || !node_may_answer(carrier)) return;
+    if (l && node_may_answer(l)) heartbeat_send(n, l);
+    relay_send(n, carrier, index_of(n, m), probe_message(RELAY_PROBE_REPLY, probe->id, l, probe->count));
+}
+
+void link_monitor_receive(struct node *n, struct peer_link *carrier, struct member *m,
+                          const struct relay_message *message)
+{
+    struct link_check *c = &m->health.check;
+    if (message->type == RELAY_PROBE) {
+        answer_probe(n, carrier, m, message);
+        return;
+    }
+    const bool is_reply = message->type == RELAY_PROBE_REPLY;
+    if (is_reply && carrier->stage == LINK_STANDBY && carrier->watch.probe_us > 0 &&
+        message->id == carrier->watch.probe_us)
+        score_standby(n, carrier);
+    if (!is_running(n, m) || c->state != LINK_CHECK_PROBING) return;
+    if (is_reply && message->id >= c->round_us) {
+        m->health.port_closed_ms = 0;
+        membership_may_run(&n->members, index_of(n, m));
+        end_round(n, m, carrier, message->count);
+    } else if (!is_reply && message->id == c->probe_us && --c->unanswered == 0) {
+        end_as_unreachable(n, m);
+    }
+}
+
+static void log_tunnel(struct node *n, const struct peer_link *l)
+{
+    struct buffer detail = { 0 };
+    buffer_text(&detail, n->members.members[l->tunnel.relay].name);
+    buffer_text(&detail, ": ");
+    buffer_text(&detail, l->dialled ? l->tunnel.cause : "the peer found no working link");
+    buffer_u8(&detail, 0);
+    n->failed |= detail.failed;
+    if (!detail.failed) node_notice(n, NOTICE_LINK_RELAYED, link_name(n, l), 0, (const char *)detail.ptr);
+    buffer_release(&detail);
+}
+
+void link_monitor_linked(struct node *n, const struct peer_link *l, const struct peer_link *replaced)
+{
+    struct member *m = &n->members.members[l->member];
+    struct link_health *h = &m->health;
+    const bool is_relayed = link_is_tunnel(l);
+    if (is_relayed && replaced && !link_is_tunnel(replaced)) {
+        if (n->now_ms - replaced->talking_ms >= STABLE_MS) h->failures = 0;
+        h->failures += h->failures < FAILURES_MAX;
+    }
+    if (is_relayed) {
+        log_tunnel(n, l);
+    } else {
+        if (h->is_relayed) node_notice(n, NOTICE_LINK_DIRECT, m->name, 0, "");
+        h->has_dial_failed = h->is_refused = false;
+    }
+    n->members.version += is_relayed || h->is_relayed; /* for the view, and the next dial */
+    h->is_relayed = is_relayed;
+    h->check.state = LINK_CHECK_IDLE;
+    h->port_closed_ms = h->reconnect_by_ms = 0;
+}
+
+/* A link that ends within a heartbeat is left to the backoff, or a peer that drops each one would cause a busy loop. */
+void link_monitor_unlinked(struct node *n, const struct peer_link *l)
+{
+    struct member *m = &n->members.members[l->member];
+    if (m->state != MEMBER_ALIVE || n->stopping) return;
+    m->health.reconnect_by_ms = n->now_ms + n->barrier.timeout_ms;
+    relay_wake_by(&n->relay, m->health.reconnect_by_ms);
+    if (n->now_ms - l->talking_ms < n->heartbeat_ms) return;
+    region_redial(n, m);
+    begin_check(n, m, LINK_CHECK_URGENT);
+}
+
+void link_monitor_dial_failed(struct node *n, struct member *m, enum link_failure failure)
+{
+    struct link_health *h = &m->health;
+    struct peer_link *tunnel = region_link(n, m);
+    h->has_dial_failed = true;
+    h->is_refused = failure == LINK_FAILURE_REJECTED;
+    if (tunnel && h->is_refused) link_close(n, tunnel, "the direct link was refused");
+    if (tunnel) return;
+    h->port_closed_ms = failure == LINK_FAILURE_NO_LISTENER ? n->now_ms : 0;
+    if (h->port_closed_ms == 0 && m->has_no_listener) membership_may_run(&n->members, index_of(n, m));
+    if (!h->is_refused) begin_check(n, m, h->reconnect_by_ms > 0 ? LINK_CHECK_URGENT : LINK_CHECK_ROUTINE);
+}
+
+void link_monitor_carrier_added(struct node *n)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->watch.accepted_until_ms = 0;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        struct member *m = &n->members.members[i];
+        if (m->link != 0 || !m->health.has_dial_failed || m->has_shut_down || m->health.is_refused) continue;
+        membership_may_run(&n->members, i);
+        begin_check(n, m, LINK_CHECK_ROUTINE);
+    }
+}
+
+static void step_check(struct node *n, struct member *m)
+{
+    struct link_check *c = &m->health.check;
+    if (!is_running(n, m)) return;
+    if (n->now_ms < c->due_ms) {
+        relay_wake_by(&n->relay, c->due_ms);
+    } else if (c->state == LINK_CHECK_PAUSED) {
+        begin_round(n, m);
+    } else if (c->retry_ms < n->heartbeat_ms) {
+        c->retry_ms *= 2;
+        send_probes(n, m);
+    } else {
+        c->state = LINK_CHECK_IDLE;
+    }
+}
+
+void link_monitor_step(struct node *n)
+{
+    n->relay.wake_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        struct member *m = &n->members.members[i];
+        step_check(n, m);
+        if (m->health.reconnect_by_ms > n->now_ms) {
+            relay_wake_by(&n->relay, m->health.reconnect_by_ms);
+        } else if (m->health.reconnect_by_ms > 0) {
+            m->health.reconnect_by_ms = 0;
+            n->members.version++;
+        }
+    }
+}

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/peers/relay.h"
+
+#include "node/internal.h"
+
+bool relay_can_carry(const struct peer_link *l)
+{
+    return l->stage == LINK_TALKING && !link_is_tunnel(l) && (l->options & OPTION_RELAY);
+}
+
+static void transmit(struct node *n, struct peer_link *l, const struct relay_message *message)
+{
+    REQUIRE(!link_is_tunnel(l));
+    struct buffer body = { 0 };
+    relay_message_write(&body, message);
+    node_send_body(n, l, FRAME_RELAY, &body);
+}
+
+void relay_send(struct node *n, struct peer_link *carrier, uint32_t member, struct relay_message message)
+{
+    message.is_last_hop = carrier->member == member;
+    message.peer = message.is_last_hop ? member_name_hash(n->name) : n->members.members[member].name_hash;
+    transmit(n, carrier, &message);
+}
+
+static uint32_t find_member(const struct node *n, uint64_t name_hash)
+{
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        if (n->members.members[i].name_hash == name_hash && member_counts(&n->members.members[i])) return i;
+    }
+    return MEMBER_NOBODY;
+}
+
+static void report_dropped(struct node *n, struct peer_link *origin, const struct relay_message *dropped)
+{
+    const bool is_tunnel = dropped->type == RELAY_OPEN || dropped->type == RELAY_DATA || dropped->type == RELAY_ACK;
+    if ((!is_tunnel && dropped->type != RELAY_PROBE) || !node_may_answer(origin)) return;
+    const enum relay_type type = is_tunnel ? RELAY_CLOSE : RELAY_UNREACHABLE;
+    transmit(n, origin,
+             &(struct relay_message){ .type = type, .is_last_hop = true, .peer = dropped->peer, .id = dropped->id });
+}
+
+static void forward(struct node *n, struct peer_link *origin, uint32_t destination, struct relay_message message)
+{
+    struct peer_link *onward = destination == MEMBER_NOBODY ? NULL : region_link(n, &n->members.members[destination]);
+    if (!onward || !relay_can_carry(onward) || onward->outstanding >= RELAY_QUEUE_BYTES_MAX) {
+        report_dropped(n, origin, &message);
+        return;
+    }
+    message.is_last_hop = true;
+    message.peer = n->members.members[origin->member].name_hash;
+    if (message.type == RELAY_DATA) stats_add(n->stats, STAT_relayed_bytes, message.data.len);
+    transmit(n, onward, &message);
+}
+
+uint32_t relay_receive(struct node *n, struct peer_link *carrier, struct bytes body, struct relay_message *ret_message)
+{
+    struct relay_message message;
+    if (link_is_tunnel(carrier) || relay_message_read(body, &message) != ERR_OK) {
+        link_broken(n, carrier, "malformed relay message");
+        return MEMBER_NOBODY;
+    }
+    const uint32_t peer = find_member(n, message.peer);
+    if (!message.is_last_hop) {
+        if (carrier->stage == LINK_TALKING) forward(n, carrier, peer, message);
+        return MEMBER_NOBODY;
+    }
+    if (peer == MEMBER_NOBODY) return MEMBER_NOBODY;
+    if (n->members.members[peer].health.is_refused && message.type != RELAY_UNREACHABLE) return MEMBER_NOBODY;
+    *ret_message = message;
+    return peer;
+}
