@@ -120,7 +120,7 @@ enum check { CHECK_LIST(X) CHECK_COUNT };
 enum fault { FAULT_LIST(X) FAULT_COUNT };
 #undef X
 
-#define SCENARIOS_MAX 128u
+#define SCENARIOS_MAX 192u
 
 /* The last things that happened, for whoever has to find out why. */
 #define MOMENTS 64u

@@ -4,6 +4,7 @@ from mutant_list import Mutant
 
 LOCK = "src/node/replication/lock.c"
 BARRIER = "src/node/replication/barrier.c"
+MONITOR = "src/node/peers/link_monitor.c"
 CATCH_UP = "src/node/replication/catch_up.c"
 STALL = "src/node/stall.c"
 
@@ -37,8 +38,8 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
      "(!was_held && catch_up_awaits_relay(", "(!was_held && n->failed && catch_up_awaits_relay("),
     ("lock_ignores_stuck_disk", "a node whose disk is stuck does not blame its peers", LOCK,
      "return k->sync_began_ms > 0 &&", "return n->failed &&"),
-    ("lock_waits_for_backoff", "a lost link is redialled at once", LOCK,
-     "    if (!l) region_redial(n, m);\n", ""),
+    ("lock_waits_for_backoff", "a lost link is redialled at once", "src/node/peers/region.c",
+     "    membership_dial_extra(&n->members, m);\n", ""),
     ("stall_not_noticed", "a node catches up after a stall", CATCH_UP,
      "    if (!c->is_alone) catch_up_begin(n);\n", ""),
     ("stall_not_noticed_by_workers", "workers notice a stall before the node does", CATCH_UP,
@@ -62,4 +63,22 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
            "asked && asked->stage != LINK_TALKING;", scenario="SIM-41d"),
     Mutant("lock_ignores_congestion", "a peer whose entries arrive is not silent", LOCK,
            "CONGESTED_TIMEOUTS 3u", "CONGESTED_TIMEOUTS 1u", scenario="SIM-41b"),
+    Mutant("lock_suspects_no_link", "a link is checked when clients have waited for it", LOCK,
+           "if (!l || n->now_ms - c->awaited_ms >= barrier_period_ms(&n->barrier)) link_monitor_suspect",
+           "if (!l) link_monitor_suspect", scenario="SIM-41e"),
+    Mutant("closed_port_ends_the_wait", "a closed port is a stopped process only if no relay reaches it", MONITOR,
+           "    if (!h->is_refused) begin_check(", "    end_as_unreachable(n, m);\n    if (n->failed) begin_check(",
+           scenario="SIM-41e"),
+    Mutant("slow_link_is_kept", "a slow link is checked", MONITOR,
+           "if (rtt_us > 2 * w->accepted_rtt_us + SLOW_US) {", "if (rtt_us > 2 * w->accepted_rtt_us + 999 * SLOW_US) {",
+           scenario="SIM-42"),
+    Mutant("lost_link_changes_routing", "a member stays reachable while its link is replaced", MONITOR,
+           "reconnect_by_ms = n->now_ms + n->barrier.timeout_ms;", "reconnect_by_ms = 0;", scenario="SIM-42"),
+    Mutant("standby_needs_no_probation", "a link that keeps failing has to prove itself for longer", MONITOR,
+           "PROBATION_PROBES << (failures - 1)", "PROBATION_PROBES", scenario="SIM-42b"),
+    Mutant("tunnel_ignores_acknowledgements", "a tunnel's window opens only as the peer acknowledges",
+           "src/node/peers/tunnel.c", "    t->sent += total;\n", "    t->acknowledged = t->sent += total;\n",
+           scenario="SIM-42c"),
+    Mutant("busy_link_is_replaced", "a link that moves a backlog is kept", MONITOR,
+           "return in > 0 && out > 0 &&", "return n->failed && in > 0 && out > 0 &&", scenario="SIM-42e"),
 )

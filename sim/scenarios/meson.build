@@ -13,6 +13,7 @@ sim_sources += files(
   'stories_lone.c',
   'stories_outage.c',
   'stories_outage_resets.c',
+  'stories_relay.c',
   'stories_removal.c',
   'stories_reset.c',
   'stories_resync.c',

@@ -6,6 +6,7 @@
 #include "sim/meters/renaming.h"
 #include "sim/scenarios/stories.h"
 #include "sim/scenarios/stories_ids.h"
+#include "sim/scenarios/stories_relay.h"
 
 #include <stddef.h>
 #include <string.h>
@@ -102,6 +103,11 @@ static const struct scenario scenarios[] = {
     { "SIM-41c", "a node warns when its clients wait for a distant peer", story_exact_at_a_distance },
     { "SIM-41d", "the region lock stays exact when a node takes new replica IDs", story_exact_with_rotations },
     { "SIM-41e", "... and when one link is cut, rejected, flapping or slow", story_exact_with_bad_link },
+    { "SIM-42", "a bad link is relayed, unnoticed by routing, and used again once healthy", story_bad_link_is_masked },
+    { "SIM-42b", "a link that keeps failing stays relayed", story_flapping_link_stays_relayed },
+    { "SIM-42c", "a relay holds at most a window of a backlog", story_relay_memory_is_bounded },
+    { "SIM-42d", "another member takes over from a failed relay", story_relay_fails },
+    { "SIM-42e", "a good link is kept through a stall and a long transfer", story_good_link_is_kept },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       story_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", story_extension_by_an_excused_member },

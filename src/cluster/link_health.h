@@ -37,6 +37,7 @@ struct link_health {
     uint64_t switched_ms;     /* when a check last chose another way; 0: never */
     uint64_t reconnect_by_ms; /* its link has just ended, and it counts as reachable until then; 0: it does not */
     uint64_t port_closed_ms;  /* when the last dial found its port closed; 0: it did not */
+    uint64_t direct_ms;       /* when its last direct link came up */
     uint32_t failures;        /* recent direct links that had to be replaced by a tunnel */
     bool has_dial_failed;     /* since it last had a direct link */
     bool is_refused;          /* the last dial failed in authentication or in the handshake */

@@ -277,13 +277,13 @@ static void log_tunnel(struct node *n, const struct peer_link *l)
     buffer_release(&detail);
 }
 
-void link_monitor_linked(struct node *n, const struct peer_link *l, const struct peer_link *replaced)
+void link_monitor_linked(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
     struct link_health *h = &m->health;
     const bool is_relayed = link_is_tunnel(l);
-    if (is_relayed && replaced && !link_is_tunnel(replaced)) {
-        if (n->now_ms - replaced->talking_ms >= STABLE_MS) h->failures = 0;
+    if (is_relayed && !h->is_relayed && member_is_connected(m)) {
+        if (n->now_ms - h->direct_ms >= STABLE_MS) h->failures = 0;
         h->failures += h->failures < FAILURES_MAX;
     }
     if (is_relayed) {
@@ -291,6 +291,7 @@ void link_monitor_linked(struct node *n, const struct peer_link *l, const struct
     } else {
         if (h->is_relayed) node_notice(n, NOTICE_LINK_DIRECT, m->name, 0, "");
         h->has_dial_failed = h->is_refused = false;
+        h->direct_ms = n->now_ms;
     }
     n->members.version += is_relayed || h->is_relayed; /* for the view, and the next dial */
     h->is_relayed = is_relayed;
@@ -298,16 +299,17 @@ void link_monitor_linked(struct node *n, const struct peer_link *l, const struct
     h->port_closed_ms = h->reconnect_by_ms = 0;
 }
 
-/* A link that ends within a heartbeat is left to the backoff, or a peer that drops each one would cause a busy loop. */
+/* A link that ends within a heartbeat is not replaced at once by one of its kind, or a peer that drops each link would
+ * cause a busy loop. */
 void link_monitor_unlinked(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
     if (m->state != MEMBER_ALIVE || n->stopping) return;
     m->health.reconnect_by_ms = n->now_ms + n->barrier.timeout_ms;
     relay_wake_by(&n->relay, m->health.reconnect_by_ms);
-    if (n->now_ms - l->talking_ms < n->heartbeat_ms) return;
-    region_redial(n, m);
-    begin_check(n, m, LINK_CHECK_URGENT);
+    const bool has_lasted = n->now_ms - l->talking_ms >= n->heartbeat_ms;
+    if (has_lasted) region_redial(n, m);
+    if (has_lasted || !link_is_tunnel(l)) begin_check(n, m, LINK_CHECK_URGENT);
 }
 
 void link_monitor_dial_failed(struct node *n, struct member *m, enum link_failure failure)

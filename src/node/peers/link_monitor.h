@@ -44,8 +44,8 @@ void link_monitor_tick(struct node *n, struct peer_link *l);
 /* Takes RELAY_PROBE, RELAY_PROBE_REPLY and RELAY_UNREACHABLE. */
 void link_monitor_receive(struct node *n, struct peer_link *carrier, struct member *m,
                           const struct relay_message *message);
-/* The link has become its member's link. */
-void link_monitor_linked(struct node *n, const struct peer_link *l, const struct peer_link *replaced);
+/* Call before the link becomes its member's. */
+void link_monitor_linked(struct node *n, const struct peer_link *l);
 /* The member's link has ended. */
 void link_monitor_unlinked(struct node *n, const struct peer_link *l);
 /* A dial to a member without a direct link has ended. */

@@ -161,7 +161,7 @@ static void adopt(struct node *n, struct peer_link *l)
         return;
     }
     readiness_link_up(n, l);
-    link_monitor_linked(n, l, old);
+    link_monitor_linked(n, l);
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *other = n->links[i];
         if (other == old || (other->member == l->member && !is_same_incarnation(other, l)))

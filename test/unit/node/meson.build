@@ -15,6 +15,7 @@ unit_tests = {
   'protocol_limits': { 'link': node, 'threaded': false },
   'query': { 'link': node, 'threaded': false },
   'records': { 'link': node, 'threaded': false },
+  'relay': { 'link': node, 'threaded': false },
   'routing': { 'link': sim, 'threaded': false },
   'wrong_clocks': { 'link': sim, 'threaded': false },
 }
