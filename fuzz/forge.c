@@ -396,6 +396,16 @@ static void forge_relay(struct random *r, struct buffer *out)
     buffer_release(&body);
 }
 
+static void forge_membership(struct random *r, enum frame_kind kind, struct buffer *out)
+{
+    if (kind == FRAME_HEARD)
+        heard_write(out, forge_address(r), one_in(r, 2));
+    else if (kind == FRAME_LEAVE)
+        leave_write(out, (uint32_t)random_below(r, 4));
+    else
+        buffer_bytes(out, forge_address(r)); /* REFUSE takes any text */
+}
+
 void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
 {
     switch (kind) {
@@ -443,19 +453,15 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
     case FRAME_MEMBERS:
         forge_members(r, out);
         break;
-    case FRAME_REFUSE: /* any text */
+    case FRAME_REFUSE:
     case FRAME_ASK:
-        buffer_bytes(out, forge_address(r));
-        break;
     case FRAME_HEARD:
-        heard_write(out, forge_address(r), one_in(r, 2));
+    case FRAME_LEAVE:
+        forge_membership(r, kind, out);
         break;
     case FRAME_PING:
     case FRAME_PONG:
         forge_beat(r, out);
-        break;
-    case FRAME_LEAVE:
-        leave_write(out, (uint32_t)random_below(r, 4));
         break;
     case FRAME_CUT:
         cut_write(out, &(struct cut){ forge_seq(r), forge_seq(r), forge_seq(r), forge_seq(r) });

@@ -746,8 +746,8 @@ MUTANTS = (
         "barrier_without_a_timer",
         "a round ends at its timeout, also on an idle node",
         "src/node/node.c",
-        "n->barrier.deadline_ms > 0 && ",
-        "n->acks.count > 0 && n->barrier.deadline_ms > 0 && "),
+        "if (barrier_wake_at_ms(",
+        "if (n->acks.count > 0 && barrier_wake_at_ms("),
 
     # --- Increments with an id
 

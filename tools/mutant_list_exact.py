@@ -69,6 +69,8 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     Mutant("closed_port_ends_the_wait", "a closed port is a stopped process only if no relay reaches it", MONITOR,
            "    if (!h->is_refused) begin_check(", "    end_as_unreachable(n, m);\n    if (n->failed) begin_check(",
            scenario="SIM-41e"),
+    Mutant("busy_link_holds_up_the_lock", "a busy link is replaced before the lock gives up", MONITOR,
+           " || holds_up_the_lock(n, m))", " || (n->failed && holds_up_the_lock(n, m)))", scenario="SIM-41f"),
     Mutant("slow_link_is_kept", "a slow link is checked", MONITOR,
            "if (rtt_us > 2 * w->accepted_rtt_us + SLOW_US) {", "if (rtt_us > 2 * w->accepted_rtt_us + 999 * SLOW_US) {",
            scenario="SIM-42"),

@@ -233,6 +233,23 @@ void story_exact_with_bad_link(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+/* Writes of the level `local` keep the link busy, so it never falls silent. Its delay grows beyond the lock's lease. */
+void story_exact_with_busy_slow_link(uint64_t seed, struct tally *tally)
+{
+    struct exact e;
+    begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 1 }, tally);
+    e.bad_link = (struct bad_link){ .a = 0, .b = 2, .kind = BAD_LINK_SLOW };
+    for (uint32_t ms = 0; ms < 2000; ms++) {
+        story_add_long_names(e.sim, ms % 2 * 2, 4, 1000);
+        if (ms > 200 && ms % 2 == 0 && e.bad_link.ms < 400) {
+            e.bad_link.ms++;
+            bad_link_begin(e.sim, &e.bad_link);
+        }
+        serve(&e, 1);
+    }
+    sim_free(e.sim);
+}
+
 /* After each new replica ID, the peer has a permission before it has the last writes of the former ID. */
 void story_exact_with_rotations(uint64_t seed, struct tally *tally)
 {

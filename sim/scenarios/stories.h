@@ -15,6 +15,7 @@ void story_expect(struct sim *s, bool holds, const char *what); /* else the run 
 void story_settle(struct sim *s, uint64_t limit_ms);
 void story_add(struct sim *s, uint32_t node, const char *name, int64_t delta);
 void story_add_many(struct sim *s, uint32_t node, const char *prefix, uint32_t count);
+void story_add_long_names(struct sim *s, uint32_t node, uint32_t count, size_t name_bytes); /* that do not compress */
 bool story_all_met(struct sim *s);                    /* every running node hears every other */
 uint32_t story_writers(struct sim *s, uint32_t node); /* the replicas of which it knows an entry */
 void story_delete(struct sim *s, uint32_t node, const char *name);

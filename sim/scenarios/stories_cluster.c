@@ -123,7 +123,7 @@ static uint32_t downs(struct sim *s)
     return count;
 }
 
-static void add_long_names(struct sim *s, uint32_t node, uint32_t count, size_t name_bytes)
+void story_add_long_names(struct sim *s, uint32_t node, uint32_t count, size_t name_bytes)
 {
     char name[1024];
     for (uint32_t i = 0; i < count; i++) story_add(s, node, bulk_name(i, name_bytes, name), 1);
@@ -137,7 +137,7 @@ void story_bulk_and_heartbeats(uint64_t seed, struct tally *tally)
     sim_kill(s, 2);
     sim_lose_disk(s, 2);
     sim_run_ms(s, 5000);
-    add_long_names(s, 0, 5000, 50);
+    story_add_long_names(s, 0, 5000, 50);
     story_settle(s, 300000);
     uint32_t before = downs(s);
     sim_start(s, 2);
@@ -157,7 +157,7 @@ void story_restarts_on_a_slow_link(uint64_t seed, struct tally *tally)
     story_expect(s, sim_run_until(s, story_all_met, 3000), "they meet");
     sim_kill(s, 1);
     for (uint32_t i = 0; i < LIVES; i++) {
-        add_long_names(s, 0, COUNTERS, NAME_BYTES);
+        story_add_long_names(s, 0, COUNTERS, NAME_BYTES);
         sim_run_ms(s, 1000);
         if (i + 1 == LIVES) break; /* the last one has written: it is not firm before the member has all of it */
         sim_kill(s, 0);
@@ -398,7 +398,7 @@ void story_heal_is_cheap(uint64_t seed, struct tally *tally)
         for (uint32_t b = 3; b < NODES; b++) sim_cut_both(s, a, b);
     }
     sim_run_ms(s, 10000);
-    for (uint32_t i = 0; i < NODES; i++) add_long_names(s, i, COUNTERS, NAME_BYTES);
+    for (uint32_t i = 0; i < NODES; i++) story_add_long_names(s, i, COUNTERS, NAME_BYTES);
     sim_run_ms(s, 10000);
     for (uint32_t i = 0; i < NODES; i += 2) { /* these have no recent places then, and serve by sweeps */
         sim_kill(s, i);

@@ -9,7 +9,7 @@
 #define FOUNDED_MS 5000u
 #define DETECTED_MS 2500u /* by heartbeats alone */
 #define RETURNED_MS 45000u
-#define BACKLOG_KEYS 40000u
+#define BACKLOG_KEYS 1500u
 
 static struct sim *begin(struct sim_options options, struct tally *tally)
 {
@@ -102,7 +102,7 @@ void story_relay_memory_is_bounded(uint64_t seed, struct tally *tally)
     const struct stats *relay = &sim_machine(s, 1)->stats;
     const uint64_t before = stats_get(relay, STAT_relayed_bytes);
     network_path(s, 1, 2)->clogged_until_ms = s->now_ms + 2000;
-    story_add_many(s, 0, "backlog", BACKLOG_KEYS);
+    story_add_long_names(s, 0, BACKLOG_KEYS, 500);
     sim_run_ms(s, 1900);
     const uint64_t held = stats_get(relay, STAT_relayed_bytes) - before;
     story_expect(s, held <= TUNNEL_WINDOW_BYTES + 4096, "the relay takes no more than a window, and some heartbeats");
@@ -145,7 +145,7 @@ void story_good_link_is_kept(uint64_t seed, struct tally *tally)
                                                 .unchecked = true,
                                                 .latency_ms_min = latency_ms,
                                                 .latency_ms_max = latency_ms,
-                                                .link_bytes_per_ms = 100 },
+                                                .link_bytes_per_ms = 50u << seed / 2 % 6 },
                           tally);
     const uint32_t at_start = notices(s, NOTICE_LINK_RELAYED);
     sim_pause(s, 2);
@@ -154,10 +154,10 @@ void story_good_link_is_kept(uint64_t seed, struct tally *tally)
     sim_run_ms(s, FOUNDED_MS);
     story_expect(s, notices(s, NOTICE_LINK_RELAYED) == at_start, "a stall starts no relay");
     sim_kill(s, 2);
-    story_add_many(s, 0, "backlog", BACKLOG_KEYS);
+    story_add_long_names(s, 0, BACKLOG_KEYS, 500);
     sim_run_ms(s, 20000);
     sim_start(s, 2);
-    sim_run_ms(s, 20000);
+    sim_run_ms(s, 25000);
     story_expect(s, notices(s, NOTICE_LINK_RELAYED) <= at_start, "a transfer starts no relay");
     story_end(s);
 }

@@ -336,8 +336,9 @@ struct contact *membership_due(struct membership *m, uint64_t now_ms)
 void membership_dialled(struct membership *m, struct contact *c, link_id link, uint64_t now_ms)
 {
     c->link = link;
-    c->extra_dial = c->next_ms > now_ms ? EXTRA_DIAL_RUNNING : EXTRA_DIAL_NONE;
-    if (c->extra_dial == EXTRA_DIAL_NONE) c->next_ms = now_ms;
+    const bool is_extra = c->extra_dial == EXTRA_DIAL_DUE && c->next_ms > now_ms;
+    c->extra_dial = is_extra ? EXTRA_DIAL_RUNNING : EXTRA_DIAL_NONE;
+    if (!is_extra) c->next_ms = now_ms;
     m->dialled_ms[m->dials++ % DIALS_PER_SECOND_MAX] = now_ms;
 }
 

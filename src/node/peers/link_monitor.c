@@ -9,7 +9,7 @@
 #define SLOW_US (UINT64_C(1000) * (CHECK_ROUNDS - 1) * PAUSE_MS)
 #define URGENT_RETRY_MS 10u
 #define ROUTINE_RELAYS 3u
-#define BULK_BYTES (32u << 10) /* during one check */
+#define BULK_BYTES (8u << 10) /* during one check */
 #define PADDING_BYTES 1024u
 #define RECHECK_MS 60000u /* of a slow link that was the quickest way */
 #define STABLE_MS 60000u  /* a direct link that lasts this long clears the failures */
@@ -82,6 +82,8 @@ static void begin_round(struct node *n, struct member *m)
     c->retry_ms = c->rounds == 0 ? URGENT_RETRY_MS : n->barrier.timeout_ms / 2;
     if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = 2 * n->heartbeat_ms;
     send_probes(n, m);
+    struct peer_link *l = region_link(n, m);
+    if (l && c->state != LINK_CHECK_IDLE && node_may_answer(l)) heartbeat_send(n, l);
 }
 
 /* Ends the check if the link has won the race or is gone. */
@@ -113,7 +115,6 @@ static void begin_check(struct node *n, struct member *m, enum link_check_urgenc
     }
     *c = (struct link_check){ .urgency = urgency, .link = l ? l->id : 0, .began_ms = n->now_ms, .began_us = n->now_us };
     begin_round(n, m);
-    if (l && c->state != LINK_CHECK_IDLE && node_may_answer(l)) heartbeat_send(n, l);
 }
 
 void link_monitor_suspect(struct node *n, struct member *m)
@@ -142,13 +143,21 @@ static void switch_to(struct node *n, struct member *m, struct peer_link *carrie
     }
 }
 
-/* Each side sends a heartbeat during a check, so a direction in which nothing has arrived is not working. If the
- * probes were slow too, the link only has to keep up with them. */
+/* Each side sends a heartbeat in each round, so a direction in which nothing has arrived is not working. If their
+ * padding has slowed the probes, bandwidth is short there too, and the link only has to keep up with them. */
 static bool is_moving_backlog(const struct node *n, const struct link_check *c, uint64_t bytes_in, uint64_t bytes_out)
 {
     const uint64_t in = bytes_in - c->bytes_in, out = bytes_out - c->bytes_out;
-    const bool is_relay_slow = n->now_ms - c->began_ms >= barrier_period_ms(&n->barrier);
-    return in > 0 && out > 0 && in + out >= (is_relay_slow ? PADDING_BYTES : BULK_BYTES);
+    const bool is_relay_narrow = n->now_us - c->began_us >= CHECK_ROUNDS * c->first_round_us + 2 * SLOW_US;
+    return in > 0 && out > 0 && in + out >= (is_relay_narrow ? PADDING_BYTES : BULK_BYTES);
+}
+
+/* Between synced nodes, such a wait is not due to a transfer that will end. The lock is about to give up. */
+static bool holds_up_the_lock(const struct node *n, const struct member *m)
+{
+    const uint64_t awaited_ms = m->coordination.awaited_ms;
+    return awaited_ms > 0 && n->now_ms - awaited_ms >= n->barrier.timeout_ms && n->readiness.own.rank > 0 &&
+           readiness_of(m).rank > 0;
 }
 
 /* Rule (2). */
@@ -159,6 +168,7 @@ static void end_round(struct node *n, struct member *m, struct peer_link *carrie
     if (c->rounds++ == 0) {
         c->bytes_in = l ? l->watch.bytes_in : 0;
         c->bytes_out = bytes_out;
+        c->first_round_us = n->now_us - c->began_us;
     }
     const bool awaits_dial =
         !l && !m->health.has_dial_failed && n->now_ms - c->began_ms < barrier_period_ms(&n->barrier);
@@ -171,7 +181,7 @@ static void end_round(struct node *n, struct member *m, struct peer_link *carrie
     c->state = LINK_CHECK_IDLE;
     if (!l)
         switch_to(n, m, carrier, "no direct connection");
-    else if (!is_moving_backlog(n, c, l->watch.bytes_in, bytes_out))
+    else if (!is_moving_backlog(n, c, l->watch.bytes_in, bytes_out) || holds_up_the_lock(n, m))
         switch_to(n, m, carrier, "the link was silent or slow");
 }
 

@@ -7,7 +7,7 @@
  *  (1) A check starts when a heartbeat is unanswered or slow, a link ends, a dial hangs or fails, or clients have
  *      waited for the member. Healthy links that are not slow cause no probes.
  *  (2) If the probes win, the node opens a tunnel through the member that answered first. A link that carries a bulk
- *      transfer is kept, because its heartbeats only wait in a queue.
+ *      transfer is kept, because its heartbeats only wait in a queue, unless it holds up the region lock.
  *  (3) While a member is relayed, its address is dialled as if it had no link. Such a direct link is a standby: it
  *      carries only probes, until they have been quick for a time that doubles with each recent failure.
  *  (4) A closed port shows that a member has stopped only if no relay reaches it, since a firewall gives the same

@@ -100,6 +100,9 @@ static void review_members(struct node *n)
 static uint32_t next_rank(struct node *n)
 {
     uint32_t highest = 0;
+    for (uint32_t i = 0; i < n->members.members_count; i++) { /* it counts toward the majority, so it has to be asked */
+        if (member_is_connected(&n->members.members[i]) && !region_link(n, &n->members.members[i])) return 0;
+    }
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING) continue;

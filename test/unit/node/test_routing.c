@@ -70,10 +70,15 @@ static bool is_candidate_at(struct sim *s, uint32_t node, uint32_t member)
     return is_candidate;
 }
 
-static struct sim *slow_cluster(void)
+static struct sim *slow_cluster(bool relays)
 {
-    struct sim *s = sim_new(&(struct sim_options){
-        .nodes = 3, .seed = 1, .tidies = true, .unchecked = true, .link_bytes_per_ms = 5, .backoff_ms_max = 1000 });
+    struct sim *s = sim_new(&(struct sim_options){ .nodes = 3,
+                                                   .seed = 1,
+                                                   .tidies = true,
+                                                   .unchecked = true,
+                                                   .relays = relays,
+                                                   .link_bytes_per_ms = 5,
+                                                   .backoff_ms_max = 1000 });
     sim_start_all(s);
     sim_run_ms(s, 5000);
     return s;
@@ -81,7 +86,7 @@ static struct sim *slow_cluster(void)
 
 static void expect_returns_caught_up(bool crashes)
 {
-    struct sim *s = slow_cluster();
+    struct sim *s = slow_cluster(true);
     const uint32_t old = primary_at(s, 0), a = (old + 1) % 3, b = (old + 2) % 3;
     if (crashes) sim_kill(s, old);
     sim_cut_both(s, old, a);
@@ -113,7 +118,7 @@ static void test_returning_node_gets_no_clients_until_it_has_caught_up(void **st
 static void test_one_broken_link_does_not_divide_the_clients(void **state)
 {
     (void)state;
-    struct sim *s = slow_cluster();
+    struct sim *s = slow_cluster(true);
     const uint32_t primary = primary_at(s, 0);
     sim_cut_both(s, primary, (primary + 1) % 3);
     for (uint32_t i = 0; i < 300; i++) {
@@ -134,7 +139,7 @@ static bool confirms_primary(struct sim *s, uint32_t node)
 static void test_returning_node_confirms_no_primary_until_it_hears_the_right_one(void **state)
 {
     (void)state;
-    struct sim *s = slow_cluster();
+    struct sim *s = slow_cluster(false); /* as during an upgrade */
     const uint32_t primary = primary_at(s, 0), returning = (primary + 1) % 3, other = (primary + 2) % 3;
     sim_kill(s, returning);
     sim_cut_both(s, returning, primary);
@@ -157,7 +162,7 @@ static void test_returning_node_confirms_no_primary_until_it_hears_the_right_one
 static void test_stalled_primary_steps_down_even_if_its_links_survive(void **state)
 {
     (void)state;
-    struct sim *s = slow_cluster();
+    struct sim *s = slow_cluster(true);
     const uint32_t old = primary_at(s, 0);
     sim_pause(s, old);
     sim_run_ms(s, sim_node(s, old)->members.peer_timeout_ms - 400);
@@ -173,7 +178,7 @@ static void test_stalled_primary_steps_down_even_if_its_links_survive(void **sta
 static void test_silent_primary_is_replaced_after_one_timeout(void **state)
 {
     (void)state;
-    struct sim *s = slow_cluster();
+    struct sim *s = slow_cluster(true);
     for (uint32_t round = 0; round < 20; round++) {
         const uint32_t old = primary_at(s, 0);
         sim_power_cut(s, old);
@@ -211,7 +216,7 @@ static void test_status_may_grow_but_not_shrink(void **state)
 static void test_node_that_is_being_cut_off_confirms_no_new_primary(void **state)
 {
     (void)state;
-    struct sim *s = slow_cluster();
+    struct sim *s = slow_cluster(true);
     for (uint32_t round = 0; round < 12; round++) {
         const uint32_t primary = primary_at(s, 0), node = (primary + 1 + round % 2) % 3;
         sim_cut_both(s, node, primary);
@@ -231,7 +236,7 @@ static void test_node_that_is_being_cut_off_confirms_no_new_primary(void **state
 static void test_last_node_confirms_itself_if_the_others_have_stopped(void **state)
 {
     (void)state;
-    struct sim *s = slow_cluster();
+    struct sim *s = slow_cluster(true);
     sim_kill(s, 0);
     sim_stop(s, 1);
     sim_run_ms(s, 2000);
