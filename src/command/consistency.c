@@ -70,14 +70,19 @@ static void await_round(struct command_context *c, enum wait_kind kind)
     join_queue(c, kind, round);
 }
 
+/* A thread that saw an earlier round end may have claimed this round's wakeup, so the worker asks for it again. */
+static bool has_ended_or_rearm(struct barrier_queue *q, enum wait_kind kind, uint64_t round)
+{
+    if (has_ended(q, kind, round)) return true;
+    atomic_store(&q->lists[kind].awaited, round);
+    return has_ended(q, kind, round);
+}
+
 static void resume_rounds(struct barrier_queue *q, enum wait_kind kind)
 {
     struct wait_list *list = &q->lists[kind];
     for (struct barrier_wait *w; (w = TAILQ_FIRST(&list->waits)) != NULL;) {
-        if (!has_ended(q, kind, w->round)) {
-            atomic_store(&list->awaited, w->round);
-            if (!has_ended(q, kind, w->round)) return;
-        }
+        if (!has_ended_or_rearm(q, kind, w->round)) return;
         const bool is_complete = barrier_is_complete(rounds_of(q, kind), w->round);
         if (kind == WAIT_BARRIER) {
             w->fell_back = !is_complete;
@@ -94,7 +99,7 @@ static void resume_rounds(struct barrier_queue *q, enum wait_kind kind)
 static void resume_turn(struct barrier_queue *q)
 {
     const uint64_t turn = q->turn;
-    if (turn == 0 || !has_ended(q, WAIT_LOCK, turn)) return;
+    if (turn == 0 || !has_ended_or_rearm(q, WAIT_LOCK, turn)) return;
     q->turn = 0;
     q->has_turn = true;
     for (struct barrier_wait *w; (w = TAILQ_FIRST(&q->lists[WAIT_LOCK].waits)) != NULL && w->round == turn;) {

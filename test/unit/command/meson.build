@@ -2,5 +2,6 @@
 unit_tests = {
   'activity': { 'link': command, 'threaded': false },
   'command': { 'link': resp, 'threaded': false },
+  'consistency': { 'link': command, 'threaded': false },
   'feed': { 'link': command, 'threaded': true },
 }
