@@ -21,6 +21,12 @@ static uint32_t index_of(const struct node *n, const struct member *m)
     return (uint32_t)(m - n->members.members);
 }
 
+uint32_t link_monitor_period_ms(const struct node *n)
+{
+    const uint32_t period_ms = barrier_period_ms(&n->barrier);
+    return period_ms < n->heartbeat_ms ? period_ms : n->heartbeat_ms;
+}
+
 /* --- Checks --- */
 
 static bool leads_to(const struct peer_link *carrier, uint32_t member)
@@ -79,7 +85,7 @@ static void begin_round(struct node *n, struct member *m)
     struct link_check *c = &m->health.check;
     c->state = LINK_CHECK_PROBING;
     c->round_us = n->now_us;
-    c->retry_ms = c->rounds == 0 ? URGENT_RETRY_MS : n->barrier.timeout_ms / 2;
+    c->retry_ms = c->rounds == 0 ? URGENT_RETRY_MS : 2 * link_monitor_period_ms(n);
     if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = 2 * n->heartbeat_ms;
     send_probes(n, m);
     struct peer_link *l = region_link(n, m);
@@ -121,7 +127,7 @@ void link_monitor_suspect(struct node *n, struct member *m)
 {
     const struct link_check *c = &m->health.check;
     region_redial(n, m);
-    if (is_running(n, m) ? c->urgency != LINK_CHECK_URGENT : n->now_ms >= c->began_ms + barrier_period_ms(&n->barrier))
+    if (is_running(n, m) ? c->urgency != LINK_CHECK_URGENT : n->now_ms >= c->began_ms + link_monitor_period_ms(n))
         begin_check(n, m, LINK_CHECK_URGENT);
 }
 
@@ -170,8 +176,7 @@ static void end_round(struct node *n, struct member *m, struct peer_link *carrie
         c->bytes_out = bytes_out;
         c->first_round_us = n->now_us - c->began_us;
     }
-    const bool awaits_dial =
-        !l && !m->health.has_dial_failed && n->now_ms - c->began_ms < barrier_period_ms(&n->barrier);
+    const bool awaits_dial = !l && !m->health.has_dial_failed && n->now_ms - c->began_ms < link_monitor_period_ms(n);
     if (c->rounds < CHECK_ROUNDS || awaits_dial) {
         c->state = LINK_CHECK_PAUSED;
         c->due_ms = n->now_ms + PAUSE_MS;

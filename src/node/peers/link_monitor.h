@@ -34,6 +34,8 @@ struct node;
 struct member;
 struct peer_link;
 
+/* The least time between urgent checks of a member, and how long a direct dial is preferred to a tunnel. */
+uint32_t link_monitor_period_ms(const struct node *n);
 /* Call while clients wait for a member that has no link, or has not answered for a barrier period. */
 void link_monitor_suspect(struct node *n, struct member *m);
 /* Whether the member has answered through a relay while its link has not, so that another link is about to come. */

@@ -143,7 +143,7 @@ static bool is_same_incarnation(const struct peer_link *a, const struct peer_lin
 static bool old_link_stays(struct node *n, const struct peer_link *old, const struct peer_link *new)
 {
     if (!old || old->nonce != new->nonce || old->id == new->tunnel.replaces) return false;
-    if (link_is_tunnel(new) && n->now_ms - old->talking_ms >= 2 * barrier_period_ms(&n->barrier)) return false;
+    if (link_is_tunnel(new) && n->now_ms - old->talking_ms >= 2 * link_monitor_period_ms(n)) return false;
     if (link_is_tunnel(new) != link_is_tunnel(old)) return link_is_tunnel(new);
     if (old->dialled == new->dialled) return false;
     if (n->now_ms - old->heard_ms > 3 * n->heartbeat_ms) return false;
