@@ -77,6 +77,7 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
     if (application_has_seed(seed)) application_run(seed, WORKLOADS_ALL, tally);
     if (application_has_typed_seed(seed)) application_run(seed, WORKLOADS_ALL | WORKLOADS_TYPED, tally);
     if (types_has_seed(seed)) types_run(seed, ROUNDS_OF_ANY_KIND, tally);
+    if (types_has_stores_seed(seed)) types_run(seed, ROUNDS_WITH_STORES, tally);
     return tally->trace;
 }
 

@@ -53,6 +53,15 @@ TYPE_MUTANTS = (
         "    if (member->exists) return ERR_OK;\n    struct seen added = { 0 };\n",
         scenario="SIM-82b"),
     Mutant(
+        "store_skips_a_member",
+        "a member that a STORE command keeps survives a concurrent SREM",
+        "src/keyspace/algebra/replacement.c",
+        "    if (type == KEY_SET) return key_member_add(",
+        "    if (type == KEY_SET && m.cell > 0 && member_score(target->s, m.cell, target->by, &member.score,\n"
+        "                                                      &(uint64_t){ 0 })) return ERR_OK;\n"
+        "    if (type == KEY_SET) return key_member_add(",
+        scenario="SIM-82d"),
+    Mutant(
         "hset_forgets_the_position",
         "HSET keeps a field's place",
         "src/keyspace/store/position.c",

@@ -125,6 +125,25 @@ enum err typed_write(struct client *c, struct request *request, const struct cli
     return ERR_OK;
 }
 
+enum err typed_store(struct client *c, struct request *request, const struct client_key *key,
+                     enum combination_kind kind, const struct client_key *source, uint32_t *ret_count)
+{
+    static const struct sorted_range all = { .kind = RANGE_BY_RANK, .high.rank = -1 };
+    const struct target t = target_of(c, request, key);
+    const struct weighted_key sources[] = { { client_key_ref(t.k, source), 1 }, { t.ref, 0 } };
+    const bool is_range = kind == COMBINE_UNION && key->type == KEY_SORTED_SET;
+    const struct combination what = { kind,    key->type,        AGGREGATE_SUM,
+                                      sources, is_range ? 1 : 2, .range = is_range ? &all : NULL };
+    struct scored_page page = { 0 };
+    struct combine_outcome outcome;
+    const enum err err = keyspace_combine_store(t.k, &what, &t.ref, &page, &outcome, NULL);
+    if (err != ERR_OK) return err;
+    c->sim->tally->commands++;
+    request_wait_for(request, outcome.commit);
+    *ret_count = page.count;
+    return ERR_OK;
+}
+
 /* Reading */
 
 static void expect(const struct target *t, bool holds, const char *check, const char *problem)

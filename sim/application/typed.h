@@ -4,6 +4,7 @@
 #ifndef QUIPU_SIM_APPLICATION_TYPED_H
 #define QUIPU_SIM_APPLICATION_TYPED_H
 
+#include "keyspace/algebra/algebra.h"
 #include "keyspace/hyperloglog/registers.h"
 #include "sim/application/client.h"
 
@@ -49,6 +50,10 @@ uint64_t text_checksum(struct bytes text);
 /* *ret_done is false if there was nothing to remove, or the member was not absent. */
 MUST_USE enum err typed_write(struct client *c, struct request *request, const struct client_key *key,
                               const struct typed_command *command, bool *ret_done);
+/* Combines `source` with the key itself into the key; the scores are those of `source`. A union of sorted sets is
+ * a ZRANGESTORE of all of `source` instead. */
+MUST_USE enum err typed_store(struct client *c, struct request *request, const struct client_key *key,
+                              enum combination_kind kind, const struct client_key *source, uint32_t *ret_count);
 /* Ends the run if the key's size, ranks or order contradict its members. */
 void typed_read(struct client *c, struct request *request, const struct client_key *key, struct typed_view *ret_view);
 /* NULL if the view has no such member. */

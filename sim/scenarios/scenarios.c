@@ -159,6 +159,7 @@ static const struct scenario scenarios[] = {
       story_types_in_any_faults },
     { "SIM-82b", "... and after outages", story_types_in_outages },
     { "SIM-82c", "... and after disks were copied or rolled back", story_types_in_divergence },
+    { "SIM-82d", "... and with the storing commands of sets and sorted sets", story_types_with_stores },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

@@ -49,6 +49,7 @@ void story_typed_ttls(uint64_t seed, struct tally *tally);
 void story_decimals_with_ids(uint64_t seed, struct tally *tally);
 void story_types_in_outages(uint64_t seed, struct tally *tally);
 void story_types_in_divergence(uint64_t seed, struct tally *tally);
+void story_types_with_stores(uint64_t seed, struct tally *tally);
 void story_types_in_any_faults(uint64_t seed, struct tally *tally);
 
 /* stories_barrier.c */

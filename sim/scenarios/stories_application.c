@@ -65,6 +65,11 @@ void story_types_in_divergence(uint64_t seed, struct tally *tally)
     types_run(seed, ROUNDS_OF_DIVERGENCE, tally);
 }
 
+void story_types_with_stores(uint64_t seed, struct tally *tally)
+{
+    types_run(seed, ROUNDS_WITH_STORES, tally);
+}
+
 void story_types_in_any_faults(uint64_t seed, struct tally *tally)
 {
     types_run(seed, ROUNDS_OF_ANY_KIND, tally);

@@ -34,7 +34,8 @@ struct traffic {
     struct random random;
     struct key keys[KEYS];
     uint64_t pending; /* the keys that await an acknowledgement, one bit each */
-    uint32_t texts_count;
+    bool has_stores;
+    uint32_t texts_count, stores_count;
     char text[TEXT_BYTES_LONG];
 };
 
@@ -43,7 +44,7 @@ static uint32_t draw(struct traffic *t, uint32_t below)
     return (uint32_t)random_below(&t->random, below);
 }
 
-struct traffic *traffic_new(const struct conditions *conditions, uint64_t seed)
+struct traffic *traffic_new(const struct conditions *conditions, uint64_t seed, bool has_stores)
 {
     static const enum key_type types[] = { KEY_COUNTER,    KEY_COUNTER, KEY_HASH,       KEY_SORTED_SET,
                                            KEY_SORTED_SET, KEY_SET,     KEY_HYPERLOGLOG };
@@ -51,6 +52,7 @@ struct traffic *traffic_new(const struct conditions *conditions, uint64_t seed)
     REQUIRE(t);
     t->conditions = conditions;
     t->client = conditions->client;
+    t->has_stores = has_stores;
     random_init(&t->random, seed);
     for (struct key *k = t->keys; k < t->keys + KEYS; k++) {
         k->key.type = types[draw(t, sizeof types / sizeof *types)];
@@ -226,6 +228,59 @@ static void write_member(struct transaction *x, uint32_t member)
     expect_own_write(x, member, &before);
 }
 
+/* A source of its own for one STORE command, so that each score has a new digit. */
+struct store_source {
+    struct client_key key;
+    bool has[MEMBERS_MAX];
+    int64_t quanta[MEMBERS_MAX];
+};
+
+static enum err write_source(struct transaction *x, struct store_source *source)
+{
+    struct key *k = x->k;
+    enum err err = ERR_OK;
+    *source = (struct store_source){ .key = k->key };
+    snprintf(source->key.name, sizeof source->key.name, "source:%u", x->t->stores_count++);
+    for (uint32_t i = 0; i < k->members_count && err == ERR_OK; i++) {
+        source->has[i] = draw(x->t, 3) > 0;
+        if (!source->has[i]) continue;
+        if (k->key.type == KEY_SORTED_SET) source->quanta[i] = take_digit(x->t, &k->members[i]);
+        const struct typed_command command = { VERB_ASSIGN, member_name(k, i), .quanta = source->quanta[i] };
+        err = typed_write(x->t->client, &x->request, &source->key, &command, &(bool){ false });
+    }
+    return err;
+}
+
+static bool is_in_result(enum combination_kind kind, enum key_type type, bool in_source, bool in_target)
+{
+    if (kind == COMBINE_UNION) return in_source || (in_target && type == KEY_SET);
+    return in_source && in_target == (kind == COMBINE_INTERSECTION);
+}
+
+/* To each member, a STORE command is a write or a removal. */
+static void store_members(struct transaction *x)
+{
+    struct key *k = x->k;
+    const enum combination_kind kind = (enum combination_kind)draw(x->t, 3);
+    struct store_source source;
+    uint32_t count = 0;
+    enum err err = write_source(x, &source);
+    if (err == ERR_OK) err = typed_store(x->t->client, &x->request, &k->key, kind, &source.key, &count);
+    if (is_refusal(err)) return;
+    if (err != ERR_OK) fail(x, 0, "WRITES", err_text(err));
+    const enum step_kind written = k->key.type == KEY_SET ? STEP_INSERT : STEP_ASSIGN;
+    struct reading before[MEMBERS_MAX];
+    for (uint32_t i = 0; i < k->members_count; i++) {
+        before[i] = read_member(x, i);
+        const bool stays = is_in_result(kind, k->key.type, source.has[i], before[i].exists);
+        record(x, i, stays ? written : STEP_REMOVE)->quanta = stays ? source.quanta[i] : 0;
+    }
+    for (uint32_t i = 0; i < k->members_count; i++) expect_own_write(x, i, &before[i]);
+    if (x->t->conditions->is_diverged) return;
+    if (count != x->view.count) fail(x, 0, "AS_REDIS", "a STORE command miscounts");
+    if (x->view.expires_ms > 0) fail(x, 0, "AS_REDIS", "a STORE command leaves a TTL");
+}
+
 /* Some elements have been added before. */
 static void add_elements(struct transaction *x)
 {
@@ -265,6 +320,8 @@ static void send_request(struct traffic *t, struct key *k, uint32_t member, uint
         change_key(&x, &(struct change){ .kind = CHANGE_DELETE });
     else if (k->key.type == KEY_HYPERLOGLOG)
         add_elements(&x);
+    else if (t->has_stores && removal_kind(k) == STEP_REMOVE && draw(t, 3) == 0)
+        store_members(&x);
     else
         write_member(&x, member);
     if (draw(t, k->ttl_ms == LONG_TTL_MS ? 4 : 2) == 0)

@@ -10,7 +10,7 @@
 
 struct traffic;
 
-struct traffic *traffic_new(const struct conditions *conditions, uint64_t seed);
+struct traffic *traffic_new(const struct conditions *conditions, uint64_t seed, bool has_stores);
 void traffic_free(struct traffic *t);
 
 /* Call after each client_poll, and before the following. */

@@ -178,7 +178,7 @@ static void run_round(struct types *t, enum types_rounds kind)
     sim_run_ms(s, TICK_MS - s->now_ms % TICK_MS);
     run_ticks(&t->run, 0, 4000);
     forces_begin(&t->run);
-    rounds[kind == ROUNDS_OF_ANY_KIND ? draw(t, 4) : kind](t);
+    rounds[kind == ROUNDS_OF_ANY_KIND || kind == ROUNDS_WITH_STORES ? draw(t, 4) : kind](t);
     t->conditions.isolated_since_ms = 0;
     run_heal(&t->run);
     run_ticks(&t->run, 0, 4000);
@@ -201,7 +201,7 @@ void types_run(uint64_t seed, enum types_rounds kind, struct tally *tally)
     t.run.disks_lost_max = DISK_FAULTS_MAX;
     t.run.damaged_once = true;
     t.conditions.client = &t.client;
-    t.traffic = traffic_new(&t.conditions, random_u64(&t.run.random));
+    t.traffic = traffic_new(&t.conditions, random_u64(&t.run.random), kind == ROUNDS_WITH_STORES);
     struct sim *s = t.run.sim;
     s->options.retention_ms = RETENTION_MS;
     sim_plan(s, planned, &t);

@@ -11,6 +11,7 @@ enum types_rounds {
     ROUNDS_OF_ANY_KIND,
     ROUNDS_OF_OUTAGES,
     ROUNDS_OF_DIVERGENCE,
+    ROUNDS_WITH_STORES, /* of any kind, and clients also store unions, intersections, differences and ranges */
 };
 
 /* Ends the process with an explanation when a check fails. */
@@ -20,6 +21,12 @@ void types_run(uint64_t seed, enum types_rounds kind, struct tally *tally);
 static inline bool types_has_seed(uint64_t seed)
 {
     return seed % 4 == 2;
+}
+
+/* The same for one with stores. */
+static inline bool types_has_stores_seed(uint64_t seed)
+{
+    return seed % 8 == 7;
 }
 
 #endif

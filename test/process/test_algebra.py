@@ -8,6 +8,7 @@ import pytest
 
 from cluster import wait_digests
 from raw_resp import Raw, encode, read_reply
+from waiting import eventually
 
 LARGE = 10_000  # over twice what is handled atomically
 UNORDERED = ("SUNION", "SINTER", "SDIFF", "SMEMBERS")
@@ -175,3 +176,17 @@ def test_weekly_uniques_and_returning_visitors(cluster):
     nodes[0].kill()
     nodes[0].start().wait_ready()
     assert nodes[0].redis().scard("week") == len(set().union(*days))
+
+
+def test_commands_are_redirected_by_their_keys(cluster):
+    nodes = cluster.start(2, "--cluster-mode")
+    clients = [Raw(node.host, node.port) for node in nodes]
+
+    def redirects(*command):
+        return [client.ask(*command).startswith(b"-MOVED") for client in clients]
+
+    eventually(lambda: sorted(redirects("SCARD", "{u}a")) == [False, True], 20)
+    for command in ("SUNION {u}a {u}b", "SINTERCARD 2 {u}a {u}b LIMIT 1", "ZUNION 2 {u}a {u}b WITHSCORES",
+                    "SDIFFSTORE {u}c {u}a", "ZRANGESTORE {u}c {u}a 0 1", "SMOVE {u}a {u}b member"):
+        eventually(lambda: redirects(*command.split()) == redirects("SCARD", "{u}a") != [False, False], 20)
+    assert redirects("ZINTERCARD", 2, "{u}a", "{v}b") == [False, False]  # every node holds all keys
