@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/ask.h"
 
+#include "http/fault.h"
 #include "http/json.h"
 
 #include <inttypes.h>
@@ -21,11 +22,13 @@ static void complain_status(const struct output *out, const struct question *q, 
     if (!detail) detail = ask_text(problem, "error");
     if (!detail) detail = ask_text(problem, "title");
     bool unsure = q->unsure_text && json_is_true(json_object_get(problem, "indeterminate"));
-    const char *advice = unsure                                                         ? q->unsure_text
-                         : ask_text_is(problem, "type", "urn:quipu:problem:wrong-type") ? q->type_hint
-                                                                                        : NULL;
-    output_complain(out, "%s returned HTTP %u%s%s%s%s", q->node->text, answer->status, detail ? ": " : "",
-                    detail ? detail : "", advice ? "; " : "", advice ? advice : "");
+    const bool is_wrong_type = ask_text_is(problem, "type", "urn:quipu:problem:wrong-type");
+    const char *advice = unsure ? q->unsure_text : is_wrong_type ? q->type_hint : NULL;
+    if (q->not_integer && ask_text_is(problem, "title", fault_title(FAULT_NOT_INTEGER)))
+        *q->not_integer = true;
+    else
+        output_complain(out, "%s returned HTTP %u%s%s%s%s", q->node->text, answer->status, detail ? ": " : "",
+                        detail ? detail : "", advice ? "; " : "", advice ? advice : "");
     json_decref(problem);
 }
 

@@ -20,6 +20,7 @@ struct question {
     const char *type_hint;   /* added to the message if the key has another type; or NULL */
     bool may_be_missing;     /* 404 is not worth a message */
     bool *refused;           /* if not NULL, ask sets it on a 400 or 409 instead of printing a message */
+    bool *not_integer;       /* if not NULL, set instead of a message if the value is a decimal or a string */
     client_waiting *waiting; /* as in struct call */
     void *context;
     client_part *part; /* as in struct call */

@@ -218,8 +218,21 @@ def test_watch(filled):
         assert new.next().data == {"name": "tags", "exists": False}
 
 
+def test_command_line_counts_with_decimals(filled):
+    for key, start in ((["price"], 2.5), (["--hash", "user", "spent"], 0.25)):
+        assert out("get", *key, node=filled) == f"{start}\n"
+        assert out("incr", *key, 5, node=filled) == f"{start + 5}\n"
+        assert out("set", *key, 3, node=filled) == "3\n"
+        assert out("set", *key, start, node=filled) == f"{start}\n"
+    assert out("get", "hits", "price", node=filled) == "hits\t7\nprice\t2.5\n"
+    assert [quipu("incr", "price", "--id", "once", node=filled).stdout for _ in range(2)] == [b"3.5\n"] * 2
+    out("del", "price", node=filled)
+    out("del", "--hash", "user", "spent", node=filled)
+    assert not filled.redis().exists("price") and not filled.redis().hexists("user", "spent")
+
+
 def test_command_line_shows_integers_unless_asked(filled):
-    for words in (["get", "price"], ["get", "top"], ["get", "--hash", "user", "name"], ["incr", "price"],
+    for words in (["get", "plan"], ["get", "top"], ["get", "--hash", "user", "name"], ["incr", "plan"],
                   ["del", "tags"]):
         assert "--types all" in fails(1, *words, node=filled)
     for words, shown in ((["list"], b"hits\t7\n"), (["list", "--hash", "user"], b"visits\t3\n")):

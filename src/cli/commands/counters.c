@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The verbs about single counters and fields: get, incr, set, del, del-hash. With --types, or an amount
- * that has a fraction, they use /v1/keys, where values are strings. */
+/* The verbs about single counters and fields: get, incr, set, del, del-hash. With --types, an amount that has a
+ * fraction, or a counter that turns out to have one, they use /v1/keys, where values are strings. */
 #include "node/counters.h"
 #include "cli/ask.h"
 #include "cli/key_shown.h"
 #include "cli/nodes.h"
 #include "cli/verbs.h"
 #include "config/spelling.h"
+#include "http/fault.h"
 #include "http/json.h"
 #include "os/entropy.h"
 #include "os/text.h"
@@ -15,6 +16,7 @@
 #include <string.h>
 
 #define NAME_SHOWN_BYTES 256 /* in a message */
+#define NOT_INTEGER (-1)     /* in place of an exit status: the value is a decimal or a string; nothing was printed */
 
 struct ttl_option {
     bool is_given;
@@ -64,6 +66,27 @@ static void show_missing(const struct options *o, struct output *out, const char
     output_complain(out, "no %s \"%s\"", noun_of(o), shown);
 }
 
+/* After NOT_INTEGER: selects /v1/keys, if the counter or field holds a decimal. False after a message. */
+static bool switch_to_decimal(struct options *o, const struct output *out, const char *name)
+{
+    struct buffer path = { 0 };
+    bool missing = false;
+    json_t *key = NULL;
+    o->types = DATA_TYPES_ALL;
+    if (counter_path(o, out, name, "", &path) == ERR_OK) {
+        const struct question q = {
+            .node = &o->node, .caller = &o->caller, .method = "GET", .db = o->db, .path = (const char *)path.ptr
+        };
+        key = ask(out, &q, &missing);
+    }
+    const char *value = ask_text(key, "value");
+    const bool is_decimal = value && value_of_bytes(bytes_of_text(value)).form == VALUE_DECIMAL;
+    if (key && !is_decimal) output_complain(out, "the value is a string, not a number; " TYPES_HINT);
+    json_decref(key);
+    buffer_release(&path);
+    return is_decimal;
+}
+
 /* Shows a key or a member from /v1/keys, or else the integer in `member`. With a NULL sheet the value stands alone. */
 static int show_value(const struct options *o, struct output *out, struct sheet *sheet, const json_t *object,
                       const char *member)
@@ -111,7 +134,7 @@ static int show_read(const struct options *o, struct output *out, const char *na
 static int get_one(const struct options *o, struct output *out, const char *name, struct sheet *sheet)
 {
     struct buffer path = { 0 };
-    bool missing = false;
+    bool missing = false, not_integer = false;
     int status = EXIT_FAILED;
     json_t *counter = NULL;
     if (counter_path(o, out, name, o->types && !o->hash ? "?limit=1" : "", &path) == ERR_OK) {
@@ -121,6 +144,7 @@ static int get_one(const struct options *o, struct output *out, const char *name
                               .db = o->db,
                               .path = (const char *)path.ptr,
                               .type_hint = o->types ? NULL : TYPES_HINT,
+                              .not_integer = o->types ? NULL : &not_integer,
                               .may_be_missing = true };
         counter = ask(out, &q, &missing);
     }
@@ -131,7 +155,7 @@ static int get_one(const struct options *o, struct output *out, const char *name
     }
     json_decref(counter);
     buffer_release(&path);
-    return status;
+    return not_integer ? NOT_INTEGER : status;
 }
 
 int verb_get(const struct options *o, struct output *out)
@@ -145,7 +169,11 @@ int verb_get(const struct options *o, struct output *out)
     struct sheet sheet;
     sheet_init(&sheet, titles, o->types && !o->hash ? 3 : 2);
     for (int i = 0; i < o->words_count; i++) {
-        int one = get_one(o, out, o->words[i], alone ? NULL : &sheet);
+        struct options own = *o;
+        int one = get_one(&own, out, o->words[i], alone ? NULL : &sheet);
+        if (one == NOT_INTEGER)
+            one = switch_to_decimal(&own, out, o->words[i]) ? get_one(&own, out, o->words[i], alone ? NULL : &sheet)
+                                                            : EXIT_FAILED;
         if (one != EXIT_OK) status = one;
     }
     if (alone || o->json)
@@ -221,7 +249,7 @@ static int change_one(const struct options *o, struct output *out, const struct 
     struct buffer path = { 0 };
     struct question q = *change;
     int status = EXIT_FAILED;
-    bool missing = false;
+    bool missing = false, not_integer = false;
     json_t *counter = NULL;
     if (!q.body) {
         output_complain(out, "%s", err_text(ERR_NOMEM));
@@ -230,18 +258,21 @@ static int change_one(const struct options *o, struct output *out, const struct 
         q.caller = &o->caller;
         q.db = o->db;
         q.type_hint = o->types ? NULL : TYPES_HINT;
+        q.not_integer = o->types || strcmp(q.method, "PUT") == 0 ? NULL : &not_integer; /* PUT replaces any value */
         q.path = (const char *)path.ptr;
         counter = ask(out, &q, &missing);
     }
     if (counter) status = show_value(o, out, NULL, counter, member);
     json_decref(counter);
     buffer_release(&path);
-    return status;
+    return not_integer ? NOT_INTEGER : status;
 }
 
-static int show_result(const struct options *o, struct output *out, json_t *response)
+/* After a retry the increment must not be sent anew: an earlier attempt may have counted, under this id. */
+static int show_result(const struct options *o, struct output *out, json_t *response, bool is_retry)
 {
     const json_t *result = o->types ? response : json_array_get(json_object_get(response, "results"), 0);
+    if (!o->types && !is_retry && ask_text_is(result, "error", fault_title(FAULT_NOT_INTEGER))) return NOT_INTEGER;
     if (ask_text(result, "error")) {
         output_complain(out, "%s", ask_text(result, "error"));
         return EXIT_FAILED;
@@ -294,6 +325,7 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
                           .refused = o->id ? NULL : &refused,
                           .unsure_text = "the increment may or may not have been applied" };
     json_t *response = ask(out, &q, &missing);
+    const bool is_retry = !response;
     q.refused = NULL;
     for (uint32_t i = 0; !response && !refused && i < o->nodes_count; i++) {
         asked.node = nodes_at(o, i);
@@ -303,7 +335,7 @@ static int incr_with_id(const struct options *o, struct output *out, json_t *pla
     }
     json_decref(body);
     if (!response) return refused ? incr_without_id(o, out, plain) : EXIT_FAILED;
-    const int status = show_result(&asked, out, response);
+    const int status = show_result(&asked, out, response, is_retry);
     json_decref(response);
     return status;
 }
@@ -319,6 +351,15 @@ static int incr(const struct options *o, struct output *out, json_t *body)
     if (counter_path(o, out, o->words[0], "/increment", &path) == ERR_OK)
         status = incr_with_id(o, out, body, o->id ? o->id : id, o->types ? (const char *)path.ptr : "/v1/increments");
     buffer_release(&path);
+    return status;
+}
+
+static int incr_by(const struct options *o, struct output *out, struct bytes delta, struct ttl_option ttl)
+{
+    json_t *body = body_of(o, "delta", delta, ttl);
+    if (!body) output_complain(out, "%s", err_text(ERR_NOMEM));
+    const int status = body ? incr(o, out, body) : EXIT_FAILED;
+    json_decref(body);
     return status;
 }
 
@@ -338,11 +379,9 @@ int verb_incr(const struct options *given, struct output *out)
         output_complain(out, "--id is %zu bytes long; allowed: 1 to %d", strlen(o.id), ID_BYTES_MAX);
         return EXIT_FAILED;
     }
-    json_t *body = body_of(&o, "delta", delta, ttl);
-    if (!body) output_complain(out, "%s", err_text(ERR_NOMEM));
-    const int status = body ? incr(&o, out, body) : EXIT_FAILED;
-    json_decref(body);
-    return status;
+    const int status = incr_by(&o, out, delta, ttl);
+    if (status != NOT_INTEGER) return status;
+    return switch_to_decimal(&o, out, o.words[0]) ? incr_by(&o, out, delta, ttl) : EXIT_FAILED;
 }
 
 int verb_set(const struct options *given, struct output *out)
