@@ -59,9 +59,9 @@ def stored_counters(node):
     return node.metric("quipu_counters")
 
 
-def quipu(node, *words):
+def quipu(node, *words, environment=None):
     return subprocess.run([QUIPU, *map(str, words), "--node", node.id], capture_output=True, text=True, timeout=60,
-                          env=clean_environment())
+                          env=clean_environment(environment or {}))
 
 
 def rfc3339(ms):
@@ -123,6 +123,11 @@ def test_batches(node):
         assert results[:2] == [{"name": "a", "replayed": replayed}] * 2 and "retention" in results[2]["error"]
     refused = node.http.post("/v1/records", [{"name": "a"}, {"name": "a", "amount": "x"}])
     assert refused.status == 400 and refused.json["detail"].startswith("item 1: amount")
+    for wrong, said in (({"at": "noon"}, "at must be"), ({"unit": 1}, 'unknown field "unit"'),
+                        (dict.fromkeys("bcdefghijklmn", 1), 'unknown field "b"')):
+        refused = node.http.post("/v1/records", [{"name": "a"}, {"name": "a", **wrong}])
+        assert refused.status == 400 and refused.json["detail"].startswith(f"item 1: {said}")
+        assert node.http.post("/v1/meters/a/record", wrong).json["detail"].startswith(said)
     assert "POST /v1/records" in node.http.post("/v1/meters/a/record", [{"amount": 1}]).json["detail"]
     reply = usage(node, "a", TODAY, TODAY + 2 * DAY)
     assert (reply["total_string"], reply["reason"]) == ("9007199254740994.000000000001", "range_not_ended")
@@ -298,6 +303,28 @@ def test_last_days_are_whole_days_of_the_time_zone(node, zone):
     assert quipu(node, "record", "m").returncode == 0
     report = quipu(node, "usage", "m", "--last", "3d", "--by", "day", "--complete", "--format=json", *zone).stdout
     assert [row["start"][10:19] for row in json.loads(report)] == ["T00:00:00"] * 3
+
+
+@pytest.mark.parametrize("zone", ["Pacific/Kiritimati", "Pacific/Pago_Pago"])
+def test_last_days_are_the_same_on_a_client_without_the_zone(shared_node, tmp_path, zone):
+    """At any time, one of these zones has another date than UTC."""
+    record(shared_node, "zoned", 1, NOW)
+    words = "usage", "zoned", "--last", "2d", "--by", "day", "--tz", zone, "--json"
+    before, bare, after = (quipu(shared_node, *words, environment=variables)
+                           for variables in ({}, {"TZDIR": str(tmp_path)}, {}))
+
+    def days(run):
+        return [datetime.fromisoformat(row["start"]) for row in json.loads(run.stdout)]
+    assert days(bare) in (days(before), days(after)) and "shown in UTC" in bare.stderr and before.stderr == ""
+
+
+def test_csv_report_escapes_control_characters(node):
+    names = {"\t=1+1": r"\x09=1+1", "a\x1b[2J": r"a\x1b[2J", "b\u202e": r"b\xe2\x80\xae", "c\r\n": r"c\x0d\x0a",
+             "d\\é\u200d": "d\\é\u200d"}
+    for name in names:
+        record(node, name, 1, NOW)
+    report = quipu(node, "usage", "--last", "1d", "--format", "csv").stdout
+    assert [row[0] for row in csv.reader(io.StringIO(report))] == ["name", *names.values()]
 
 
 def test_last_minutes_are_not_widened_to_hours(node):

@@ -49,10 +49,11 @@ def test_package_declares_every_library_that_dev_installs():
     assert {name for name in installed if name.endswith("-dev")} - set(declared) == {"libc6-dev"}
 
 
-def test_package_and_image_bring_a_trust_store():
-    assert re.search(r"^Recommends:.* ca-certificates", (PACKAGING / "debian" / "control").read_text(), re.MULTILINE)
+@pytest.mark.parametrize("package", ["ca-certificates", "tzdata", "tzdata-legacy"])
+def test_package_and_image_bring_a_trust_store_and_every_time_zone(package):
+    assert re.search(rf"^Recommends:.* {package}(,|$)", (PACKAGING / "debian" / "control").read_text(), re.MULTILINE)
     final_stage = (PACKAGING / "containers" / "Containerfile").read_text().rsplit("FROM ", 1)[1]
-    assert re.search(r"apt-get install .* ca-certificates", final_stage)
+    assert re.search(rf"apt-get install [^&]* {package} ", final_stage)
 
 
 @pytest.mark.parametrize("action, calls", [("remove", "stop quipu.service\n"), ("upgrade", "")])

@@ -107,7 +107,7 @@ static struct bytes guard_name(struct bytes name, bool guards_numbers, uint8_t r
 static void write_csv_row(struct buffer *out, const struct report_row *row, bool is_terminal)
 {
     uint8_t room[NAME_BYTES_MAX + 1];
-    const bool is_text = !is_terminal && utf8_is_valid(row->name) && !memchr(row->name.ptr, '\0', row->name.len);
+    const bool is_text = !is_terminal && !cell_is_binary(row->name);
     buffer_u8(out, '"');
     for (struct bytes rest = guard_name(row->name, true, room); rest.len > 0;) {
         char shown[TEXT_CHARACTER_BYTES_MAX];

@@ -71,11 +71,10 @@ static void write_date(char *text, size_t cap, int64_t local_ms)
     snprintf(text, cap, "%04d-%02d-%02d", date.year, date.month, date.day);
 }
 
-/* Replaces the range with dates, which the node reads in the time zone. */
-static void widen_last_to_days(struct usage_command *u)
+/* Replaces the range with dates, which the node reads in the time zone. local_ms is the present there. */
+static void widen_last_to_days(struct usage_command *u, int64_t local_ms)
 {
-    const int64_t day_ms = (int64_t)DAY_MS, now_ms = (int64_t)(clock_wall_us() / 1000);
-    const int64_t local_ms = now_ms + 1000 * (int64_t)time_zone_offset_s(u->report.zone, now_ms);
+    const int64_t day_ms = (int64_t)DAY_MS;
     const int64_t today_ms = local_ms - local_ms % day_ms;
     write_date(u->from_text, sizeof u->from_text, (u->complete ? today_ms : local_ms) - u->last_days_ms);
     write_date(u->to_text, sizeof u->to_text, u->complete ? today_ms : today_ms + day_ms);
@@ -215,6 +214,35 @@ static bool await_report(struct usage_command *u)
     return false;
 }
 
+/* For a zone that only the node has: asks it when today's date in UTC begins and ends there. False after a message. */
+static bool ask_local_time(struct usage_command *u, int64_t now_ms, int64_t *ret_local_ms)
+{
+    const int64_t day_ms = (int64_t)DAY_MS, date_ms = now_ms - now_ms % day_ms;
+    int64_t from_ms = 0, to_ms = 0;
+    write_date(u->from_text, sizeof u->from_text, date_ms);
+    write_date(u->to_text, sizeof u->to_text, date_ms + day_ms);
+    json_t *page = ask_page(u, NULL);
+    const bool ok = ask_integer(page, "from", &from_ms) && ask_integer(page, "to", &to_ms) &&
+                    from_ms > date_ms - day_ms && from_ms < to_ms && to_ms < date_ms + 2 * day_ms;
+    if (page && !ok) (void)ask_misfit(u->out, &u->o->node);
+    json_decref(page);
+    if (!ok) return false;
+    const int64_t since_ms = now_ms >= to_ms ? day_ms + now_ms - to_ms : now_ms - from_ms;
+    *ret_local_ms = date_ms + (now_ms < to_ms && since_ms >= day_ms ? day_ms - 1 : since_ms); /* a day of 25 hours */
+    return true;
+}
+
+/* False after a message. */
+static bool settle_range(struct usage_command *u, bool has_zone)
+{
+    const int64_t now_ms = (int64_t)(clock_wall_us() / 1000);
+    int64_t local_ms = now_ms + 1000 * (int64_t)time_zone_offset_s(u->report.zone, now_ms);
+    if (u->last_days_ms == 0) return true;
+    if (!has_zone && !ask_local_time(u, now_ms, &local_ms)) return false;
+    widen_last_to_days(u, local_ms);
+    return true;
+}
+
 int verb_usage(const struct options *o, struct output *out)
 {
     struct time_zone zone = { 0 };
@@ -222,11 +250,17 @@ int verb_usage(const struct options *o, struct output *out)
     if (!read_arguments(&u)) return EXIT_USAGE;
     struct buffer file = { 0 };
     char detail[METER_DETAIL_BYTES];
-    /* The node decides whether the zone exists. Without its file here, times are shown in UTC. */
-    if (u.zone && time_zone_load(bytes_of_text(u.zone), zone_file_read, &file, &zone, detail) != ERR_OK)
-        zone = (struct time_zone){ 0 };
-    if (u.last_days_ms > 0) widen_last_to_days(&u);
-    const bool is_done = await_report(&u) && report_print(&u.report, !u.incomplete[0], out);
+    /* The node decides whether the zone exists. */
+    const bool has_zone =
+        !u.zone || time_zone_load(bytes_of_text(u.zone), zone_file_read, &file, &zone, detail) == ERR_OK;
+    if (!has_zone) zone = (struct time_zone){ 0 };
+    const bool is_done =
+        settle_range(&u, has_zone) && await_report(&u) && report_print(&u.report, !u.incomplete[0], out);
+    if (is_done && !has_zone && u.by)
+        output_complain(out,
+                        "warning: this machine lacks the time zone %s, so the starts of its periods are shown in UTC; "
+                        "install tzdata",
+                        u.zone);
     if (is_done && u.report.meters.len == 0)
         output_complain(out, "no meter matches; a pattern must match the whole name, as in 'usage:*'");
     report_release(&u.report);

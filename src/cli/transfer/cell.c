@@ -2,6 +2,7 @@
 #include "cli/transfer/cell.h"
 
 #include "node/counters.h"
+#include "os/text.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -76,6 +77,17 @@ bool cell_is_formula(struct bytes text)
     size_t at = 0;
     while (at < text.len && is_one_of(text.ptr[at], "' ")) at++;
     return at < text.len && is_one_of(text.ptr[at], "=+-@");
+}
+
+/* The zero-width joiners are part of ordinary Persian words and of emoji. */
+bool cell_is_binary(struct bytes text)
+{
+    for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
+        const bool is_joiner = cell_starts_with(text, "\u200c") || cell_starts_with(text, "\u200d");
+        len = is_joiner ? strlen("\u200c") : text_shown_bytes(text);
+        if (len == 0) return true;
+    }
+    return false;
 }
 
 /* Exactly three zeros could also follow a thousands separator. */

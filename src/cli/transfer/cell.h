@@ -12,6 +12,8 @@ bool cell_starts_with(struct bytes text, const char *prefix);
 bool cell_is_numeric(struct bytes text);
 /* Whether a spreadsheet could evaluate the text, once leading apostrophes and spaces are removed. */
 bool cell_is_formula(struct bytes text);
+/* Whether the text is not UTF-8, or has control characters that a CSV file must not hold as they are. */
+bool cell_is_binary(struct bytes text);
 
 /* These return NULL, or the end of a sentence that says why the text was rejected. */
 const char *cell_read_integer(struct bytes text, int64_t *ret_value);

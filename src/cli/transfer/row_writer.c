@@ -103,17 +103,6 @@ static void write_csv_base64(struct buffer *out, struct bytes bytes)
     buffer_release(&encoded);
 }
 
-/* The zero-width joiners are part of ordinary Persian words and of emoji. */
-static bool is_binary(struct bytes text)
-{
-    for (size_t len; text.len > 0; text = bytes_of(text.ptr + len, text.len - len)) {
-        const bool is_joiner = cell_starts_with(text, "\u200c") || cell_starts_with(text, "\u200d");
-        len = is_joiner ? strlen("\u200c") : text_shown_bytes(text);
-        if (len == 0) return true;
-    }
-    return false;
-}
-
 static void write_cells(struct buffer *out, const struct row *row, uint8_t delimiter,
                         void (*write_text)(struct buffer *, struct bytes))
 {
@@ -146,7 +135,7 @@ void row_write(struct buffer *out, struct row_layout layout, const struct row *r
     REQUIRE(layout.has_text_column || !uses_text_column(row));
     const struct bytes text = uses_text_column(row) ? row->text : bytes_of(NULL, 0);
     if (layout.format == FILE_CSV) {
-        const bool encodes = is_binary(row->name) || is_binary(row->field) || is_binary(text);
+        const bool encodes = cell_is_binary(row->name) || cell_is_binary(row->field) || cell_is_binary(text);
         write_cells(out, row, ',', encodes ? write_csv_base64 : write_csv_text);
         buffer_text(out, encodes ? ",base64" : ",");
         if (layout.has_text_column) buffer_u8(out, ',');

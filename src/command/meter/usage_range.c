@@ -44,7 +44,8 @@ enum err time_zone_load(struct bytes name, zone_reader *read, struct buffer *fil
     const enum err err = read ? read(name, file) : ERR_NOT_FOUND;
     if (err == ERR_NOMEM || (err == ERR_OK && time_zone_parse(buffer_view(file), ret_zone))) return err;
     return refuse_word(ret_detail, "time zone", name,
-                       "UTC, an offset such as +02:00, or a name in the installed tzdata such as Europe/Berlin");
+                       "UTC, an offset such as +02:00, or a name in the node's tzdata such as Europe/Berlin; older "
+                       "names such as US/Eastern may need the package tzdata-legacy");
 }
 
 /* Periods */

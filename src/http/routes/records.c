@@ -5,6 +5,7 @@
 #include "command/meter/meters.h"
 #include "http/batch_ids.h"
 #include "http/precondition.h"
+#include "http/query.h"
 
 #include <stdio.h>
 
@@ -12,6 +13,7 @@ struct item {
     struct name name;
     struct meter_event event;
     bool has_name, has_optional_id; /* the latter from a lenient Idempotency-Key */
+    char wrong[128];                /* room for what is wrong with it */
 };
 
 /* Reading. These return NULL, or what is wrong. */
@@ -24,6 +26,18 @@ static const char *read_name(const struct json_field *field, bool is_base64, str
                          : is_base64 ? base64_read(field->text, item->name.ptr, sizeof item->name.ptr, &item->name.len)
                                      : name_set(&item->name, field->text);
     return err == ERR_OK && item->name.len > 0 ? NULL : "the name must be a string of 1 to 1,024 bytes";
+}
+
+static const char *fields_allowed(bool is_named)
+{
+    return is_named ? "name, name_base64, amount, at, id" : "amount, at, id";
+}
+
+static const char *reject_field(struct bytes key, bool is_named, struct item *item)
+{
+    snprintf(item->wrong, sizeof item->wrong, "unknown field \"%.*s\"; allowed: %s", key.len < 40 ? (int)key.len : 40,
+             (const char *)key.ptr, fields_allowed(is_named));
+    return item->wrong;
 }
 
 static const char *read_field(const struct json_field *field, bool is_named, struct item *item)
@@ -50,8 +64,7 @@ static const char *read_field(const struct json_field *field, bool is_named, str
     const bool is_base64 = bytes_equal(field->key, bytes_of_text("name_base64"));
     if (is_named && (is_base64 || bytes_equal(field->key, bytes_of_text("name"))))
         return read_name(field, is_base64, item);
-    return is_named ? "unknown field; allowed: name, name_base64, amount, at, id"
-                    : "unknown field; allowed: amount, at, id";
+    return reject_field(field->key, is_named, item);
 }
 
 /* Leaves the name alone unless the object has to have one. */
@@ -67,8 +80,12 @@ static const char *read_item(const struct json_object *object, bool is_named, st
 static const char *read_tree_item(json_t *value, bool is_named, struct item *item)
 {
     struct json_object object;
-    if (json_read_object(value, &object) != ERR_OK) return "an event must be a JSON object with known fields only";
-    return read_item(&object, is_named, item);
+    if (json_read_object(value, &object) == ERR_OK) return read_item(&object, is_named, item);
+    for (void *at = json_object_iter(value); at; at = json_object_iter_next(value, at)) { /* it has too many fields */
+        const struct bytes key = bytes_of_text(json_object_iter_key(at));
+        if (!name_is_listed(key, fields_allowed(is_named))) return reject_field(key, is_named, item);
+    }
+    return "an event must be a JSON object";
 }
 
 /* With decimals as strings, which keeps them exact. NULL: the exchange was answered. */
