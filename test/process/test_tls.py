@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """TLS on the one port: what holds without it holds with it, and who may come in."""
 import os
+import re
 import select
 import shutil
 import signal
@@ -8,6 +9,7 @@ import socket
 import ssl
 import struct
 import subprocess
+import tempfile
 import time
 
 import pytest
@@ -16,7 +18,7 @@ import redis
 from books import count_each
 from canary import Canary
 from certificates import Authority, Visitor
-from cluster import QUIPU, clean_environment, wait_counts, wait_mesh
+from cluster import QUIPU, ROOT, clean_environment, wait_counts, wait_mesh
 from programs import needs
 from raw_resp import Raw, encode
 from stranger import send
@@ -451,3 +453,17 @@ def test_warning_about_an_expiring_ca(cluster, authority, tmp_path, days, expect
     node = cluster.new(*flags_of(authority.vouch("node")), "--tls-ca", ca).start()
     node.stop()
     assert len(node.log_lines(f"CA certificate in .*ca.pem {expected or ''}")) == (1 if expected else 0)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="running the node as another user needs root")
+def test_recipe_gives_files_that_the_service_can_read(cluster):
+    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs" / "SECURITY.md").read_text().split("## TLS")[1], re.DOTALL)
+    with tempfile.TemporaryDirectory() as folder:  # that user cannot enter tmp_path
+        os.chmod(folder, 0o755)
+        recipe = "".join(blocks[:2]).replace("/etc/quipu", f"{folder}/etc").replace("-g quipu", "-g nogroup")
+        subprocess.run(["bash", "-ec", "umask 022; mkdir etc\n" + recipe], cwd=folder, check=True, capture_output=True)
+        node = cluster.new("--data-dir", "none", "--config", f"{folder}/etc/quipu.conf")
+        node.program = shutil.copy(QUIPU, folder)
+        node.prefix = [needs("setpriv"), "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
+        assert node.start().metric('quipu_certificate_expiry_timestamp_seconds{certificate="node"}') > time.time()
+        node.stop()
