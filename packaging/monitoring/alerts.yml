@@ -45,7 +45,10 @@ groups:
   - name: quipu-replication
     rules:
       - alert: QuipuPeerDown
-        expr: quipu_peer_up == 0
+        # A replaced machine is down until --forget-after-ms removes it. The alert waits for that, up to an hour.
+        expr: >
+          quipu_peer_up == 0
+          unless quipu_peer_silence_seconds < ignoring (peer) group_left () (quipu_forget_after_seconds <= 3600)
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -99,6 +99,30 @@ tests:
               summary: Peer c is unreachable. Restore it, or remove it with quipu forget.
   - interval: 1m
     input_series:
+      - { series: 'quipu_forget_after_seconds{instance="good"}', values: '600x20' }
+      - { series: 'quipu_peer_up{instance="good",peer="c"}', values: '0x10 stale' }
+      - { series: 'quipu_peer_silence_seconds{instance="good",peer="c"}', values: '0+60x10 stale' }
+      - { series: 'quipu_forget_after_seconds{instance="stuck"}', values: '600x20' }
+      - { series: 'quipu_peer_up{instance="stuck",peer="c"}', values: '0x20' }
+      - { series: 'quipu_peer_silence_seconds{instance="stuck",peer="c"}', values: '0+60x20' }
+      - { series: 'quipu_forget_after_seconds{instance="slow"}', values: '86400x20' }
+      - { series: 'quipu_peer_up{instance="slow",peer="c"}', values: '0x10 stale' }
+      - { series: 'quipu_peer_silence_seconds{instance="slow",peer="c"}', values: '0+60x10 stale' }
+    alert_rule_test:
+      - alertname: QuipuPeerDown
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { instance: slow, severity: warning, peer: c }
+            exp_annotations:
+              summary: Peer c is unreachable. Restore it, or remove it with quipu forget.
+      - alertname: QuipuPeerDown
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { instance: stuck, severity: warning, peer: c }
+            exp_annotations:
+              summary: Peer c is unreachable. Restore it, or remove it with quipu forget.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_peer_relayed{instance="bad",peer="c",relay="b"}', values: '1x57 stale' }
       - { series: 'quipu_peer_relayed{instance="bad",peer="c",relay="d"}', values: '_x58 1x2' }
       - { series: 'quipu_peer_relayed{instance="good",peer="c"}', values: '0x59 stale' }

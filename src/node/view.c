@@ -176,6 +176,7 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     v->sync_state = n->initial_sync.state;
     v->sync_percent = initial_sync_percent(n);
     v->stopping = n->stopping;
+    v->forget_after_ms = n->members.forget_after_ms;
     v->awaits_first_peer = n->readiness.awaits_first_peer;
     v->is_refused = n->readiness.is_refused;
     v->clock_ahead_ms = skew_ahead_ms(n);

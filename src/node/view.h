@@ -68,6 +68,7 @@ struct view {
     bool ready; /* recovered, and has met a peer or waited long enough for one */
     bool stopping;
     bool awaits_first_peer, is_refused; /* see cluster/membership.h */
+    uint64_t forget_after_ms;           /* the setting */
     enum sync_state sync_state;
     uint32_t sync_percent;
     int64_t clock_ahead_ms;      /* of what most peers say; 0 when they do not agree on that */

@@ -205,6 +205,8 @@ static void write_cluster(struct buffer *out, const struct service *service)
     if (view->self && view->self->status.usage.disk_bytes > 0)
         metric_gauge(out, "quipu_disk_free_bytes", view->self->status.usage.disk_free_bytes,
                      "Free space on the data directory's file system.");
+    metric_gauge(out, "quipu_forget_after_seconds", (view->forget_after_ms + 999) / 1000,
+                 "How long a member is down before it is removed automatically, 0 for never.");
     metric_gauge(out, "quipu_peers_up", up, "Peers that are connected, directly or through a relay.");
     metric_gauge(out, "quipu_replicas", view->replicas_count, "Replica IDs known to this node.");
     for (size_t i = 0; i < sizeof peer_metrics / sizeof peer_metrics[0]; i++) {
