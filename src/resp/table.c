@@ -424,7 +424,7 @@ static const struct command commands[] = {
     { NAME("quipu.record"), NEEDS(WRITE), .arity = -3, .flags = CHANGE, ONE_KEY, .traits = TRAIT_INCREMENTS,
       .handler = quipu_record, ABOUT("0.4.0", "meter", "Adds an amount to a meter.") },
     { NAME("quipu.setbucket"), NEEDS(WRITE), .arity = -4, .flags = CHANGE, ONE_KEY, .handler = quipu_setbucket,
-      ABOUT("0.4.0", "meter", "Sets one bucket of a meter.") },
+      ABOUT("0.4.0", "meter", "Sets one bucket of a meter, and merges the shorter ones up to its end.") },
     { NAME("quipu.usage"), NEEDS(READ), .arity = -4, .flags = COMMAND_READONLY, ONE_KEY, .handler = quipu_usage,
       ABOUT("0.4.0", "meter", "Returns a meter's sums over a range of time.") },
     { NAME("quipu.verify"), NEEDS(READ_ALL), .arity = 1, .flags = ANYTIME | COMMAND_NOSCRIPT, .handler = quipu_verify,

@@ -26,16 +26,19 @@ def capitalize(text: str) -> str:
     return text[0].upper() + text[1:]
 
 
+def as_markdown(text: str) -> str:
+    """Help text, with flags and punctuation that Markdown would interpret set as code."""
+    return re.sub(r"`[^`]*`|(--[a-z-]+|\[::1?](?::\d+)?|\*)", lambda m: f"`{m[1]}`" if m[1] else m[0], text)
+
+
 def sentence(text: str) -> str:
-    """Help text as a Markdown sentence, with flags and punctuation that Markdown would interpret set as code."""
-    return re.sub(r"`[^`]*`|(--[a-z-]+|\[::]|\*)", lambda m: f"`{m[1]}`" if m[1] else m[0],
-                  capitalize(text).removesuffix(".") + ".")
+    return as_markdown(capitalize(text).removesuffix(".") + ".")
 
 
 # --- Settings
 
 SETTINGS_INTRODUCTION = """
-A flag overrides its variable, which overrides the config file. `quipu help serve` also gives the allowed ranges.
+A flag overrides its variable, which overrides the config file.
 
 - The file has one `name value` or `name = value` per line, named like the flag or the variable. Values may be quoted,
   and only `#` starts a comment. Relative paths start at the working directory. Changes need a restart; on `SIGHUP`, the
@@ -54,12 +57,10 @@ def setting_row(entry: str) -> tuple[str, ...]:
     assert match, f"unexpected help for a setting:\n{entry}"
     flag, value, variable, meaning, default, allowed = match.groups()
     if value is None:
-        default = {"0": "off", "1": "on"}[default]
-    elif re.fullmatch(r"[a-z]+(, [a-z]+)+", allowed):
-        flag += " " + allowed.replace(", ", "|")
+        default, allowed = {"0": "off", "1": "on"}[default], "on, off"
     if default and " " not in default:
         default = f"`{default}`"
-    return f"`{flag}`", f"`{variable}`", default or "none", sentence(meaning)
+    return f"`{flag}`", f"`{variable}`", default or "none", as_markdown(allowed), sentence(meaning)
 
 
 def settings_page(help_text: str) -> str:
@@ -67,7 +68,7 @@ def settings_page(help_text: str) -> str:
     sections = {}
     for heading, entries in re.findall(r"^(.+ settings):\n((?:  .*\n)+)", help_text, re.MULTILINE):
         rows = [setting_row(entry) for entry in re.split(r"\n(?=  --)", entries)]
-        sections[capitalize(heading)] = table(("Flag", "Variable", "Default", "Meaning"), rows)
+        sections[capitalize(heading)] = table(("Flag", "Variable", "Default", "Allowed", "Meaning"), rows)
     return page("Settings", SETTINGS_INTRODUCTION, sections)
 
 
@@ -98,6 +99,22 @@ GROUPS = {
 }
 
 
+# The arguments of the commands that only Quipu has. test_reference.py compares them with each command's arity.
+ARGUMENTS = {
+    "quipu.buckets": "key 0 [COUNT count]",
+    "quipu.consistency": "[exact|fresh|local]",
+    "quipu.drain": "key [WITHREMAINDER]",
+    "quipu.explain": "key",
+    "quipu.forget": "host:port",
+    "quipu.join": "host:port",
+    "quipu.pfdump": "key",
+    "quipu.pfload": "key bytes",
+    "quipu.record": "key amount [AT time] [ID id]",
+    "quipu.setbucket": "key minute|hour|day:start amount [DRYRUN]",
+    "quipu.usage": "key from to [STEP step] [TZ zone]",
+}
+
+
 class Command(NamedTuple):
     name: str  # "client kill" for a subcommand
     group: str
@@ -118,7 +135,8 @@ def command_section(commands: list[Command]) -> str:
     names_by_note = defaultdict(list)
     for command in sorted(commands, key=lambda command: command.is_extension):
         if command.notes:
-            names_by_note["; ".join(command.notes)].append(f"`{command.name.upper()}`")
+            syntax = f"{command.name.upper()} {ARGUMENTS.get(command.name, '')}".strip()
+            names_by_note["; ".join(command.notes)].append(f"`{syntax}`")
     listed = wrap(command_list([command.name for command in commands if not command.is_extension]))
     notes = "\n".join(wrap(f"- {', '.join(names)}: {sentence(note)}", "  ") for note, names in names_by_note.items())
     return f"{listed}\n\n{notes}".strip()

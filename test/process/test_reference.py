@@ -8,7 +8,8 @@ from collections import defaultdict
 from certificates import Authority
 from cluster import QUIPU, ROOT, clean_environment
 from redis_stories import ALLOWED, ELSEWHERE, NOT_COMPARED, STORIES, command_of
-from reference_pages import REGENERATE, Command, Metric, commands_page, metrics_page, parse_metrics, settings_page
+from reference_pages import (ARGUMENTS, REGENERATE, Command, Metric, commands_page, metrics_page, parse_metrics,
+                             settings_page)
 from test_same_as_redis import LISTENED, NOTIFIED, all_commands, as_dict
 from waiting import eventually
 
@@ -45,6 +46,10 @@ def test_commands_page_is_current(cluster):
         docs = as_dict(client.execute_command("COMMAND DOCS", name.replace(" ", "|"))[1])
         is_extension = name.startswith("quipu.")
         assert is_extension or name in NOT_COMPARED or name in compared, f"{name} is not compared with Redis"
+        if is_extension:
+            required, optional, _ = f"{name} {ARGUMENTS.get(name, '')}".partition("[")
+            arity = client.execute_command("COMMAND INFO", name)[0][1]
+            assert arity == len(required.split()) * (-1 if optional else 1), f"update ARGUMENTS for {name}"
         notes = [docs["summary"].decode()] if is_extension else differences.pop(name, [])
         commands.append(Command(name, docs["group"].decode(), notes, is_extension))
     assert not differences, "these differences name no command"
