@@ -79,7 +79,9 @@ static bool visit(void *context, struct bytes name, const struct seen *seen)
     if (s->steps >= SLICE_STEPS || s->err != ERR_OK) return false;
     if (!data_types_have(r->types, data_type_of_key(seen)) || !glob_set_matches(r->match, name, &s->steps)) return true;
     const struct ranked row = { .score = score_of(s, name, seen), .name = name, .seen = *seen };
-    if (r->order != KEYS_UNDRAINED || row.score != 0) ranking_offer(r->ranking, &row);
+    if (r->order == KEYS_UNDRAINED && row.score == 0) return true;
+    ranking_offer(r->ranking, &row);
+    if (r->prefixes && s->err == ERR_OK) s->err = prefix_counts_add(r->prefixes, name);
     return true;
 }
 

@@ -6,6 +6,7 @@
 
 #include "command/data_type.h"
 #include "command/glob.h"
+#include "command/prefix_counts.h"
 #include "command/ranking.h"
 #include "command/scan.h"
 
@@ -23,7 +24,8 @@ struct key_ranking {
     data_types types;
     const struct glob_set *match;
     struct ranking *ranking;
-    struct walk cursor; /* zeroes to start */
+    struct walk cursor;             /* zeroes to start */
+    struct prefix_counts *prefixes; /* of the ranked keys; may be NULL */
 };
 
 /* ERR_PARTIAL: call again. ERR_OK: every key has been offered to the ranking. ERR_NOMEM. */

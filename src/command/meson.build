@@ -21,6 +21,7 @@ command_sources = files(
   'listing.c',
   'loading.c',
   'metric.c',
+  'prefix_counts.c',
   'ranking.c',
   'remainder.c',
   'sample.c',

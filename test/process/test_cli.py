@@ -383,6 +383,14 @@ def test_who_waits_for_a_node_is_told_so(node):
     assert terminal.read_all() == 0 and terminal.shown.rsplit("\r\x1b[K", 1)[1].strip() == "1"
 
 
+def test_status_counts_keys_on_a_terminal(node):
+    node.redis().hset("hash", mapping=dict.fromkeys(range(9), 1))
+    node.redis(db=3).incr("counter")
+    lines = on_terminal("status", node=node, environment={"NO_COLOR": "1"}).splitlines()
+    at = next(at for at, line in enumerate(lines) if "KEYS" in line)
+    assert lines[at + 1].split()[-3] == "2"
+
+
 def test_tables_and_colour_only_on_a_terminal(cluster):
     nodes = cluster.start(2)
     assert "\x1b[" not in out("status", node=nodes[0])

@@ -159,3 +159,15 @@ def test_bad_parameters_are_named(cluster):
     node.increment(1, "n39")
     node.increment(1, "other")
     assert out("top", *(f"n{number}" for number in range(40)), node=node).split("\t")[0::5] == ["n39", "counter\n"]
+
+
+def test_common_prefixes_are_found_among_many_rare_ones(cluster):
+    node = cluster.new("--data-dir", "none").start()
+    common = {f"ip:common:{at}": 1 for at in range(300)}
+    node.redis().mset({**common, **{f"ip:{at}:hits": 1 for at in range(5000)}, "ip:flat": 1, "other:a": 1})
+    assert top(node, "sort=name&prefixes_under=")["prefixes"] == [{"name": "ip:", "keys": 5301, "exact": True},
+                                                                  {"name": "other:", "keys": 1, "exact": True}]
+    first = top(node, "sort=name&prefixes_under=ip:")["prefixes"][0]
+    assert first["name"] == "ip:common:" and 290 <= first["keys"] <= 300
+    assert first["keys"] == 300 or not first["exact"]
+    assert node.http.get("/v1/top?prefixes_under=").status == 400

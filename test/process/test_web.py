@@ -273,7 +273,7 @@ def test_rankings_cover_all_keys_and_all_nodes(cluster, browser):
     repeat(client, 2000, "INCR", "k:2")
     browser.open(node)
     browser.sees("2,002", row("k:2"))
-    browser.sees("+)", "#prefixes")
+    browser.sees("k: (15,000)", "#prefixes")
     assert listed(browser)[:2] == ["k:1", "k:2"]
     assert 3600 < int(browser("page.locator(%).innerText()", row("k:1", "rejections")).replace(",", "")) < 4400
     browser.press("k:1")
@@ -287,6 +287,21 @@ def test_rankings_cover_all_keys_and_all_nodes(cluster, browser):
     browser.sees("1 to 50 of 15,000", "#range")
     peer.kill()
     browser.sees(f"do not include {peer.id}", "#more")
+
+
+def test_prefixes_cover_all_keys_and_leave_room_on_a_phone(cluster, browser):
+    node = cluster.new("--data-dir", "none").start()
+    sizes = {"page:": 2100, "rate:": 600, **{f"tenant-{number}:": 130 for number in range(6)}}
+    node.redis().mset({f"{prefix}{number % 3}:{number}": int(prefix != "rate:")
+                       for prefix, size in sizes.items() for number in range(size)})
+    browser.open(node)
+    browser("page.setViewportSize({ width: 360, height: 640 })")
+    for prefix, size in sizes.items():
+        browser.sees(f"{prefix} ({size:,})", "#prefixes")
+    assert browser("page.locator('#list tbody tr').nth(3).boundingBox().then((box) => box.y + box.height)") < 640
+    assert browser("page.evaluate('document.documentElement.scrollWidth')") == 360
+    browser.press("rate: (600)")
+    browser.sees("rate:2: (200)", "#prefixes")
 
 
 def test_view_is_in_the_url(cluster, browser):

@@ -3,7 +3,7 @@
  * so that their values are live however long a ranking takes. */
 import { Key, type Entry } from './key';
 import { escaped, type Named } from './names';
-import { Ranking, type Ranked } from './ranking';
+import { Ranking, type PrefixCount, type Ranked } from './ranking';
 import { Stream } from './stream';
 
 const ACTIVITY_PAUSE_MS_MAX = 2000;
@@ -46,7 +46,8 @@ export class Catalog {
     const figure = isByRejections ? 'rejections' : 'requests';
     this.active = new Ranking(`${query}&sort=${figure}`, ACTIVITY_PAUSE_MS_MAX, take);
     const order = search.sort === 'requests' ? 'largest' : search.sort;
-    if (!isByRejections) this.stored = new Ranking(`${query}&sort=${order}`, STORED_PAUSE_MS_MAX, take);
+    const prefixes = `prefixes_under=${escaped({ name: search.filter })}`;
+    if (!isByRejections) this.stored = new Ranking(`${query}&sort=${order}&${prefixes}`, STORED_PAUSE_MS_MAX, take);
   }
 
   get isLoading(): boolean {
@@ -60,6 +61,11 @@ export class Catalog {
   /** How many keys the search selects, including those that were not ranked high enough to be sent. */
   get matched(): number {
     return this.stored?.answer?.matched ?? 0;
+  }
+
+  /** Counted by the node over all keys. Undefined in the order by rejections, which lists only some. */
+  get prefixes(): PrefixCount[] | undefined {
+    return this.stored && (this.stored.answer?.prefixes ?? []);
   }
 
   get missingNodes(): string[] {

@@ -5,7 +5,7 @@ import { arrange, at, setText, tell } from './dom';
 import { TYPE_NAMES, type Key } from './key';
 import { shown, type Named } from './names';
 import { grouped } from './numbers';
-import { showPrefixes } from './prefixes';
+import { countPrefixes, showPrefixes } from './prefixes';
 import { ROWS_MAX } from './ranking';
 import { Row } from './row';
 import { changeView, onViewChange, select, view } from './view';
@@ -91,7 +91,8 @@ function render(holdsOrder = isInUse()): void {
   const page = keys.slice(first, first + PAGE);
   const held = holdsOrder ? [...rows.keys()].filter((key) => key.exists || page.includes(key)) : [];
   showRows([...new Set([...held, ...page])].slice(0, Math.max(PAGE, held.length)));
-  showPrefixes(catalog.search.filter, keys, total > keys.length, (filter) => changeView({ ...NEW_SEARCH, filter }));
+  const prefixes = catalog.prefixes ?? countPrefixes(catalog.search.filter, keys);
+  showPrefixes(catalog.search.filter, prefixes, (filter) => changeView({ ...NEW_SEARCH, filter }));
   at('list').hidden = rows.size === 0;
   setText(at('held'), held.length > 1 ? '(order paused)' : '');
   setText(at('total'), catalog.isLoading ? '' : grouped(total));

@@ -13,8 +13,15 @@ export interface Ranked extends Entry {
   rejections?: number;
 }
 
+export interface PrefixCount {
+  name?: string;
+  keys: number;
+  exact: boolean;
+}
+
 interface Answer {
   keys: Ranked[];
+  prefixes?: PrefixCount[];
   matched?: number;
   missing_nodes?: string[];
 }

@@ -83,12 +83,12 @@ static void put_member(struct sheet *t, const json_t *member, bool is_self, bool
     put_lag(t, member, is_terminal);
 }
 
-/* report: a member's own /v1/cluster, or NULL. */
-static void put_figures(struct sheet *t, const json_t *report)
+/* report: a member's own /v1/cluster, or NULL. Programs keep the number of stored values that they always got. */
+static void put_figures(struct sheet *t, const json_t *report, bool is_terminal)
 {
     int64_t number = 0;
     put_text(t, report, "version");
-    if (ask_integer(report, "counters", &number))
+    if (ask_integer(report, is_terminal ? "keys" : "counters", &number))
         sheet_printf(t, COLOUR_NONE, "%" PRId64, number);
     else
         sheet_printf(t, COLOUR_NONE, "-");
@@ -206,7 +206,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
 {
     static const char *const titles[] = { "NODE", "STATE",   "ADDRESS",  "RTT",   "HEARD",
                                           "LAG",  "VERSION", "COUNTERS", "MEMORY" };
-    static const char *const terminal_titles[] = { "NODE", "STATE", "CONTACT", "LAG", "VERSION", "COUNTERS", "MEMORY" };
+    static const char *const terminal_titles[] = { "NODE", "STATE", "CONTACT", "LAG", "VERSION", "KEYS", "MEMORY" };
     const char *self = ask_text(cluster, "node"), *name = ask_text(cluster, "cluster");
     const char *replica = ask_text(cluster, "replica");
     const json_t *members = json_object_get(cluster, "members"), *member = NULL;
@@ -229,7 +229,7 @@ static int show_status(const struct options *o, struct output *out, const json_t
         const bool is_self = ask_text_is(member, "node", self);
         put_member(&sheet, member, is_self, out->table);
         json_t *report = !is_self && clock_ms() < until_ms ? ask_member(o, member) : NULL;
-        put_figures(&sheet, is_self ? cluster : report);
+        put_figures(&sheet, is_self ? cluster : report, out->table);
         json_decref(report);
     }
     sheet_end(&sheet, out);

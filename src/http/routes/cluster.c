@@ -85,6 +85,9 @@ static void write_figures(struct buffer *out, const struct service *service, con
     json_write_text(out, bytes_of_text(info.version));
     buffer_printf(out, ",\"counters\":%" PRIu64 ",\"memory_bytes\":%" PRIu64, status_key_count(service),
                   info.memory_bytes);
+    uint64_t keys = 0, with_ttl;
+    for (uint32_t db = 0; db < DATABASES; db++) keys += status_db_size(service, db, &with_ttl);
+    buffer_printf(out, ",\"keys\":%" PRIu64, keys);
     buffer_printf(out, ",\"initial_sync\":{\"state\":\"%s\",\"percent\":%" PRIu32 "}",
                   sync_state_text(view->sync_state), view->sync_percent);
 }

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 
 #define ROWS_DEFAULT 100
+#define PREFIXES_SHOWN_MAX 20u
 #define NODE_ROWS_MIN 200u /* a key that is busy overall may be well down the list of each node */
 #define SLICE_BYTES (256u << 10)
 #define SLICES_PER_CHECK 16u /* the dashboard abandons a scan whenever its filter changes */
@@ -37,6 +38,9 @@ struct top {
     struct query_wait query;
     struct key_ranking scan;
     struct ranking ranking;
+    bool counts_prefixes;
+    struct name parent;
+    struct prefix_counts prefixes;
     uint32_t slices, next_row, rows_written;
 };
 
@@ -45,6 +49,7 @@ static void top_free(void *state)
     struct top *t = state;
     buffer_release(&t->query.answers);
     ranking_release(&t->ranking);
+    prefix_counts_release(&t->prefixes);
     mem_free(t);
 }
 
@@ -89,6 +94,19 @@ static bool read_globs(struct exchange *x, struct top *t)
             return refuse(x, "match must be a percent-encoded glob pattern of at most 1,024 bytes");
         t->match.globs[t->match.count++] = bytes_of(glob->ptr, glob->len);
     }
+    return true;
+}
+
+static bool read_parent(struct exchange *x, struct top *t)
+{
+    uint32_t times;
+    const struct bytes text = query_find(x->request->query, bytes_of_text("prefixes_under"), &times);
+    if (times == 0) return true;
+    if (t->sort->source != FROM_SCAN) return refuse(x, "prefixes_under needs another sort than requests or rejections");
+    if (times > 1 || (text.len > 0 && !exchange_decode(x, text, true, &t->parent)))
+        return refuse(x, "prefixes_under must be one percent-encoded prefix of at most 1,024 bytes");
+    t->counts_prefixes = true;
+    t->prefixes.parent = bytes_of(t->parent.ptr, t->parent.len);
     return true;
 }
 
@@ -138,6 +156,19 @@ static void write_rows(struct exchange *x)
 
 /* From a scan */
 
+static void write_prefixes(struct buffer *body, struct prefix_counts *counts)
+{
+    prefix_counts_sort(counts);
+    buffer_text(body, "\"prefixes\":[");
+    for (uint32_t i = 0; i < counts->count && i < PREFIXES_SHOWN_MAX; i++) {
+        const struct prefix_count *p = counts->prefixes[i];
+        buffer_text(body, i > 0 ? ",{" : "{");
+        json_write_name(body, bytes_of(p->text, p->len));
+        buffer_printf(body, ",\"keys\":%" PRIu64 ",\"exact\":%s}", p->keys, p->is_exact ? "true" : "false");
+    }
+    buffer_text(body, "],");
+}
+
 static void scan_slice(struct exchange *x)
 {
     struct top *t = x->task->state;
@@ -147,7 +178,9 @@ static void scan_slice(struct exchange *x)
     } else if (err == ERR_PARTIAL) {
         exchange_block(x, blocked_yield(&x->context->blocked, x->service), scan_slice);
     } else if (exchange_succeeded(x, err) && exchange_succeeded(x, ranking_sort(&t->ranking))) {
-        buffer_printf(&x->answer->body, "{\"matched\":%" PRIu64 ",\"keys\":[", t->ranking.offered);
+        buffer_printf(&x->answer->body, "{\"matched\":%" PRIu64 ",", t->ranking.offered);
+        if (t->counts_prefixes) write_prefixes(&x->answer->body, &t->prefixes);
+        buffer_text(&x->answer->body, "\"keys\":[");
         write_rows(x);
     }
 }
@@ -155,7 +188,8 @@ static void scan_slice(struct exchange *x)
 static void begin_scan(struct exchange *x, struct top *t)
 {
     t->ranking.limit = t->limit;
-    t->scan = (struct key_ranking){ t->sort->order, t->types, &t->match, &t->ranking, { 0 } };
+    t->scan = (struct key_ranking){ t->sort->order, t->types, &t->match,
+                                    &t->ranking,    { 0 },    t->counts_prefixes ? &t->prefixes : NULL };
     exchange_block(x, blocked_yield(&x->context->blocked, x->service), scan_slice);
 }
 
@@ -221,6 +255,7 @@ void route_top(struct exchange *x)
     if (!exchange_succeeded(x, t ? ERR_OK : ERR_NOMEM) || !t) return;
     *x->task = (struct task){ t, top_free };
     if (!read_sort(x, t) || !read_limit(x, t) || !read_globs(x, t) || !exchange_read_types(x, &t->types)) return;
+    if (!read_parent(x, t)) return;
     if (t->types == 0) t->types = DATA_TYPES_ALL;
     if (t->sort->source == FROM_SAMPLES)
         begin_query(x, t);
