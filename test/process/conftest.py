@@ -18,7 +18,7 @@ signal.signal(signal.SIGHUP, signal.SIG_DFL)
 
 # These start first, so that no suite ends with one long file running alone.
 LONG_FILES = {f"test_{name}" for name in """
-    backup cli connections failing_calls failures model recipes tidy users versions watch web""".split()}
+    backup bad_links cli connections failing_calls failures model recipes tidy users versions watch web""".split()}
 FAILED = pytest.StashKey[bool]()
 
 

@@ -249,20 +249,21 @@ def mend_one_way(sender: Node, receiver: Node) -> None:
 
 
 def test_loss_in_one_direction(hosts):
-    """The first does not hear the second any more, but is heard; the third hears both. Counts go round through it, no
-    third node is taken for dead, and after the healing all is as before."""
+    """The first does not hear the second any more, but is heard; the third hears both. The third relays the link, no
+    node is taken for dead, and after the healing the link is direct again."""
     deaf, mute, third = hosts
     cut_one_way(mute, deaf)
-    wait_lists([deaf], [deaf, third], 10)
+    eventually(lambda: deaf.members()[mute.id].get("relay") == third.id, 10, "the third relays the link")
     mute.increment(7)
     deaf.increment(70)
     eventually(lambda: equal_on_all(hosts, 77), 10, "the third passes on what does not arrive directly")
-    assert deaf.id in third.peers() and mute.id in third.peers()
-    state = deaf.members()[mute.id]["state"]
-    assert state in ("indirect", "down"), state
+    wait_lists(hosts, hosts, 5)
 
     mend_one_way(mute, deaf)
-    wait_whole_again(hosts, 77, time.time())
+    eventually(lambda: "relay" not in deaf.members()[mute.id], 35, "the link is direct again")
+    mute.increment(700)
+    eventually(lambda: equal_on_all(hosts, 777), 5)
+    wait_lists(hosts, hosts, 5)
 
 
 def test_nodes_of_a_network_find_each_other_without_a_list(cluster, network):
