@@ -13,7 +13,7 @@
     X(RECENT_FORGET, "the backlog is dropped, forcing a full scan")                                                    \
     X(SERVE_BY_SWEEP, "a range request is served by a full scan")                                                      \
     X(SWEEP_SLOW, "a full scan visits one cell at a time")                                                             \
-    X(INCOMING_FULL, "journal backpressure pauses reading from links")                                                 \
+    X(INCOMING_FULL, "backpressure pauses links, or drops peers' blocks")                                              \
     X(COMMIT_AS_IT_IS, "the frame of a small commit is sent, and not merged with the next")                            \
     X(FRESH_STALE, "a cached frame is not used")                                                                       \
     X(DIGEST_SINGLE, "one replica is announced instead of all")                                                        \

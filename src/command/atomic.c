@@ -58,6 +58,8 @@ void command_atomic_suspend(struct command_context *c)
     const struct service *service = c->service;
     c->is_atomic = false;
     keyspace_end_section(service->keyspace, c->section);
+    const bool wakes_node = merge_gate_leave(keyspace_merge_gate(service->keyspace), c->merge_ticket);
+    if (wakes_node && service->ops->commit) service->ops->commit(service->server);
     /* For the clients that waited. All workers read the clock, so it is written only when TTLs would notice. */
     const uint64_t wall_us = service->ops->wall_us(service->server);
     if (wall_us / 1000 != keyspace_clock_ms(service->keyspace)) keyspace_tick_clock(service->keyspace, wall_us, 0);
@@ -70,6 +72,7 @@ void command_atomic_resume(struct command_context *c)
     c->is_atomic = true;
     key_locks_switch_on(c->service);
     key_locks_take(c->service, c->section);
+    c->merge_ticket = merge_gate_enter(keyspace_merge_gate(c->service->keyspace));
     keyspace_begin_section(c->service->keyspace, c->section);
 }
 

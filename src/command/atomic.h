@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* atomic: a section of several operations that no other client of this node can interleave with. Updates from peers
- * still arrive. Inside a section:
+/* atomic: a section of several operations that neither another client of this node nor a peer's write
+ * (keyspace/merge_gate.h) can interleave with. Inside a section:
  *
  *  (1) The clock is frozen, so no counter expires between two operations.
  *  (2) No write is refused for shutdown, a full disk, the memory limit or clock skew. Those are checked once, at the

@@ -27,6 +27,7 @@ struct command_context {
     bool has_replay;                /* an increment of this connection was a replay */
     uint32_t db;                    /* the selected database */
     uint32_t tickets[SAMPLE_KINDS]; /* the last that were drawn (sample.h) */
+    uint32_t merge_ticket;          /* of the atomic section (keyspace/merge_gate.h) */
     lock_set section;               /* the keys of the atomic section */
     uint64_t wait_commit;           /* 0: the reply need not wait. The session resets it */
     uint64_t loading_timeout_ms;    /* when a wait for the initial sync last timed out */

@@ -100,8 +100,8 @@ struct service_ops {
     void *(*waker_new)(void *worker, void (*call)(void *context), void *context);
     void (*waker_wake)(void *handle);
     void (*waker_free)(void *handle);
-    /* Has another thread commit what was written so far, for a worker that cannot return to its loop. NULL: none can.
-     */
+    /* Has another thread step the node, which commits what was written so far and merges what peers have sent. For a
+     * worker that cannot return to its loop. NULL: none can. */
     void (*commit)(void *server);
     /* Ends the process in good order, as SIGTERM does. */
     void (*stop)(void *server);

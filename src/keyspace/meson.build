@@ -9,6 +9,7 @@ keyspace_sources = files(
   'keyspace_explain.c',
   'keyspace_list.c',
   'keyspace_prefetch.c',
+  'merge_gate.c',
   'section.c',
   'tombstones.c',
 )

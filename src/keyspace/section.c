@@ -37,6 +37,11 @@ void keyspace_unlock_keys(struct keyspace *k, lock_set locks)
     for (struct shard *s; (s = take_lowest(k, &locks));) spinlock_give(&s->key_lock);
 }
 
+struct merge_gate *keyspace_merge_gate(struct keyspace *k)
+{
+    return &k->merge_gate;
+}
+
 static uint64_t running_clock(const struct keyspace *k)
 {
     return atomic_load_explicit(&k->clock_us, memory_order_relaxed);

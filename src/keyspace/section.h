@@ -2,11 +2,13 @@
 /* section: the keyspace's part in scripts and transactions. Any worker may call these.
  *
  * A key lock covers one shard, or several if there are over 64. Unlike a shard's own lock it may be held for long, and
- * only workers take it (command/key_locks.h), so commits, merges and heartbeats never wait for a script. */
+ * only workers take it (command/key_locks.h), so commits and heartbeats never wait for a script. Peers' writes
+ * wait at the merge gate. */
 #ifndef QUIPU_KEYSPACE_SECTION_H
 #define QUIPU_KEYSPACE_SECTION_H
 
 #include "keyspace/keyspace.h"
+#include "keyspace/merge_gate.h"
 
 /* One bit per key lock. */
 typedef uint64_t lock_set;
@@ -17,6 +19,8 @@ lock_set keyspace_lock_of(const struct keyspace *k, uint64_t hash);
 /* The caller holds no key lock. They are taken in ascending order, which rules out deadlock. */
 void keyspace_lock_keys(struct keyspace *k, lock_set locks);
 void keyspace_unlock_keys(struct keyspace *k, lock_set locks);
+
+struct merge_gate *keyspace_merge_gate(struct keyspace *k);
 
 /* Freezes the clock for the calling thread, and for every thread's view of these keys. Until the end, the calling
  * thread's writes are not refused for shutdown, a full disk, clock skew or the memory limit. */

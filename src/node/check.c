@@ -35,8 +35,20 @@ static const char *check_commits(const struct node *n)
         if (violation) return violation;
     }
     if (seq != n->own_seq) return "each sequence number is durable or in a commit";
-    if (c->snapshot == SNAPSHOT_RUNNING && c->synced < c->snapshot_after) return "a snapshot starts after its sync";
+    if (c->snapshot == SNAPSHOT_RUNNING && commits_settled(c) < c->snapshot_after)
+        return "a snapshot starts after its sync and merge";
     return check_incoming(n, &n->incoming);
+}
+
+static const char *check_merge_queue(const struct node *n)
+{
+    const struct merge_queue *q = &n->merge_queue;
+    const uint64_t merged = n->commits.merged;
+    if (merged != (q->unmerged ? q->unmerged->append - 1 : n->commits.written))
+        return "merge_queue.h (1): blocks are merged in journal order";
+    if (q->first && q->first->append <= commits_settled(&n->commits))
+        return "merge_queue.h (2): a block that is merged and synced is durable";
+    return q->merging_to > 0 && q->merging_to <= merged ? "merge_queue.h (4): the gate opens after a merge" : NULL;
 }
 
 static const char *check_replicas(const struct node *n)
@@ -103,6 +115,7 @@ const char *node_check(const struct node *n)
     const struct known *own = replicas_known(n->replicas, n->own);
     if (own->unclaimed > own->known) return "salvage.h (3): the node's replica has no hole";
     const char *violation = check_commits(n);
+    if (!violation) violation = check_merge_queue(n);
     if (!violation) violation = check_replicas(n);
     if (!violation) violation = check_frame_cache(n);
     for (uint32_t i = 0; !violation && i < n->links_count; i++) violation = check_link(n, n->links[i]);

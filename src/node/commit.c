@@ -16,7 +16,6 @@
 
 #define TRAIL_EACH_BYTES (8u << 10) /* more than a sector: no single one has all that tells where a boot began */
 #define TRAIL_AGAIN_BYTES (64u << 10)
-#define INCOMING_BYTES_GOAL (128u << 10) /* for one commit: about 10 ms of merging */
 
 static struct commit *commit_at(struct commits *c, uint32_t index)
 {
@@ -328,13 +327,6 @@ static void commit_publish(struct node *n, struct commit *c)
             if (member_counts(m) && m->lag_since_ms == 0) m->lag_since_ms = n->now_ms;
         }
     }
-    for (uint32_t i = 0; i < c->incoming.count; i++) {
-        const struct incoming *item = &c->incoming.items[i];
-        const struct known *known = replicas_known(n->replicas, item->replica);
-        uint64_t to = item->head.to < known->known ? item->head.to : known->known;
-        replicas_raise_durable(n->replicas, item->replica, to);
-        if (!item->claims) replicas_note_filling(n->replicas, item->replica, true);
-    }
 }
 
 /* Peers learn from the next digest what of theirs is on this disk. */
@@ -355,7 +347,7 @@ static void mark_told(struct node *n)
 static void snapshot_begin(struct node *n)
 {
     struct commits *c = &n->commits;
-    if (c->snapshot != SNAPSHOT_WAITING || c->synced < c->snapshot_after) return;
+    if (c->snapshot != SNAPSHOT_WAITING || commits_settled(c) < c->snapshot_after) return;
     struct action *a = node_act(n, ACTION_SNAPSHOT);
     struct record *records = mem_alloc(IDENTITY_RECORDS_MAX * sizeof *records);
     if (!a || !records) {
@@ -370,7 +362,7 @@ static void snapshot_begin(struct node *n)
     c->snapshot = SNAPSHOT_RUNNING;
 }
 
-bool commit_next_synced(struct node *n, uint64_t append, struct incoming_list *ret_blocks)
+bool commit_next_synced(struct node *n, uint64_t append)
 {
     struct commits *c = &n->commits;
     REQUIRE(append <= c->written);
@@ -378,8 +370,6 @@ bool commit_next_synced(struct node *n, uint64_t append, struct incoming_list *r
     struct commit *oldest = commit_at(c, 0);
     commit_publish(n, oldest);
     c->synced = oldest->number;
-    *ret_blocks = oldest->incoming;
-    oldest->incoming = (struct incoming_list){ 0 };
     commit_release(oldest);
     c->first = (c->first + 1) & (c->cap - 1);
     c->count--;
@@ -467,7 +457,7 @@ void commit_snapshot_ended(struct node *n, enum err result)
 
 bool node_takes_bytes(const struct node *n)
 {
-    uint64_t waiting = n->incoming.bytes;
+    uint64_t waiting = n->incoming.bytes + n->merge_queue.bytes;
     for (uint32_t i = 0; i < n->commits.count; i++) {
         const struct commits *c = &n->commits;
         waiting += c->items[(c->first + i) & (c->cap - 1)].incoming.bytes;

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define INCOMING_BYTES_GOAL (128u << 10) /* for one commit or step: about 10 ms of merging */
+
 /* A peer's block between link and keyspace. */
 struct incoming {
     struct shared *bytes; /* the block */
@@ -33,7 +35,7 @@ struct commit {
     struct shared *frame;      /* FRAME_BLOCK around them; NULL if there are none, or several blocks */
     struct shared **blocks;    /* those */
     uint32_t blocks_count;
-    struct incoming_list incoming;
+    struct incoming_list incoming; /* until it is written */
 };
 
 enum snapshot_stage { SNAPSHOT_NONE, SNAPSHOT_ROTATING, SNAPSHOT_WAITING, SNAPSHOT_RUNNING };
@@ -42,6 +44,7 @@ struct commits {
     struct commit *items; /* a ring of cap, oldest first */
     uint32_t first, count, cap;
     uint64_t appended, written, synced;
+    uint64_t merged;     /* at most `written`: the peer blocks up to this append are merged (merge_queue.h) */
     uint64_t began_ms;   /* of the last append */
     uint64_t gate;       /* no further append before this one is synced, in both modes */
     uint64_t drain;      /* this append is made also with nothing to write; 0: none */
@@ -54,6 +57,12 @@ struct commits {
     uint64_t snapshot_retry_ms;
 };
 
+/* The append up to which the peer blocks are both merged and synced. */
+static inline uint64_t commits_settled(const struct commits *c)
+{
+    return c->merged < c->synced ? c->merged : c->synced;
+}
+
 struct node;
 struct event;
 
@@ -62,9 +71,9 @@ struct commit *commit_prepare(struct node *n);
 void commit_emit(struct node *n, struct commit *c);
 /* Marks the next commit up to `append` as written and returns its peer blocks. NULL if there is no such commit. */
 struct incoming_list *commit_next_written(struct node *n, uint64_t append);
-/* Publishes and removes the next commit up to `append`, if there is one. The caller releases its peer blocks. */
-bool commit_next_synced(struct node *n, uint64_t append, struct incoming_list *ret_blocks);
-/* Schedules confirmations to peers, and starts a snapshot that was waiting for the sync. */
+/* Publishes and removes the next commit up to `append`, if there is one. */
+bool commit_next_synced(struct node *n, uint64_t append);
+/* After a sync or a deferred merge: schedules confirmations to peers, and starts a snapshot that was waiting. */
 void commit_finish_sync(struct node *n);
 
 void commit_judge_writes(struct node *n);

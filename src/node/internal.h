@@ -11,6 +11,7 @@
  *   lanes.c         outgoing entries
  *   chase.c         anti-entropy
  *   salvage.c       recovery from a corrupt journal
+ *   merge_queue.c   journaled blocks that wait for a script or a sync
  *   apply.c         merging journaled blocks
  *   tidy.c          tombstone GC
  *   resync/         resync after a missed GC
@@ -59,6 +60,7 @@
 #include "node/replication/catch_up.h"
 #include "node/replication/fresh.h"
 #include "node/replication/lock.h"
+#include "node/replication/merge_queue.h"
 #include "node/replication/replica_sync.h"
 #include "node/replication/retire.h"
 #include "node/replication/salvage.h"
@@ -142,6 +144,7 @@ struct node {
     link_id link_last; /* odd ones */
     struct commits commits;
     struct incoming_list incoming; /* for the next append */
+    struct merge_queue merge_queue;
     struct fresh fresh;
     struct salvage salvage;
     bool has_due_keys; /* the next step is wanted now, to let more keys expire */

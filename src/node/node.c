@@ -8,11 +8,9 @@
 #include "keyspace/merge/keyspace_replica.h"
 #include "node/internal.h"
 #include "node/peers/removal.h"
-#include "node/replication/apply.h"
 #include "node/replication/finalize.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
-#include "node/resync/discards.h"
 
 #define TICK_MS 100u
 #define EXPIRIES_PER_STEP 4096u /* a few milliseconds; a million keys may expire in the same second */
@@ -99,6 +97,7 @@ void node_free(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) link_free(n->links[i]);
     mem_free(n->links);
     commits_release(n);
+    merge_queue_release(&n->merge_queue);
     salvage_release(n);
     tidy_release(&n->tidy);
     retire_release(&n->retire);
@@ -212,21 +211,24 @@ static void take_link_event(struct node *n, const struct event *event)
 
 static void take_written(struct node *n, uint64_t append)
 {
-    for (struct incoming_list *blocks; (blocks = commit_next_written(n, append)) != NULL;) {
-        for (uint32_t i = 0; i < blocks->count; i++) node_fail(n, apply_block(n, &blocks->items[i]));
-        if (blocks->discards.len > 0) node_fail(n, discards_remove(n, buffer_view(&blocks->discards)));
-    }
+    for (struct incoming_list *blocks; (blocks = commit_next_written(n, append)) != NULL;) merge_queue_add(n, blocks);
+    merge_queue_step(n);
+}
+
+static void resume_merging(struct node *n)
+{
+    const uint64_t settled = commits_settled(&n->commits);
+    merge_queue_step(n);
+    if (commits_settled(&n->commits) == settled) return;
+    commit_finish_sync(n);
+    n->pump_at_ms = 0;
 }
 
 static void take_synced(struct node *n, uint64_t append)
 {
-    struct incoming_list blocks;
     take_written(n, append);
-    while (commit_next_synced(n, append, &blocks)) {
-        for (uint32_t i = 0; i < blocks.count; i++) apply_synced(n, &blocks.items[i]);
-        if (blocks.discards.len > 0) discards_synced(n, append);
-        incoming_release(&blocks);
-    }
+    while (commit_next_synced(n, append)) continue;
+    merge_queue_step(n);
     fork_pledged(n, append);
     tidy_synced(n);
     commit_finish_sync(n);
@@ -311,7 +313,7 @@ static void say_goodbye(struct node *n, struct peer_link *l)
 static void judge_stop(struct node *n)
 {
     if (!n->stopping || n->stopped) return;
-    bool durable = n->commits.synced == n->commits.appended && !keyspace_is_dirty(n->keyspace);
+    bool durable = commits_settled(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
     bool sent = true;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
@@ -434,6 +436,7 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     n->now_us = event->now_us;
     readiness_detect_stall(n);
     catch_up_detect_stall(n);
+    if (n->merge_queue.unmerged) resume_merging(n);
     take_event(n, event);
     const bool has_lost_tunnel = n->now_ms >= n->relay.wake_ms && peering_step(n);
     /* Members and links are looked after by time, not with each commit and each frame. */
@@ -449,7 +452,8 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
 
 uint64_t node_wake_at_ms(const struct node *n)
 {
-    uint64_t wake = n->has_due_keys || n->resync.run.can_continue ? n->now_ms : n->tick_at_ms;
+    const bool has_work = n->has_due_keys || n->resync.run.can_continue || n->merge_queue.merging_to > 0;
+    uint64_t wake = has_work ? n->now_ms : n->tick_at_ms;
     /* A node that stops dials and judges nobody any more. */
     if (n->member_wake_ms < wake && !n->stopping) wake = n->member_wake_ms;
     if (n->gossip_at_ms < wake) wake = n->gossip_at_ms;

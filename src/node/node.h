@@ -7,7 +7,8 @@
  *  (2) Appends are numbered 1, 2, 3 ... without a gap. Append n is commit n: replies gated on commits up to n may leave
  *      when it was written (`async`) or synced (`sync`), which the shell may act on before it tells the node.
  *  (3) Nothing of this node's own is sent before the append that holds it was synced.
- *  (4) A peer's block is shown, and claimed in digests, after the append that holds it was written. */
+ *  (4) A peer's block is shown, and claimed in digests, after the append that holds it was written, and never
+ *      during an atomic section (keyspace/merge_gate.h). */
 #ifndef QUIPU_NODE_NODE_H
 #define QUIPU_NODE_NODE_H
 

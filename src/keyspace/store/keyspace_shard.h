@@ -104,6 +104,8 @@ struct keyspace {
     _Atomic(uint64_t) given;  /* an own seq that no later commit gives */
     _Atomic(uint64_t) gone;   /* the highest of an own entry that was dropped; changes with a shard's lock held */
     struct drained drained;
+    uint8_t apart_too[LINE_BYTES];
+    struct merge_gate merge_gate; /* changes with every atomic section */
 };
 
 static inline uint32_t marks_words(uint32_t shards)

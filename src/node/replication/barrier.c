@@ -63,6 +63,7 @@ void barrier_reply(struct node *n, struct peer_link *l)
     for (enum barrier_kind kind = 0; kind < BARRIER_KINDS; kind++) {
         struct barrier_incoming *in = &l->barrier.in[kind];
         if (in->round == 0 || l->cursor < in->seq || n->commits.synced < in->append) continue;
+        if (kind == BARRIER_POLL && n->commits.merged < in->append) continue;
         if (kind != BARRIER_READ) sync_send_digest(n, l, REPLICA_NONE);
         send_message(n, l, BARRIER_REPLY, kind, in->round);
         in->round = 0;
@@ -159,10 +160,15 @@ bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind 
     return true;
 }
 
+bool barrier_awaits_merge(const struct node *n, const struct peer_link *l, enum barrier_kind kind)
+{
+    return l->barrier.out[kind].reply != BARRIER_REPLY_NONE && n->merge_queue.unmerged;
+}
+
 /* Returns whether the running round has to wait for this peer. */
 static bool step_link(struct node *n, struct peer_link *l)
 {
-    const struct barrier *b = &n->barrier;
+    struct barrier *b = &n->barrier;
     struct barrier_link *link = &l->barrier;
     struct barrier_outgoing *read = &link->out[BARRIER_READ], *poll = &link->out[BARRIER_POLL];
     if (!can_ask(l)) return false;
@@ -173,6 +179,8 @@ static bool step_link(struct node *n, struct peer_link *l)
         link->is_lagging = false;
     const uint64_t round = atomic_load(&b->rounds.started);
     const bool is_needed = b->deadline_ms > 0 && read->answered < round;
+    if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging && barrier_awaits_merge(n, l, BARRIER_READ))
+        b->deadline_ms = n->now_ms + barrier_period_ms(b);
     if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging) {
         if (n->catch_up.state == CATCH_UP_BLOCKING) return false; /* the delay was this node's */
         link->is_lagging = true;

@@ -100,6 +100,8 @@ static inline bool barrier_is_awaited(const struct barrier_link *link)
 
 /* Rule (3). True if this ends the open request. */
 bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind kind);
+/* The peer has replied, and its entries wait for a script here. That time does not count against the peer. */
+bool barrier_awaits_merge(const struct node *n, const struct peer_link *l, enum barrier_kind kind);
 /* Whether the peer's digest has more of the replica than is merged here. */
 bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t replica);
 

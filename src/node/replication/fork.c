@@ -410,6 +410,7 @@ static enum err split_last(struct node *n, uint32_t replica, struct boot last)
 /* Also at recovery. own_nonce names the id under which this node goes on; 0 if the replica is not its own. */
 enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t own_nonce)
 {
+    REQUIRE(!n->merge_queue.first);
     enum err err = own_nonce != 0 ? split_id(n, replica, own_nonce, &n->own) : ERR_OK; /* sync_reset goes by it */
     const struct trail *trail = replicas_trail(n->replicas, replica);
     while (err == ERR_OK && trail->count > 0 && trail->boots[trail->count - 1].start >= fork) {
@@ -570,7 +571,7 @@ void fork_step(struct node *n)
     if (n->syncs[n->own].split_due && !fence(n)) return;
     if (n->fenced && c->drain == 0) c->drain = c->appended + 1; /* after this one nothing of a client's is pending */
     n->commits_held = c->appended >= c->drain;
-    if (!n->commits_held || c->count > 0) return;
+    if (!n->commits_held || commits_settled(c) < c->appended) return;
     if (n->syncs[n->own].split_due && n->syncs[n->own].fork == FORK_ROTATION) carry_out_rotation(n);
     for (uint32_t i = 1; i < n->syncs_count && !n->failed; i++) {
         if (n->syncs[i].split_due) carry_out(n, i);

@@ -5,7 +5,7 @@
  *
  *   accepted >= known >= durable
  *
- * accepted counts blocks that wait for the journal, so that the next block of a row is not taken for a gap. */
+ * accepted counts blocks that wait for the journal or a script, so that the next one is not taken for a gap. */
 #include "node/replication/gossip.h"
 #include "crdt/bases.h"
 #include "node/internal.h"
@@ -53,6 +53,7 @@ static bool block_is_taken(struct node *n, struct peer_link *l, const struct inc
     if (item->replica == n->own) return false; /* nobody else writes this node's entries */
     if (n->journal_full) return false;         /* it is asked for again when there is room */
     if (n->stopping) return false;             /* or there would be no end to what is to be written */
+    if (merge_queue_refuses(&n->merge_queue)) return false;
     if (n->syncs[item->replica].split_due || n->syncs[item->replica].is_elsewhere) return false;
     if (is_owners_to_send(n, l, item->replica)) {
         chase_withdraw(n, l, item->replica);

@@ -74,6 +74,7 @@ static void take_messages(struct node *n, struct peer_link *l)
     if (link->peer_timestamp > n->lock.clock) n->lock.clock = link->peer_timestamp;
     if (link->is_busy || (link->has_new_request && c->is_silent)) restart_timeout(c);
     link->is_busy = link->has_new_request = false;
+    if (barrier_awaits_merge(n, l, BARRIER_LOCK)) restart_timeout(c);
     if (!barrier_count_reply(n, l, BARRIER_LOCK)) return;
     const uint64_t until_ms = l->barrier.out[BARRIER_LOCK].requested_ms + lease_ms(n);
     if (until_ms <= n->now_ms) return;

@@ -11,6 +11,7 @@ node_sources += files(
   'gossip.c',
   'lanes.c',
   'lock.c',
+  'merge_queue.c',
   'replica_sync.c',
   'retire.c',
   'salvage.c',

@@ -311,7 +311,7 @@ void tidy_step(struct node *n)
     t->at_ms = n->now_ms + TIDY_MS + pause_ms;
     t->excusal = n->outage.excusal;
     struct tidying work = { .excusal = t->excusal, .cells_max = TIDY_CELLS };
-    work.may_drop = tidy_find_spread(n, &work.spread) && n->commits.written >= t->mended_append;
+    work.may_drop = tidy_find_spread(n, &work.spread) && n->commits.merged >= t->mended_append;
     /* A snapshot says up to where entries had gone when it began, and one that failed is tried again before the same
      * segment: what is in the journal before that must still be in the keyspace. */
     if (n->commits.snapshot != SNAPSHOT_NONE || n->commits.snapshot_segment != 0) work.may_drop = false;

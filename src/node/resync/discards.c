@@ -56,7 +56,7 @@ static void await_sync(struct node *n, uint32_t replica)
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
     if (sync->discards_append == 0) replicas_note_filling(n->replicas, replica, false);
-    sync->discards_append = n->commits.written;
+    sync->discards_append = n->commits.merged;
 }
 
 void discards_synced(struct node *n, uint64_t append)

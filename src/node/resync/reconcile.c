@@ -168,7 +168,7 @@ void reconcile_step(struct node *n)
     if (!reconcile_may_remove(n)) run->is_walked = true;
     if (may_query(run, l)) query_next(n, l);
     run->can_continue = may_query(run, l);
-    if (run->is_walked && run->unanswered == 0 && n->commits.written >= run->append) run_end(n, l);
+    if (run->is_walked && run->unanswered == 0 && n->commits.merged >= run->append) run_end(n, l);
 }
 
 /* --- Retired entries --- */

@@ -13,6 +13,7 @@ unit_tests = {
   'sorted_set': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'partitions': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
+  'merge_gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },
   'keyspace': { 'link': keyspace, 'threaded': false },

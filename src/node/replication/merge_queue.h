@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* merge queue: peers' blocks from their journal write until they are both merged and synced. Private to src/node.
+ *
+ * Blocks are merged in the step that reports their write, unless a script or transaction is running
+ * (keyspace/merge_gate.h). Commits, heartbeats and the region lock go on meanwhile.
+ *
+ *  (1) Blocks are merged in journal order. commits.merged is the append up to which all are.
+ *  (2) A block counts as durable once it is both merged and synced.
+ *  (3) The queue is bounded: while it is full, the node drops new blocks and asks for them again later. It keeps
+ *      reading its links, which also carry heartbeats and lock requests.
+ *  (4) A backlog is merged over several steps. The gate stays closed for what was written when the first began. */
+#ifndef QUIPU_NODE_MERGE_QUEUE_H
+#define QUIPU_NODE_MERGE_QUEUE_H
+
+#include "node/commit.h"
+
+/* The peer blocks of one append. */
+struct queued_blocks {
+    struct queued_blocks *next;
+    uint64_t append;
+    struct incoming_list blocks;
+};
+
+struct merge_queue {
+    struct queued_blocks *first, *last;
+    struct queued_blocks *unmerged; /* the first of those; NULL: all are merged */
+    uint64_t bytes, unmerged_bytes;
+    uint64_t merging_to; /* rule (4): the last append to merge before the gate opens; 0: no merge is under way */
+    bool has_dropped;    /* rule (3) */
+};
+
+/* Takes over the blocks of the append that has just been written. */
+void merge_queue_add(struct node *n, struct incoming_list *blocks);
+/* Merges what it may, and marks what is merged and synced as durable. */
+void merge_queue_step(struct node *n);
+/* Rule (3). If it returns true, the caller drops the block. */
+bool merge_queue_refuses(struct merge_queue *q);
+void merge_queue_release(struct merge_queue *q);
+
+#endif
