@@ -142,6 +142,7 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     const enum err err = identity_finish_recovery(n);
     if (err != ERR_OK) return err;
     n->started = true;
+    keyspace_end_recovery(n->keyspace);
     n->view_version++; /* it may have become another replica */
     n->now_ms = n->started_ms = now_ms;
     n->wall_ms = n->skew.judged_ms = wall_ms;

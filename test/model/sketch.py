@@ -7,9 +7,9 @@ from collections.abc import Callable
 from random import Random
 
 from generations import state
-from generations.cluster import Cluster
+from generations.cluster import Cluster as PlainCluster
 from generations.node import TTL, Node
-from generations.state import Part, rule
+from generations.state import TICKS, Entry, Part, born, rule
 
 ROOT_ELEMENTS_MAX, ELEMENTS = 2, 40
 Added = set[tuple[int, int]]  # elements with the generation that they joined
@@ -17,6 +17,45 @@ Added = set[tuple[int, int]]  # elements with the generation that they joined
 
 def member(generation: int, span: str) -> str:
     return f"{generation if rule('generation-in-name') else ''}/{span}"
+
+
+def members_of(node: Node, generation: int) -> list[str]:
+    return [name for name in node.fields if name.startswith(member(generation, ""))]
+
+
+def deleted_at(node: Node, generation: int) -> int:
+    return max((e.stamp for name in members_of(node, generation) for e in node.fields[name].values()), default=0)
+
+
+def chunk_stamp(node: Node, generation: int) -> int:
+    """All chunks of a generation share one timestamp, so a DEL hides all of them or none."""
+    deleted = deleted_at(node, generation)
+    held = [h.created for h in node.read.held if h.generation == generation and h.created and h.created > deleted]
+    return min(held, default=max(born(generation), deleted + 1)) if rule("shared-stamp") else node.stamp()
+
+
+class SketchNode(Node):
+    def merge(self, field: str, replica: int, entry: Entry) -> None:
+        """A DEL leaves out the members that it has not seen. Whoever sees both completes it."""
+        super().merge(field, replica, entry)
+        for h in self.read.held if rule("complete-deletes") else []:
+            deleted, own = deleted_at(self, h.generation), self.own(h.field)
+            if h.created and h.created <= deleted:
+                self.put(h.field, own._replace(stamp=deleted) if own.created > deleted else Entry(stamp=deleted))
+
+    def collect_stable(self) -> None:
+        """An excused member may add chunks to the generations that it knows, so their DELs stay."""
+        pinned = {name: self.own(name) for name in self.fields
+                  if name[0].isdigit() and born(int(name.split("/")[0])) // TICKS < self.contact() and rule("pin")}
+        super().collect_stable()
+        for name, entry in pinned.items():
+            self.put(name, self.own(name)._replace(stamp=entry.stamp))
+
+
+class Cluster(PlainCluster):
+    def __init__(self, rng: Random, skew: int = TTL // 3) -> None:
+        super().__init__(rng, skew)
+        self.nodes = [SketchNode(self, n.index, n.skew) for n in self.nodes]
 
 
 def pfadd(node: Node, element: int) -> tuple[int, int]:
@@ -32,7 +71,7 @@ def pfadd(node: Node, element: int) -> tuple[int, int]:
     value = Part(g, (*own, element))
     if rule("no-reset"):
         entry = node.own(name)
-        created = entry.created if own and rule("delete-wins") else node.stamp()
+        created = (entry.created if own else chunk_stamp(node, g)) if rule("delete-wins") else node.stamp()
         node.put(name, entry._replace(value=value, created=created))
     else:
         node.reset(name, value)
@@ -135,16 +174,52 @@ def deletion(rng: Random) -> None:
     c.finish()
 
 
+def whole_writes(rng: Random) -> None:
+    """A PFMERGE or a PFADD of several elements races with a DEL or an expiry, perhaps on a node that GC has excused.
+    Each write has an element of its own. If that counts in the end, so do the others."""
+    c, writes = Cluster(rng, 0), list[set[int]]()
+
+    def write(node: Node) -> None:
+        c.wait(1)
+        writes.append({ELEMENTS + len(writes), *rng.sample(range(6), rng.randrange(5))})
+        for element in writes[-1]:
+            pfadd(node, element)
+
+    deleter, other, unaware = rng.sample(c.nodes, 3)
+    for _ in range(rng.randint(1, 3)):
+        write(rng.choice(c.nodes))
+        c.gossip()
+    is_excused = rng.random() < 0.3
+    if is_excused or rng.random() < 0.5:
+        c.sync()
+    c.wait(1)
+    if rng.random() < 0.8:
+        delete(deleter)
+    else:
+        deleter.expire(1)
+    if is_excused:
+        c.settle(deleter, other)
+        c.settle(deleter, other)
+    for _ in range(rng.randint(1, 3)):
+        write(rng.choice((unaware, unaware, other, deleter)))
+        c.gossip()
+    c.sync()
+    c.sync()
+    left = elements(deleter)
+    expect(c, left)
+    assert left == {e for w in writes if max(w) in left for e in w}, "part of a write is left"
+
+
 def divergence(rng: Random) -> None:
     """A node is restored from a backup, and writes under its old replica ID before it meets a peer."""
     c, added = Cluster(rng, 0), Added()
     add_randomly(c, added, c.nodes, 8)
     c.sync()
-    backup = Node(c, 2, 0)
+    backup = SketchNode(c, 2, 0)
     backup.receive(c.nodes[2])
     add_randomly(c, added, c.nodes, rng.randrange(12))
     c.sync()
-    restored = c.nodes[2] = Node(c, 2, 0)
+    restored = c.nodes[2] = SketchNode(c, 2, 0)
     restored.receive(backup)
     add_randomly(c, added, [restored], rng.randrange(12))
     restored.split(backup, 3)
@@ -152,8 +227,8 @@ def divergence(rng: Random) -> None:
     expect(c, {element for element, _ in added})
 
 
-CHECKS: list[Callable[[Random], None]] = [union, late_extension, different_ttls, deletion, divergence]
-RULES = ("generation-in-name", "same-generation", "no-reset", "delete-wins")
+CHECKS: list[Callable[[Random], None]] = [union, late_extension, different_ttls, deletion, divergence, whole_writes]
+RULES = ("generation-in-name", "same-generation", "no-reset", "delete-wins", "shared-stamp", "complete-deletes", "pin")
 
 
 def failures(histories: int) -> list[str]:

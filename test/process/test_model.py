@@ -42,7 +42,7 @@ def test_a_history_of_values_fails_only_without_the_rule(rule, seed):
 
 
 @pytest.mark.parametrize("removed", [(), ("generation-in-name",), ("same-generation",), ("no-reset",),
-                                     ("delete-wins",)])
+                                     ("delete-wins",), ("shared-stamp",), ("complete-deletes",), ("pin",)])
 def test_the_sketch_model_fails_only_without_a_rule(removed):
     run = subprocess.run([sys.executable, MODELS / "sketch.py", "100", *removed], capture_output=True, text=True,
                          check=False)

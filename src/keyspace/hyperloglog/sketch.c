@@ -81,6 +81,93 @@ uint64_t sketch_digest(const struct open_key *o)
     return keyspace_hash_key(o->k, bytes_of(h.ranks, sizeof h.ranks));
 }
 
+/* Deleting: rules (5) and (6) */
+
+generation_id sketch_member_generation(struct bytes name)
+{
+    return name.len == MEMBER_NAME_BYTES ? little_endian_load(name.ptr, GENERATION_BYTES) : 0;
+}
+
+static bool next_of_generation(const struct open_key *o, generation_id generation, uint32_t *cursor,
+                               struct key_member *ret_member)
+{
+    while (key_member_next(o, cursor, ret_member)) {
+        if (ret_member->type == KEY_HYPERLOGLOG && sketch_member_generation(ret_member->name) == generation)
+            return true;
+    }
+    return false;
+}
+
+static const struct assignment *held_chunks_assignment(const struct held_chunks *c)
+{
+    return &held_chunks_share(c)->entry.extras->assigned;
+}
+
+/* The timestamps in the members of one generation. */
+struct generation_stamps {
+    uint64_t deleted; /* of the latest DEL; 0: there is none */
+    uint64_t oldest;  /* of the chunks that are held; UINT64_MAX: there are none */
+};
+
+static struct generation_stamps stamps_of(const struct open_key *o, generation_id generation)
+{
+    struct generation_stamps stamps = { .oldest = UINT64_MAX };
+    struct key_member m;
+    for (uint32_t cursor = 0; next_of_generation(o, generation, &cursor, &m);) {
+        struct held_chunks chunks;
+        held_chunks_init(&chunks, o, m.cell);
+        const struct share *reset = chunks.contents.latest_reset;
+        if (reset && reset->entry.extras->assigned.stamp.time > stamps.deleted)
+            stamps.deleted = reset->entry.extras->assigned.stamp.time;
+        for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
+            const uint64_t created = held_chunks_assignment(&chunks)->created;
+            if (created > 0 && created < stamps.oldest) stamps.oldest = created;
+        }
+    }
+    return stamps;
+}
+
+/* For a replica's first chunk of a member. */
+static uint64_t shared_stamp(struct generation_stamps stamps, generation_id generation)
+{
+    if (stamps.oldest > stamps.deleted && stamps.oldest < UINT64_MAX) return stamps.oldest;
+    return generation_born(generation) > stamps.deleted ? generation_born(generation) : stamps.deleted + 1;
+}
+
+/* Hides the chunks up to that time. A deletion also clears the own chunk, so a later one is written again. */
+static enum err delete_older_chunks(struct open_key *o, struct key_member *m, uint64_t deleted)
+{
+    const uint32_t own = atomic_load_explicit(&o->k->own, memory_order_relaxed);
+    uint8_t copy[CHUNK_BYTES_MAX];
+    struct assign_request later = { .kind = ASSIGN_IF_ABSENT, .value.form = VALUE_TEXT };
+    struct held_chunks chunks;
+    bool has_older = false;
+    held_chunks_init(&chunks, o, m->cell);
+    for (struct bytes chunk; held_chunks_next(&chunks, &chunk);) {
+        const uint64_t created = held_chunks_assignment(&chunks)->created;
+        has_older |= created > 0 && created <= deleted;
+        if (created <= deleted || held_chunks_share(&chunks)->replica != own) continue;
+        if (chunk.len == 0 || chunk.len > sizeof copy) continue;
+        later.value.text = bytes_of(memcpy(copy, chunk.ptr, chunk.len), chunk.len);
+        later.generation = chunks.holding.generation;
+        later.time = created;
+    }
+    if (!has_older) return ERR_OK;
+    const enum err err = key_member_assign(o, m, &(struct assign_request){ .kind = ASSIGN_DELETE, .time = deleted });
+    return err == ERR_OK && later.time > 0 ? key_member_assign(o, m, &later) : err;
+}
+
+enum err sketch_complete_deletion(struct open_key *o, generation_id generation)
+{
+    const struct generation_stamps stamps = stamps_of(o, generation);
+    if (stamps.oldest > stamps.deleted) return ERR_OK;
+    enum err err = ERR_OK;
+    struct key_member m;
+    for (uint32_t cursor = 0; err == ERR_OK && next_of_generation(o, generation, &cursor, &m);)
+        err = delete_older_chunks(o, &m, stamps.deleted);
+    return err;
+}
+
 /* Finding what a write changes */
 
 /* A member, as a write needs it. Valid until the next write to the shard. */
@@ -109,7 +196,7 @@ static void place_find(struct place *p, const struct open_key *o, generation_id 
         p->holds_chunks = true;
         if (held_chunks_share(&chunks)->replica == own) {
             p->own = chunk;
-            p->own_created = held_chunks_share(&chunks)->entry.extras->assigned.created;
+            p->own_created = held_chunks_assignment(&chunks)->created;
         }
         if (list) chunk_filter(chunk, span, list);
         if (list && list->count == 0) return;
@@ -150,11 +237,13 @@ static enum err place_write(struct place *p, struct open_key *o, generation_id g
 {
     uint8_t chunk[CHUNK_BYTES_MAX];
     const size_t len = chunk_write(p->own, p->span, list, chunk);
+    if (len == 0) return ERR_TOO_LONG;
+    const uint64_t created = p->own_created > 0 ? p->own_created : shared_stamp(stamps_of(o, generation), generation);
     const struct assign_request request = { .kind = ASSIGN_IF_ABSENT,
                                             .value = { .form = VALUE_TEXT, .text = bytes_of(chunk, len) },
                                             .generation = generation,
-                                            .created = p->own_created };
-    return len > 0 ? key_member_assign(o, &p->member, &request) : ERR_TOO_LONG;
+                                            .time = created };
+    return key_member_assign(o, &p->member, &request);
 }
 
 static enum err write_span(struct open_key *o, generation_id generation, struct chunk_span span,

@@ -7,8 +7,13 @@
  *      chunk has only the registers that this replica raised.
  *  (3) The sketch is the union of all values that are held and whose generation lives.
  *  (4) A write leaves out a register only if the generation that it joins has it, since another may end sooner.
- *  (5) A chunk keeps the timestamp of its first write. A DEL that saw any version therefore hides all of them, so a
- *      node that has not seen the DEL cannot bring deleted registers back. */
+ *  (5) All versions of all chunks of a generation have one timestamp, that of its first write. A DEL that saw any of
+ *      them therefore hides all, and a concurrent write is deleted whole, as if it had come first. By (4), part of
+ *      that write may be stored only in the chunks that the DEL saw.
+ *  (6) A DEL writes only the members that its node has. A node that merges a chunk of another member of that
+ *      generation, or the DEL itself, deletes the rest with the same timestamp. The repair is an ordinary write, so
+ *      older releases, which do not know this rule, get the same result.
+ *  (7) GC keeps a DEL while an excused member may know the generation. */
 #ifndef QUIPU_KEYSPACE_SKETCH_H
 #define QUIPU_KEYSPACE_SKETCH_H
 
@@ -28,6 +33,8 @@ MUST_USE enum err sketch_merge(struct open_key *o, const struct hll *h, bool may
 MUST_USE enum err sketch_format(const struct open_key *o, struct buffer *text);
 
 /* For the row of the type. */
+generation_id sketch_member_generation(struct bytes name);
+MUST_USE enum err sketch_complete_deletion(struct open_key *o, generation_id generation);
 MUST_USE enum err sketch_copy(const struct open_key *from, struct open_key *to);
 uint64_t sketch_digest(const struct open_key *o);
 

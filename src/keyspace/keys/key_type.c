@@ -15,7 +15,8 @@ const struct key_type_row key_types[KEY_TYPES] = {
 
     [KEY_SET] = { "set", "hashtable", NAME_ELEMENT, .set_event = FEED_SADD, FEED_SADD, FEED_SREM },
     [KEY_HYPERLOGLOG] = { "string", "raw", NAME_REGISTERS, .set_event = FEED_PFADD, FEED_PFADD, 0, .copy = sketch_copy,
-                          .digest = sketch_digest },
+                          .digest = sketch_digest, .member_generation = sketch_member_generation,
+                          .complete_deletion = sketch_complete_deletion },
 
     [KEY_METER] = { "meter", "buckets", NAME_BUCKET, .set_event = FEED_RECORD, FEED_RECORD, 0,
                     .adjust_copy = meter_adjust_copy },

@@ -6,6 +6,7 @@
 #ifndef QUIPU_KEYSPACE_KEY_TYPE_H
 #define QUIPU_KEYSPACE_KEY_TYPE_H
 
+#include "crdt/generation.h"
 #include "crdt/name.h"
 
 enum key_type { KEY_COUNTER, KEY_HASH, KEY_SORTED_SET, KEY_SET, KEY_HYPERLOGLOG, KEY_METER, KEY_TYPES };
@@ -24,6 +25,10 @@ struct key_type_row {
     /* For a type whose members are not what clients see; otherwise NULL. Copying again changes nothing. */
     enum err (*copy)(const struct open_key *from, struct open_key *to);
     uint64_t (*digest)(const struct open_key *o);
+    /* For a type whose members depend on each other, so that a DEL has to clear a whole generation; otherwise NULL. The
+     * second is called after a peer's entry has changed a timestamp of the member. */
+    generation_id (*member_generation)(struct bytes name);
+    enum err (*complete_deletion)(struct open_key *o, generation_id generation);
     /* For a type that is copied member by member, but not always as they read; otherwise NULL. */
     void (*adjust_copy)(const struct open_key *from, const struct key_member *m, struct value *value);
     /* For a type whose members can be more precise than their stored value; otherwise NULL. It may borrow *room. */

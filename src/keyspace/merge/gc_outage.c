@@ -4,8 +4,17 @@
 #include "base/alloc.h"
 #include "keyspace/store/counter.h"
 
-bool shard_is_pinned(const struct keyspace *k, const struct shard *s, uint32_t number)
+/* The excused member may add chunks to that generation, which only this DEL can clear (hyperloglog/sketch.h). */
+static bool is_chunk_from_before(const struct cell *c, uint64_t contact_ms)
 {
+    if (!cell_is_member(c)) return false;
+    const struct key_type_row *row = &key_types[key_type_of_member(cell_name_kind(c))];
+    return row->member_generation && generation_born(row->member_generation(cell_stored_bytes(c))) / 1000 < contact_ms;
+}
+
+bool shard_is_pinned(const struct keyspace *k, const struct shard *s, uint32_t number, uint64_t contact_ms)
+{
+    if (is_chunk_from_before(shard_cell(s, number), contact_ms)) return true;
     const struct pins *pins = &shard_untidy(k, s)->pins;
     return number / 8 < pins->bytes && (pins->bits[number / 8] >> number % 8 & 1) != 0;
 }

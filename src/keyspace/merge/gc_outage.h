@@ -20,6 +20,6 @@ struct shard;
 /* Does one slice of adapting the shard to a change in the excused members. While that leaves t->more set, GC must not
  * touch the shard. ERR_NOMEM: call it again. */
 MUST_USE enum err shard_follow_outage(struct keyspace *k, struct shard *s, struct tidying *t);
-bool shard_is_pinned(const struct keyspace *k, const struct shard *s, uint32_t number);
+bool shard_is_pinned(const struct keyspace *k, const struct shard *s, uint32_t number, uint64_t contact_ms);
 
 #endif

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "keyspace/keys/open_key.h"
 #include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/store/cell_name.h"
@@ -49,10 +50,22 @@ static void older_rows_join(struct older *o, uint32_t cell, uint32_t replica, st
     rows->count = 0;
 }
 
-/* *ret_is_new is false if the entry was old; it is gone then as well. */
+/* What an entry has changed. */
+struct news {
+    bool is_new; /* false: the entry was old, and is gone as well */
+    bool has_new_stamp;
+};
+
+static bool has_new_stamp(const struct entry *old, const struct entry *entry)
+{
+    if (!extras_assign(entry->extras)) return false;
+    const struct assignment *a = &entry->extras->assigned, *before = old->extras ? &old->extras->assigned : NULL;
+    return !before || a->created != before->created || a->stamp.time != before->stamp.time;
+}
+
 static enum err shard_join_any(struct keyspace *k, struct shard *s, struct reader_view by, uint32_t replica,
                                uint64_t hash, struct bytes name, struct entry *entry, uint32_t *number,
-                               bool *ret_is_new, void **ret_retired)
+                               struct news *ret_news, void **ret_retired)
 {
     const bool is_heard = feed_is_on(k->feed);
     const uint64_t seq = entry->seq;
@@ -62,7 +75,8 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, struct reade
     if (*number > 0 && shard_expand(s, *number) != ERR_OK) return ERR_NOMEM;
     if (*number > 0) old = cell_entry(s, shard_cell(s, *number), replica, &room);
     const uint64_t before = old.seq;
-    *ret_is_new = seq > before;
+    ret_news->is_new = seq > before;
+    ret_news->has_new_stamp = ret_news->is_new && has_new_stamp(&old, entry);
     if (*number > 0 && is_heard) shard_see(k, s, *number, by, &seen);
     const uint32_t events = is_heard ? entry_events(&old, entry) : 0;
     const bool was_bare = entry_is_bare(&old), is_bare = entry_is_bare(entry);
@@ -73,7 +87,7 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, struct reade
     static const struct fork none;
     entry_read_steps(k, entry);
     shard_read_steps(k, s, *number, by, &none);
-    if (!*ret_is_new) { /* but its boot may be one that was not known here, when a reset that saw it was read */
+    if (!ret_news->is_new) { /* but its boot may be one that was not known here, when a reset that saw it was read */
         extras_free(entry->extras);
         if (is_heard) shard_tell_joined(k, s, *number, by, &seen, 0);
         return ERR_OK;
@@ -100,27 +114,46 @@ struct arrival {
     uint32_t older_count;
 };
 
+/* Under the lock of the merge, so that no client builds on a half-deleted key. If this node cannot write, the other
+ * nodes do it. */
+static enum err complete_deletion(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by)
+{
+    const struct cell *c = shard_cell(s, number);
+    if (!cell_is_member(c)) return ERR_OK;
+    const struct key_type_row *row = &key_types[key_type_of_member(cell_name_kind(c))];
+    if (!row->complete_deletion || !k->has_recovered || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
+    const struct key_ref key = collection_key(collection_of(s, c));
+    struct open_key o = key_open(k, &key, by);
+    return row->complete_deletion(&o, row->member_generation(cell_stored_bytes(c)));
+}
+
+void keyspace_end_recovery(struct keyspace *k)
+{
+    k->has_recovered = true;
+}
+
 /* *number: the counter's, or 0 before there is one. */
 static enum err shard_join_versions(struct keyspace *k, struct shard *s, const struct arrival *a, uint32_t *number,
                                     void **ret_retired)
 {
     const struct reader_view by = keyspace_view(k, s);
     struct older_rows rows; /* mostly none, and large */
-    bool is_new = false;
+    struct news news = { 0 };
     enum err err = older_rows_make(k, s, *number, a->replica, a->older, a->older_count, &rows);
     if (err == ERR_OK)
-        err = shard_join_any(k, s, by, a->replica, a->hash, a->name, a->entry, number, &is_new, ret_retired);
-    if (err == ERR_OK && is_new) older_rows_join(keyspace_older(k, s), *number, a->replica, &rows);
+        err = shard_join_any(k, s, by, a->replica, a->hash, a->name, a->entry, number, &news, ret_retired);
+    if (err == ERR_OK && news.is_new) older_rows_join(keyspace_older(k, s), *number, a->replica, &rows);
     older_rows_drop(&rows, a->older);
     if (err != ERR_OK) return err;
     a->entry->extras = NULL; /* the counter's now, or gone */
     for (uint32_t i = 0; i < a->older_count; i++) {
-        if (!is_new) extras_free(a->older[i].extras);
+        if (!news.is_new) extras_free(a->older[i].extras);
         a->older[i].extras = NULL;
     }
     shard_fold(k, s, *number);
+    if (news.has_new_stamp) err = complete_deletion(k, s, *number, by);
     shard_arrange(k, s);
-    return ERR_OK;
+    return err;
 }
 
 static enum err join_arrival(struct keyspace *k, const struct arrival *a, cell_ref *cell)

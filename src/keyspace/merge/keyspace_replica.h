@@ -49,6 +49,8 @@ void keyspace_publish(struct keyspace *k, struct batch *batch);
  * only. ERR_NOMEM: nothing changed and the extras are the caller's. *ret_cell is where the counter is. */
 MUST_USE enum err keyspace_join(struct keyspace *k, uint32_t replica, uint64_t hash, struct bytes name,
                                 struct entry *entry, cell_ref *ret_cell);
+/* From now on a merge may also write own entries (key_type_row.complete_deletion). */
+void keyspace_end_recovery(struct keyspace *k);
 /* While a snapshot is recovered, before anything else: so much of it was taken in. Its entries are in no order that the
  * shards know of, so their tables can grow at once to about what they will have. */
 void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all);

@@ -158,7 +158,7 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
     if (cell_had_more(k, s, number, share)) spread.settled = 0;
-    subject.is_pinned = spread.contact_ms > 0 && shard_is_pinned(k, s, number);
+    subject.is_pinned = spread.contact_ms > 0 && shard_is_pinned(k, s, number, spread.contact_ms);
     const struct gc_plan plan = gc_plan(&subject, (uint32_t)(share - subject.view.shares));
     if (plan.until_ms > t->until_ms) t->until_ms = plan.until_ms;
     if (plan.is_due || plan.waits) *ret_outcome = OUTCOME_WAITS;

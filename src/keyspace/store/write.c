@@ -131,11 +131,11 @@ enum err shard_set_ttl(struct keyspace *k, struct shard *s, uint32_t number, str
 
 /* Assignments */
 
-static enum err entry_create(struct entry *own, uint64_t seq_open, struct assignment assigned, uint64_t created)
+static enum err entry_create(struct entry *own, uint64_t seq_open, struct assignment assigned)
 {
     const enum err err = entry_renew(own, seq_open);
     if (err != ERR_OK) return err;
-    assigned.created = created > 0 ? created : assigned.stamp.time;
+    assigned.created = assigned.stamp.time;
     assigned.stamp = own->extras->assigned.stamp;
     assignment_replace(&own->extras->assigned, assigned);
     if (!entry_has_open_part(own)) own->generation = assigned.generation;
@@ -160,6 +160,7 @@ enum err own_assign(const struct shard *s, uint32_t number, const struct own_cha
     else
         key_state_begin(&state, s, shard_cell(s, number), view, change->by); /* it joins no generation */
     struct assignment assigned = { .stamp = { state.stamp, view.shares[view.count - 1].replica } };
+    if (request->time > 0) assigned.stamp.time = request->time;
     const uint32_t position = position_assigned(s, shard_cell(s, number), view, &state.lifetime, request);
     if (request->kind == ASSIGN_REMOVE) {
         assigned.stamp = shares_observed_stamp(change->by.replicas, view.shares, view.count);
@@ -173,7 +174,7 @@ enum err own_assign(const struct shard *s, uint32_t number, const struct own_cha
     struct ttl_record record;
     if (sets_ttl) record = record_with(s, &state, entry, assigned.generation, request->ttl);
     const enum err err = request->kind == ASSIGN_IF_ABSENT
-                             ? entry_create(entry, change->seq_open, assigned, request->created)
+                             ? entry_create(entry, change->seq_open, assigned)
                              : entry_observe_reset(entry, change->seq_open, view.shares, view.count - 1, &assigned);
     if (err != ERR_OK) assignment_replace(&assigned, (struct assignment){ 0 });
     if (err == ERR_OK && sets_ttl) entry->extras->ttls = record;

@@ -33,7 +33,7 @@ struct assign_request {
     struct ttl_request ttl;
     generation_id generation; /* of the value; 0: rules (1) and (2) */
     const uint32_t *position; /* of a field that is copied; NULL: by the rules of position.h */
-    uint64_t created;         /* ASSIGN_IF_ABSENT: of the own value that it amends, so a DEL hides both; 0: now */
+    uint64_t time;            /* the timestamp of the earlier write or DEL that this one continues; 0: now */
 };
 
 struct add_request {

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Three nodes with skewed clocks and an unreliable network."""
 from itertools import combinations, count
+from operator import methodcaller
 from random import Random
 
 from .node import TTL, Node, World
@@ -27,7 +28,7 @@ class Cluster(World):
     def settle(self, *group: Node) -> None:
         """Exchanges everything and collects garbage. The members outside the group are excused."""
         nodes = group or self.nodes
-        for step in (Node.collect, Node.collect_stable):
+        for step in (methodcaller("collect"), methodcaller("collect_stable")):
             self.sync(*nodes)
             for node in nodes:
                 node.excused = set(range(3)) - {n.index for n in nodes}

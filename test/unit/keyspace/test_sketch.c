@@ -17,6 +17,7 @@ static int start_cluster(void **state)
     (void)state;
     cluster = (struct cluster){ 0 };
     cluster_start_all(&cluster, 3);
+    for (struct node *n = a; n <= c; n++) keyspace_end_recovery(n->keyspace);
     return 0;
 }
 
@@ -233,6 +234,25 @@ static void test_an_add_after_an_unseen_deletion_brings_nothing_back(void **stat
     assert_everywhere(&later);
 }
 
+/* B's write has chunks in members that the DEL has not seen. With its clock where it was, A restarts the generation. */
+static void test_a_concurrent_write_is_deleted_whole_and_a_later_one_stays(void **state)
+{
+    (void)state;
+    struct hll deleted = { 0 }, later = { 0 };
+    const uint64_t born_us = cluster.now_us;
+    (void)pfadd(a, 0, 2, 2, &deleted);
+    cluster_sync(&cluster);
+    (void)pfadd(b, 0, 1000, 100, &deleted);
+    a->skew_us = -(int64_t)(cluster.now_us - born_us);
+    change(a, (struct change){ .kind = CHANGE_DELETE });
+    a->skew_us = -(int64_t)(cluster.now_us - born_us);
+    (void)pfadd(a, 500, 1500, 100, &later);
+    a->skew_us = 0;
+    assert_everywhere(&later);
+    (void)collect_garbage();
+    assert_everywhere(&later);
+}
+
 /* B has A's sketch without its TTL, and reports the TTL that it has set itself. */
 static void test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation(void **state)
 {
@@ -329,6 +349,7 @@ int main(void)
         WITH_CLUSTER(test_the_digest_covers_the_values_of_all_replicas),
         WITH_CLUSTER(test_a_late_extension_revives_what_a_node_saw_expire),
         WITH_CLUSTER(test_an_add_after_an_unseen_deletion_brings_nothing_back),
+        WITH_CLUSTER(test_a_concurrent_write_is_deleted_whole_and_a_later_one_stays),
         WITH_CLUSTER(test_an_element_lasts_until_the_reported_expiry_of_a_deleted_generation),
         WITH_CLUSTER(test_garbage_collection_is_idle_until_the_sketch_expires),
         WITH_CLUSTER(test_a_failed_allocation_loses_no_register),
