@@ -48,6 +48,8 @@
     X(CONFLICTS_RESOLVED, "the last writer wins, an add survives a concurrent remove, and what was removed stays so")  \
     X(FIELD_ORDER, "a hash lists its fields in the order of their creation")                                           \
     X(SCORE_ORDER, "a sorted set's ranges and ranks follow its scores")                                                \
+    X(SCRIPT_ISOLATED, "no write of a peer appears during a script")                                                   \
+    X(SKETCH_WHOLE, "a write to a HyperLogLog counts whole or not at all")                                             \
     X(SKETCH_UNION, "a HyperLogLog is that of the union of its elements")                                              \
     X(STAMP_LATER, "5: an assignment is later than all that its node knew of")                                         \
     X(READ_GROWS, "7: a grow-only counter shown is never shown smaller")                                               \

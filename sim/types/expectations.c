@@ -132,3 +132,24 @@ struct violation judge_sketch(const struct timeline *t, const struct hll *regist
     return (struct violation){ "SKETCH_UNION", "is followed by a register of no element, or of a deleted one",
                                t->count - 1 };
 }
+
+struct violation judge_whole_writes(const struct timeline *t, const struct hll *registers)
+{
+    struct hll unexplained = *registers;
+    for (step_set rest = timeline_select(t, STEP_INSERT); rest != 0; rest &= rest - 1) {
+        const struct element_range elements = t->steps[first_of(rest)].elements;
+        bool is_whole = true;
+        for (uint32_t i = 0; i < elements.count && is_whole; i++) {
+            const struct hll_register r = element_register(elements.first + i);
+            is_whole = registers->ranks[r.index] >= r.rank;
+        }
+        for (uint32_t i = 0; i < elements.count && is_whole; i++) {
+            const struct hll_register r = element_register(elements.first + i);
+            if (registers->ranks[r.index] == r.rank) unexplained.ranks[r.index] = 0;
+        }
+    }
+    static const struct hll empty;
+    if (memcmp(&unexplained, &empty, sizeof empty) == 0) return (struct violation){ 0 };
+    return (struct violation){ "SKETCH_WHOLE", "is followed by a register of a write that counts only in part",
+                               t->count - 1 };
+}

@@ -11,6 +11,8 @@
  *  (4) The last assignment wins, up to the clock skew. A later deletion beats it, but a removal only if it may have
  *      seen that assignment or a later one.
  *  (5) A HyperLogLog has the registers of the elements that were added since its last deletion.
+ * Once the nodes agree, also after an expiry, unless a disk or the membership has changed:
+ *  (6) A HyperLogLog is the union of whole writes.
  *
  * If GC ran without some node, an assignment may outlive a later deletion that did not see it. An insertion into a
  * HyperLogLog that is concurrent with a deletion may be lost. After a disk was copied or rolled back, it may also bring
@@ -44,5 +46,7 @@ struct violation {
 struct violation judge_value(const struct timeline *t, const struct conditions *c, const struct reading *r);
 /* With `is_final` false it only checks that each register is from an element that was added. */
 struct violation judge_sketch(const struct timeline *t, const struct hll *registers, bool is_final);
+/* Rule (6). */
+struct violation judge_whole_writes(const struct timeline *t, const struct hll *registers);
 
 #endif

@@ -17,6 +17,7 @@ struct conditions {
     struct client *client;
     uint32_t round;
     bool is_diverged;           /* a disk or the membership has changed, and nodes have not agreed since */
+    bool has_diverged;          /* the same at any time of the run */
     bool may_lose_writes;       /* any, from now on */
     uint64_t isolated_since_ms; /* 0: no node is known to be isolated */
     uint32_t isolated_node;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/types/traffic.h"
 
+#include "keyspace/section.h"
 #include "sim/dump.h"
 #include "sim/types/expectations.h"
 #include "sim/world/world.h"
@@ -10,6 +11,8 @@
 
 #define KEYS 48u
 #define MEMBERS_MAX 5u
+#define SCRIPTS_MAX 4u
+#define SCRIPT_MS_MAX 2000u
 #define BUSY_MS 700u
 #define LONG_TTL_MS 86400000u
 #define TEXT_BYTES_LONG 70000u /* more than a journal segment */
@@ -28,11 +31,20 @@ struct key {
     struct member members[MEMBERS_MAX];
 };
 
+/* A script that has read its key, and writes it after some time. */
+struct script {
+    struct key *key; /* NULL: the slot is free */
+    uint32_t member, node, incarnation, ticket;
+    uint64_t due_ms;
+    struct typed_view view;
+};
+
 struct traffic {
     const struct conditions *conditions;
     struct client *client;
     struct random random;
     struct key keys[KEYS];
+    struct script scripts[SCRIPTS_MAX];
     uint64_t pending; /* the keys that await an acknowledgement, one bit each */
     bool has_stores;
     uint32_t texts_count, stores_count;
@@ -311,22 +323,89 @@ static bool has_room(const struct key *k)
     return true;
 }
 
+/* One write in `delete_one_in` deletes the key. */
+static void write_key(struct transaction *x, uint32_t member, uint32_t delete_one_in)
+{
+    const struct key *k = x->k;
+    if (draw(x->t, delete_one_in) == 0)
+        change_key(x, &(struct change){ .kind = CHANGE_DELETE });
+    else if (k->key.type == KEY_HYPERLOGLOG)
+        add_elements(x);
+    else if (x->t->has_stores && removal_kind(k) == STEP_REMOVE && draw(x->t, 3) == 0)
+        store_members(x);
+    else
+        write_member(x, member);
+    if (draw(x->t, k->ttl_ms == LONG_TTL_MS ? 4 : 2) == 0)
+        change_key(x, &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = k->ttl_ms });
+    client_end(x->t->client, &x->request);
+}
+
+/* Scripts. The clock is not frozen here, so they use only keys that do not expire. */
+
+static struct merge_gate *gate_of(const struct traffic *t, uint32_t node)
+{
+    return keyspace_merge_gate(node_keyspace(sim_node(t->client->sim, node)));
+}
+
+static bool is_locked(const struct traffic *t, const struct key *k, uint32_t node)
+{
+    for (const struct script *s = t->scripts; s < t->scripts + SCRIPTS_MAX; s++) {
+        if (s->key == k && s->node == node) return true;
+    }
+    return false;
+}
+
+static bool begin_script(const struct transaction *x, uint32_t member)
+{
+    struct traffic *t = x->t;
+    struct script *s = &t->scripts[draw(t, SCRIPTS_MAX)];
+    const uint32_t node = x->request.node;
+    if (s->key || x->k->ttl_ms != LONG_TTL_MS || merge_gate_is_closed(gate_of(t, node))) return false;
+    *s = (struct script){ x->k, member, node, x->request.incarnation, .view = x->view };
+    s->ticket = merge_gate_enter(gate_of(t, node));
+    s->due_ms = t->client->now_ms + draw(t, draw(t, 16) == 0 ? SCRIPT_MS_MAX : SCRIPT_MS_MAX / 16);
+    return true;
+}
+
+/* Its write is judged by its first read: a reset that clears anything else loses an increment. */
+static void write_in_script(struct traffic *t, const struct script *s)
+{
+    struct transaction x;
+    begin(&x, t, s->key, s->node);
+    if (!t->conditions->is_diverged && !typed_view_equal(&x.view, &s->view)) {
+        typed_view_print("the first read", &s->view);
+        fail(&x, s->member, "SCRIPT_ISOLATED", "the key has changed during a script");
+    }
+    t->client->sim->tally->checks[CHECK_SCRIPT_ISOLATED]++;
+    write_key(&x, s->member, 2);
+}
+
+static void end_script(struct traffic *t, struct script *s, bool writes)
+{
+    struct sim *sim = t->client->sim;
+    const bool is_running = sim_is_up(sim, s->node) && sim_machine(sim, s->node)->life == s->incarnation;
+    if (is_running && sim_machine(sim, s->node)->paused) return;
+    if (is_running && writes && client_can_reach(t->client, s->node) && has_room(s->key)) write_in_script(t, s);
+    s->key = NULL;
+    /* The step after the write may have killed the node. */
+    if (!is_running || !sim_is_up(sim, s->node)) return;
+    if (merge_gate_leave(gate_of(t, s->node), s->ticket))
+        sim_event(sim, s->node, &(struct event){ .kind = EVENT_DIRTY });
+}
+
+void traffic_end_scripts(struct traffic *t)
+{
+    for (struct script *s = t->scripts; s < t->scripts + SCRIPTS_MAX; s++) {
+        if (s->key) end_script(t, s, false);
+    }
+}
+
 static void send_request(struct traffic *t, struct key *k, uint32_t member, uint32_t node)
 {
-    if (!client_can_reach(t->client, node) || !has_room(k)) return;
+    if (!client_can_reach(t->client, node) || !has_room(k) || is_locked(t, k, node)) return;
     struct transaction x;
     begin(&x, t, k, node);
-    if (draw(t, 24) == 0)
-        change_key(&x, &(struct change){ .kind = CHANGE_DELETE });
-    else if (k->key.type == KEY_HYPERLOGLOG)
-        add_elements(&x);
-    else if (t->has_stores && removal_kind(k) == STEP_REMOVE && draw(t, 3) == 0)
-        store_members(&x);
-    else
-        write_member(&x, member);
-    if (draw(t, k->ttl_ms == LONG_TTL_MS ? 4 : 2) == 0)
-        change_key(&x, &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = k->ttl_ms });
-    client_end(t->client, &x.request);
+    if (draw(t, 8) > 0 || !begin_script(&x, member)) write_key(&x, member, 24);
 }
 
 static struct key *draw_key(struct traffic *t)
@@ -336,6 +415,9 @@ static struct key *draw_key(struct traffic *t)
 
 void traffic_send(struct traffic *t)
 {
+    for (struct script *s = t->scripts; s < t->scripts + SCRIPTS_MAX; s++) {
+        if (s->key && s->due_ms <= t->client->now_ms) end_script(t, s, true);
+    }
     if (draw(t, 6) > 0) return;
     struct key *k = draw_key(t);
     const uint32_t member = draw(t, k->members_count);
@@ -400,6 +482,9 @@ static void judge_key(struct transaction *x)
         typed_read_sketch(x->t->client, &x->request, &k->key, &registers);
         expect_no_violation(x, 0, judge_sketch(&k->members[0].timeline, &registers, lasts));
         checks[CHECK_SKETCH_UNION]++;
+        if (x->t->conditions->has_diverged) return;
+        expect_no_violation(x, 0, judge_whole_writes(&k->members[0].timeline, &registers));
+        checks[CHECK_SKETCH_WHOLE]++;
         return;
     }
     for (uint32_t member = 0; member < k->members_count; member++) {

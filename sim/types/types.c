@@ -56,6 +56,7 @@ static uint32_t disk_losses(const struct sim *s)
 
 static void note_divergence(struct types *t)
 {
+    t->conditions.has_diverged = true;
     t->conditions.is_diverged = t->conditions.had_absence[t->conditions.round] = true;
     t->client.nodes_count = t->run.sim->options.nodes;
 }
@@ -184,6 +185,7 @@ static void run_round(struct types *t, enum types_rounds kind)
     run_ticks(&t->run, 0, 4000);
     forces_end();
     t->is_quiet = true;
+    traffic_end_scripts(t->traffic);
     sim_run_ms(s, TRAFFIC_TTL_MS_MAX + s->options.skew_ms + 2 * SIM_HEARTBEAT_MS); /* idle clocks lag */
     run_agree(&t->run, "a round has ended");
     poll_client(t);
