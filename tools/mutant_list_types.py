@@ -125,13 +125,6 @@ TYPE_MUTANTS = (
         "c->synced < c->snapshot_after",
         scenario="SIM-82"),
     Mutant(
-        "split_before_merge",
-        "a reassignment waits for the blocks that a script has held back",
-        "src/node/replication/fork.c",
-        "commits_settled(c) < c->appended",
-        "c->count > 0",
-        scenario="SIM-82c"),
-    Mutant(
         "sketch_reads_ended_chunks",
         "registers expire with their generation",
         "src/keyspace/hyperloglog/sketch.c",

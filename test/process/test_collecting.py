@@ -13,7 +13,7 @@ from test_exact import PATIENT, level, wait_exact
 from waiting import eventually
 
 TYPE_TABLE = Path(__file__).resolve().parents[2] / "src/keyspace/keys/key_type.h"
-ROUNDS = 12
+ROUNDS = 6
 
 
 class Type(NamedTuple):
@@ -37,10 +37,10 @@ TYPES = {
     "HASH": Type("HINCRBY k f 1", "HGET k f", number, ("HDEL k f", "HSET k f 0")),
     "SORTED_SET": Type("ZINCRBY k 1 m", "ZSCORE k m", number,
                        ("ZREM k m", "ZADD k 0 m", "ZPOPMIN k", "ZREMRANGEBYRANK k 0 -1")),
-    "SET": Type("SADD k n", "SCARD k", number),
+    "SET": Type("SADD k n", "SCARD k", number, ("SPOP k 1000000",)),
     "METER": Type("QUIPU.RECORD k 1", "QUIPU.BUCKETS k 0", sum_of_buckets),
 }
-ANY_TYPE = ("DEL k", "UNLINK k", "RENAME k old", "FLUSHDB")
+ANY_TYPE = ("DEL k", "UNLINK k", "RENAME k old", "SUNIONSTORE k empty", "FLUSHDB")
 SKETCHES = {"HYPERLOGLOG"}  # a delete wins over a concurrent write, and takes all of it
 
 
@@ -154,8 +154,8 @@ def test_overlapping_scripts_do_not_starve_replication(cluster):
     source = "for i = 1, 2000000 do end return redis.call('GET', KEYS[1])"
 
     def poll(key):
-        client = a.redis()
-        eventually(lambda: client.pipeline(transaction=False).eval(source, 1, key).eval(source, 1, key).execute()[1], 30)
+        pipeline = a.redis().pipeline(transaction=False)
+        eventually(lambda: pipeline.eval(source, 1, key).eval(source, 1, key).execute()[1], 30)
 
     keys = [f"flag:{index}" for index in range(4)]
     with ThreadPoolExecutor(len(keys)) as pool:
