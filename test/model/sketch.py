@@ -35,10 +35,10 @@ def chunk_stamp(node: Node, generation: int) -> int:
 
 
 class SketchNode(Node):
-    def merge(self, field: str, replica: int, entry: Entry) -> None:
+    def store(self, field: str, replica: int, entry: Entry) -> None:
         """A DEL leaves out the members that it has not seen. Whoever sees both completes it."""
-        super().merge(field, replica, entry)
-        for h in self.read.held if rule("complete-deletes") else []:
+        super().store(field, replica, entry)
+        for h in self.read.held if replica != self.me and rule("complete-deletes") else []:
             deleted, own = deleted_at(self, h.generation), self.own(h.field)
             if h.created and h.created <= deleted:
                 self.put(h.field, own._replace(stamp=deleted) if own.created > deleted else Entry(stamp=deleted))
@@ -227,7 +227,8 @@ def divergence(rng: Random) -> None:
     expect(c, {element for element, _ in added})
 
 
-CHECKS: list[Callable[[Random], None]] = [union, late_extension, different_ttls, deletion, divergence, whole_writes]
+CHECKS: list[Callable[[Random], None]] = [union, late_extension, different_ttls, deletion, divergence,
+                                          *[whole_writes] * 3]
 RULES = ("generation-in-name", "same-generation", "no-reset", "delete-wins", "shared-stamp", "complete-deletes", "pin")
 
 
