@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "cli/verbs.h"
+#include "os/address_space.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,7 +10,20 @@
 
 /* Read by jemalloc. With one arena, any thread can reuse what another has freed. Without the background thread, only
  * later allocations return free pages to the kernel, so an idle node would keep them. */
-__attribute__((used)) const char *malloc_conf = "narenas:1,dirty_decay_ms:1000,background_thread:true";
+#define MALLOC_OPTIONS "narenas:1,dirty_decay_ms:1000,background_thread:true"
+__attribute__((used)) const char *malloc_conf = MALLOC_OPTIONS;
+
+#define TIGHT_CAP_BYTES (UINT64_C(4) << 30)
+
+/* jemalloc keeps freed address space, in pieces that a large buffer or a thread's stack cannot use. Under a tight cap
+ * it has to unmap them. A larger heap could exceed the kernel's limit on mappings that way. */
+static void configure_allocator(void)
+{
+    const uint64_t cap = address_space_cap();
+    if (cap > 0 && cap <= TIGHT_CAP_BYTES) malloc_conf = MALLOC_OPTIONS ",retain:false";
+}
+/* It runs before the constructors of libraries, which allocate. */
+__attribute__((used, section(".preinit_array"))) static void (*const preinit)(void) = configure_allocator;
 
 /* Whoever closed one of the first three descriptors would find a socket or a journal in its place, and messages
  * written into it. What stands in fails as a closed one does: it cannot be read, or written. */

@@ -23,7 +23,7 @@ enum wait_kind { WAIT_BARRIER, WAIT_CATCH_UP, WAIT_LOCK, WAIT_KINDS };
 enum lock_hold {
     HOLD_NONE,
     HOLD_FEED,  /* for the rest of the input that the session is being fed */
-    HOLD_SLICES /* until a transaction that runs in slices has ended */
+    HOLD_SLICES /* until a transaction, or a command that holds its keys (key_claims.h), has run its last slice */
 };
 
 /* One per client. */
@@ -92,7 +92,8 @@ bool command_needs_barrier(const struct command_context *c);
 bool command_await_barrier(struct command_context *c);
 /* Before a request that uses data. After false, call command_end_feed at the end of the feed. */
 bool command_await_level(struct command_context *c, enum consistency level);
-/* Before each further slice of such a request. Under exact, other nodes take their turns between the slices. */
+/* Before each further slice of such a request. Under exact, other nodes take their turns between the slices,
+ * unless the client has kept the lock. */
 bool command_await_slice(struct command_context *c, enum consistency level);
 /* Before a request that depends on existing values. Needed only while service.may_be_behind is set. */
 bool command_await_catch_up(struct command_context *c);

@@ -13,6 +13,7 @@
 #include "access/rules.h"
 #include "command/blocked.h"
 #include "command/consistency.h"
+#include "command/key_claims.h"
 #include "command/sample.h"
 #include "command/service.h"
 
@@ -36,6 +37,7 @@ struct command_context {
     enum order_result confirmation; /* ... and its result */
     struct blocked blocked;
     struct barrier_wait barrier;
+    struct key_claim claim;
 };
 
 void command_set_user(struct command_context *c, const struct user *user);
@@ -48,7 +50,7 @@ MUST_USE enum err command_log_in(struct command_context *c, const struct access 
 static inline bool command_context_is_idle(const struct command_context *c)
 {
     return !c->blocked.handle && c->barrier.round == 0 && c->barrier.hold == HOLD_NONE && !c->jobs &&
-           !c->has_atomic_writes;
+           !c->has_atomic_writes && c->claim.state == CLAIM_NONE;
 }
 
 static inline bool key_name_is_valid(struct bytes name)

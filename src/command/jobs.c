@@ -26,10 +26,23 @@ static enum err step(struct command_context *c)
     return c->jobs ? ERR_PARTIAL : err;
 }
 
+/* Rules (3) and (6) of key_claims.h. */
+static bool awaits_claim(struct command_context *c)
+{
+    if (c->claim.state != CLAIM_HELD) return false;
+    if (key_job_members(c->jobs) > KEY_CLAIM_MEMBERS_MAX) {
+        command_release_keys(c);
+        return false;
+    }
+    key_locks_switch_on(c->service);
+    key_locks_take(c->service, LOCKS_ALL);
+    return !command_claim_is_first(c);
+}
+
 enum err command_step_jobs(struct command_context *c)
 {
     if (!c->jobs) return ERR_OK;
-    if (!awaits_commit(c)) return step(c);
+    if (!awaits_commit(c) && !awaits_claim(c)) return step(c);
     key_locks_release(c->service);
     spinlock_pause(); /* the event loop does not sleep between turns, and the commit needs a core */
     return ERR_PARTIAL;

@@ -115,6 +115,7 @@ struct service_ops {
 
 struct barrier_queue;
 struct herald;
+struct key_claims;
 struct key_locks;
 struct resp_shared;
 struct response_counts;
@@ -134,6 +135,7 @@ struct service {
     struct tally *tally;            /* of this worker's commands; resp/diagnostics/tally.h */
     struct sample *sample;          /* of the keys in use; sample.h. NULL: there is none */
     struct key_locks *locks;        /* NULL: this is the only worker */
+    struct key_claims *claims;      /* NULL: other clients may see a command between its slices */
     struct barrier_queue *barriers; /* NULL: the node never has peers */
     enum consistency consistency;   /* --consistency */
     enum input_state input;         /* of the session that is being fed */

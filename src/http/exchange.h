@@ -52,6 +52,7 @@ struct exchange {
     struct task *task;       /* the session's */
     handler *finish;         /* set by exchange_block: the answer comes later */
     bool preconditions_met;  /* a batch has tested them for all its counters, in its atomic section */
+    bool names_key;          /* set by the router: `segment` is a key */
     bool needs_data;         /* set by the router: the request depends on existing values */
     enum consistency level;  /* set by the router */
     bool is_deferred;        /* set by exchange_is_current: the handler runs again later */

@@ -323,6 +323,7 @@ handler *router_find(struct exchange *x)
     }
     if (!route) return refuse(x, FAULT_NOT_FOUND, "no such route");
     x->needs_data = route->needs_data || (route->has_acks && request_is_conditional(r));
+    x->names_key = route->has_db && x->segment.len > 0;
     x->ack->is_given = false;
     if (r->method == METHOD_OPTIONS && route->probe && r->origin.len == 0) {
         x->answer->allow = methods_of(route);

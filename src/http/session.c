@@ -11,6 +11,7 @@
 #include "command/audit.h"
 #include "command/jobs.h"
 #include "command/loading.h"
+#include "command/memory.h"
 #include "http/credentials.h"
 #include "http/exchange.h"
 #include "http/grammar.h"
@@ -23,6 +24,7 @@
 
 #define FEED_BYTES_MAX (64u << 10)  /* input of one call, about */
 #define FEED_OUT_BYTES (256u << 10) /* output of one call, about: an answer can be much longer than its request */
+#define BATCH_ITEM_BYTES_MIN 32u    /* of JSON, about */
 
 enum phase {
     PHASE_HEAD,
@@ -83,6 +85,8 @@ void http_session_free(struct http_session *s)
     if (!s) return;
     blocked_cancel(&s->context.blocked);
     command_release_jobs(&s->context);
+    command_release_keys(&s->context);
+    command_end_feed(&s->context, false);
     listing_release(&s->listing);
     task_end(&s->task);
     watch_free(s->watch);
@@ -182,6 +186,7 @@ static void session_answer(struct http_session *s, struct feeding *f)
     f->result.close = !keeps;
     s->phase = keeps ? PHASE_HEAD : PHASE_CLOSED;
     task_end(&s->task);
+    if (s->context.claim.state != CLAIM_NONE) command_release_keys(&s->context);
     request_clear(&s->request);
     head_scan_init(&s->scan);
 }
@@ -231,6 +236,7 @@ static void audit(const struct http_session *s)
 static void session_conclude(struct http_session *s, const struct exchange *x, struct feeding *f)
 {
     s->finish = x->finish;
+    if (x->finish && !listing_has_more(&s->listing)) command_release_keys(&s->context);
     if (x->finish)
         s->phase = PHASE_WAIT;
     else
@@ -258,6 +264,53 @@ static bool is_discarded(const struct exchange *x)
     return method == METHOD_POST || method == METHOD_PUT || method == METHOD_DELETE;
 }
 
+struct claimed_key {
+    struct name name;
+    enum claim_mode mode;
+};
+
+static void list_key(struct command_context *context, const void *request)
+{
+    const struct claimed_key *key = request;
+    command_claim_key(context, bytes_of(key->name.ptr, key->name.len), key->mode);
+}
+
+/* False: the exchange was answered. */
+static bool read_claimed_key(struct exchange *x, struct claimed_key *ret_key)
+{
+    const enum method method = x->request->method;
+    const bool replaces = (method == METHOD_PUT || method == METHOD_DELETE) && x->field_segment.len == 0;
+    ret_key->mode = replaces || x->context->jobs ? CLAIM_EXCLUSIVE : CLAIM_SHARED;
+    return exchange_counter(x, x->segment, false, &ret_key->name);
+}
+
+/* Waits for a command that works on the key in slices (command/key_claims.h). False: answered or deferred. */
+static bool key_is_free(struct exchange *x)
+{
+    if (!x->names_key || !(key_locks_are_on(x->service) || key_claims_exist(x->service))) return true;
+    struct claimed_key key;
+    if (!read_claimed_key(x, &key)) return false;
+    (void)command_lock_key(x->context, bytes_of(key.name.ptr, key.name.len));
+    const enum err err = key_claims_exist(x->service) ? command_await_keys(x->context, list_key, &key) : ERR_OK;
+    x->is_deferred = err == ERR_PARTIAL;
+    return !x->is_deferred && exchange_succeeded(x, err);
+}
+
+static void hold_key(struct exchange *x)
+{
+    struct claimed_key key;
+    if (x->names_key && read_claimed_key(x, &key)) command_hold_keys(x->context, list_key, &key);
+}
+
+/* A batch is applied item by item, so its memory is reserved here. False: the exchange was answered. */
+static bool has_memory(struct exchange *x)
+{
+    const size_t len = x->names_key || x->is_admin ? 0 : x->request->body.len;
+    if (len == 0 || !command_is_capped(x->context)) return true;
+    const struct write_cost cost = { .working = cost_of_members(len / BATCH_ITEM_BYTES_MIN, 0, len).working };
+    return exchange_succeeded(x, command_admit(x->context, cost));
+}
+
 /* Leaves an answer, or sets x->is_deferred. */
 static void session_handle(struct http_session *s, struct exchange *x, handler *handle)
 {
@@ -272,7 +325,9 @@ static void session_handle(struct http_session *s, struct exchange *x, handler *
         s->answer.consistency = consistency_name(s->context.barrier.fell_back ? CONSISTENCY_LOCAL : x->level);
     }
     if (x->is_admin) audit(s);
-    if (!x->needs_data || exchange_is_current(x)) handle(x);
+    if (x->needs_data && !exchange_is_current(x)) return;
+    if (key_is_free(x) && has_memory(x)) handle(x);
+    if (s->context.jobs || listing_has_more(&s->listing)) hold_key(x);
     if (s->answer.is_fenced) x->is_deferred = command_await_unfenced(&s->context);
 }
 
@@ -559,7 +614,7 @@ void http_session_feed(struct http_session *s, struct bytes input, struct buffer
     }
     s->context.blocked.is_awake = false;
     barrier_note_input(&s->context.barrier, f.rest.len);
-    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, false);
+    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, s->context.claim.state == CLAIM_HELD);
     *ret_result = f.result;
     ret_result->held_bytes = sizeof *s + s->request.target_store.cap + s->request.body_store.cap + s->answer.body.cap;
 }

@@ -173,6 +173,14 @@ static uint64_t settings_bytes(const struct setting *settings, uint32_t count)
     return bytes;
 }
 
+static uint64_t settings_working_bytes(const struct setting *settings, uint32_t count)
+{
+    uint64_t bytes = 0;
+    for (const struct setting *one = settings; one < settings + count; one++)
+        bytes += one->item->name.len + one->item->text.len + one->text_before;
+    return cost_of_members(count, 0, bytes).working;
+}
+
 static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t count, bool if_absent, bool *ret_done,
                         uint64_t *ret_commit)
 {
@@ -185,6 +193,8 @@ static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t c
     enum err err = keyspace_may_write(k);
     const uint64_t growth = settings_bytes(settings, count);
     if (err == ERR_OK && (existing < count || growth > 0) && !held_has_room(k, growth)) err = ERR_NOMEM;
+    if (err == ERR_OK && !keyspace_in_section() && !keyspace_reserve(k, settings_working_bytes(settings, count)))
+        err = ERR_NOMEM;
     const enum assign_kind kind = if_absent ? ASSIGN_IF_ABSENT : ASSIGN_SET;
     for (uint32_t i = 0; i < count && err == ERR_OK; i++) err = setting_begin(k, &settings[i], kind);
     struct key_slice slice = { 0 };

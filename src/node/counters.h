@@ -19,5 +19,6 @@
 #include "keyspace/set/set.h"
 #include "keyspace/sorted_set/sorted_set.h"
 #include "keyspace/tombstones.h"
+#include "keyspace/write_cost.h"
 
 #endif

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 os_sources = files(
+  'address_space.c',
   'cpus.c',
   'endpoint.c',
   'entropy.c',

@@ -57,10 +57,10 @@ static void audit(const struct resp_session *s, const struct request *q, const s
     command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, count);
 }
 
-/* The command will run again after a read barrier, and is reported then. */
+/* The command will run again after a wait, and is reported then. */
 static bool is_retried(const struct resp_session *s)
 {
-    return s->context.barrier.round > 0;
+    return s->context.barrier.round > 0 || s->context.claim.state == CLAIM_WAITING;
 }
 
 static void execute(struct resp_session *s, const struct request *q, const struct command *c)

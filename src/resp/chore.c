@@ -108,6 +108,7 @@ void chore_release(struct resp_session *s)
     if (c->turns) s->service->ops->turns_end(c->turns);
     command_flush_end(&s->context, &c->flush);
     command_release_jobs(&s->context);
+    if (s->context.claim.state == CLAIM_HELD) command_release_keys(&s->context);
     if (c->state) c->free_state(c->state);
     buffer_release(&c->reply);
     listing_release(&c->listing);

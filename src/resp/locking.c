@@ -29,8 +29,7 @@ struct key_range request_keys(const struct request *q, const struct command *c)
                                c->key_step, 0 };
 }
 
-/* The length of the text that this argument would store; 0 for a number. */
-static size_t text_len_of(const struct request *q, uint32_t index)
+size_t request_text_len(const struct request *q, uint32_t index)
 {
     if (index >= q->argc || q->command->traits & TRAIT_INCREMENTS) return 0;
     return value_of_bytes(request_arg(q, index)).text.len;
@@ -42,7 +41,7 @@ static size_t stored_text_len(const struct request *q, uint32_t key_index)
     const struct command *c = q->command;
     if (!(c->categories & CATEGORY_STRING)) return 0;
     if (c->handler == text_append || c->handler == text_setrange) return SIZE_MAX;
-    return text_len_of(q, c->arity > 0 ? q->argc - 1 : key_index + 1);
+    return request_text_len(q, c->arity > 0 ? q->argc - 1 : key_index + 1);
 }
 
 /* In the commands that can add to a hash, fields alternate with values. */
@@ -50,7 +49,7 @@ static bool makes_field(struct resp_session *s, const struct request *q)
 {
     const struct key key = command_key(&s->context, request_arg(q, 1));
     for (uint32_t i = 2; i < q->argc; i += 2) {
-        if (command_would_grow_field(&s->context, key, request_arg(q, i), text_len_of(q, i + 1))) return true;
+        if (command_would_grow_field(&s->context, key, request_arg(q, i), request_text_len(q, i + 1))) return true;
     }
     return false;
 }

@@ -19,6 +19,8 @@ static inline uint32_t key_range_next(struct key_range keys, uint32_t index)
 
 /* c is the request's command or subcommand, and its arity has been checked. An invalid key count gives no keys. */
 struct key_range request_keys(const struct request *q, const struct command *c);
+/* The length of the text that this argument would store; 0 for a number, or if there is no such argument. */
+size_t request_text_len(const struct request *q, uint32_t index);
 /* Whether it would create a counter or field. A script is assumed to create its declared keys. */
 bool request_would_create(struct resp_session *s, const struct request *q);
 

@@ -2,8 +2,10 @@
 resp_sources = files(
   'call.c',
   'chore.c',
+  'claims.c',
   'clients.c',
   'consistency.c',
+  'cost.c',
   'loading.c',
   'locking.c',
   'members_reply.c',

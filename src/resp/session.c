@@ -8,9 +8,13 @@
 
 #include "base/alloc.h"
 #include "command/fields.h"
+#include "command/memory.h"
 #include "resp/call.h"
+#include "resp/claims.h"
+#include "resp/commands/counter.h"
 #include "resp/commands/login.h"
 #include "resp/consistency.h"
+#include "resp/cost.h"
 #include "resp/diagnostics/unsupported.h"
 #include "resp/handler.h"
 #include "resp/loading.h"
@@ -81,6 +85,7 @@ void resp_session_free(struct resp_session *s)
     if (!s) return;
     blocked_cancel(&s->context.blocked);
     chore_release(s);
+    command_release_keys(&s->context);
     ears_release(s);
     monitor_stop(s);
     transaction_discard(s);
@@ -198,12 +203,31 @@ static const struct command *command_resolve(struct resp_session *s, const struc
     return NULL;
 }
 
+static bool awaits_keys(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (!key_claims_exist(s->service) || c->traits & TRAIT_RUNS_QUEUE) return false;
+    tally_note(s, c);
+    if (claims_defer_request(s, q, c)) return true;
+    s->last_calls--; /* command_call counts it */
+    return false;
+}
+
+/* DEL works key by key, so the keyspace cannot admit it as a whole. */
+static bool lacks_memory(struct resp_session *s, const struct request *q, const struct command *c)
+{
+    if (c->handler != keys_del || !command_is_capped(&s->context) || request_is_admitted(s, q)) return false;
+    tally_note(s, c);
+    reply_refused(s, ERR_NOMEM);
+    return true;
+}
+
 /* Scripts and EXEC take their own locks, and may switch locking on. */
 static void call_with_locks(struct resp_session *s, const struct request *q, const struct command *c)
 {
     if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT))
         key_locks_take(s->service, request_locks(s, q, c));
-    command_call(s, q, c);
+    if (!awaits_keys(s, q, c) && !lacks_memory(s, q, c)) command_call(s, q, c);
+    claims_end_dispatch(s, q, c);
     key_locks_release(s->service);
     s->looks_closer |= key_locks_are_on(s->service);
 }
@@ -216,6 +240,7 @@ static void command_run_slowly(struct resp_session *s, const struct request *q)
         s->errors_known = s->reply.errors;
         if (q->command) count_add(&s->service->tally->commands[command_number(q->command)].rejected, 1);
         if (s->transaction) transaction_spoil(s);
+        command_release_keys(&s->context); /* it may have waited for them */
     } else if (s->transaction && transaction_keeps(s, q, c)) {
         s->last = c;
     } else {
@@ -237,6 +262,7 @@ static inline void command_run(struct resp_session *s, const struct request *q)
     if (__builtin_expect(is_plain, 1)) {
         tally_note(s, c);
         c->handler(s, q);
+        if (__builtin_expect(s->chore.slice != NULL, 0)) claims_end_dispatch(s, q, c);
         if (__builtin_expect(command_draw_ticket(&s->context, SAMPLE_REQUESTS) <= s->sample_limit, 0)) sample_key(s, q);
     } else {
         command_run_slowly(s, q);
@@ -349,7 +375,7 @@ static uint32_t pipeline_execute(struct resp_session *s, struct pipeline *p, siz
 {
     struct buffer *out = s->reply.out;
     if (!buffer_reserve(out, (size_t)p->count * REPLY_NUMBER_BYTES_MAX)) return 0;
-    s->looks_closer |= key_locks_are_on(s->service);
+    s->looks_closer |= key_locks_are_on(s->service) || key_claims_exist(s->service);
     uint32_t i = 0;
     while (i < p->count && !s->close && !s->pause.waits && !out->failed && out->len < out_len_max) {
         struct request *q = &p->requests[i];
@@ -426,6 +452,14 @@ static bool pause_is_over(struct resp_session *s)
     return true;
 }
 
+/* A client that has been woken, but may not send for now, gives up its place among the claims. */
+static void end_holds(struct resp_session *s)
+{
+    struct command_context *c = &s->context;
+    if (c->claim.state == CLAIM_WOKEN && !s->pause.waits) command_release_keys(c);
+    if (c->barrier.hold != HOLD_NONE) command_end_feed(c, transaction_is_running(s) || c->claim.state == CLAIM_HELD);
+}
+
 void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer *out,
                        struct session_result *ret_result)
 {
@@ -471,7 +505,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
     session_count(s);
     client_note(s, s->last);
     if (out->failed) s->close = true;
-    if (s->context.barrier.hold != HOLD_NONE) command_end_feed(&s->context, transaction_is_running(s));
+    end_holds(s);
     *ret_result = (struct session_result){
         .consumed = s->close ? input.len : used,
         .held_bytes = atomic_load_explicit(&s->client.memory_bytes, memory_order_relaxed),

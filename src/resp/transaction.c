@@ -4,8 +4,10 @@
 #include "base/alloc.h"
 #include "command/atomic.h"
 #include "resp/call.h"
+#include "resp/claims.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
+#include "resp/cost.h"
 #include "resp/diagnostics/monitor.h"
 #include "resp/locking.h"
 
@@ -350,6 +352,29 @@ static enum err preflight(void *context, struct write_limits limits)
     return err;
 }
 
+static void list_requests(struct resp_session *s, const void *transaction, struct estimate *estimate)
+{
+    const struct transaction *t = transaction;
+    const uint32_t db = s->context.db;
+    for (uint32_t i = 0; i < t->kept_count; i++) {
+        const struct request q = queued_request(t, i);
+        estimate_add(estimate, &q);
+        follow_select(s, &q);
+    }
+    s->context.db = db;
+}
+
+static void list_keys(struct command_context *context, const void *transaction)
+{
+    const struct transaction *t = transaction;
+    for (uint32_t i = 0; i < t->kept_count; i++) {
+        const struct request q = queued_request(t, i);
+        request_claim_keys(context, &q, t->kept[i].run);
+    }
+    for (uint32_t i = 0; i < t->watched_count; i++)
+        command_claim_key(context, watched_name(t, &t->watched[i]), CLAIM_SHARED);
+}
+
 /* --- Executing --- */
 
 static void reply_too_long(struct resp_session *s)
@@ -436,8 +461,13 @@ void command_exec(struct resp_session *s, const struct request *q)
     if (refused == ERR_FENCED && consistency_retries_fenced(s)) return;
     if (refused != ERR_OK) {
         reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(refused));
+    } else if (claims_defer(s, list_keys, t)) {
+        command_atomic_end(&s->context);
+        if (s->pause.waits) return;
     } else if (watched_has_changed(s)) {
         reply_null_array(&s->reply);
+    } else if (t->writes && !requests_are_admitted(s, list_requests, t)) {
+        reply_errorf(&s->reply, "EXECABORT Transaction discarded because of: %s", refusal_text(ERR_NOMEM));
     } else {
         t->out_len_max = s->reply.out->len + TRANSACTION_REPLY_BYTES_MAX;
         reply_array(&s->reply, t->kept_count);

@@ -15,6 +15,7 @@
 #include "net/discovery.h"
 #include "net/listener.h"
 #include "node/counters.h"
+#include "os/address_space.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/log.h"
@@ -469,6 +470,7 @@ static enum err make_threads(struct serve *s)
         server->resp->scripting.is_shared = server->settings->runs_scripts;
         if (server->settings->runs_scripts) node_share_scripts(s->boot.node, &server->resp->scripting.cache);
     }
+    key_claims_init(&server->claims);
     if (err == ERR_OK) err = sample_init(&server->sample);
     if (err == ERR_OK) node_answer_queries(s->boot.node, server_answer_query, server);
     if (err == ERR_OK && users) err = logins_new(users, &server->logins);
@@ -486,6 +488,19 @@ static enum err make_threads(struct serve *s)
     return err;
 }
 
+/* Under a cap, a node without a memory limit would store until its own allocations fail. Half of the room is left for
+ * the growth of existing keys, and for clients. */
+static void heed_address_space(struct keyspace *keyspace)
+{
+    if (!address_space_watch()) return;
+    keyspace_cap_memory(keyspace, address_space_has_room);
+    if (keyspace_bytes_limit(keyspace) > 0) return;
+    const uint64_t mib = 1 + ((address_space_room() + keyspace_bytes(keyspace)) >> 21);
+    keyspace_limit_bytes(keyspace, mib << 20);
+    log_line(LOG_INFO, "the address space is limited (ulimit -v), so --max-memory defaults to %llumb",
+             (unsigned long long)mib);
+}
+
 /* Nothing was accepted yet, so a failure among these may simply end the process. */
 static enum err start_threads(struct serve *s)
 {
@@ -494,6 +509,7 @@ static enum err start_threads(struct serve *s)
     enum err err = writer_start(server->writer);
     if (err == ERR_OK) err = node_thread_start(server->node_thread, server->writer);
     for (uint32_t i = 0; err == ERR_OK && i < server->workers_count; i++) err = worker_start(server->workers[i]);
+    if (err == ERR_OK) heed_address_space(server->keyspace);
     return err;
 }
 

@@ -5,6 +5,7 @@
 #define QUIPU_SERVER_SERVICE_H
 
 #include "access/access.h"
+#include "command/key_claims.h"
 #include "command/sample.h"
 #include "command/service.h"
 #include "config/settings.h"
@@ -32,6 +33,7 @@ struct server {
     struct traffic traffic;
     struct resp_shared *resp;
     struct sample sample;
+    struct key_claims claims;
     struct site site;
     struct tls_door *tls;          /* NULL: the settings name no certificate */
     const struct secrets *secrets; /* of peers; NULL: they need none */

@@ -69,7 +69,7 @@ def test_limiters_admit_exactly_their_limit(cluster, mode):
 
 def test_other_nodes_take_turns_during_a_large_delete(cluster):
     a, b, c = start(cluster, 3, *PATIENT, *EXACT)
-    fields, lengths = 100_000, set()
+    fields, lengths = 101_000, set()  # up to 100,000, readers wait and see the key whole
     deleting, reading = connect(a), b.redis()
     for first in range(0, fields, 1000):
         a.redis().hset("large", mapping=dict.fromkeys(range(first, first + 1000), 1))

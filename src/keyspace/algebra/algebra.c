@@ -267,6 +267,7 @@ void combiner_free(struct combiner *c)
     if (c->snapshot) range_snapshot_discard(c->snapshot);
     member_table_release(&c->result);
     member_table_release(&c->excluded);
+    job_budget_release(c->k, &c->replacement.budget);
     buffer_release(&c->keys);
     mem_free(c->shards);
     mem_free(c->sources);

@@ -3,6 +3,14 @@
 
 #include "keyspace/sorted_set/open_set.h"
 
+static enum err admit(struct replacement *r, const struct open_key *target)
+{
+    const uint32_t count = member_table_count(r->members);
+    const struct write_cost cost = cost_of_members(count, target->key.name.len, r->members->names.len);
+    r->phase = REPLACEMENT_CLEARING;
+    return key_admit_replacement(target, count, cost, false, &r->budget);
+}
+
 static enum err clear_target(struct replacement *r, struct open_key *target, uint32_t *budget)
 {
     enum err err = key_assign(target, &(struct assign_request){ .kind = ASSIGN_DELETE });
@@ -40,7 +48,8 @@ static enum err write_target(struct replacement *r, struct open_key *target, uin
 enum err replacement_step(struct replacement *r, struct open_key *target, uint32_t members_max)
 {
     REQUIRE(members_max > 0);
-    const enum err err = r->phase == REPLACEMENT_CLEARING ? clear_target(r, target, &members_max) : ERR_OK;
+    enum err err = r->phase == REPLACEMENT_ADMITTING ? admit(r, target) : ERR_OK;
+    if (err == ERR_OK && r->phase == REPLACEMENT_CLEARING) err = clear_target(r, target, &members_max);
     if (err != ERR_OK) return err;
     return members_max > 0 ? write_target(r, target, members_max) : ERR_PARTIAL;
 }

@@ -5,17 +5,19 @@
 #define QUIPU_KEYSPACE_REPLACEMENT_H
 
 #include "keyspace/algebra/member_table.h"
-#include "keyspace/keys/open_key.h"
+#include "keyspace/keys/admission.h"
 
 /* The caller sets the first two fields, and zeroes the rest. */
 struct replacement {
     enum key_type type;
     const struct member_table *members;
-    enum { REPLACEMENT_CLEARING, REPLACEMENT_WRITING } phase;
-    uint32_t cursor; /* in the target, and then in the table */
+    enum { REPLACEMENT_ADMITTING, REPLACEMENT_CLEARING, REPLACEMENT_WRITING } phase;
+    uint32_t cursor;          /* in the target, and then in the table */
+    struct job_budget budget; /* the caller releases it */
 };
 
-/* Deletes or writes up to members_max members. ERR_PARTIAL: call again. */
+/* Deletes or writes up to members_max members. ERR_PARTIAL: call again. Without memory for the result, the first call
+ * fails and changes nothing. */
 MUST_USE enum err replacement_step(struct replacement *r, struct open_key *target, uint32_t members_max);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/hash/fields.h"
 
-#include "keyspace/keys/open_key.h"
+#include "keyspace/keys/admission.h"
 #include "keyspace/store/keyspace_held.h"
 #include "keyspace/store/keyspace_table.h"
 
@@ -65,21 +65,16 @@ struct writing {
     bool sets_ttl, has_written, has_text;
 };
 
-/* The memory limit refuses new fields and longer text. */
-static bool has_room(const struct writing *w, const struct member_value *fields, uint32_t count)
+static struct planned_write plan_field(const void *context, const void *items, uint32_t index)
 {
-    if (w->write->kind == CHANGE_DELETE || keyspace_bytes_limit(w->key.k) == 0) return true;
-    const bool is_full = held_is_full(w->key.k);
-    size_t growth = 0;
-    for (uint32_t i = 0; i < count && (is_full || w->has_text); i++) {
-        struct seen seen;
-        const struct key_member m = see_field(&w->key, fields[i].name, &seen);
-        if (is_full && !seen.exists) return false;
-        if (fields[i].form != VALUE_TEXT || (seen.exists && w->write->conditions & IF_ABSENT)) continue;
-        const size_t before = seen.form == VALUE_TEXT ? key_member_value(&w->key, &m, &seen).text.len : 0;
-        if (fields[i].text.len > before) growth += fields[i].text.len - before;
-    }
-    return held_admits_text(w->key.k, growth, 0);
+    const struct writing *w = context;
+    const struct member_value *field = (const struct member_value *)items + index;
+    struct planned_write plan = { KEY_HASH, field->name, .creates = w->write->kind != CHANGE_DELETE };
+    struct seen seen = { 0 };
+    if (w->write->kind != CHANGE_SET || field->form != VALUE_TEXT) return plan;
+    if (w->write->conditions & IF_ABSENT) (void)see_field(&w->key, field->name, &seen);
+    if (!seen.exists) plan.text_len = field->text.len;
+    return plan;
 }
 
 /* Everything that refuses a write as a whole. Call writing_end also after an error. */
@@ -96,7 +91,7 @@ static enum err writing_begin(struct writing *w, const struct member_value *fiel
         w->has_text = true;
     }
     if (w->sets_ttl && keyspace_deadlines_refused(w->key.k) && !keyspace_in_section()) return ERR_SKEWED;
-    return has_room(w, fields, count) ? ERR_OK : ERR_NOMEM;
+    return key_admit_members(&w->key, &(struct member_writes){ fields, count, plan_field, w });
 }
 
 static enum err writing_end(struct writing *w, enum err err)

@@ -2,7 +2,7 @@
 #include "keyspace/keys/key_job.h"
 
 #include "base/alloc.h"
-#include "keyspace/keys/open_key.h"
+#include "keyspace/keys/admission.h"
 #include "keyspace/keyspace_change.h"
 #include "keyspace/meter/copy_check.h"
 #include "keyspace/store/keyspace_held.h"
@@ -32,6 +32,8 @@ struct key_job {
     uint32_t uncommitted;        /* steps since a commit last took the changes */
     const struct job_work *work; /* unless NULL, it takes the steps */
     void *state;
+    struct job_budget budget;
+    bool has_begun;
     uint8_t names[];
 };
 
@@ -178,6 +180,18 @@ enum job_state key_job_state(struct key_job *job)
     return job->uncommitted >= UNCOMMITTED_STEPS_MAX ? JOB_AWAITS_COMMIT : JOB_HAS_MORE;
 }
 
+/* Another client's command may have run between the start of a copy and its first step. If that has taken the source
+ * away, as a second RENAME of it does, the target has to stay. */
+static enum err read_source(struct progress *p, const struct open_key *from)
+{
+    struct seen source;
+    key_read(from, &source);
+    p->expires_ms = source.expires_ms;
+    if (source.exists && source.type == p->type) return ERR_OK;
+    p->phase = FINISHED;
+    return ERR_NOT_FOUND;
+}
+
 enum err key_job_step(struct key_job *job)
 {
     job->uncommitted++;
@@ -187,10 +201,25 @@ enum err key_job_step(struct key_job *job)
         return err == ERR_PARTIAL ? ERR_OK : err;
     }
     struct key_pair pair = pair_lock(job->k, &job->from, &job->to);
-    const enum err err =
-        advance(&job->progress, &pair.from, &pair.to, (struct key_slice){ STEP_MEMBERS, STEP_TEXT_BYTES });
+    struct progress *p = &job->progress;
+    enum err err = p->copies && !job->has_begun ? read_source(p, &pair.from) : ERR_OK;
+    job->has_begun = true;
+    if (err == ERR_OK) err = advance(p, &pair.from, &pair.to, (struct key_slice){ STEP_MEMBERS, STEP_TEXT_BYTES });
     pair_unlock(&pair);
     return err;
+}
+
+static uint64_t length_of(const struct open_key *o)
+{
+    return o->collection > 0 ? key_collection(o)->length : 0;
+}
+
+uint64_t key_job_members(const struct key_job *job)
+{
+    const struct key_pair pair = pair_lock(job->k, &job->from, &job->to);
+    const uint64_t from = length_of(&pair.from), to = length_of(&pair.to);
+    pair_unlock(&pair);
+    return from > to ? from : to;
 }
 
 uint64_t key_job_commit(const struct key_job *job)
@@ -212,6 +241,7 @@ void key_job_pop(struct key_job **list)
     struct key_job *job = *list;
     *list = job->next;
     if (job->work) job->work->free(job->state);
+    job_budget_release(job->k, &job->budget);
     keyspace_end_work(job->k);
     mem_free(job);
 }
@@ -259,12 +289,21 @@ static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uin
     const bool is_collection = source.type != KEY_COUNTER;
     if (!copy->moves && (is_collection || source.form == VALUE_TEXT || !target.exists) && held_is_full(pair->to.k))
         return ERR_NOMEM;
+    struct job_budget budget = { 0 };
+    if (is_collection)
+        err = key_admit_replacement(&pair->to, (uint64_t)source.value, key_copy_cost(&pair->from, copy->to.name.len),
+                                    copy->moves, &budget);
+    if (err != ERR_OK) return err;
     struct progress p = { CLEARING_TARGET, is_collection, copy->moves, .type = source.type,
                           .expires_ms = source.expires_ms };
     err = is_collection ? key_assign(&pair->to, &deletion) : copy_counter(pair, &source, copy->moves);
     const bool is_atomic = slice_takes(&(struct key_slice){ 0 }, &pair->to) &&
                            (!(p.copies || p.moves) || slice_takes(&(struct key_slice){ 0 }, &pair->from));
     if (err == ERR_OK) err = start(&p, &pair->from, &pair->to, is_atomic, ret_job);
+    if (*ret_job)
+        (*ret_job)->budget = budget;
+    else
+        job_budget_release(pair->to.k, &budget);
     held_weigh(pair->to.k, pair->to.s);
     see(&pair->from, commit, &source);
     see(&pair->to, commit, &target);

@@ -3,7 +3,7 @@
  *
  * Both are atomic on this node, except for a collection that exceeds a slice (slice.h). That one is handled by a job,
  * so that it stalls no other client. Each member is then deleted or moved atomically, and a concurrent write
- * takes effect either before or after that. */
+ * takes effect either before or after that. Sessions hide the steps from other clients (command/key_claims.h). */
 #ifndef QUIPU_KEYSPACE_KEY_JOB_H
 #define QUIPU_KEYSPACE_KEY_JOB_H
 
@@ -18,8 +18,11 @@ enum job_state {
     JOB_IS_DONE,
 };
 enum job_state key_job_state(struct key_job *job);
-/* About a millisecond of work. ERR_NOMEM ends the job, with a part of it done. */
+/* About a millisecond of work. ERR_NOMEM ends the job, with a part of it done. ERR_NOT_FOUND ends a copy whose
+ * source has gone before the first step. */
 MUST_USE enum err key_job_step(struct key_job *job);
+/* The present length of the key that it writes, or of the one that it copies if that is longer. */
+uint64_t key_job_members(const struct key_job *job);
 /* What the reply waits for. */
 uint64_t key_job_commit(const struct key_job *job);
 /* Jobs form lists, of which the functions above see the first. These add a list (NULL is fine), and free the first.

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 keyspace_sources += files(
+  'admission.c',
   'cell_set.c',
   'collection.c',
   'groups.c',

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* open_key: one key of any type under its shard's lock. Private to the keyspace.
  *
- * The caller admits a write first (keyspace_may_write, the memory limit). A failed allocation may leave a write to
- * several members applied to some of them. */
+ * The caller admits a write first (keyspace_may_write, admission.h); nothing here refuses one. Only a failed
+ * allocation can leave a write to several members applied to some of them. */
 #ifndef QUIPU_KEYSPACE_OPEN_KEY_H
 #define QUIPU_KEYSPACE_OPEN_KEY_H
 

@@ -13,8 +13,10 @@
 #include "keyspace/merge/keyspace_steps.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/cell_name.h"
+#include "keyspace/store/keyspace_held.h"
 
 #define BATCH_ITEMS_MIN 16u
+#define RESERVE_BYTES_MAX (1u << 20) /* in advance: the bound on an assignment is about 20 times its usual size */
 
 /* Where entries go, and what they are numbered by. */
 struct taking {
@@ -89,7 +91,7 @@ static enum err cell_keep_older(struct older *o, const struct taking *taking, ui
     return ERR_OK;
 }
 
-/* Room was made for the entry as it was when it came on the list. It may have grown since, and sealing may give it
+/* The room made in advance may be used up, and the entry may have grown since it came on the list. Sealing may give it
  * extras, though no longer lists. */
 static bool cell_reserve(const struct shard *s, const struct cell *c, const struct entry *older, uint32_t older_count,
                          struct buffer *out)
@@ -282,9 +284,11 @@ enum err keyspace_take(struct keyspace *k, uint64_t commit, uint64_t seq_first, 
     if (taking.loose && !trail_is_loose(taking.loose, 0, UINT64_MAX)) taking.loose = NULL;
     if (taking.loose) taking.stood = taking.loose->boots[taking.loose->count - 1].start;
     struct drained *drained = &k->drained;
+    batch->commit = commit;
     if (drained->done == drained->count) shards_drain(k, &taking); /* else an earlier call has left some */
     enum err err = batch_reserve(batch, drained->entries - batch->count) ? ERR_OK : ERR_NOMEM;
-    if (err == ERR_OK && drained->bytes > 0 && !block_reserve(block->out, drained->bytes)) err = ERR_NOMEM;
+    const size_t bytes = drained->bytes < RESERVE_BYTES_MAX ? drained->bytes : RESERVE_BYTES_MAX;
+    if (err == ERR_OK && bytes > 0 && !block_reserve(block->out, bytes)) err = ERR_NOMEM;
     while (err == ERR_OK && drained->done < drained->count) {
         err = shard_take(k, drained->shards[drained->done], &taking);
         drained->done += err == ERR_OK;
@@ -362,4 +366,5 @@ void keyspace_publish(struct keyspace *k, struct batch *batch)
     if (batch->count > 0)
         atomic_store_explicit(&k->given, batch->items[batch->count - 1].entry.seq, memory_order_relaxed);
     while (at < batch->count) at += shard_publish_slice(k, batch->items + at, batch->count - at);
+    held_note_published(k, batch->commit);
 }

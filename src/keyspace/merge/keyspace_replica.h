@@ -17,6 +17,7 @@ struct batch_item {
     uint64_t superseded; /* once it is published: the seq of an entry that is no more by that; or 0 */
 };
 struct batch {
+    uint64_t commit;
     struct batch_item *items;
     uint32_t count, cap;
     size_t block_bytes_max; /* from the caller: about how long a block may get; 0: any length */

@@ -2,7 +2,7 @@
 /* Removing random members of a set. It takes a sample and removes those members. If another client has removed some of
  * them in between, it takes a further sample, so no two clients of this node get the same member. */
 #include "base/alloc.h"
-#include "keyspace/keys/open_key.h"
+#include "keyspace/keys/admission.h"
 #include "keyspace/keys/sample.h"
 #include "keyspace/keyspace_change.h"
 #include "keyspace/set/set.h"
@@ -83,6 +83,10 @@ enum err keyspace_set_pop(struct keyspace *k, const struct key_ref *key, const s
     *ret_job = NULL;
     if (err == ERR_OK) err = keyspace_may_write(k);
     if (err != ERR_OK || !set.exists || pop->count == 0) return err;
+    const struct open_key o = key_lock(k, key);
+    err = key_admit_removal(&o, pop->count < (uint64_t)set.value ? pop->count : (uint64_t)set.value);
+    key_unlock(&o);
+    if (err != ERR_OK) return err;
     struct pop *p = mem_alloc(sizeof *p + key->name.len);
     if (!p) return ERR_NOMEM;
     const uint32_t wanted = pop->count < UINT32_MAX ? (uint32_t)pop->count : UINT32_MAX;

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/set/set.h"
 
-#include "keyspace/keys/open_key.h"
+#include "keyspace/keys/admission.h"
 #include "keyspace/keyspace_change.h"
-#include "keyspace/store/keyspace_held.h"
 
 static enum err see_set(const struct open_key *o, struct seen *ret_set)
 {
@@ -32,16 +31,19 @@ enum err keyspace_set_contains(struct keyspace *k, const struct key_ref *key, st
     return err;
 }
 
-static enum err admit_add(const struct open_key *o, struct member_value *members, uint32_t count, uint64_t *commit)
+static struct planned_write plan_member(const void *write, const void *members, uint32_t index)
 {
-    const bool is_full = held_is_full(o->k);
-    for (uint32_t i = 0; i < count; i++) {
+    return (struct planned_write){ KEY_SET, ((const struct member_value *)members)[index].name,
+                                   .creates = ((const struct set_write *)write)->kind == SET_ADD };
+}
+
+static enum err admit(const struct open_key *o, const struct set_write *write, const struct member_value *members,
+                      uint32_t count)
+{
+    for (uint32_t i = 0; i < count && write->kind == SET_ADD; i++) {
         if (members[i].name.len > NAME_BYTES_MAX) return ERR_TOO_LONG;
-        if (!is_full) continue;
-        (void)look_up(o, &members[i], commit);
-        if (!members[i].exists) return ERR_NOMEM;
     }
-    return ERR_OK;
+    return key_admit_members(o, &(struct member_writes){ members, count, plan_member, write });
 }
 
 static enum err write_member(struct open_key *o, const struct set_write *write, struct member_value *member,
@@ -65,7 +67,7 @@ enum err keyspace_set_write(struct keyspace *k, const struct key_ref *key, const
     uint64_t commit = ret_set->commit;
     if (err == ERR_OK) err = keyspace_may_write(k);
     if (err == ERR_OK && sets_ttl && keyspace_deadlines_refused(k) && !keyspace_in_section()) err = ERR_SKEWED;
-    if (err == ERR_OK && adds) err = admit_add(&o, members, count, &commit);
+    if (err == ERR_OK) err = admit(&o, write, members, count);
     for (uint32_t i = 0; i < count && err == ERR_OK; i++) err = write_member(&o, write, &members[i], &commit);
     if (err == ERR_OK && sets_ttl) err = key_set_ttl(&o, (struct ttl_request){ TTL_AFTER, write->ttl_ms });
     key_read(&o, ret_set);
@@ -94,7 +96,9 @@ enum err keyspace_set_move(struct keyspace *k, const struct key_ref *from, const
     if (err == ERR_OK) (void)look_up(&pair.from, member, ret_commit);
     if (err == ERR_OK && member->exists && !(from->db == to->db && bytes_equal(from->name, to->name))) {
         struct member_value added = { .name = member->name };
-        err = write_member(&pair.to, &(struct set_write){ .kind = SET_ADD }, &added, ret_commit);
+        const struct set_write add = { .kind = SET_ADD };
+        err = admit(&pair.to, &add, &added, 1);
+        if (err == ERR_OK) err = write_member(&pair.to, &add, &added, ret_commit);
         if (err == ERR_OK)
             err = write_member(&pair.from, &(struct set_write){ .kind = SET_REMOVE }, member, ret_commit);
         if (err == ERR_OK) err = see_sets(&pair, ret_commit);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Locating, reading and removing ranges of a sorted set. */
 #include "base/alloc.h"
+#include "keyspace/keys/admission.h"
 #include "keyspace/sorted_set/open_set.h"
 #include "keyspace/sorted_set/range_snapshot.h"
 
@@ -273,6 +274,7 @@ enum err keyspace_range_remove(struct keyspace *k, const struct key_ref *key, co
     enum err err = locate(&o, range, &span, &set);
     *ret_commit = set.commit;
     if (err == ERR_OK) err = keyspace_may_write(k);
+    if (err == ERR_OK) err = key_admit_removal(&o, span.count);
     if (err == ERR_OK && span.count > 0) {
         const struct removal r = { snapshot_of(&o, span, range), page, pops };
         err = r.snapshot ? start_removal(&r, &o, ret_commit, &job) : ERR_NOMEM;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reading and writing single members of a sorted set. */
+#include "keyspace/keys/admission.h"
 #include "keyspace/sorted_set/open_set.h"
 #include "keyspace/store/keyspace_held.h"
 
@@ -24,16 +25,11 @@ enum err keyspace_scores_get(struct keyspace *k, const struct key_ref *key, stru
     return err;
 }
 
-static bool creates_member(const struct open_key *o, const struct score_write *write, struct scored_member *members,
-                           uint32_t count)
+static struct planned_write plan_member(const void *context, const void *members, uint32_t index)
 {
-    if (write->kind == CHANGE_DELETE || write->conditions & IF_PRESENT) return false;
-    for (uint32_t i = 0; i < count; i++) {
-        double score;
-        (void)see_member(o, &members[i], &score, &(uint64_t){ 0 });
-        if (!members[i].exists) return true;
-    }
-    return false;
+    const struct score_write *write = context;
+    return (struct planned_write){ KEY_SORTED_SET, ((const struct scored_member *)members)[index].name,
+                                   .creates = write->kind != CHANGE_DELETE && !(write->conditions & IF_PRESENT) };
 }
 
 static enum err admit_write(const struct open_key *o, const struct score_write *write, bool sets_ttl,
@@ -42,7 +38,7 @@ static enum err admit_write(const struct open_key *o, const struct score_write *
     const enum err err = keyspace_may_write(o->k);
     if (err != ERR_OK) return err;
     if (sets_ttl && keyspace_deadlines_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
-    return held_is_full(o->k) && creates_member(o, write, members, count) ? ERR_NOMEM : ERR_OK;
+    return key_admit_members(o, &(struct member_writes){ members, count, plan_member, write });
 }
 
 /* Replaces *score, which is the increment, with the sum. */

@@ -62,7 +62,10 @@ int128 cell_exact_value(const struct cell *c);
  * hash, the name and ret_retired (as in shard_create) used. */
 MUST_USE enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
                                int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired);
-/* The same for one without a cell, which gets that position (position.h). */
+/* These two are for a write that its caller has admitted: neither the memory limit nor a refusal of writes stops it.
+ * The second is for a counter without a cell, which gets that position (position.h). */
+MUST_USE enum err shard_add_admitted(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
+                                     struct reader_view by, struct seen *ret_seen);
 MUST_USE enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,
                                 uint32_t position, int64_t delta, struct reader_view by, struct seen *ret_seen,
                                 void **ret_retired);

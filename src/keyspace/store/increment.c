@@ -14,10 +14,8 @@ enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struc
                        int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
 {
     uint32_t number;
-    enum err err = keyspace_may_write(k);
-    if (err != ERR_OK) return err;
     REQUIRE(shard_own(s) != REPLICA_NONE);
-    err = held_is_full(k) ? ERR_NOMEM : shard_open_reserve(s);
+    enum err err = shard_open_reserve(s);
     if (err == ERR_OK) err = shard_create_own(k, s, hash, name, position, &number, ret_retired);
     if (err != ERR_OK) return err;
     struct cell *c = shard_cell(s, number);
@@ -33,11 +31,11 @@ enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struc
 
 /* An increment that may meet resets and deadlines. */
 static enum err shard_add_slowly(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta,
-                                 struct reader_view by)
+                                 struct reader_view by, bool is_admitted)
 {
     struct seen seen;
     shard_see(k, s, number, by, &seen); /* the value as it is now, should a deadline have passed */
-    if (!seen.exists && held_is_full(k)) return ERR_NOMEM;
+    if (!seen.exists && !is_admitted && held_is_full(k)) return ERR_NOMEM;
     return shard_add_general(k, s, number, by, &(struct add_request){ .delta = delta });
 }
 
@@ -73,12 +71,13 @@ static inline bool shard_is_current(struct shard *s, const struct cell *c, struc
 }
 
 static enum err shard_add_full(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
-                               struct reader_view by, struct seen *ret_seen)
+                               struct reader_view by, bool is_admitted, struct seen *ret_seen)
 {
     const struct cell *c = shard_cell(s, number);
     uint64_t expires_ms;
     const bool is_plain = cell_is_expanded(c) && c->full->is_steady && shard_is_current(s, c, by, &expires_ms);
-    enum err err = is_plain ? shard_add_plainly(k, s, number, delta, own) : shard_add_slowly(k, s, number, delta, by);
+    enum err err =
+        is_plain ? shard_add_plainly(k, s, number, delta, own) : shard_add_slowly(k, s, number, delta, by, is_admitted);
     shard_see(k, s, number, by, ret_seen);
     if (err != ERR_OK) shard_fold(k, s, number);
     return err;
@@ -101,13 +100,13 @@ static inline void shard_set_net(struct keyspace *k, struct shard *s, uint32_t n
 }
 
 static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, uint32_t own,
-                                 struct reader_view by, struct seen *ret_seen)
+                                 struct reader_view by, bool is_admitted, struct seen *ret_seen)
 {
     struct cell *c = shard_cell(s, number);
     uint64_t expires_ms = 0;
     const bool is_additive = cell_is_compact(c) || cell_is_sum(c) || cell_is_steady(c, own);
     if (!is_additive || !shard_is_current(s, c, by, &expires_ms) || FORCE(SPILL))
-        return shard_add_full(k, s, number, delta, own, by, ret_seen);
+        return shard_add_full(k, s, number, delta, own, by, is_admitted, ret_seen);
     int64_t net;
     if (__builtin_add_overflow(c->net, delta, &net)) {
         shard_see(k, s, number, by, ret_seen);
@@ -115,7 +114,7 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
     }
     enum err err = c->open ? ERR_OK : shard_open_reserve(s);
     if (err == ERR_OK && !cell_is_steady(c, own)) err = shard_begin_count(s, number);
-    if (err == ERR_TOO_LONG) return shard_add_full(k, s, number, delta, own, by, ret_seen);
+    if (err == ERR_TOO_LONG) return shard_add_full(k, s, number, delta, own, by, is_admitted, ret_seen);
     if (err != ERR_OK) return err;
     shard_set_net(k, s, number, c, net, ret_seen);
     ret_seen->expires_ms = expires_ms;
@@ -127,12 +126,21 @@ static inline enum err shard_add(struct keyspace *k, struct shard *s, uint32_t n
 enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
                       int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired)
 {
-    if (number == 0) return shard_add_new(k, s, hash, name, 0, delta, by, ret_seen, ret_retired);
     const enum err err = keyspace_may_write(k);
     if (err != ERR_OK) return err;
+    if (number == 0)
+        return held_is_full(k) ? ERR_NOMEM : shard_add_new(k, s, hash, name, 0, delta, by, ret_seen, ret_retired);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     REQUIRE(own != REPLICA_NONE);
-    return shard_add(k, s, number, delta, own, by, ret_seen);
+    return shard_add(k, s, number, delta, own, by, false, ret_seen);
+}
+
+enum err shard_add_admitted(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct reader_view by,
+                            struct seen *ret_seen)
+{
+    const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
+    REQUIRE(own != REPLICA_NONE);
+    return shard_add(k, s, number, delta, own, by, true, ret_seen);
 }
 
 bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen)

@@ -64,3 +64,86 @@ bool held_is_taken(const struct keyspace *k, struct shard *s, uint64_t commit)
     spinlock_give(&s->lock);
     return is_taken;
 }
+
+/* Admitting large writes (write_cost.h) */
+
+void keyspace_cap_memory(struct keyspace *k, memory_probe *probe)
+{
+    atomic_store(&k->held->probe, probe);
+}
+
+bool keyspace_is_capped(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->held->probe, memory_order_relaxed) != NULL;
+}
+
+bool keyspace_can_store(const struct keyspace *k, uint64_t stored_bytes)
+{
+    return stored_bytes <= SMALL_WRITE_STORED_BYTES ||
+           held_is_below_limit(k, stored_bytes + atomic_load(&k->held->job_bytes));
+}
+
+_Thread_local uint64_t thread_reserved_bytes;
+static _Thread_local uint64_t unchecked_bytes; /* small writes share a probe, which is a system call */
+
+/* Under held->lock. */
+static uint64_t reserved_bytes(struct held *held)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        if (held->reserved[i].commit <= held->published) held->reserved[i].bytes = 0;
+    }
+    return held->writing_bytes + held->reserved[0].bytes + held->reserved[1].bytes;
+}
+
+/* If nothing is dirty, the latest commit has taken the write, or it changed nothing. */
+void keyspace_pass_reservation(struct keyspace *k)
+{
+    struct held *held = k->held;
+    spinlock_take(&held->lock);
+    (void)reserved_bytes(held);
+    const uint64_t next = atomic_load(&k->next);
+    const uint64_t commit = atomic_load(&k->dirty) ? next : atomic_load(&k->next) - 1;
+    held->writing_bytes -= thread_reserved_bytes;
+    held->reserved[commit % 2].bytes += thread_reserved_bytes;
+    if (commit > held->reserved[commit % 2].commit) held->reserved[commit % 2].commit = commit;
+    spinlock_give(&held->lock);
+    thread_reserved_bytes = 0;
+}
+
+static bool reserve(struct keyspace *k, uint64_t working_bytes, bool is_covered)
+{
+    struct held *held = k->held;
+    memory_probe *probe = atomic_load_explicit(&held->probe, memory_order_relaxed);
+    if (!probe) return true;
+    working_bytes += unchecked_bytes;
+    unchecked_bytes = working_bytes < SMALL_WRITE_WORKING_BYTES ? working_bytes : 0;
+    if (working_bytes < SMALL_WRITE_WORKING_BYTES) return true;
+    if (!is_covered) keyspace_end_write(k);
+    spinlock_take(&held->lock);
+    const uint64_t others = (is_covered ? 0 : reserved_bytes(held)) + 2 * atomic_load(&held->job_bytes);
+    const bool fits = probe(others + working_bytes);
+    if (fits && !is_covered) {
+        held->writing_bytes += working_bytes;
+        thread_reserved_bytes = working_bytes;
+    }
+    spinlock_give(&held->lock);
+    return fits;
+}
+
+bool keyspace_reserve(struct keyspace *k, uint64_t working_bytes)
+{
+    return reserve(k, working_bytes, false);
+}
+
+bool held_reserve(struct keyspace *k, uint64_t working_bytes)
+{
+    return reserve(k, working_bytes, keyspace_in_section());
+}
+
+void held_note_published(struct keyspace *k, uint64_t commit)
+{
+    if (!keyspace_is_capped(k)) return;
+    spinlock_take(&k->held->lock);
+    k->held->published = commit;
+    spinlock_give(&k->held->lock);
+}

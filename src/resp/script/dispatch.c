@@ -6,6 +6,7 @@
 #include "resp/commands/login.h"
 #include "resp/locking.h"
 #include "resp/script/run.h"
+#include "resp/transaction.h"
 
 struct first_write {
     const struct script_run *run;
@@ -31,10 +32,19 @@ static bool begin_writes(struct script_run *run, const struct request *q)
 {
     struct resp_session *s = run->session;
     struct first_write write = { run, q };
-    const enum err err = run->was_fenced ? ERR_FENCED : command_atomic_begin_writes(&s->context, preflight, &write);
+    enum err err = run->was_fenced ? ERR_FENCED : command_atomic_begin_writes(&s->context, preflight, &write);
+    const bool ignores_limit = run->shebang.allow_oom || transaction_is_running(s);
+    if (err == ERR_OK && !script_is_admitted(s, run->request, q, ignores_limit, &run->budget)) err = ERR_NOMEM;
     run->was_fenced = err == ERR_FENCED;
     run->has_written = succeeded(s, err) && vm_begin_writes();
     return run->has_written;
+}
+
+/* False as in begin_writes. */
+static bool admit_write(struct script_run *run, const struct request *q)
+{
+    if (!run->has_written && !begin_writes(run, q)) return false;
+    return succeeded(run->session, script_write_is_admitted(run->session, q, &run->budget) ? ERR_OK : ERR_NOMEM);
 }
 
 const struct command *script_resolve(const struct request *q)
@@ -101,7 +111,7 @@ void script_dispatch(struct script_run *run, const struct request *q)
     if (error) {
         if (!q->command) report_unsupported_command(s, request_arg(q, 0));
         reply_error(&s->reply, error);
-    } else if (!(c->flags & COMMAND_WRITE) || run->has_written || begin_writes(run, q)) {
+    } else if (!(c->flags & COMMAND_WRITE) || admit_write(run, q)) {
         call_nested(s, q, c);
     }
     s->reply.out = client_out;

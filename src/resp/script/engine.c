@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "command/atomic.h"
 #include "resp/call.h"
+#include "resp/claims.h"
 #include "resp/consistency.h"
 #include "resp/locking.h"
 #include "resp/script/convert.h"
@@ -140,7 +141,8 @@ static void set_array(lua_State *lua, const char *name, const struct request *q,
     lua_setfield(lua, -2, name);
 }
 
-static void begin_run(struct script_run *run, const struct compiled *script)
+/* False if the script has to wait for its keys. */
+static bool begin_run(struct script_run *run, const struct compiled *script)
 {
     struct resp_session *s = run->session;
     run->shebang = script->shebang;
@@ -151,9 +153,12 @@ static void begin_run(struct script_run *run, const struct compiled *script)
     random_init(&run->random, random_u64(s->service->random));
     const lock_set keys =
         script->analysis.is_confined ? request_key_locks(s, run->request, run->request->command) : LOCKS_ALL;
-    if (!s->context.is_atomic) REQUIRE(command_atomic_begin(&s->context, keys, NULL, NULL) == ERR_OK);
+    const bool is_in_transaction = s->context.is_atomic;
+    if (!is_in_transaction) REQUIRE(command_atomic_begin(&s->context, keys, NULL, NULL) == ERR_OK);
+    const bool runs = is_in_transaction || !claims_defer_request(s, run->request, run->request->command);
     vm_set_timeout(s->service->resp->scripting.timeout_ms); /* waiting for the locks used CPU time */
     vm_allow_aborts();
+    return runs;
 }
 
 static void compile_and_call(lua_State *lua, void *context)
@@ -173,7 +178,7 @@ static void compile_and_call(lua_State *lua, void *context)
     set_array(lua, "ARGV", q, keys.end, q->argc);
     lua_rawgeti(lua, LUA_REGISTRYINDEX, e->error_handler);
     lua_rawgeti(lua, LUA_REGISTRYINDEX, script->function);
-    begin_run(&e->run, script);
+    if (!begin_run(&e->run, script)) return;
     const int status = lua_pcall(lua, 0, 1, -2);
     if (status == 0)
         convert_to_reply(lua, &e->run.session->reply, &e->service->resp->tallies, e->run.version);

@@ -4,7 +4,7 @@
 #define QUIPU_RESP_SCRIPT_RUN_H
 
 #include "base/random.h"
-#include "resp/handler.h"
+#include "resp/cost.h"
 #include "resp/script/analysis.h"
 #include "resp/script/source.h"
 #include "resp/script/vm.h"
@@ -16,7 +16,8 @@ struct script_run {
     struct shebang shebang;
     struct script_analysis analysis;
     struct random random;
-    uint8_t version; /* of RESP, for the replies that the script sees */
+    struct script_budget budget; /* once it has written */
+    uint8_t version;             /* of RESP, for the replies that the script sees */
     bool is_read_only, has_written;
     bool is_error_counted;                 /* the error that has ended it is that of a command */
     bool was_fenced;                       /* its first write was refused during a replica ID change */

@@ -290,6 +290,7 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
         note_since(c, http_session_in_body(c->session.http), is_another, &c->body_since_ms);
     }
     key_locks_release(&c->set->options.service);
+    keyspace_end_write(c->set->options.service.keyspace);
     serving_end(c->set->options.serving, c->set->options.worker);
     REQUIRE(ret_result->consumed <= input.len);
     c->set->fed_bytes += ret_result->consumed;

@@ -344,6 +344,7 @@ static enum err connections_open(struct worker *w)
                      .tally = w->tally,
                      .sample = &server->sample,
                      .locks = w->locks.users ? &w->locks : NULL,
+                     .claims = &server->claims,
                      .barriers = &w->barriers,
                      .consistency = server->settings->consistency,
                      .ignores_id_header = server->settings->ignores_id_header,

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* memory: estimating and admitting a request that consists of several writes (keyspace/write_cost.h). */
+#ifndef QUIPU_COMMAND_MEMORY_H
+#define QUIPU_COMMAND_MEMORY_H
+
+#include "command/counter.h"
+
+/* Whether the process has a cap on its memory. */
+static inline bool command_is_capped(const struct command_context *c)
+{
+    return keyspace_is_capped(c->service->keyspace);
+}
+
+/* Whether it has that, or --max-memory. */
+static inline bool command_has_memory_limit(const struct command_context *c)
+{
+    return command_is_capped(c) || keyspace_bytes_limit(c->service->keyspace) > 0;
+}
+
+static inline bool command_can_store(const struct command_context *c, uint64_t stored_bytes)
+{
+    return keyspace_can_store(c->service->keyspace, stored_bytes);
+}
+
+/* Nothing for a key that the user may not write. */
+struct write_cost command_write_cost(const struct command_context *c, struct key key,
+                                     const struct planned_write *write);
+/* Of deleting all keys without waiting for a commit. */
+struct write_cost command_flush_cost(const struct command_context *c);
+
+/* Reserves the working memory. ERR_NOMEM. */
+MUST_USE enum err command_admit(struct command_context *c, struct write_cost cost);
+
+#endif

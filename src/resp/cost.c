@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "resp/cost.h"
+
+#include "base/alloc.h"
+#include "command/memory.h"
+#include "resp/claims.h"
+#include "resp/commands/zadd_options.h"
+#include "resp/locking.h"
+
+#define SKETCH_BYTES_MAX (16u << 10)
+#define FILTER_BITS_PER_ITEM 16u
+#define FILTER_ITEMS_MIN 64u
+
+struct estimate {
+    struct resp_session *session;
+    bool is_exact; /* it looks the keys up; otherwise it assumes that all are new */
+    struct write_cost cost;
+    uint64_t items;
+    uint8_t *filter; /* a bit for each hash of an item, so that repeated writes count once; or NULL */
+    uint64_t filter_bits;
+};
+
+/* --- Estimating --- */
+
+static bool is_repeated(struct estimate *e, uint64_t hash)
+{
+    if (!e->filter) return false;
+    const uint64_t bit = hash % e->filter_bits;
+    const bool was_set = e->filter[bit / 8] >> bit % 8 & 1;
+    e->filter[bit / 8] |= (uint8_t)(1u << bit % 8);
+    return was_set;
+}
+
+/* `variant` tells apart the writes to one key. */
+static void add_item(struct estimate *e, struct bytes name, struct bytes variant, const struct planned_write *write)
+{
+    const struct command_context *c = &e->session->context;
+    e->items++;
+    if (!e->is_exact) {
+        cost_add(&e->cost, cost_of_members(1, 0, name.len + write->member.len + write->text_len));
+        return;
+    }
+    const struct key key = command_key(c, name);
+    const uint64_t hash = command_key_ref(c, key).hash + 3 * command_hash(c, variant) + write->deletes;
+    if (write->copies || !is_repeated(e, hash)) cost_add(&e->cost, command_write_cost(c, key, write));
+}
+
+static size_t bytes_from(const struct request *q, uint32_t first)
+{
+    size_t bytes = 0;
+    for (uint32_t i = first; i < q->argc; i++) bytes += q->spans[i].len;
+    return bytes;
+}
+
+/* The type of the members that its arguments name; KEY_COUNTER if they name none. */
+static enum key_type member_type(const struct command *c)
+{
+    if (command_may_replace(c)) return KEY_COUNTER;
+    if (c->categories & CATEGORY_HASH) return KEY_HASH;
+    return c->categories & CATEGORY_SORTEDSET ? KEY_SORTED_SET : c->categories & CATEGORY_SET ? KEY_SET : KEY_COUNTER;
+}
+
+static void add_members(struct estimate *e, const struct request *q, enum key_type type)
+{
+    const bool creates = q->command->flags & COMMAND_DENYOOM;
+    const uint32_t first = creates && type == KEY_SORTED_SET ? zadd_read_options(q, &(uint32_t){ 0 }) + 1 : 2;
+    for (uint32_t i = first; i < q->argc; i += creates && type != KEY_SET ? 2 : 1) {
+        const size_t text_len = creates && type == KEY_HASH ? request_text_len(q, i + 1) : 0;
+        const struct planned_write write = { type, request_arg(q, i), text_len, .creates = creates };
+        add_item(e, request_arg(q, 1), write.member, &write);
+    }
+}
+
+static size_t key_text_len(const struct request *q, uint32_t index)
+{
+    const struct command *c = q->command;
+    int64_t offset;
+    if (!(c->flags & COMMAND_DENYOOM)) return 0;
+    if (c->handler == text_setrange && bytes_to_int64(request_arg(q, 2), &offset) == ERR_OK)
+        return (offset > 0 && offset <= TEXT_BYTES_MAX ? (size_t)offset : 0) + request_arg(q, 3).len;
+    if (c->categories & CATEGORY_STRING) return request_text_len(q, c->arity > 0 ? q->argc - 1 : index + 1);
+    if (!(c->categories & CATEGORY_HYPERLOGLOG) || index > 1) return 0;
+    return 3 * q->argc < SKETCH_BYTES_MAX && c->key_last == 1 ? 3 * q->argc : SKETCH_BYTES_MAX;
+}
+
+static void add_keys(struct estimate *e, const struct request *q)
+{
+    const struct command *c = q->command;
+    const struct key_range keys = request_keys(q, c);
+    const bool is_record = !(c->categories & (CATEGORY_STRING | CATEGORY_KEYSPACE)); /* it may name a new bucket */
+    const bool removes_range = c->categories & CATEGORY_SORTEDSET && !(c->flags & COMMAND_DENYOOM); /* of any size */
+    for (uint32_t i = keys.first; i < keys.end; i = key_range_next(keys, i)) {
+        const bool is_source = command_only_reads(c, i);
+        const struct planned_write write = {
+            .text_len = key_text_len(q, i),
+            .creates = c->flags & COMMAND_DENYOOM && !is_source,
+            .deletes = command_may_replace(c) && !removes_range,
+            .copies = is_source || (c->key_last == 2 && i == 1 && c->categories & CATEGORY_KEYSPACE),
+        };
+        add_item(e, request_arg(q, i), request_arg(q, is_record ? q->argc - 1 : i), &write);
+    }
+}
+
+/* As if it stored its arguments, which mostly come in pairs. */
+static struct write_cost cost_of_script(const struct request *q)
+{
+    const struct key_range keys = request_keys(q, q->command);
+    const size_t key_len = keys.end > keys.first ? q->spans[keys.first].len : 0;
+    return cost_of_members((q->argc - keys.first) / 2, key_len, bytes_from(q, keys.first));
+}
+
+void estimate_add(struct estimate *e, const struct request *q)
+{
+    const struct command *c = q->command;
+    if (!(c->flags & COMMAND_WRITE)) return;
+    if (member_type(c) == KEY_COUNTER)
+        add_keys(e, q);
+    else
+        add_members(e, q, member_type(c));
+}
+
+/* The second pass is skipped if the first shows that the memory limit cannot matter. */
+static struct write_cost estimate_cost(struct resp_session *s, request_lister *list, const void *requests)
+{
+    struct estimate e = { .session = s };
+    if (!command_has_memory_limit(&s->context)) return e.cost;
+    list(s, requests, &e);
+    if (!command_is_capped(&s->context) && command_can_store(&s->context, e.cost.stored)) return e.cost;
+    e = (struct estimate){ .session = s, .is_exact = true, .filter_bits = e.items * FILTER_BITS_PER_ITEM };
+    if (e.filter_bits >= FILTER_ITEMS_MIN * FILTER_BITS_PER_ITEM) {
+        e.filter = mem_alloc_zero(e.filter_bits / 8, 1);
+        if (!e.filter) mem_forgive(); /* the estimate is then too high */
+    }
+    list(s, requests, &e);
+    mem_free(e.filter);
+    return e.cost;
+}
+
+/* --- Admitting --- */
+
+static bool admit(struct resp_session *s, struct write_cost cost)
+{
+    return command_admit(&s->context, cost) == ERR_OK;
+}
+
+bool requests_are_admitted(struct resp_session *s, request_lister *list, const void *requests)
+{
+    return admit(s, estimate_cost(s, list, requests));
+}
+
+static void list_one(struct resp_session *s, const void *request, struct estimate *e)
+{
+    (void)s;
+    estimate_add(e, request);
+}
+
+bool request_is_admitted(struct resp_session *s, const struct request *q)
+{
+    return requests_are_admitted(s, list_one, q);
+}
+
+bool script_is_admitted(struct resp_session *s, const struct request *script, const struct request *first_write,
+                        bool ignores_limit, struct script_budget *ret_budget)
+{
+    *ret_budget = (struct script_budget){ 0 };
+    if (!command_has_memory_limit(&s->context)) return true;
+    const struct write_cost first = estimate_cost(s, list_one, first_write);
+    struct write_cost cost = cost_of_script(script);
+    const bool stores_arguments = !command_can_store(&s->context, cost.stored) &&
+                                  !(first_write->command->categories & CATEGORY_HYPERLOGLOG) &&
+                                  request_would_create(s, first_write);
+    if (!stores_arguments) cost.stored = first.stored;
+    if (ignores_limit) cost.stored = 0;
+    if (first.working > cost.working) cost.working = first.working;
+    ret_budget->bytes = (int64_t)cost.working;
+    return admit(s, cost);
+}
+
+bool script_write_is_admitted(struct resp_session *s, const struct request *q, struct script_budget *budget)
+{
+    const struct service *service = s->service;
+    if (!command_is_capped(&s->context)) return true;
+    const struct write_cost cost =
+        command_scope(q->command) == SCOPE_ALL ? command_flush_cost(&s->context) : estimate_cost(s, list_one, q);
+    const int64_t left = budget->bytes - (int64_t)cost.working;
+    if (-left < SMALL_WRITE_WORKING_BYTES) {
+        budget->bytes = left;
+        return true;
+    }
+    if (service->ops->commit) service->ops->commit(service->server); /* that frees the earlier writes' memory */
+    if (!admit(s, (struct write_cost){ .working = (uint64_t)-left })) return false;
+    budget->bytes = 0;
+    return true;
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cost: admitting the memory of requests that the keyspace does not see as one write: a transaction, a script, and a
+ * DEL of many keys (keyspace/write_cost.h). Private to resp. */
+#ifndef QUIPU_RESP_COST_H
+#define QUIPU_RESP_COST_H
+
+#include "resp/handler.h"
+
+struct estimate;
+/* Calls estimate_add for each request, with the database selected that it will use. It may be called twice. */
+typedef void request_lister(struct resp_session *s, const void *requests, struct estimate *estimate);
+void estimate_add(struct estimate *estimate, const struct request *q);
+
+/* Whether there is memory for all of them. If so, it is reserved. */
+bool requests_are_admitted(struct resp_session *s, request_lister *list, const void *requests);
+bool request_is_admitted(struct resp_session *s, const struct request *q);
+
+/* What a script writes is not known in advance. So its first write answers for the script's arguments too, and under
+ * a cap each later one is admitted by itself. */
+struct script_budget {
+    int64_t bytes; /* of working memory that is reserved and not used yet; negative: used, and not reserved yet */
+};
+bool script_is_admitted(struct resp_session *s, const struct request *script, const struct request *first_write,
+                        bool ignores_limit, struct script_budget *ret_budget);
+bool script_write_is_admitted(struct resp_session *s, const struct request *q, struct script_budget *budget);
+
+#endif
