@@ -55,6 +55,7 @@
     X(READ_GROWS, "7: a grow-only counter shown is never shown smaller")                                               \
     X(IDS_BOUNDED, "9: replica ids are bounded")                                                                       \
     X(MEMORY_BOUNDED, "10: memory for peers is bounded")                                                               \
+    X(MEMORY_LEVELS_OFF, "10: short-lived keys take bounded memory while a fault persists")                            \
     X(NOTHING_LEFT, "10: when all is deleted nothing is left of any counter")                                          \
     X(CONTROL_CONSTANT, "10: control traffic at rest is constant")                                                     \
     X(CONVERGED, "liveness: healed nodes agree in bounded time")                                                       \

@@ -2,6 +2,7 @@
 #include "sim/application/application.h"
 
 #include "sim/application/cluster.h"
+#include "sim/application/crash_loop.h"
 #include "sim/application/workloads.h"
 #include "sim/dump.h"
 #include "sim/world/faults.h"
@@ -91,6 +92,15 @@ static void short_stalls(struct application *a)
     }
 }
 
+static void crash_loop(struct application *a)
+{
+    struct sim *s = a->run.sim;
+    struct crash_loop loop = crash_loop_draw(&a->run, draw(a, s->options.nodes));
+    const uint64_t end_ms = sim_now_ms(s) + 10000 + draw(a, 20000);
+    while (sim_now_ms(s) < end_ms) sim_run_ms(s, crash_loop_step(s, &loop));
+    sim_run_ms(s, TICK_MS - sim_now_ms(s) % TICK_MS);
+}
+
 static void expect_memory_freed(struct sim *s)
 {
     s->tally->checks[CHECK_NOTHING_LEFT]++;
@@ -134,7 +144,10 @@ void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
     for (uint32_t rounds = 1 + draw(&a, 3); rounds > 0; rounds--) {
         short_stalls(&a);
         forces_begin(&a.run);
-        (draw(&a, 2) == 0 ? outage : random_faults)(&a);
+        if (kinds & WORKLOADS_CRASH_LOOPS)
+            crash_loop(&a);
+        else
+            (draw(&a, 2) == 0 ? outage : random_faults)(&a);
         run_heal(&a.run);
         run_ticks(&a.run, 0, 3000);
         forces_end();

@@ -25,6 +25,8 @@ typedef uint32_t workload_set;
 #define WORKLOADS_ALL ((1u << WORKLOAD_COUNT) - 1)
 /* With this bit, keys hold decimals or are sorted sets, sets, HyperLogLogs or hashes of text. */
 #define WORKLOADS_TYPED (1u << WORKLOAD_COUNT)
+/* With this bit, the only fault is a node that keeps restarting. */
+#define WORKLOADS_CRASH_LOOPS (2u << WORKLOAD_COUNT)
 
 /* Ends the process with an explanation when a check fails. */
 void application_run(uint64_t seed, workload_set kinds, struct tally *tally);

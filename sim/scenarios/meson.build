@@ -5,6 +5,7 @@ sim_sources += files(
   'stories_application.c',
   'stories_barrier.c',
   'stories_cluster.c',
+  'stories_crash_loop.c',
   'stories_damage.c',
   'stories_hash.c',
   'stories_ids.c',

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/scenarios/scenarios.h"
 
+#include "sim/application/crash_loop.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
 #include "sim/meters/renaming.h"
@@ -129,6 +130,11 @@ static const struct scenario scenarios[] = {
     { "SIM-50o", "a reset holds for the second of two excused members", story_reset_between_two_outages },
     { "SIM-50p", "WAIT counts a peer only once it has removed what was collected", story_wait_for_a_collected_delete },
     { "SIM-50q", "a node leaves only once a peer has removed what it collected", story_leave_after_a_collected_delete },
+    { "SIM-50r", "a member that keeps restarting holds no memory back", story_memory_in_a_crash_loop },
+    { "SIM-50s", "... for random up and down times", crash_loop_run },
+    { "SIM-50t", "... and applications read what they expect, also on that member",
+      story_applications_in_a_crash_loop },
+    { "SIM-50u", "the clients of a member on probation read what they would otherwise", story_clients_on_probation },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
       story_corruption_destroys_a_delete },
     { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", story_last_copy_returns },

@@ -96,6 +96,11 @@ void story_reset_again_in_an_outage(uint64_t seed, struct tally *tally);
 void story_collected_on_the_other_side(uint64_t seed, struct tally *tally);
 void story_random_outages(uint64_t seed, struct tally *tally);
 
+/* stories_crash_loop.c */
+void story_memory_in_a_crash_loop(uint64_t seed, struct tally *tally);
+void story_clients_on_probation(uint64_t seed, struct tally *tally);
+void story_applications_in_a_crash_loop(uint64_t seed, struct tally *tally);
+
 /* stories_hash.c */
 void story_hash_extended_by_an_excused_member(uint64_t seed, struct tally *tally);
 void story_scoped_names(uint64_t seed, struct tally *tally);

@@ -371,11 +371,11 @@ static uint64_t next_tick_ms(const struct node *n)
 {
     uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->heartbeat_ms;
     if (n->tidy.hurries || n->retire.is_scanning) return n->now_ms + TIDY_TICK_MS;
-    if (n->scripts.waiters.len > 0 || n->queries.first) return soon;
+    if (n->scripts.waiters.len > 0 || n->queries.first || n->outage.is_hurried) return soon;
     if (!n->ready || initial_sync_blocks(n) || n->stopping || n->orders.count > 0 || n->tidy.more) return soon;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || l->members_told != n->members.told_as) return soon;
+        if (!outage_is_present(n, l) || l->members_told != n->members.told_as) return soon;
         if (l->ping_ms + n->heartbeat_ms < at) at = l->ping_ms + n->heartbeat_ms;
     }
     return at > soon ? at : soon;

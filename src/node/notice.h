@@ -39,7 +39,8 @@
     X(GUESSED, ERROR)     /* ... and of so many replicas nothing says any more which boots wrote what is kept */       \
     X(RECONCILED, INFO)   /* entries were removed that this peer had collected */                                      \
     X(EXCUSED, WARN)      /* garbage collection continues without this member */                                       \
-    X(AWAITED, INFO)      /* ... and includes it again */                                                              \
+    X(PROBATION, WARN)    /* it keeps restarting; number: how long it gets no entries, in ms */                        \
+    X(AWAITED, INFO)      /* garbage collection includes it again */                                                   \
     X(ROTATED, INFO)      /* a running node takes a new replica id; detail: which */                                   \
     X(FORMAT_UPGRADED, INFO)                                                                                           \
     X(SNAPSHOT_FAILED, ERROR)                                                                                          \

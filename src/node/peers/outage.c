@@ -7,6 +7,8 @@
 
 /* Covers the error in what heartbeats tell of the peers' clocks. */
 #define CONTACT_MARGIN_MS 2000u
+#define PROGRESS_ROUNDS 3u
+#define PROBATION_MS_MAX (READY_AFTER_MS / 2) /* the member must not report ready without its peers' entries */
 #define MARKER_TAG "absence"
 #define MARKER_TAG_BYTES (sizeof MARKER_TAG - 1)
 
@@ -67,14 +69,22 @@ static void end_absence(struct node *n, struct absence *a)
     a->is_absent = a->is_overdue = a->is_excused = a->is_verified = false;
 }
 
-void outage_link_up(struct node *n, const struct peer_link *l)
+/* Should the member join again, it has a whole grace period. */
+static void end_membership(struct node *n, struct absence *a)
 {
-    end_absence(n, &n->members.members[l->member].absence);
+    end_absence(n, a);
+    a->overdue_at_ms = a->brief_nonce = 0;
+}
+
+bool outage_is_present(const struct node *n, const struct peer_link *l)
+{
+    return l->stage == LINK_TALKING && n->members.members[l->member].absence.probation_link != l->id;
 }
 
 bool outage_holds_link(const struct node *n, const struct peer_link *l)
 {
-    return l->stage == LINK_TALKING && n->commits.synced < n->members.members[l->member].absence.ended_append;
+    if (l->stage != LINK_TALKING) return false;
+    return !outage_is_present(n, l) || n->commits.synced < n->members.members[l->member].absence.ended_append;
 }
 
 /* What is left of the grace period of an absence that began before this process. */
@@ -88,11 +98,8 @@ static void track(struct node *n, struct member *m, uint64_t clock_ms)
 {
     struct absence *a = &m->absence;
     if (!a->is_absent) note_contact(a, clock_ms);
-    if (m->link != 0) return;
-    if (!a->is_absent) {
-        a->is_absent = n->members_changed = true;
-        a->overdue_at_ms = n->now_ms + n->outage.grace_ms;
-    }
+    if (m->link != 0 && m->link != a->probation_link) return;
+    if (!a->is_absent) a->is_absent = n->members_changed = true;
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + remaining_grace_ms(n, a, clock_ms);
     const bool is_finalized = replicas_trail(n->replicas, n->own)->firm > n->boot_start;
     if (!a->is_verified && (m->checked || is_finalized || n->has_new_id)) a->is_verified = n->members_changed = true;
@@ -115,7 +122,7 @@ static void excuse_overdue(struct node *n)
     bool has_new_peer = false;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+        if (!outage_is_present(n, l)) continue;
         peers++;
         has_new_peer |= n->now_ms - l->talking_ms < n->members.peer_timeout_ms;
         for (uint32_t k = 0; k < l->outage.overdue_count; k++)
@@ -144,6 +151,66 @@ static void count_excusals(struct node *n)
     n->outage.excusal = awaits_return ? n->outage.excusals : 0;
 }
 
+/* --- Progress and probation --- */
+
+/* Leaves the member time to catch up before its clients stop waiting. */
+static uint64_t probation_ms(const struct node *n)
+{
+    const uint64_t ms = (uint64_t)(CATCH_UP_TIMEOUTS - 2) * n->barrier.timeout_ms;
+    return ms < PROBATION_MS_MAX ? ms : PROBATION_MS_MAX;
+}
+
+static void admit(struct node *n, struct peer_link *l)
+{
+    struct absence *a = &n->members.members[l->member].absence;
+    a->probation_link = 0;
+    a->brief_nonce = n->now_ms < l->talking_ms + probation_ms(n) ? l->nonce : 0;
+    l->outage.awaited_seq = replicas_known(n->replicas, n->own)->durable;
+    end_absence(n, a);
+}
+
+void outage_link_up(struct node *n, struct peer_link *l)
+{
+    struct member *m = &n->members.members[l->member];
+    struct absence *a = &m->absence;
+    if (n->outage.grace_ms == 0) return;
+    if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + n->outage.grace_ms; /* it may replace a silent link */
+    const bool has_crashed_early = a->brief_nonce != 0 && a->brief_nonce != l->nonce;
+    n->tick_at_ms = n->now_ms;
+    if (!has_crashed_early || n->now_ms < a->overdue_at_ms || !n->tidies) {
+        admit(n, l);
+        return;
+    }
+    a->probation_link = l->id;
+    node_notice(n, NOTICE_PROBATION, m->name, probation_ms(n), "");
+}
+
+/* It serves no purpose unless the member is excused, but the peers' reports may take a moment. */
+static void continue_probation(struct node *n, struct peer_link *l)
+{
+    const struct absence *a = &n->members.members[l->member].absence;
+    const uint64_t length_ms = a->is_excused ? probation_ms(n) : probation_ms(n) / 4;
+    if (l->heard_ms < l->talking_ms + length_ms && !barrier_is_awaited(&l->barrier)) {
+        if (node_may_answer(l)) heartbeat_send(n, l); /* its clients wait only while it hears this node */
+        return;
+    }
+    admit(n, l);
+    if (l->is_greeted && l->options & OPTION_TIDY) horizons_send(n, l); /* they have risen since the greeting */
+}
+
+static void track_progress(struct node *n, struct peer_link *l)
+{
+    struct member *m = &n->members.members[l->member];
+    struct outage_link *link = &l->outage;
+    if (l->heard_ms >= l->talking_ms + probation_ms(n)) m->absence.brief_nonce = 0;
+    n->outage.is_hurried |= n->now_ms < l->talking_ms + probation_ms(n);
+    if (link->caught_up_ms == 0 && m->checked && m->confirmed >= link->awaited_seq && resync_peer_is_current(n, l))
+        link->caught_up_ms = n->now_ms;
+    const uint64_t round_ms = n->heartbeat_ms > CUT_MS ? n->heartbeat_ms : CUT_MS;
+    if (link->caught_up_ms > 0 && l->heard_ms >= link->caught_up_ms + PROGRESS_ROUNDS * round_ms)
+        m->absence.overdue_at_ms = 0;
+}
+
 void outage_step(struct node *n)
 {
     if (n->outage.grace_ms == 0) return;
@@ -153,7 +220,15 @@ void outage_step(struct node *n)
         if (member_counts(m))
             track(n, m, clock_ms);
         else
-            end_absence(n, &m->absence);
+            end_membership(n, &m->absence);
+    }
+    n->outage.is_hurried = false;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        if (outage_is_present(n, l))
+            track_progress(n, l);
+        else if (l->stage == LINK_TALKING)
+            continue_probation(n, l);
     }
     excuse_overdue(n);
     count_excusals(n);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* outage: which absent members garbage collection and finalization no longer wait for (docs/internals/OUTAGES.md).
  *
- *  (1) A node reports a member as overdue once it has had no link to it for the grace period. The member is excused
- *      while this node and all its connected peers report it. It remains a member and is still dialled.
+ *  (1) A member's grace period starts when its link ends, and only progress ends it: the member has caught up, and has
+ *      then stayed for a few rounds of GC. After that period, a node reports the member as overdue whenever it has no
+ *      link that gets entries. The member is excused while this node and all its peers with such a link report it. It
+ *      remains a member and is still dialled.
  *  (2) A member has seen no TTL whose timestamp is later than its contact time. Reports carry that time, and nodes
  *      keep the maximum.
  *  (3) The members record holds the absences. After a start, a member without one counts as just contacted. So a
@@ -10,7 +12,11 @@
  *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
  *      verified member may be skipped (finalize.h).
  *  (5) An excusal is new if the member may have received entries since the previous one: it has returned, or its
- *      contact time has risen. GC then pins the resets that it may have (keyspace/merge/gc_outage.h). */
+ *      contact time has risen. GC then pins the resets that it may have (keyspace/merge/gc_outage.h).
+ *  (6) Whatever a member receives has to be kept for it, until GC has run with it. So if its last link was too brief
+ *      for that, a member that restarts after its grace period is on probation: it gets no entries, and counts as
+ *      absent, until the link has lasted long enough. Meanwhile its own entries are accepted, and its clients wait
+ *      (replication/catch_up.h). A barrier for one of them ends the probation, as does a peer that awaits it. */
 #ifndef QUIPU_NODE_OUTAGE_H
 #define QUIPU_NODE_OUTAGE_H
 
@@ -24,12 +30,15 @@ struct outage {
     uint64_t version;  /* of this node's report */
     uint64_t excusals; /* (5): how many there have been */
     uint64_t excusal;  /* the same, or 0 if all those members have returned */
+    bool is_hurried;   /* (6): a link is new, so GC runs more often, to be done before it could count as long enough */
 };
 
 struct outage_link {
     uint32_t *overdue; /* the peer's report, as member indexes */
     uint32_t overdue_count;
     uint64_t version_sent;
+    uint64_t awaited_seq;  /* (1): this node's last entry when the link began to get entries */
+    uint64_t caught_up_ms; /* (1): when the peer had that, and held nothing that is collected here; 0: not yet */
 };
 
 struct member;
@@ -41,8 +50,10 @@ void outage_step(struct node *n);
 /* The latest contact time of an excused member; 0 if none is excused. */
 uint64_t outage_contact_ms(const struct node *n);
 
-void outage_link_up(struct node *n, const struct peer_link *l);
-/* Rule (3): nothing but control frames may be sent on the link yet. */
+void outage_link_up(struct node *n, struct peer_link *l);
+/* Whether the link is established and not on probation. GC takes account of no other. */
+bool outage_is_present(const struct node *n, const struct peer_link *l);
+/* Rules (3) and (6): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
 /* Sends the report if it has changed. Call before stability watermarks are sent, which are judged by it. */
 void outage_send(struct node *n, struct peer_link *l);

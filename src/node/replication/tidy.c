@@ -5,7 +5,6 @@
 #include "keyspace/merge/keyspace_tidy.h"
 #include "node/internal.h"
 
-#define CUT_MS 500u
 #define TIDY_MS 100u
 #define TIDY_CELLS 4096u    /* a few milliseconds */
 #define CLAIMS_PER_MS 5000u /* to look through those of a large cluster takes time as well */
@@ -29,7 +28,7 @@ static bool all_are_here(const struct node *n)
     }
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+        if (!outage_is_present(n, l)) continue;
         const struct member *m = &n->members.members[l->member];
         here += member_counts(m) && m->link == l->id && m->checked && l->digest.heard_whole && l->options & OPTION_TIDY;
     }
@@ -42,7 +41,7 @@ static uint64_t members_here(const struct node *n)
     uint64_t sum = n->nonce; /* these are random */
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage == LINK_TALKING && n->members.members[l->member].link == l->id) sum += l->nonce;
+        if (outage_is_present(n, l) && n->members.members[l->member].link == l->id) sum += l->nonce;
     }
     return sum;
 }
@@ -77,6 +76,7 @@ static uint64_t stable_of(const struct node *n, uint32_t replica, bool *ret_is_a
     const struct known *known = replicas_known(n->replicas, replica);
     const struct trail *trail = replicas_trail(n->replicas, replica);
     struct peer_link *owner = link_of_owner(n, replica);
+    if (owner && !outage_is_present(n, owner)) owner = NULL;
     const bool is_alive = replica == n->own || owner;
     uint64_t stable = firm_to(trail, trail->firm);
     if (owner) {
@@ -88,7 +88,7 @@ static uint64_t stable_of(const struct node *n, uint32_t replica, bool *ret_is_a
     if (stable > known->durable) stable = known->durable;
     if (stable > known->complete) stable = known->complete;
     for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage != LINK_TALKING) continue;
+        if (!outage_is_present(n, n->links[i])) continue;
         const struct claim claim = digest_claim(&n->links[i]->digest, replica);
         const uint64_t firm = firm_to(trail, claim.firm);
         if (claim.durable < stable) stable = claim.durable;
@@ -208,7 +208,7 @@ void tidy_synced(struct node *n)
 static void cut_begin(struct node *n)
 {
     if (n->now_ms < n->tidy.cut_at_ms || n->tidy.cut.append != 0) return;
-    n->tidy.cut_at_ms = n->now_ms + CUT_MS;
+    n->tidy.cut_at_ms = n->now_ms + (n->outage.is_hurried ? TIDY_MS : CUT_MS);
     own_spread(n);
     n->tidy.cut.is_due = true;
     if (n->commits.count > 0 || keyspace_is_dirty(n->keyspace)) return; /* the next append makes it */
@@ -290,7 +290,7 @@ bool tidy_find_spread(struct node *n, struct spread *spread)
     spread->past_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+        if (!outage_is_present(n, l)) continue;
         cuts_reach(n, l);
         if (l->cuts.settled < spread->settled) spread->settled = l->cuts.settled;
         if (l->cuts.past_ms < spread->past_ms) spread->past_ms = l->cuts.past_ms;

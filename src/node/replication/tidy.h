@@ -16,6 +16,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define CUT_MS 500u
+
 /* What this node knew when an append began, for all peers. */
 struct known_cut {
     uint64_t append; /* not told before that is on disk; 0: there is none */

@@ -36,6 +36,15 @@ void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only)
 
 /* --- Comparing --- */
 
+/* The peers' GC waits for this (resync_awaits_peer). */
+static void announce_complete(struct node *n, uint32_t replica)
+{
+    horizon_publish(n, replica);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->digest.heard_whole) checkpoint_send(n, n->links[i], replica);
+    }
+}
+
 static void raise_complete(struct node *n, uint32_t replica, uint64_t complete)
 {
     const struct known *known = replicas_known(n->replicas, replica);
@@ -43,7 +52,7 @@ static void raise_complete(struct node *n, uint32_t replica, uint64_t complete)
     if (complete <= known->complete) return;
     replicas_raise_complete(n->replicas, replica, complete);
     n->resync.is_unsaved = true;
-    if (was_partial && !known_is_partial(known)) horizon_publish(n, replica);
+    if (was_partial && !known_is_partial(known)) announce_complete(n, replica);
 }
 
 static void note_mismatch(struct node *n, struct peer_link *l, uint32_t replica, const struct checkpoint *theirs)
@@ -140,7 +149,7 @@ void checkpoint_block_merged(struct node *n, const struct incoming *item)
     const bool was_partial = known_is_partial(known), omits_nothing = head->count == head->to - head->from;
     if (omits_nothing && head->from <= known->complete) replicas_raise_complete(n->replicas, item->replica, head->to);
     if (!n->started) return;
-    if (was_partial && !known_is_partial(known)) horizon_publish(n, item->replica);
+    if (was_partial && !known_is_partial(known)) announce_complete(n, item->replica);
     struct waiting_checkpoint *waiting = n->syncs[item->replica].waiting;
     while (waiting[0].link != 0 && waiting[0].checkpoint.known <= known->known) {
         struct peer_link *l = link_find(n, waiting[0].link);

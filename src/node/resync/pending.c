@@ -51,13 +51,18 @@ static bool has_reached_horizons(const struct node *n, const struct peer_link *l
     return true;
 }
 
+bool resync_peer_is_current(const struct node *n, const struct peer_link *l)
+{
+    return !(l->options & OPTION_TIDY) || l->resync.is_peer_current || has_reached_horizons(n, l);
+}
+
 /* A peer stays current while GC raises the horizons, since GC drops only tombstones that the peer has. */
 bool resync_awaits_peer(struct node *n)
 {
     bool awaits = false;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || l->resync.is_peer_current) continue;
+        if (!outage_is_present(n, l) || l->resync.is_peer_current) continue;
         l->resync.is_peer_current = n->resync.run.append == 0 && has_reached_horizons(n, l);
         awaits |= !l->resync.is_peer_current;
     }

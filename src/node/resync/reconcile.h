@@ -65,6 +65,8 @@ bool resync_is_pending(const struct node *n);
 /* Whether the peer may still hold entries of the replica that this node has collected. It lacks their deletion then,
  * whatever its version vector says. A peer reports that before it confirms any entry. */
 bool resync_peer_is_stale(const struct node *n, const struct peer_link *l, uint32_t replica);
+/* Whether the peer has removed all that is collected here, or takes no part in GC. */
+bool resync_peer_is_current(const struct node *n, const struct peer_link *l);
 /* Whether a connected peer may still hold entries that are gone here. The resets that clear them must stay until it
  * does not. */
 bool resync_awaits_peer(struct node *n);

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A member that keeps restarting (docs/internals/OUTAGES.md). */
+#include "node/internal.h"
+#include "sim/application/application.h"
+#include "sim/application/crash_loop.h"
+#include "sim/application/memory.h"
+#include "sim/scenarios/stories_outage.h"
+#include "sim/world/world.h"
+
+static void expect_bounded(uint32_t up_ms, uint32_t down_ms, uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_story_begin(3, seed, tally);
+    s->options.unchecked = true; /* the other oracles do not know these commands */
+    struct client c = { .sim = s, .nodes_count = 3 };
+    struct crash_loop loop = { .node = 2, .crash = sim_kill, .up_ms = up_ms, .down_ms = down_ms };
+    memory_expect_bounded(&c, &(struct lasting_fault){ crash_loop_step, &loop, .failing_nodes = 1u << loop.node });
+    story_end(s);
+}
+
+void story_memory_in_a_crash_loop(uint64_t seed, struct tally *tally)
+{
+    expect_bounded(500, 5000, seed, tally);
+    expect_bounded(300, 100, seed, tally); /* garbage has to be collected while the member is connected */
+    expect_bounded(2000, 5000, seed, tally);
+}
+
+/* Node 2 returns from an outage, catches up, and crashes again at once. */
+static struct sim *crash_after_an_outage(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_story_begin(3, seed, tally);
+    sim_kill(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    sim_start(s, 2);
+    sim_run_ms(s, 300);
+    sim_kill(s, 2);
+    sim_run_ms(s, 1000);
+    return s;
+}
+
+static void wait_for_missed_writes(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = crash_after_an_outage(seed, tally);
+    story_add(s, 0, "k", 5);
+    sim_run_ms(s, 100);
+    sim_start(s, 2);
+    const uint64_t started_ms = sim_now_ms(s);
+    while (sim_node(s, 2)->catch_up.state == CATCH_UP_BLOCKING) sim_run_ms(s, 1);
+    story_expect(s, sim_now_ms(s) - started_ms > 1000, "the member is on probation");
+    story_expect(s, sim_value(s, 2, "k") == 5, "its clients wait until it has caught up");
+    sim_run_ms(s, GRACE_MS);
+    const uint32_t excusals = sim_notices(s, 0, NOTICE_EXCUSED);
+    sim_kill(s, 2);
+    sim_run_ms(s, GRACE_MS - 1000);
+    story_expect(s, sim_notices(s, 0, NOTICE_EXCUSED) == excusals, "after progress it has a whole grace period again");
+    story_end(s);
+}
+
+/* It has missed nothing, so it serves clients during its probation. */
+static void read_fresh(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = crash_after_an_outage(seed, tally);
+    sim_start(s, 2);
+    sim_run_ms(s, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
+    story_add(s, 0, "k", 5);
+    sim_run_ms(s, 50);
+    story_expect(s, sim_value(s, 2, "k") == 0, "the member is on probation");
+    const uint64_t round = oracle_barrier_request(s, 2);
+    sim_run_ms(s, BARRIER_TIMEOUT_MS_DEFAULT);
+    story_expect(s, barrier_is_complete(node_barrier_rounds(sim_node(s, 2)), round) && sim_value(s, 2, "k") == 5,
+                 "a read barrier ends the probation");
+    story_end(s);
+}
+
+void story_clients_on_probation(uint64_t seed, struct tally *tally)
+{
+    wait_for_missed_writes(seed, tally);
+    read_fresh(seed, tally);
+}
+
+void story_applications_in_a_crash_loop(uint64_t seed, struct tally *tally)
+{
+    application_run(seed, WORKLOADS_ALL | WORKLOADS_CRASH_LOOPS | (seed / 16 % 2 ? WORKLOADS_TYPED : 0), tally);
+}
