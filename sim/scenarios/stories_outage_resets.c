@@ -168,6 +168,7 @@ void story_leave_after_a_collected_delete(uint64_t seed, struct tally *tally)
 {
     struct sim *s = outage_story_begin(3, seed, tally);
     (void)delete_and_collect_alone(s, MANY_KEYS);
+    s->options.link_bytes_per_ms = 200; /* so that the peers take seconds to reconcile */
     const uint64_t peers_up = sim_notices(s, 0, NOTICE_PEER_UP);
     sim_mend_all(s);
     while (sim_notices(s, 0, NOTICE_PEER_UP) == peers_up) sim_run_ms(s, 1);
