@@ -30,7 +30,7 @@ struct outage {
     uint64_t version;  /* of this node's report */
     uint64_t excusals; /* (5): how many there have been */
     uint64_t excusal;  /* the same, or 0 if all those members have returned */
-    bool is_hurried;   /* (6): a link is new, so GC runs more often, to be done before it could count as long enough */
+    bool is_hurried;   /* (6): GC runs more often while a link is new, so that a few rounds fit */
 };
 
 struct outage_link {
