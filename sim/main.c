@@ -4,6 +4,7 @@
  * Each process takes every nth seed. What it counted, and which seed it is at, lie in memory shared with the parent, so
  * that a crash in the core names its seed as well. */
 #include "sim/application/application.h"
+#include "sim/application/bad_link_run.h"
 #include "sim/application/crash_loop.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
@@ -78,6 +79,8 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
     if (a->nodes + a->length_s + a->with_count > 0) return tally->trace;
     if (application_has_seed(seed)) application_run(seed, WORKLOADS_ALL, tally);
     if (application_has_typed_seed(seed)) application_run(seed, WORKLOADS_ALL | WORKLOADS_TYPED, tally);
+    if (bad_link_has_seed(seed)) bad_link_run(seed, tally);
+    if (bad_link_has_seed(seed)) bad_link_run_applications(seed, tally);
     if (crash_loop_has_seed(seed)) crash_loop_run(seed, tally);
     if (crash_loop_has_seed(seed)) story_applications_in_a_crash_loop(seed, tally);
     if (types_has_seed(seed)) types_run(seed, ROUNDS_OF_ANY_KIND, tally);

@@ -5,6 +5,7 @@
 #include "sim/application/crash_loop.h"
 #include "sim/application/workloads.h"
 #include "sim/dump.h"
+#include "sim/world/bad_link.h"
 #include "sim/world/faults.h"
 #include "sim/world/lives.h"
 #include "sim/world/world.h"
@@ -101,6 +102,18 @@ static void crash_loop(struct application *a)
     sim_run_ms(s, TICK_MS - sim_now_ms(s) % TICK_MS);
 }
 
+static void fail_link(struct application *a)
+{
+    struct sim *s = a->run.sim;
+    struct bad_link link = bad_link_draw(s);
+    bad_link_begin(s, &link);
+    for (uint32_t ticks = (5000 + draw(a, 20000)) / TICK_MS; ticks > 0; ticks--) {
+        sim_run_ms(s, TICK_MS);
+        bad_link_step(s, &link);
+    }
+    bad_link_end(s, &link);
+}
+
 static void expect_memory_freed(struct sim *s)
 {
     s->tally->checks[CHECK_NOTHING_LEFT]++;
@@ -146,6 +159,8 @@ void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
         forces_begin(&a.run);
         if (kinds & WORKLOADS_CRASH_LOOPS)
             crash_loop(&a);
+        else if (kinds & WORKLOADS_BAD_LINKS)
+            fail_link(&a);
         else
             (draw(&a, 2) == 0 ? outage : random_faults)(&a);
         run_heal(&a.run);

@@ -27,6 +27,8 @@ typedef uint32_t workload_set;
 #define WORKLOADS_TYPED (1u << WORKLOAD_COUNT)
 /* With this bit, the only fault is a node that keeps restarting. */
 #define WORKLOADS_CRASH_LOOPS (2u << WORKLOAD_COUNT)
+/* With this bit, it is one bad link. */
+#define WORKLOADS_BAD_LINKS (4u << WORKLOAD_COUNT)
 
 /* Ends the process with an explanation when a check fails. */
 void application_run(uint64_t seed, workload_set kinds, struct tally *tally);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 sim_sources += files(
   'application.c',
+  'bad_link_run.c',
   'client.c',
   'cluster.c',
   'crash_loop.c',

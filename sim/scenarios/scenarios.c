@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/scenarios/scenarios.h"
 
+#include "sim/application/bad_link_run.h"
 #include "sim/application/crash_loop.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
@@ -110,6 +111,8 @@ static const struct scenario scenarios[] = {
     { "SIM-42c", "a relay holds at most a window of a backlog", story_relay_memory_is_bounded },
     { "SIM-42d", "another member takes over from a failed relay", story_relay_fails },
     { "SIM-42e", "a good link is kept through a stall and a long transfer", story_good_link_is_kept },
+    { "SIM-42f", "memory levels off while one link stays bad", bad_link_run },
+    { "SIM-42g", "applications read what they expect meanwhile", bad_link_run_applications },
     { "SIM-50", "both sides of a partition free memory, also after a restart and a join",
       story_collection_in_a_partition },
     { "SIM-50b", "a TTL that the excused member extended is not collected", story_extension_by_an_excused_member },
