@@ -280,7 +280,7 @@ GC_MUTANTS = (
         "returning_member_not_awaited",
         "GC waits until a returning member has removed what was collected without it",
         "src/node/resync/pending.c",
-        "if (!outage_is_present(n, l) || l->resync.is_peer_current) continue;",
+        "if (!link_is_present(n, l) || l->resync.is_peer_current) continue;",
         "if (l->stage != LINK_TALKING || l->id > 0) continue;",
         scenario="SIM-50l"),
     Mutant(

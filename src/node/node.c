@@ -375,7 +375,7 @@ static uint64_t next_tick_ms(const struct node *n)
     if (!n->ready || initial_sync_blocks(n) || n->stopping || n->orders.count > 0 || n->tidy.more) return soon;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (!outage_is_present(n, l) || l->members_told != n->members.told_as) return soon;
+        if (!link_is_present(n, l) || l->members_told != n->members.told_as) return soon;
         if (l->ping_ms + n->heartbeat_ms < at) at = l->ping_ms + n->heartbeat_ms;
     }
     return at > soon ? at : soon;

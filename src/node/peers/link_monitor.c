@@ -163,7 +163,7 @@ static bool holds_up_the_lock(const struct node *n, const struct member *m)
 {
     const uint64_t awaited_ms = m->coordination.awaited_ms;
     return awaited_ms > 0 && n->now_ms - awaited_ms >= n->barrier.timeout_ms && n->readiness.own.rank > 0 &&
-           readiness_of(m).rank > 0;
+           m->status.rank > 0;
 }
 
 /* Rule (2). */

@@ -76,15 +76,10 @@ static void end_membership(struct node *n, struct absence *a)
     a->overdue_at_ms = a->brief_nonce = 0;
 }
 
-bool outage_is_present(const struct node *n, const struct peer_link *l)
-{
-    return l->stage == LINK_TALKING && n->members.members[l->member].absence.probation_link != l->id;
-}
-
 bool outage_holds_link(const struct node *n, const struct peer_link *l)
 {
     if (l->stage != LINK_TALKING) return false;
-    return !outage_is_present(n, l) || n->commits.synced < n->members.members[l->member].absence.ended_append;
+    return !link_is_present(n, l) || n->commits.synced < n->members.members[l->member].absence.ended_append;
 }
 
 /* What is left of the grace period of an absence that began before this process. */
@@ -122,7 +117,7 @@ static void excuse_overdue(struct node *n)
     bool has_new_peer = false;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (!outage_is_present(n, l)) continue;
+        if (!link_is_present(n, l)) continue;
         peers++;
         has_new_peer |= n->now_ms - l->talking_ms < n->members.peer_timeout_ms;
         for (uint32_t k = 0; k < l->outage.overdue_count; k++)
@@ -225,7 +220,7 @@ void outage_step(struct node *n)
     n->outage.is_hurried = false;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (outage_is_present(n, l))
+        if (link_is_present(n, l))
             track_progress(n, l);
         else if (l->stage == LINK_TALKING)
             continue_probation(n, l);

@@ -51,8 +51,6 @@ void outage_step(struct node *n);
 uint64_t outage_contact_ms(const struct node *n);
 
 void outage_link_up(struct node *n, struct peer_link *l);
-/* Whether the link is established and not on probation. GC takes account of no other. */
-bool outage_is_present(const struct node *n, const struct peer_link *l);
 /* Rules (3) and (6): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
 /* Sends the report if it has changed. Call before stability watermarks are sent, which are judged by it. */

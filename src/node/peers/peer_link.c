@@ -28,6 +28,11 @@ struct peer_link *link_of_owner(const struct node *n, uint32_t replica)
     return NULL;
 }
 
+bool link_is_present(const struct node *n, const struct peer_link *l)
+{
+    return l->stage == LINK_TALKING && n->members.members[l->member].absence.probation_link != l->id;
+}
+
 const char *link_name(const struct node *n, const struct peer_link *l)
 {
     return l->member == MEMBER_NOBODY ? l->remote : n->members.members[l->member].name;

@@ -92,6 +92,8 @@ struct peer_link *link_find(struct node *n, link_id id);
 uint32_t link_replica(const struct node *n, struct peer_link *l); /* the peer's own; REPLICA_NONE: it never wrote */
 struct peer_link *link_of_owner(const struct node *n, uint32_t replica); /* NULL: it is not linked */
 const char *link_name(const struct node *n, const struct peer_link *l);
+/* Whether the link is established and not on probation (outage.h). GC takes account of no other. */
+bool link_is_present(const struct node *n, const struct peer_link *l);
 
 /* Adds the link to n->links. NULL: no memory, `failed` is set. */
 struct peer_link *link_new(struct node *n, link_id id, const char *remote);

@@ -28,7 +28,7 @@ static bool all_are_here(const struct node *n)
     }
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (!outage_is_present(n, l)) continue;
+        if (!link_is_present(n, l)) continue;
         const struct member *m = &n->members.members[l->member];
         here += member_counts(m) && m->link == l->id && m->checked && l->digest.heard_whole && l->options & OPTION_TIDY;
     }
@@ -41,7 +41,7 @@ static uint64_t members_here(const struct node *n)
     uint64_t sum = n->nonce; /* these are random */
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (outage_is_present(n, l) && n->members.members[l->member].link == l->id) sum += l->nonce;
+        if (link_is_present(n, l) && n->members.members[l->member].link == l->id) sum += l->nonce;
     }
     return sum;
 }
@@ -76,7 +76,7 @@ static uint64_t stable_of(const struct node *n, uint32_t replica, bool *ret_is_a
     const struct known *known = replicas_known(n->replicas, replica);
     const struct trail *trail = replicas_trail(n->replicas, replica);
     struct peer_link *owner = link_of_owner(n, replica);
-    if (owner && !outage_is_present(n, owner)) owner = NULL;
+    if (owner && !link_is_present(n, owner)) owner = NULL;
     const bool is_alive = replica == n->own || owner;
     uint64_t stable = firm_to(trail, trail->firm);
     if (owner) {
@@ -88,7 +88,7 @@ static uint64_t stable_of(const struct node *n, uint32_t replica, bool *ret_is_a
     if (stable > known->durable) stable = known->durable;
     if (stable > known->complete) stable = known->complete;
     for (uint32_t i = 0; i < n->links_count; i++) {
-        if (!outage_is_present(n, n->links[i])) continue;
+        if (!link_is_present(n, n->links[i])) continue;
         const struct claim claim = digest_claim(&n->links[i]->digest, replica);
         const uint64_t firm = firm_to(trail, claim.firm);
         if (claim.durable < stable) stable = claim.durable;
@@ -290,7 +290,7 @@ bool tidy_find_spread(struct node *n, struct spread *spread)
     spread->past_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (!outage_is_present(n, l)) continue;
+        if (!link_is_present(n, l)) continue;
         cuts_reach(n, l);
         if (l->cuts.settled < spread->settled) spread->settled = l->cuts.settled;
         if (l->cuts.past_ms < spread->past_ms) spread->past_ms = l->cuts.past_ms;

@@ -62,7 +62,7 @@ bool resync_awaits_peer(struct node *n)
     bool awaits = false;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (!outage_is_present(n, l) || l->resync.is_peer_current) continue;
+        if (!link_is_present(n, l) || l->resync.is_peer_current) continue;
         l->resync.is_peer_current = n->resync.run.append == 0 && has_reached_horizons(n, l);
         awaits |= !l->resync.is_peer_current;
     }
