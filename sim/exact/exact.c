@@ -233,6 +233,23 @@ void story_exact_with_bad_link(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
+/* The member is excused, and after the second start on probation (node/peers/outage.h). */
+void story_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
+{
+    struct sim_options options = draw_options(seed, 2);
+    options.grace_ms = 500;
+    struct exact e;
+    begin(&e, &options, tally);
+    e.loads[0].wait_ms_max +=
+        CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT; /* its own clients wait for its catch-up */
+    serve(&e, 500);
+    for (uint32_t run = 0; run < 4; run++) {
+        fail_node(&e, 0, STRIKE_KILL, 100 + sim_random(e.sim, 1500));
+        serve(&e, 100 + sim_random(e.sim, run < 3 ? 1000 : RECONNECT_MS));
+    }
+    sim_free(e.sim);
+}
+
 /* Writes of the level `local` keep the link busy, so it never falls silent. Its delay grows beyond the lock's lease. */
 void story_exact_with_busy_slow_link(uint64_t seed, struct tally *tally)
 {

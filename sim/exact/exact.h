@@ -13,6 +13,7 @@ void story_exact(uint64_t seed, struct tally *tally);
 void story_exact_with_backlog(uint64_t seed, struct tally *tally);
 void story_exact_with_bad_link(uint64_t seed, struct tally *tally);
 void story_exact_with_busy_slow_link(uint64_t seed, struct tally *tally);
+void story_exact_in_a_crash_loop(uint64_t seed, struct tally *tally);
 void story_exact_with_rotations(uint64_t seed, struct tally *tally);
 /* Clients wait for a peer that is far away, or for one that is near. */
 void story_exact_at_a_distance(uint64_t seed, struct tally *tally);

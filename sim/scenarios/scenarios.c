@@ -106,6 +106,7 @@ static const struct scenario scenarios[] = {
     { "SIM-41d", "the region lock stays exact when a node takes new replica IDs", story_exact_with_rotations },
     { "SIM-41e", "... and when one link is cut, rejected, flapping or slow", story_exact_with_bad_link },
     { "SIM-41f", "... also if the slow link is busy", story_exact_with_busy_slow_link },
+    { "SIM-41g", "... and while a node keeps restarting", story_exact_in_a_crash_loop },
     { "SIM-42", "a bad link is relayed, unnoticed by routing, and used again once healthy", story_bad_link_is_masked },
     { "SIM-42b", "a link that keeps failing stays relayed", story_flapping_link_stays_relayed },
     { "SIM-42c", "a relay holds at most a window of a backlog", story_relay_memory_is_bounded },
