@@ -235,6 +235,13 @@ GC_MUTANTS = (
         "needs_new_id(n)) return;",
         scenario="SIM-50e"),
     Mutant(
+        "rejoined_node_ignores_reset",
+        "a rejoined node that ignores a baseline while a member is absent takes a new id",
+        "src/node/replication/finalize.c",
+        "if (may_have_missed_finalization(n)) return true;",
+        "if (may_have_missed_finalization(n)) return false;",
+        scenario="SIM-65e"),
+    Mutant(
         "delete_before_contact_collected",
         "a DEL from before the contact time stays to beat an unreplicated SET",
         "src/crdt/gc.c",

@@ -150,6 +150,8 @@ static const struct scenario scenarios[] = {
     { "SIM-65b", "the minority side of a partition forgets nobody", story_minority_forgets_nobody },
     { "SIM-65c", "a member that a peer reaches is not forgotten", story_reachable_member_is_kept },
     { "SIM-65d", "a random run in which members are forgotten automatically", story_random_removals },
+    { "SIM-65e", "a node rejoins while the only member that finalized its writes is down",
+      story_rejoin_after_finalization },
     { "SIM-70", "expired and deleted entries of a replaced disk are freed", story_retirement },
     { "SIM-70b", "... not while their TTL can be extended", story_retirement_awaits_extensions },
     { "SIM-70c", "a forgotten node returns after its entries were retired", story_retired_owner_returns },

@@ -155,6 +155,7 @@ void story_limits_meet(uint64_t seed, struct tally *tally);
 void story_rolling_replacement(uint64_t seed, struct tally *tally);
 void story_minority_forgets_nobody(uint64_t seed, struct tally *tally);
 void story_reachable_member_is_kept(uint64_t seed, struct tally *tally);
+void story_rejoin_after_finalization(uint64_t seed, struct tally *tally);
 void story_random_removals(uint64_t seed, struct tally *tally);
 
 #endif

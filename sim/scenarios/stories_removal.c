@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* --forget-after-ms: replaced machines are forgotten, and the minority side of a partition forgets nobody. */
+/* Removed members: --forget-after-ms forgets replaced machines, but nobody on the minority side of a partition, and a
+ * node that has left can rejoin. */
 #include "sim/scenarios/stories.h"
 
+#include "crdt/replicas.h"
 #include "node/routing.h"
 #include "sim/run.h"
 #include "sim/world/lives.h"
@@ -141,6 +143,67 @@ void story_reachable_member_is_kept(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 2 * FORGET_AFTER_MS);
     for (uint32_t node = 0; node < 3; node++)
         story_expect(s, sim_notices(s, node, NOTICE_PEER_LEFT) == 0, "a member that one peer reaches in time stays");
+    story_end(s);
+}
+
+#define LEAVER 2u
+
+static bool has_finalized_leaver(struct sim *s, uint32_t node)
+{
+    const struct replicas *replicas = node_replicas(sim_node(s, node));
+    for (uint32_t i = 1; i < replicas_count(replicas); i++) {
+        if (registry_line(&s->registry, replicas_id(replicas, i)) == sim_machine(s, LEAVER)->ledger.own)
+            return trail_is_firm_at(replicas_trail(replicas, i), 1);
+    }
+    return false;
+}
+
+static bool is_leaver_finalized(struct sim *s)
+{
+    return has_finalized_leaver(s, 0) || has_finalized_leaver(s, 1);
+}
+
+static bool is_delete_replicated(struct sim *s)
+{
+    return sim_value(s, 0, "k") == 0 && sim_value(s, 1, "k") == 0;
+}
+
+static void expect_everywhere(struct sim *s, int64_t value, const char *what)
+{
+    sim_run_ms(s, SETTLE_MS);
+    for (uint32_t node = 0; node < s->options.nodes; node++)
+        story_expect(s, !sim_is_up(s, node) || sim_value(s, node, "k") == value, what);
+}
+
+/* The DEL's baseline has no provenance, and no running node can tell the owner that its incarnation is final. */
+void story_rejoin_after_finalization(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .seeds = 3,
+                                         .commands = true,
+                                         .tidies = true,
+                                         .backoff_ms_max = 1000,
+                                         .grace_ms = seed % 2 ? 60000 : 0,
+                                         .retention_ms = 3600000 };
+    struct sim *s = story_begin(&options, tally);
+    story_add(s, LEAVER, "k", 5);
+    sim_run_ms(s, 2000);
+    sim_leave(s, LEAVER);
+    sim_run_ms(s, 500);
+    story_expect(s, !sim_is_up(s, LEAVER) && !is_leaver_finalized(s), "the node leaves with provisional writes");
+    story_expect(s, sim_run_until(s, is_leaver_finalized, SETTLE_MS), "a member finalizes them");
+    const uint32_t finalizer = has_finalized_leaver(s, 0) ? 0 : 1;
+    story_delete(s, finalizer, "k");
+    story_expect(s, sim_run_until(s, is_delete_replicated, SETTLE_MS), "the other member receives the DEL");
+    sim_kill(s, finalizer);
+    sim_start(s, LEAVER);
+    expect_everywhere(s, 0, "the DEL holds on the node that rejoins");
+    story_add(s, LEAVER, "k", 2);
+    expect_everywhere(s, 2, "its later increment counts");
+    sim_start(s, finalizer);
+    story_settle(s, RUN_AGREE_MS);
+    expect_everywhere(s, 2, "the member's return changes nothing");
     story_end(s);
 }
 

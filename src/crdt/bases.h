@@ -82,7 +82,8 @@ void base_list_read(struct base_list *list, struct replicas *replicas, uint32_t 
 
 /* Passes over, until the list is read again, what it says of the own share if that was seen in another history: more of
  * it than ever was on disk here, or a loose boot that is not named in a step. (The owner is the first to know that a
- * boot of its own is firm: until then whoever saw some of that boot names it.) True if that is news. */
+ * boot of its own is firm: until then whoever saw some of that boot names it. For an owner that was removed meanwhile,
+ * see node/replication/finalize.c.) True if that is news. */
 bool base_list_doubt(struct base_list *list, uint32_t own, const struct trail *trail, uint64_t durable);
 
 #define BASE_STEPS_MAX 64u /* as many boots are told apart */

@@ -69,6 +69,8 @@ void keyspace_prune(struct keyspace *k, uint32_t replica);
 /* A boot has begun, or is firm: reads what is behind the bases of all replicas again (bases.h), and drops what is of no
  * use now. ERR_NOMEM: call it again. */
 MUST_USE enum err keyspace_read_steps(struct keyspace *k);
+/* Whether, since that call, another replica's baseline for an own entry was set aside (base_list_doubt). */
+bool keyspace_ignores_baselines(const struct keyspace *k);
 /* Takes everything that the replica's entries got above fork off them and makes it `to`'s: an entry of seq q above
  * fork, which was (p, net) when the fork's boot began, becomes that again, and `to` gets (q, what net rose by). No
  * value changes. Of the own replica: only while writes are refused and nothing is pending or on its way, and

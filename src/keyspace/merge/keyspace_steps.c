@@ -58,7 +58,13 @@ bool view_doubt(struct keyspace *k, struct counter_view view, uint32_t own)
         if (x && view.shares[i].replica != own) has_doubts |= base_list_doubt(&x->bases, own, trail, durable);
     }
     k->has_steps |= has_doubts;
+    k->has_doubts |= has_doubts;
     return has_doubts;
+}
+
+bool keyspace_ignores_baselines(const struct keyspace *k)
+{
+    return k->has_doubts;
 }
 
 enum err shard_write_steps(struct keyspace *k, struct shard *s, uint32_t number)
@@ -144,6 +150,7 @@ enum err keyspace_read_steps(struct keyspace *k)
 {
     enum err err = ERR_OK;
     bool has_steps = false;
+    k->has_doubts = false;
     for (uint32_t i = 0; i < k->count && k->has_steps; i++) {
         struct shard *s = &k->shards[i];
         uint32_t number = 1;

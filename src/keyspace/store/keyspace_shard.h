@@ -82,6 +82,7 @@ struct keyspace {
     atomic_bool has_untidy;      /* some list may not be empty */
     atomic_uint foreseen;        /* a shard will have so many sixteenths of its cells; 0: nobody knows */
     bool has_steps;              /* there may be some behind bases; the replica thread's (keyspace_steps.h) */
+    bool has_doubts;             /* see keyspace_ignores_baselines; the replica thread's too */
     bool has_recovered;          /* the replica thread's too */
     struct held *held;           /* keyspace_held.h */
     struct feed *feed;           /* feed.h */

@@ -2,6 +2,7 @@
 #include "node/replication/finalize.h"
 
 #include "base/force.h"
+#include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_tidy.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
@@ -77,10 +78,26 @@ void finalize_step(struct node *n)
         finalize_own(n, n->boot_start + 1);
 }
 
+/* While this node was removed, a member may have finalized its incarnations and then reset its entries. The node
+ * ignores such baselines, unlike its peers, until it learns of the finalization or completes its own vote. An absent
+ * member can prevent both. Under a new id, the node reads its former entries as the peers do. */
+static bool may_have_missed_finalization(const struct node *n)
+{
+    const bool has_rejoined = n->orders.epoch > 0;
+    if (!has_rejoined || !n->ready || !keyspace_ignores_baselines(n->keyspace)) return false;
+    if (n->trails_changed || n->syncs[n->own].firm_due > 0) return false; /* the baselines will be read again */
+    for (uint32_t i = 0; i < n->members.members_count; i++) {
+        if (member_counts(&n->members.members[i]) && n->members.members[i].link == 0) return true;
+    }
+    return false;
+}
+
 /* An excused member that is not verified blocks the vote, and with it garbage collection. A new id needs no check. */
 static bool needs_new_id(const struct node *n)
 {
-    if (!n->tidies || n->stopping || n->journal_full || !keyspace_is_untidy(n->keyspace)) return false;
+    if (n->stopping || n->journal_full) return false;
+    if (may_have_missed_finalization(n)) return true;
+    if (!n->tidies || !keyspace_is_untidy(n->keyspace)) return false;
     for (uint32_t i = 0; i < n->members.members_count && !n->has_new_id; i++) {
         const struct absence *a = &n->members.members[i].absence;
         if (a->is_excused && !a->is_verified) return is_busy(n) || FORCE(NEW_REPLICA_ID);
