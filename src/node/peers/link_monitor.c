@@ -11,7 +11,7 @@
 #define ROUTINE_RELAYS 3u
 #define BULK_BYTES (8u << 10) /* during one check */
 #define PADDING_BYTES 1024u
-#define RECHECK_MS 60000u /* of a slow link that was the quickest way */
+#define RECHECK_MS 60000u /* of a slow link that was the quickest way, while the region lock is in use */
 #define STABLE_MS 60000u  /* a direct link that lasts this long clears the failures */
 #define PROBATION_PROBES 4u
 #define FAILURES_MAX 5u
@@ -225,7 +225,7 @@ static bool is_suspect(const struct node *n, struct peer_link *l)
     struct link_watch *w = &l->watch;
     const uint64_t rtt_us = l->rtt_us < w->previous_rtt_us ? l->rtt_us : w->previous_rtt_us;
     w->previous_rtt_us = l->rtt_us;
-    if (n->now_ms >= w->accepted_until_ms) w->accepted_rtt_us = 0;
+    if (n->lock.is_timed && n->now_ms >= w->accepted_until_ms) w->accepted_rtt_us = 0;
     if (rtt_us > 2 * w->accepted_rtt_us + SLOW_US) {
         w->suspect_rtt_us = rtt_us;
         return true;
@@ -342,7 +342,7 @@ void link_monitor_dial_failed(struct node *n, struct member *m, enum link_failur
 
 void link_monitor_carrier_added(struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->watch.accepted_until_ms = 0;
+    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->watch.accepted_rtt_us = 0;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         if (m->link != 0 || !m->health.has_dial_failed || m->has_shut_down || m->health.is_refused) continue;
