@@ -9,8 +9,9 @@
  *  (2) Input is also delayed if it lay in the socket for STALL_MS. This covers stalls that the node overlooks because
  *      it had no step planned, and those of a single worker. Asking costs a system call, so a worker asks only after a
  *      gap in its own work.
- *  (3) Other input always runs, so a client may send and close at once.
- *  (4) A connection that has delayed input and is closed, or half-closed, is abandoned for good. */
+ *  (3) So are requests that were blocked for STALL_MS while the node caught up for another reason, as after a restart.
+ *  (4) Other input always runs, so a client may send and close at once.
+ *  (5) A connection that has delayed input and is closed, or half-closed, is abandoned for good. */
 #ifndef QUIPU_NODE_STALL_H
 #define QUIPU_NODE_STALL_H
 
@@ -28,6 +29,7 @@ struct stall_status {
     atomic_uint_fast64_t stall_at_ms;          /* a step at or after this time is a stall; 0: none is */
     atomic_uint_fast64_t began_ms, resumed_ms; /* the latest stall that the node has noticed lies between these */
     atomic_uint_fast64_t discards_until_ms;    /* UINT64_MAX while it catches up after that */
+    atomic_uint_fast64_t held_until_ms; /* the end of the latest catch-up or initial sync; UINT64_MAX during one */
 };
 
 /* One per worker. */

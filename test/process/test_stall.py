@@ -109,6 +109,28 @@ def test_a_stale_expiry_time_erases_no_count(cluster, level):
 
 
 @every_level
+def test_writes_that_wait_for_a_restarted_node_are_discarded_too(cluster, level):
+    """The node holds them while it waits for a frozen peer."""
+    a, b, c = start(cluster, 3, "--consistency", level, *PATIENT)
+    c.kill()
+    b.freeze()
+    c.start()
+    requests = [resp(("DEL", "n")), resp(("SET", "text", "older")), http("PUT", "/v1/counters/n", {"value": 1})]
+    abandoned = [pooled(c), pooled(c), socket.create_connection((c.host, c.port))]
+    for connection, request in zip(abandoned, requests):
+        connection.sendall(request)
+    patient = connect(c)
+    patient.socket.sendall(resp(("SET", "kept", 1)))
+    pass_time(OVERLOOKED_S)
+    for connection in abandoned:
+        connection.close()
+    b.thaw()
+    assert patient.read() == b"+OK\r\n"
+    wait_discarded(c, len(requests))
+    assert c.redis().exists("n", "text") == 0
+
+
+@every_level
 def test_a_stale_expiry_time_from_a_waiting_client_shortens_no_newer_ttl(cluster, level):
     """Many libraries keep their connection after a timeout. The TTLs are long, so that no key ends meanwhile."""
     a, c = start(cluster, 2, "--consistency", level)

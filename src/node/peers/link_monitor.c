@@ -285,7 +285,7 @@ static void log_tunnel(struct node *n, const struct peer_link *l)
     struct buffer detail = { 0 };
     buffer_text(&detail, n->members.members[l->tunnel.relay].name);
     buffer_text(&detail, ": ");
-    buffer_text(&detail, l->dialled ? l->tunnel.cause : "the peer found no working link");
+    buffer_text(&detail, l->dialled ? l->tunnel.cause : "the peer found the link bad or missing");
     buffer_u8(&detail, 0);
     n->failed |= detail.failed;
     if (!detail.failed) node_notice(n, NOTICE_LINK_RELAYED, link_name(n, l), 0, (const char *)detail.ptr);

@@ -12,6 +12,7 @@ void catch_up_begin(struct node *n)
 {
     struct catch_up *c = &n->catch_up;
     atomic_store(&c->status.current_until_ms, 0);
+    atomic_store(&c->status.stall.held_until_ms, UINT64_MAX);
     c->state = CATCH_UP_BLOCKING;
     c->began_ms = n->now_ms;
     c->round_ends_ms = 0;
@@ -135,6 +136,10 @@ static void publish(struct node *n)
     atomic_store(&s->stall.stall_at_ms, stall_at_ms);
     atomic_store(&s->stall.stepped_ms, n->now_ms > 0 ? n->now_ms : 1);
     if (c->state == CATCH_UP_BLOCKING) return;
+    if (initial_sync_blocks(n))
+        atomic_store(&s->stall.held_until_ms, UINT64_MAX);
+    else if (atomic_load(&s->stall.held_until_ms) == UINT64_MAX)
+        atomic_store(&s->stall.held_until_ms, n->now_ms);
     if (atomic_load(&s->stall.discards_until_ms) == UINT64_MAX)
         atomic_store(&s->stall.discards_until_ms, n->now_ms + DISCARD_MS);
     atomic_store(&s->current_until_ms, c->is_alone ? UINT64_MAX : stall_at_ms);
