@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/bytes.h"
 
-#include "base/alloc.h"
+#include "base/alloc_guard.h"
 #include "base/varint.h"
 
 #include <stdarg.h>
@@ -131,7 +131,7 @@ static bool buffer_grow(struct buffer *b, size_t len)
     if (len > SIZE_MAX / 2 - b->len) return false;
     size_t cap = b->cap > 0 ? b->cap : BUFFER_BYTES_MIN;
     while (cap < b->len + len) cap *= 2;
-    uint8_t *grown = mem_resize(b->ptr, cap);
+    uint8_t *grown = mem_resize_guarded(b->ptr, cap);
     if (!grown) return false;
     b->ptr = grown;
     b->cap = cap;

@@ -2,7 +2,7 @@
 #include "resp/parser.h"
 
 #include "access/password.h"
-#include "base/alloc.h"
+#include "base/alloc_guard.h"
 
 #include <string.h>
 
@@ -52,7 +52,7 @@ void parser_rewind(struct parser *p)
 static bool spans_grow(struct parser *p)
 {
     uint32_t cap = p->cap > 0 ? p->cap * 2 : SPANS_MIN;
-    struct span *grown = mem_resize(p->spans, cap * sizeof *grown);
+    struct span *grown = mem_resize_guarded(p->spans, cap * sizeof *grown);
     if (!grown) return false;
     p->spans = grown;
     p->cap = cap;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/transaction.h"
 
-#include "base/alloc.h"
+#include "base/alloc_guard.h"
 #include "command/atomic.h"
 #include "resp/call.h"
 #include "resp/claims.h"
@@ -86,7 +86,7 @@ static bool list_grow(void **items, uint32_t *cap, uint32_t needed, size_t size)
 {
     if (needed <= *cap) return true;
     const uint32_t wider = needed < 8 ? 8 : 2 * needed;
-    void *grown = mem_resize(*items, wider * size);
+    void *grown = mem_resize_guarded(*items, wider * size);
     if (!grown) return false;
     *items = grown;
     *cap = wider;

@@ -3,7 +3,8 @@
 import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Callable, NamedTuple, Optional
 
 import pytest
@@ -14,7 +15,8 @@ from waiting import SLOW, eventually
 
 MIB = 1 << 20
 MINUTE = 60_000
-CAP = ("prlimit", "--as=512000000")
+CAP_BYTES = 512_000_000
+CAP = ("prlimit", f"--as={CAP_BYTES}")
 
 
 class Type(NamedTuple):
@@ -265,6 +267,49 @@ def test_a_capped_process_without_a_memory_limit_fills_up_and_refuses(cluster):
     reply = client.ask("DEL", *(f"k{i}" for i in range(stored)))
     assert integer(client.ask("DBSIZE")) == (stored if is_refusal(reply) else 0)
     assert_serves(node)
+
+
+def upload_without_end(node, size):
+    """Returns a client whose request lacks its last byte."""
+    client = connect(node)
+    with suppress(ConnectionError):
+        client.socket.sendall(encode(["EXISTS", *["x" * 100_000] * (size // 100_000)])[:-1])
+    return client
+
+
+def read_slowly(node, size):
+    """Returns a client that has asked for a reply and does not read it."""
+    client = connect(node)
+    with suppress(ConnectionError):
+        client.send("MGET", *["text"] * (size // 100_000))
+        client.socket.recv(1)
+    return client
+
+
+def queue_without_end(node, size):
+    client = connect(node)
+    with suppress(ConnectionError, EOFError):
+        client.ask_all([("MULTI",), *[("ECHO", "x" * 100_000)] * (size // 100_000)])
+    return client
+
+
+@pytest.mark.parametrize("occupy", [upload_without_end, read_slowly, queue_without_end])
+def test_client_buffers_leave_a_capped_process_room_to_commit(cluster, occupy):
+    node = capped(cluster, "--max-memory", "30mb")
+    writer = connect(node)
+    writer.ask("SET", "text", "x" * 100_000)
+    clients = [occupy(node, size) for size in [17 * MIB] * 16 + [5 * MIB] * 12 + [MIB] * 30 + [200_000] * 40]
+    hoard = "local t = {} for i = 1, 5000 do t[i] = i .. string.rep('x', 10000) end return 1"
+    reply = writer.ask("EVAL", hoard, 0)
+    assert reply == b":1\r\n" or b"ulimit -v" in reply
+    peak_kib = int(re.search(r"VmPeak:\s*(\d+)", Path(f"/proc/{node.pid}/status").read_text())[1])
+    assert peak_kib * 1024 < CAP_BYTES - 16 * MIB
+    replies = writer.ask_all([("INCR", f"k{i}") for i in range(5000)], batch=1000)
+    assert all(reply == b":1\r\n" or is_refusal(reply) for reply in replies)
+    for client in clients:
+        client.close()
+    eventually(lambda: writer.ask("SET", "text", "y" * 10_000) == b"+OK\r\n", 30)
+    assert node.stop() == 0
 
 
 # Whole keys

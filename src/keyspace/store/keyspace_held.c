@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/store/keyspace_held.h"
 
-#include "base/alloc.h"
+#include "base/alloc_guard.h"
 #include "keyspace/keys/key_index.h"
 #include "keyspace/store/keyspace_table.h"
+
+#define ORDINARY_BUFFER_BYTES_MAX (4u << 20)
 
 struct held *held_new(const struct keyspace_options *options)
 {
@@ -66,11 +68,6 @@ bool held_is_taken(const struct keyspace *k, struct shard *s, uint64_t commit)
 }
 
 /* Admitting large writes (write_cost.h) */
-
-void keyspace_cap_memory(struct keyspace *k, memory_probe *probe)
-{
-    atomic_store(&k->held->probe, probe);
-}
 
 bool keyspace_is_capped(const struct keyspace *k)
 {
@@ -138,6 +135,27 @@ bool keyspace_reserve(struct keyspace *k, uint64_t working_bytes)
 bool held_reserve(struct keyspace *k, uint64_t working_bytes)
 {
     return reserve(k, working_bytes, keyspace_in_section());
+}
+
+/* A reservation also counts what its write has allocated already. So it must not refuse that write's own buffers, nor
+ * the ordinary requests of other clients. */
+static bool allows_buffer(void *keyspace, uint64_t bytes, uint64_t pending_bytes)
+{
+    struct held *held = ((struct keyspace *)keyspace)->held;
+    memory_probe *probe = atomic_load_explicit(&held->probe, memory_order_relaxed);
+    uint64_t reserved = 0;
+    if (bytes > ORDINARY_BUFFER_BYTES_MAX && thread_reserved_bytes == 0) {
+        spinlock_take(&held->lock);
+        reserved = reserved_bytes(held);
+        spinlock_give(&held->lock);
+    }
+    return probe(reserved + pending_bytes + bytes);
+}
+
+void keyspace_cap_memory(struct keyspace *k, memory_probe *probe)
+{
+    atomic_store(&k->held->probe, probe);
+    alloc_guard_install(allows_buffer, k);
 }
 
 void held_note_published(struct keyspace *k, uint64_t commit)

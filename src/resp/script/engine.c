@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "command/atomic.h"
+#include "command/memory.h"
 #include "resp/call.h"
 #include "resp/claims.h"
 #include "resp/consistency.h"
@@ -224,7 +225,8 @@ static void report_abort(const struct script_run *run, enum vm_outcome outcome)
         reply_errorf(&s->reply, "ERR script exceeded the time limit of %u ms (--script-timeout-ms)%s",
                      s->service->resp->scripting.timeout_ms, writes);
     else if (outcome == VM_OUT_OF_MEMORY)
-        reply_errorf(&s->reply, "ERR script exceeded the memory limit of %u MiB%s", VM_BYTES_MAX >> 20, writes);
+        reply_errorf(&s->reply, "ERR script exceeded the memory limit of %u MiB%s%s", VM_BYTES_MAX >> 20,
+                     command_is_capped(&s->context) ? " or the free address space (ulimit -v)" : "", writes);
     else
         reply_errorf(&s->reply, "ERR script reply exceeds %u MiB or %u levels of nesting%s",
                      SCRIPT_REPLY_BYTES_MAX >> 20, SCRIPT_REPLY_DEPTH_MAX, writes);

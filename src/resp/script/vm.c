@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/script/vm.h"
 
-#include "base/alloc.h"
+#include "base/alloc_guard.h"
 
 #include <pthread.h>
 #include <setjmp.h>
@@ -140,6 +140,15 @@ static void pace_collector(struct vm *vm)
     lua_gc(vm->lua, LUA_GCRESTART, 0);
 }
 
+/* Asks the guard whenever the heap passes a multiple of a MiB. vm->bytes excludes the resized allocation. */
+static bool may_grow(const struct vm *vm, size_t old_size, size_t size)
+{
+    const size_t step = 1u << 20;
+    const size_t before = vm->bytes + (old_size > 0 ? sizeof(struct allocation) + old_size : 0);
+    const size_t after = vm->bytes + sizeof(struct allocation) + size;
+    return after / step <= before / step || alloc_guard_allows(size + step);
+}
+
 static void *allocate(void *context, void *memory, size_t old_size, size_t size)
 {
     struct vm *vm = context;
@@ -155,6 +164,7 @@ static void *allocate(void *context, void *memory, size_t old_size, size_t size)
         mem_free(a);
         a = NULL;
     } else {
+        if (!may_grow(vm, old_size, size)) vm->outcome = VM_OUT_OF_MEMORY;
         a = resize(vm, a, sizeof *a + size);
         *a = links;
         links.previous->next = links.next->previous = a;

@@ -3,6 +3,7 @@
 #include "server/worker/connection_private.h"
 
 #include "access/password.h"
+#include "base/alloc_guard.h"
 #include "cluster/link.h"
 #include "command/key_locks.h"
 #include "command/sample.h"
@@ -281,6 +282,7 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
     if (!out->ptr) *out = connections_get_buffer(c->set);
     size_t before = out->len;
     serving_begin(c->set->options.serving, c->set->options.worker);
+    alloc_guard_enter();
     if (c->protocol == PROTOCOL_RESP) {
         resp_session_feed(c->session.resp, input, out, ret_result);
     } else {
@@ -289,6 +291,7 @@ static void feed_once(struct connection *c, struct bytes input, struct session_r
         note_since(c, http_session_in_head(c->session.http), is_another, &c->head_since_ms);
         note_since(c, http_session_in_body(c->session.http), is_another, &c->body_since_ms);
     }
+    alloc_guard_leave();
     key_locks_release(&c->set->options.service);
     keyspace_end_write(c->set->options.service.keyspace);
     serving_end(c->set->options.serving, c->set->options.worker);
@@ -420,7 +423,10 @@ uint8_t *connection_input_room(struct connection *c, size_t len)
         buffer_drop(&c->in, c->in_at);
         c->in_at = 0;
     }
-    return buffer_reserve(&c->in, len);
+    alloc_guard_enter();
+    uint8_t *room = buffer_reserve(&c->in, len);
+    alloc_guard_leave();
+    return room;
 }
 
 void connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
@@ -478,6 +484,7 @@ void connection_on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
         connection_go_on(c);
         return;
     }
+    if (got == UV_ENOBUFS) log_closed(LOG_WARN, c, "out of memory");
     if (got < 0) {
         connection_close(c);
         return;
