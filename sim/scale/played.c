@@ -219,6 +219,7 @@ void played_bytes(struct mesh *m, uint32_t node, struct wire *w, const struct sh
     case FRAME_CHECKPOINT:
     case FRAME_RESYNC:
     case FRAME_QUERY:
+    case FRAME_RELAY:
     case FRAME_SCRIPTS:
     case FRAME_LZ4: /* it does not say that it takes them */
     case FRAME_REFUSE:
