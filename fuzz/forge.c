@@ -379,15 +379,19 @@ static void forge_scripts(struct random *r, struct buffer *out)
 /* Between the names of fuzz_frame.c. A tunnel carries a handshake, and then any frames. */
 static void forge_relay(struct random *r, struct buffer *out)
 {
-    static const char *const names[] = { "friend:1", "bad:1", "m:1", "a:1" };
+    static const char *const names[] = { "friend:1", "bad:1", "m:1", "p2:1" };
     struct buffer body = { 0 };
     const enum frame_kind kind = one_in(r, 2) ? FRAME_HELLO : FRAME_DIGEST;
-    (kind == FRAME_HELLO ? forge_hello : forge_digest)(r, &body);
+    const struct hello hello = peer_hello("p2:1", 4);
+    if (kind == FRAME_HELLO && one_in(r, 2))
+        hello_write(&body, &hello);
+    else
+        (kind == FRAME_HELLO ? forge_hello : forge_digest)(r, &body);
     struct shared *inner = frame_new(kind, buffer_view(&body));
     REQUIRE(inner);
     struct relay_message message = { .type = (enum relay_type)random_below(r, RELAY_TYPES) };
     message.is_last_hop = !one_in(r, 4);
-    message.peer = member_name_hash(names[random_below(r, 4)]);
+    message.peer = member_name_hash(names[one_in(r, 2) ? 3 : random_below(r, 3)]);
     message.id = random_below(r, 2);
     message.count = one_in(r, 4) ? forge_seq(r) : 0;
     if (message.type == RELAY_DATA) message.data = bytes_of(inner->ptr, inner->len);

@@ -11,7 +11,7 @@
 #include "node/scripts/cache.h"
 #include "test/unit/node/lone_peer.h"
 
-enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8 };
+enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_RELAY = 16 };
 
 #define KINDS (FRAME_RELAY + 1) /* and 0, which is none */
 
@@ -29,7 +29,7 @@ static void count_one(struct lone *w)
 /* Then the links begin anew. */
 static bool has_split(const struct lone *w)
 {
-    return w->notices[NOTICE_ROLLBACK] + w->notices[NOTICE_SPLIT] > 0;
+    return w->notices[NOTICE_ROLLBACK] + w->notices[NOTICE_SPLIT] + w->notices[NOTICE_ROTATED] > 0;
 }
 
 /* Two histories are told apart by what has reached the journal by then, which hangs on the pieces. */
@@ -89,6 +89,26 @@ static struct lone_link *meet_friend(struct lone *w)
     return l;
 }
 
+/* Also inside a tunnel. In a HELLO the node's name follows the cluster's. */
+static bool has_hello_of_friend(struct bytes stream)
+{
+    const struct bytes names = bytes_of_text(LONE_CLUSTER "\010friend:1");
+    for (size_t at = 0; at + names.len <= stream.len; at++) {
+        if (bytes_equal(bytes_of(stream.ptr + at, names.len), names)) return true;
+    }
+    return false;
+}
+
+/* The peer takes part in relaying, and names a member for which it can open tunnels. */
+static void offer_relay(struct lone *w, struct lone_link *l)
+{
+    struct buffer body = { 0 };
+    options_put(&body, OPTION_FORMAT_4 | OPTION_RELAY);
+    REQUIRE(lone_say_buffer(w, l, FRAME_WANT, &body) == ERR_OK);
+    member_put(&body, &(struct member_item){ .node = bytes_of_text("p2:1") });
+    REQUIRE(lone_say_buffer(w, l, FRAME_MEMBERS, &body) == ERR_OK);
+}
+
 static void check_served(struct lone *w, struct lone_link *l)
 {
     REQUIRE(lone_say(w, l, FRAME_PING, bytes_of("12345678", 8)) == ERR_OK);
@@ -115,6 +135,7 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     REQUIRE(lone_accept(w, &l) == ERR_OK);
     if (how & HOW_HELLO) REQUIRE(lone_say_hello(w, l, &hello) == ERR_OK);
     if (how & HOW_DIGEST) REQUIRE(lone_say(w, l, FRAME_DIGEST, bytes_of("\1", 1)) == ERR_OK);
+    if (how & HOW_RELAY) offer_relay(w, l);
     struct cuts cuts;
     cuts_init(&cuts, cut ? *cut : 0, stream.len);
     while (cuts.at < stream.len) {
@@ -123,7 +144,8 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     }
     collect_answers(l, answers);
     if (how & HOW_LATER) REQUIRE(lone_run_ms(w, 1500) == ERR_OK);
-    const bool was_forgotten = good->id == 0 && w->notices[NOTICE_PEER_LEFT] > 0; /* any member may say so */
+    /* Any member may say that it has left, and a new process of its name replaces its link. */
+    const bool was_forgotten = good->id == 0 && (w->notices[NOTICE_PEER_LEFT] > 0 || has_hello_of_friend(stream));
     if (has_split(w) && !was_forgotten) good = meet_friend(w);
     count_one(w);
     if (!was_forgotten) check_served(w, good);
@@ -132,7 +154,8 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     view_drop(view);
     /* An initial sync starts and ends by what has reached the journal, which depends on how the input is split. */
     w->notices[NOTICE_SYNC_PROGRESS] = w->notices[NOTICE_SYNC_STALLED] = w->notices[NOTICE_SYNC_DONE] = 0;
-    return !has_fork(w) && !was_forgotten;
+    /* A tunnel's frames are read after the whole piece that brought them. */
+    return !has_fork(w) && !was_forgotten && w->node->relay.tunnels_made == 0;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

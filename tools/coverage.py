@@ -49,6 +49,7 @@ PARSERS = {
     "src/cli/transfer/shard_map.c": ["import"],
     "src/cluster/frame.c": ["frame", "lz4"],
     "src/cluster/message.c": ["frame"],
+    "src/cluster/relay_message.c": ["frame"],
     "src/crdt/block_read.c": ["block"],
     "src/http/credentials.c": ["http"],
     "src/http/grammar.c": ["http"],
