@@ -107,11 +107,11 @@ def test_primary_is_announced_again_when_a_member_fails(cluster):
 
 
 def test_restarted_node_holds_its_answer_until_it_knows_the_primary(cluster):
-    nodes = cluster.start(2, *FLAGS, "--peer-timeout-ms", 60000)
+    nodes = cluster.start(2, *FLAGS, "--peer-timeout-ms", 60000, "--barrier-timeout-ms", 5000)
     primary = agreed_primary(nodes)
     restarted = next(node for node in nodes if node is not primary)
+    primary.freeze()  # first, or it would find itself without a majority and step down
     restarted.kill()
-    primary.freeze()
     restarted.start()
     raw = Raw(restarted.host, restarted.port)
     assert raw.ask("MULTI") == b"+OK\r\n" and raw.ask(*ADDRESS) == b"+QUEUED\r\n"
