@@ -281,7 +281,11 @@ static bool read_claimed_key(struct exchange *x, struct claimed_key *ret_key)
     const enum method method = x->request->method;
     const bool replaces = (method == METHOD_PUT || method == METHOD_DELETE) && x->field_segment.len == 0;
     ret_key->mode = replaces || x->context->jobs ? CLAIM_EXCLUSIVE : CLAIM_SHARED;
-    return exchange_counter(x, x->segment, false, &ret_key->name);
+    const bool was_observer = x->is_observer;
+    x->is_observer = true; /* the handler counts the request */
+    const bool is_valid = exchange_counter(x, x->segment, false, &ret_key->name);
+    x->is_observer = was_observer;
+    return is_valid;
 }
 
 /* Waits for a command that works on the key in slices (command/key_claims.h). False: answered or deferred. */
