@@ -101,12 +101,13 @@ static void add_keys(struct estimate *e, const struct request *q)
     }
 }
 
-/* As if it stored its arguments, which mostly come in pairs. */
-static struct write_cost cost_of_script(const struct request *q)
+/* As if it stored its arguments, which mostly come in pairs, except as members of a set. */
+static struct write_cost cost_of_script(const struct request *q, const struct request *first_write)
 {
+    const uint32_t arguments_per_item = member_type(first_write->command) == KEY_SET ? 1 : 2;
     const struct key_range keys = request_keys(q, q->command);
     const size_t key_len = keys.end > keys.first ? q->spans[keys.first].len : 0;
-    return cost_of_members((q->argc - keys.first) / 2, key_len, bytes_from(q, keys.first));
+    return cost_of_members((q->argc - keys.first) / arguments_per_item, key_len, bytes_from(q, keys.first));
 }
 
 void estimate_add(struct estimate *e, const struct request *q)
@@ -165,7 +166,7 @@ bool script_is_admitted(struct resp_session *s, const struct request *script, co
     *ret_budget = (struct script_budget){ 0 };
     if (!command_has_memory_limit(&s->context)) return true;
     const struct write_cost first = estimate_cost(s, list_one, first_write);
-    struct write_cost cost = cost_of_script(script);
+    struct write_cost cost = cost_of_script(script, first_write);
     const bool stores_arguments = !command_can_store(&s->context, cost.stored) &&
                                   !(first_write->command->categories & CATEGORY_HYPERLOGLOG) &&
                                   request_would_create(s, first_write);

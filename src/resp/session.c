@@ -227,7 +227,7 @@ static void call_with_locks(struct resp_session *s, const struct request *q, con
     if (key_locks_are_on(s->service) && !(c->traits & TRAIT_RUNS_SCRIPT))
         key_locks_take(s->service, request_locks(s, q, c));
     if (!awaits_keys(s, q, c) && !lacks_memory(s, q, c)) command_call(s, q, c);
-    claims_end_dispatch(s, q, c);
+    if (s->chore.slice || s->context.claim.state == CLAIM_WOKEN) claims_end_dispatch(s, q, c);
     key_locks_release(s->service);
     s->looks_closer |= key_locks_are_on(s->service);
 }
