@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Collecting counts: one node reads and resets a key in a script or transaction while another adds to it."""
+import itertools
 import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -10,7 +11,7 @@ import pytest
 from cluster import wait_digests, wait_mesh
 from raw_resp import Raw
 from test_exact import PATIENT, level, wait_exact
-from waiting import eventually
+from waiting import eventually, pass_time
 
 TYPE_TABLE = Path(__file__).resolve().parents[2] / "src/keyspace/keys/key_type.h"
 ROUNDS = 6
@@ -184,15 +185,30 @@ def test_a_write_to_a_hyperloglog_is_deleted_whole_or_not_at_all(cluster, grace_
     for key, (_, _, before, size) in cases.items():
         client.pipeline().pfadd(key, *visitors(before)).pfadd(f"source:{size}", *visitors(size)).execute()
     wait_digests(nodes)
+
+    def wait_for_collection(prefix):
+        """Deletes just after an excusal may be kept for the absent peer, so later ones have to follow."""
+        held = a.metric("quipu_tombstones")
+        batches = itertools.count(1)
+
+        def is_collected():
+            number, batch = next(batches), client.pipeline()
+            garbage = [f"{prefix}:{number}:{index}" for index in range(1000)]
+            for key in garbage:
+                batch.incr(key)
+            batch.delete(*garbage).execute()
+            pass_time(0.5)
+            return a.metric("quipu_tombstones") < held + (number - 0.5) * len(garbage)
+        eventually(is_collected, 60, "garbage is collected")
+    if grace_ms:
+        wait_for_collection("before")  # with writes that are not finalized, the node would wait long for its peer
     b.stop()
     if grace_ms:
         eventually(lambda: re.search(r"quipu_peer_excused\S* 1", a.http.get("/metrics").body.decode()), 15)
     for key, (_, reset, _, _) in cases.items():
         client.execute_command(*words(reset, k=key))
     if grace_ms:
-        held = a.metric("quipu_tombstones")
-        client.pipeline().incr("garbage").delete("garbage").execute()
-        eventually(lambda: a.metric("quipu_tombstones") <= held, 30, "garbage is collected")
+        wait_for_collection("during")
     a.stop()
     b.start()
     for key, (write, _, _, size) in cases.items():
