@@ -5,7 +5,7 @@
 
 #include "command/context.h"
 #include "crdt/block.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #include <stdio.h>
 #include <stdlib.h>

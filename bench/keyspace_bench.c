@@ -7,7 +7,7 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/feed.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #include <inttypes.h>
 #include <stdio.h>

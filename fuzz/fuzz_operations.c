@@ -22,9 +22,9 @@
 #include "fuzz/operations_names.h"
 #include "fuzz/peer_write.h"
 #include "keyspace/hash/fields.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/table.h"
 
 #define REPLICAS_FIRST 4u /* the others are boots that were split off */
 #define REPLICAS 12u

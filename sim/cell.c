@@ -2,8 +2,8 @@
 #include "sim/cell.h"
 
 #include "crdt/replicas.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/encoding.h"
+#include "keyspace/store/table.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>

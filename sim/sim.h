@@ -113,7 +113,7 @@ MUST_USE enum err sim_add(struct sim *s, uint32_t node, const char *name, int64_
 void sim_get(struct sim *s, uint32_t node, const char *name);
 struct seen sim_look(struct sim *s, uint32_t node, const char *name);
 int64_t sim_value(struct sim *s, uint32_t node, const char *name);
-struct change; /* keyspace/keyspace_change.h */
+struct change; /* keyspace/change.h */
 struct named_amount;
 MUST_USE enum err sim_change(struct sim *s, uint32_t node, const char *name, const struct change *change);
 /* MSETNX; no name twice. */

@@ -19,7 +19,7 @@ ALLOWED = {
 }
 # References from these files are ignored. A cycle among their handlers is still reported.
 DISPATCH_TABLES = {
-    "src/keyspace/keys/key_type.c": "it points at the hooks of each type, which use the key layer",
+    "src/keyspace/ops/key_type.c": "it points at the hooks of each type, which use the key layer",
     "src/resp/table.c": "it points at every handler, and COMMAND, EXEC and EVAL look commands up in it",
 }
 

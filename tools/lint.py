@@ -83,7 +83,7 @@ COMMAND_LAYER_ONLY = re.compile(
 # --- Only the store knows how counters are encoded.
 
 STORE = "src/keyspace/store/"
-ENCODING_HEADER = re.compile(r"keyspace/store/(keyspace_(cell|form|full|slab)|serialized|in_place|arena)\.h")
+ENCODING_HEADER = re.compile(r"keyspace/store/(cell|encoding|expanded|slab|serialized|in_place|arena)\.h")
 ENCODING_NAME = (r"\b(?:full|serialized|slab|arena)_\w+(?=\s*\()|\bstruct (?:full|serialized\w*|weight)\b"
                  r"|\b(?:cell_is_(?:compact|serialized|expanded|sum)|net_durable"
                  r"|shard_(?:changed|resized|open_full)|CELL_(?:EXPANDED|SERIALIZED))\b|(?:->|\.)full->")

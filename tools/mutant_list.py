@@ -48,14 +48,14 @@ MUTANTS = (
     Mutant(
         "merge_by_maximum",
         "of two entries the one with the higher seq is the newer, not the one with the higher net",
-        "src/keyspace/merge/keyspace_join.c",
+        "src/keyspace/merge/merge.c",
         "    ret_news->is_new = seq > before;\n",
         "    ret_news->is_new = before == 0 || entry->net > old.net;\n",
         quick=True),
     Mutant(
         "last_one_wins",
         "an entry that comes late never takes the place of a newer one",
-        "src/keyspace/merge/keyspace_join.c",
+        "src/keyspace/merge/merge.c",
         "    ret_news->is_new = seq > before;\n",
         "    ret_news->is_new = seq != before;\n"),
     Mutant(
@@ -67,7 +67,7 @@ MUTANTS = (
     Mutant(
         "short_way_forgets_older_versions",
         "the short way of a commit is not for an entry that stood when a loose boot began",
-        "src/keyspace/merge/keyspace_commit.c",
+        "src/keyspace/merge/commit.c",
         "(durable > 0 && durable <= taking->stood)",
         "(durable > 0 && durable < taking->stood)",
         always=FORKS),
@@ -80,13 +80,13 @@ MUTANTS = (
     Mutant(
         "stale_sum",
         "what a full counter shows is the sum of its shares, also after a peer's entry",
-        "src/keyspace/store/keyspace_shard.c",
+        "src/keyspace/store/shard.c",
         "    const generation_id longest = full_refresh(f, ROLE_COUNTER, by);\n",
         "    const generation_id longest = f->has_extras || f->count < 2 ? full_refresh(f, ROLE_COUNTER, by) : 0;\n"),
     Mutant(
         "spill_publishes_pending",
         "what is pending is not in the durable entry, also when a cell becomes a full one",
-        "src/keyspace/store/keyspace_form.c",
+        "src/keyspace/store/encoding.c",
         "    f->shown = cell_whole(c);\n",
         "    f->shown = cell_whole(c);\n    if (c->open) f->durable.net += cell_pending(s, c);\n"),
     Mutant(
@@ -145,7 +145,7 @@ MUTANTS = (
     Mutant(
         "exists_while_not_zero",
         "a counter exists while something counts in it, also if that adds up to 0",
-        "src/keyspace/store/keyspace_full.c",
+        "src/keyspace/store/expanded.c",
         "    f->exists = survey_has_live(&e.survey);\n",
         "    f->exists = e.value != 0 || e.assigned;\n"),
     Mutant(
@@ -187,7 +187,7 @@ MUTANTS = (
     Mutant(
         "flush_passes_over_zero",
         "FLUSHALL deletes each counter that exists, whatever its value",
-        "src/keyspace/bulk_reset.c",
+        "src/keyspace/ops/bulk_reset.c",
         "if (cell_exists(c)) err",
         "if (seen.value != 0) err"),
 
@@ -196,19 +196,19 @@ MUTANTS = (
     Mutant(
         "no_deadline_is_the_soonest",
         "for EXPIRE GT and LT a counter without a deadline ends never, not at once",
-        "src/keyspace/keyspace_change.c",
+        "src/keyspace/ops/change.c",
         "ends_ms = seen->expires_ms > 0 ? seen->expires_ms : EXPIRY_NEVER;",
         "ends_ms = seen->expires_ms;"),
     Mutant(
         "bounds_have_one_side",
         "INCREX stays above its lower bound too",
-        "src/keyspace/keyspace_change.c",
+        "src/keyspace/ops/change.c",
         "    if (result < change->lower) result = change->lower;\n",
         ""),
     Mutant(
         "msetnx_looks_at_one",
         "MSETNX sets all or nothing",
-        "src/keyspace/bulk_reset.c",
+        "src/keyspace/ops/bulk_reset.c",
         "        if (existing > 0 && if_absent) return ERR_OK;\n",
         "        if (existing > 0 && if_absent && i == 0) return ERR_OK;\n"),
 
@@ -217,7 +217,7 @@ MUTANTS = (
     Mutant(
         "read_after_the_end",
         "a read judges deadlines by the clock as it is",
-        "src/keyspace/store/keyspace_shard.c",
+        "src/keyspace/store/shard.c",
         "    if (!times_are_fresh(times, by)) {\n",
         "    if (!times_are_fresh(times, by) && number == 0) {\n"),
     Mutant(
@@ -264,7 +264,7 @@ MUTANTS = (
     Mutant(
         "seq_at_update",
         "a durable entry keeps its seq, and is sent, until the commit that supersedes it is durable",
-        "src/keyspace/merge/keyspace_join.c",
+        "src/keyspace/merge/merge.c",
         "    if (now.seq == seq) return now;\n",
         "    if (now.seq == seq && !(c->open && c->replica == replica)) return now; /* it has a new one */\n",
         quick=True),
@@ -292,7 +292,7 @@ MUTANTS = (
     Mutant(
         "read_waits_for_nothing",
         "a read that shows what is pending waits like a write",
-        "src/keyspace/store/keyspace_shard.c",
+        "src/keyspace/store/shard.c",
         "    return widen(shard_open_record(s, c->open)->commit, s->number);\n",
         "    return widen(0, 0);\n"),
     Mutant(
@@ -305,7 +305,7 @@ MUTANTS = (
     Mutant(
         "one_slice_of_the_list",
         "a commit takes the whole dirty list, however long it is",
-        "src/keyspace/merge/keyspace_commit.c",
+        "src/keyspace/merge/commit.c",
         "    while (err == ERR_OK && s->taken > 0) {",
         "    for (int slices = 0; slices < 1 && s->taken > 0; slices++) {",
         large=True),
@@ -571,7 +571,7 @@ MUTANTS = (
     Mutant(
         "split_without_older_versions",
         "the entries of a loose boot carry the versions that they superseded",
-        "src/keyspace/merge/keyspace_commit.c",
+        "src/keyspace/merge/commit.c",
         "    if (taking.loose && !trail_is_loose(taking.loose, 0, UINT64_MAX)) taking.loose = NULL;\n",
         "    if (taking.loose && !trail_is_loose(taking.loose, seq_first, UINT64_MAX)) taking.loose = NULL;\n",
         always=FORKS),
@@ -596,7 +596,7 @@ MUTANTS = (
     Mutant(
         "snapshot_forgets_older_versions",
         "a snapshot holds the superseded versions too",
-        "src/keyspace/collector.c",
+        "src/keyspace/ops/snapshot_blocks.c",
         "    block_put_older(&slot->writer, c->replicas, visit->name, &share->entry, older, older_count);\n",
         "    block_put_older(&slot->writer, c->replicas, visit->name, &share->entry, older, 0 * older_count);\n",
         always=FORKS),

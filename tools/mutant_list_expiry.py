@@ -76,7 +76,7 @@ EXPIRY_MUTANTS = (
     Mutant(
         "set_nx_resets",
         "SET NX resets nothing, and yields to a value that it did not see",
-        "src/keyspace/keyspace_change.c",
+        "src/keyspace/ops/change.c",
         "if (ch->change->conditions & IF_ABSENT) request.kind",
         "if (ch->change->conditions & IF_PRESENT & IF_ABSENT) request.kind",
         scenario="SIM-80f"),
@@ -139,14 +139,14 @@ EXPIRY_MUTANTS = (
     Mutant(
         "members_are_not_swept",
         "the members of an expired collection are handed to garbage collection",
-        "src/keyspace/keys/collection.c",
+        "src/keyspace/store/collection.c",
         "        h->is_sweeping = true;\n",
         "",
         scenario="SIM-28"),
     Mutant(
         "mixed_member_is_cached",
         "a member with an ended and a live generation shows only the live one",
-        "src/keyspace/keys/groups.c",
+        "src/keyspace/store/groups.c",
         "if (ended > 0) sum.state",
         "if (ended == o->count) sum.state",
         scenario="SIM-80b"),

@@ -71,7 +71,7 @@ TYPE_MUTANTS = (
     Mutant(
         "score_index_misses_expiry",
         "a sorted set is ranked again when a part of it expires or returns",
-        "src/keyspace/keys/collection.c",
+        "src/keyspace/store/collection.c",
         "    if (news.changes_liveness) order_hooks()->invalidate(s, h);\n",
         "",
         scenario="SIM-81"),
@@ -99,7 +99,7 @@ TYPE_MUTANTS = (
     Mutant(
         "deletion_spares_unseen_members",
         "a DEL clears the members of a HyperLogLog that it has not seen",
-        "src/keyspace/merge/keyspace_join.c",
+        "src/keyspace/merge/merge.c",
         "if (news.has_new_stamp) err =",
         "if (news.has_new_stamp && !news.is_new) err =",
         scenario="SIM-82b"),

@@ -4,7 +4,7 @@
 #ifndef QUIPU_SIM_APPLICATION_CLIENT_H
 #define QUIPU_SIM_APPLICATION_CLIENT_H
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 
 #define CLIENT_NODES_MAX 5u
 #define KEY_FIELDS 3u

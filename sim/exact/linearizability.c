@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/exact/linearizability.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "sim/world/world.h"
 
 #define DIGIT_BITS 15u

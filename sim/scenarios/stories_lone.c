@@ -3,7 +3,7 @@
  * the value of each counter is known exactly: what no reset has seen. */
 #include "sim/scenarios/stories.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "sim/cell.h"
 #include "sim/run.h"
 #include "sim/world/world.h"

@@ -3,7 +3,7 @@
 #include "sim/scenarios/stories.h"
 
 #include "crdt/replicas.h"
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "node/internal.h"
 #include "sim/cell.h"
 #include "sim/run.h"

@@ -5,7 +5,7 @@
 #include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #define CAP_MIN 64u
 #define SPARE_TIMES_MAX 8u /* it shrinks only when less than an eighth full, or the next burst would grow it again */

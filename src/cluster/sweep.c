@@ -4,7 +4,7 @@
 #include "base/alloc.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #define PLACES_AHEAD 16u
 #define RUN_PLACES 4096u /* sorted in well under a millisecond */

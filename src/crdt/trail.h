@@ -5,7 +5,7 @@
  *  (1) Boots rise in start; a boot wrote the seqs above its start, up to the start of the next.
  *  (2) Only the latest TRAIL_BOOTS_MAX are told apart. Older ones are one boot with nonce 0, which fits any other.
  *  (3) firm: a boot that starts below it stays with the replica for good. One that starts at or above it is loose: its
- *      entries travel with the versions that they superseded (keyspace_older.h), so that whoever holds them can take
+ *      entries travel with the versions that they superseded (before_image.h), so that whoever holds them can take
  *      them off the replica again. At most TRAIL_LOOSE_MAX boots are loose.
  *  (4) pledged >= firm: a boot that starts below it is not taken off by whoever holds this trail, unless somebody who
  *      had not pledged yet did so. Once all have pledged, nobody can, and the boot becomes firm.

@@ -7,7 +7,7 @@
 #include "base/force.h"
 #include "base/invariant.h"
 #include "journal/state.h"
-#include "keyspace/collector.h"
+#include "keyspace/ops/snapshot_blocks.h"
 #include "keyspace/receipts/batch.h"
 
 /* Blocks are handed over when they reach this size, so one with a longest name still fits in 64 KiB. */

@@ -13,7 +13,7 @@
  *      comes.
  *  (5) Several commits may be under way; they are published in order.
  * A counter keeps its cell: a cell reference stays good while the counter is there.
- * Any thread may call what is here; what only the replica thread may is in keyspace_replica.h. */
+ * Any thread may call what is here; what only the replica thread may is in replica.h. */
 #ifndef QUIPU_COUNT_KEYSPACE_H
 #define QUIPU_COUNT_KEYSPACE_H
 
@@ -22,7 +22,7 @@
 #include "crdt/block.h"
 #include "crdt/entry.h"
 #include "keyspace/key.h"
-#include "keyspace/keys/key_type.h"
+#include "keyspace/key_type.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -122,7 +122,7 @@ MUST_USE bool keyspace_walk(struct keyspace *k, struct walk *walk, uint32_t cell
 MUST_USE bool keyspace_visit_any(struct keyspace *k, struct walk *walk, uint32_t cells_max, keyspace_visitor *visitor,
                                  void *context);
 
-/* In a visit: the versions of a share's entry that are kept beside it (keyspace_older.h), falling in seq; their extras
+/* In a visit: the versions of a share's entry that are kept beside it (before_image.h), falling in seq; their extras
  * stay where they are. Returns how many. */
 uint32_t visit_older(const struct visit *visit, const struct share *share, struct entry ret_older[BLOCK_OLDER_MAX]);
 

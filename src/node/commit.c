@@ -10,7 +10,7 @@
  * grow with the load by themselves. A counter changed a million times between two appends costs one entry. */
 #include "base/alloc.h"
 #include "base/force.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "node/internal.h"
 #include "node/records.h"
 

@@ -5,7 +5,7 @@
 
 #include "cluster/link.h"
 #include "crdt/block.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -6,19 +6,19 @@
 
 #include "crdt/block.h" /* NAME_BYTES_MAX */
 #include "keyspace/algebra/algebra.h"
+#include "keyspace/change.h"
 #include "keyspace/feed.h"
 #include "keyspace/hash/fields.h"
 #include "keyspace/hyperloglog/hyperloglog.h"
 #include "keyspace/keys/sample.h"
 #include "keyspace/keyspace.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/keyspace_explain.h"
-#include "keyspace/keyspace_list.h"
+#include "keyspace/ops/explain.h"
+#include "keyspace/ops/list.h"
+#include "keyspace/ops/tombstones.h"
 #include "keyspace/receipts/ids.h"
 #include "keyspace/section.h"
 #include "keyspace/set/set.h"
 #include "keyspace/sorted_set/sorted_set.h"
-#include "keyspace/tombstones.h"
 #include "keyspace/write_cost.h"
 
 #endif

@@ -2,7 +2,7 @@
 /* identity: which replica this node is and what it knew before it stopped, recovered from the journal.
  * docs/internals/FORMATS.md has the records byte by byte. */
 #include "base/alloc.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "node/internal.h"
 #include "node/journal.h"
 #include "node/records.h"

@@ -5,7 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/invariant.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "node/internal.h"
 #include "node/peers/removal.h"
 #include "node/replication/finalize.h"

@@ -3,7 +3,7 @@
 
 #include "base/force.h"
 #include "base/little_endian.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "node/internal.h"
 
 #define XXH_INLINE_ALL

@@ -13,7 +13,7 @@ from raw_resp import Raw
 from test_exact import PATIENT, level, wait_exact
 from waiting import eventually, pass_time
 
-TYPE_TABLE = Path(__file__).resolve().parents[2] / "src/keyspace/keys/key_type.h"
+TYPE_TABLE = Path(__file__).resolve().parents[2] / "src/keyspace/key_type.h"
 ROUNDS = 6
 
 

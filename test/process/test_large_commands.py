@@ -60,7 +60,7 @@ REPLACEMENTS = [(name, command) for name in LISTED for command in COPIES + TYPES
 
 
 def test_the_table_has_every_type():
-    listed = re.search(r"enum key_type \{(.*?), KEY_TYPES", (ROOT / "src/keyspace/keys/key_type.h").read_text(), re.S)
+    listed = re.search(r"enum key_type \{(.*?), KEY_TYPES", (ROOT / "src/keyspace/key_type.h").read_text(), re.S)
     assert set(re.findall(r"\w+", listed[1])) == set(TYPES)
 
 

@@ -10,7 +10,7 @@
 #include "keyspace/algebra/replacement.h"
 #include "keyspace/sorted_set/open_set.h"
 #include "keyspace/sorted_set/range_snapshot.h"
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/memory_usage.h"
 
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
 /* algebra: the union, intersection or difference of sets and sorted sets, for reading or storing. Any thread. Storing
  * consists of ordinary writes to members, so it has no replicated state of its own.
  *
- *  (1) A command whose work fits in a slice (keys/slice.h) is atomic on this node. An intersection scans only its
+ *  (1) A command whose work fits in a slice (keyspace/slice.h) is atomic on this node. An intersection scans only its
  *      smallest source, and looks those members up in the others.
  *  (2) Otherwise each member is read at a moment of its own. No result has a member twice.
  *  (3) The result is complete before the target is touched, so the target may be one of the sources.

@@ -2,8 +2,8 @@
 #include "keyspace/hash/fields.h"
 
 #include "keyspace/keys/admission.h"
-#include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/memory_usage.h"
+#include "keyspace/store/table.h"
 
 static void depend_on(uint64_t *commit, const struct seen *seen)
 {

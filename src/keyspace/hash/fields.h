@@ -7,8 +7,8 @@
 #ifndef QUIPU_KEYSPACE_FIELDS_H
 #define QUIPU_KEYSPACE_FIELDS_H
 
+#include "keyspace/change.h"
 #include "keyspace/keys/members.h"
-#include "keyspace/keyspace_change.h"
 
 /* In every call, *ret_hash describes the hash afterwards. Its commit covers the whole result, also an error. */
 

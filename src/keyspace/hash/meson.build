@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-keyspace_sources += files('fields.c', 'order.c')
+keyspace_sources += files('fields.c')

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/hyperloglog/hyperloglog.h"
 
+#include "keyspace/change.h"
 #include "keyspace/hyperloglog/sketch.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/memory_usage.h"
 
 #define FEW_ELEMENTS_MAX 64u /* more are sorted by way of a whole sketch */
 

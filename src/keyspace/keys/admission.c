@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/keys/admission.h"
 
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/memory_usage.h"
 
 #define SAMPLE_MEMBERS 256u
 #define JOB_WORKING_BYTES (8u << 20) /* of the steps that a job may be ahead of the disk */

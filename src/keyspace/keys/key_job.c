@@ -2,10 +2,10 @@
 #include "keyspace/keys/key_job.h"
 
 #include "base/alloc.h"
+#include "keyspace/change.h"
 #include "keyspace/keys/admission.h"
-#include "keyspace/keyspace_change.h"
 #include "keyspace/meter/copy_check.h"
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/memory_usage.h"
 #include "keyspace/store/position.h"
 
 #define STEP_MEMBERS 256u

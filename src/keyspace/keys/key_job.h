@@ -7,8 +7,8 @@
 #ifndef QUIPU_KEYSPACE_KEY_JOB_H
 #define QUIPU_KEYSPACE_KEY_JOB_H
 
-#include "keyspace/keys/slice.h"
 #include "keyspace/keyspace.h"
+#include "keyspace/slice.h"
 
 struct key_job;
 

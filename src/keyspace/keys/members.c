@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/keys/members.h"
 
-#include "keyspace/hash/order.h"
+#include "keyspace/keys/field_order.h"
 
 struct scan {
     struct open_key key;

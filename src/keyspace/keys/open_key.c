@@ -3,8 +3,8 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
-#include "keyspace/store/keyspace_table.h"
 #include "keyspace/store/position.h"
+#include "keyspace/store/table.h"
 
 struct open_key key_open(struct keyspace *k, const struct key_ref *key, struct reader_view by)
 {

@@ -6,8 +6,8 @@
 #ifndef QUIPU_KEYSPACE_OPEN_KEY_H
 #define QUIPU_KEYSPACE_OPEN_KEY_H
 
-#include "keyspace/keys/key_index.h"
-#include "keyspace/keys/slice.h"
+#include "keyspace/slice.h"
+#include "keyspace/store/key_index.h"
 #include "keyspace/store/write.h"
 
 /* Valid until the lock is released. */

@@ -2,7 +2,7 @@
 /* A few members are drawn by rank; more take one pass over all. */
 #include "keyspace/keys/sample.h"
 
-#include "keyspace/hash/order.h"
+#include "keyspace/keys/field_order.h"
 
 #define DRAWS_PER_MEMBER 16u /* a draw may hit a deleted member, or one that was drawn before */
 #define MEMBERS_PER_DRAW                                                                                               \

@@ -4,7 +4,7 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/table.h"
 
 struct search {
     entry_stays *stays;

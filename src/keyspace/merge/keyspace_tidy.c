@@ -4,10 +4,10 @@
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "keyspace/merge/gc_outage.h"
-#include "keyspace/merge/keyspace_replica.h"
-#include "keyspace/merge/keyspace_steps.h"
+#include "keyspace/merge/provenance.h"
+#include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/table.h"
 
 bool keyspace_is_untidy(const struct keyspace *k)
 {

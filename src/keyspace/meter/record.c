@@ -4,7 +4,7 @@
 
 #include "keyspace/meter/open_meter.h"
 #include "keyspace/receipts/effect.h"
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/memory_usage.h"
 
 static void depend_on(uint64_t *commit, uint64_t other)
 {

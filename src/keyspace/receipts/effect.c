@@ -6,8 +6,8 @@
 
 #include "keyspace/meter/bucket.h"
 #include "keyspace/store/cell_name.h"
-#include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/memory_usage.h"
+#include "keyspace/store/table.h"
 
 struct receipts *keyspace_receipts(const struct keyspace *k)
 {

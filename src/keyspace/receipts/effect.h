@@ -3,8 +3,8 @@
 #ifndef QUIPU_RECEIPTS_EFFECT_H
 #define QUIPU_RECEIPTS_EFFECT_H
 
-#include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/receipts/receipts.h"
+#include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 
 /* --- These need the store's lock. --- */

@@ -2,7 +2,7 @@
 #include "keyspace/receipts/ids.h"
 
 #include "keyspace/receipts/effect.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/table.h"
 
 /* A replay shows the present value, or 0 if text has replaced the number. */
 static struct changed replayed(struct keyspace *k, struct shard *s, uint32_t number, const struct change *change)

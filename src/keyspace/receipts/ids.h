@@ -3,7 +3,7 @@
 #ifndef QUIPU_RECEIPTS_IDS_H
 #define QUIPU_RECEIPTS_IDS_H
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "keyspace/receipts/request_id.h"
 
 #define ID_WINDOW_MS_DEFAULT 600000u

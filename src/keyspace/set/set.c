@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/set/set.h"
 
+#include "keyspace/change.h"
 #include "keyspace/keys/admission.h"
-#include "keyspace/keyspace_change.h"
 
 static enum err see_set(const struct open_key *o, struct seen *ret_set)
 {

@@ -2,7 +2,7 @@
 /* Reading and writing single members of a sorted set. */
 #include "keyspace/keys/admission.h"
 #include "keyspace/sorted_set/open_set.h"
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/memory_usage.h"
 
 /* Sets member->exists. */
 static struct key_member see_member(const struct open_key *o, struct scored_member *member, double *ret_score,

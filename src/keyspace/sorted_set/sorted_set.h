@@ -8,7 +8,7 @@
 #ifndef QUIPU_KEYSPACE_SORTED_SET_H
 #define QUIPU_KEYSPACE_SORTED_SET_H
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "keyspace/sorted_set/score.h"
 
 /* --- Single members. Each call is atomic on this node. --- */

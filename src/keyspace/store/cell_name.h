@@ -3,7 +3,7 @@
 #ifndef QUIPU_KEYSPACE_CELL_NAME_H
 #define QUIPU_KEYSPACE_CELL_NAME_H
 
-#include "keyspace/keys/collection.h"
+#include "keyspace/store/collection.h"
 
 /* The parts are views of the cell and the collection. */
 static inline struct name_parts cell_name_parts(const struct shard *s, const struct cell *c)

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* check: recomputes a shard's indexes, lists and totals from its cells (base/invariant.h). It changes nothing. */
 #include "crdt/replicas.h"
-#include "keyspace/keys/key_index.h"
 #include "keyspace/store/cell_name.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/encoding.h"
+#include "keyspace/store/key_index.h"
+#include "keyspace/store/table.h"
 
 /* What the cells add up to. */
 struct totals {

@@ -4,9 +4,9 @@
 #include "base/alloc.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
-#include "keyspace/keys/key_index.h"
 #include "keyspace/store/in_place.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/key_index.h"
+#include "keyspace/store/table.h"
 
 /* Reading */
 

@@ -7,7 +7,7 @@
 #define QUIPU_KEYSPACE_COUNTER_H
 
 #include "crdt/gc.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/store/shard.h"
 
 /* --- Reading --- */
 

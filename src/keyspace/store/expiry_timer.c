@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* expiry_timer: lets keys expire that no client reads, so that they are not counted and their memory is freed. */
 #include "base/alloc.h"
-#include "keyspace/keys/key_index.h"
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/encoding.h"
+#include "keyspace/store/key_index.h"
 
 /* One of the shard's two expiry indexes. */
 struct timer {

@@ -2,7 +2,7 @@
 #include "keyspace/store/in_place.h"
 
 #include "base/force.h"
-#include "keyspace/keys/collection.h"
+#include "keyspace/store/collection.h"
 #include "keyspace/store/placement.h"
 
 enum err shard_reserve_share(struct shard *s, uint32_t number, const struct share_place *place, uint32_t len)

@@ -4,7 +4,7 @@
 #ifndef QUIPU_KEYSPACE_IN_PLACE_H
 #define QUIPU_KEYSPACE_IN_PLACE_H
 
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/encoding.h"
 
 /* Makes a serialized counter long enough for a share of that length at that place. */
 MUST_USE enum err shard_reserve_share(struct shard *s, uint32_t number, const struct share_place *place, uint32_t len);

@@ -4,10 +4,10 @@
 #include "base/force.h"
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
-#include "keyspace/keys/key_index.h"
 #include "keyspace/store/in_place.h"
-#include "keyspace/store/keyspace_held.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/key_index.h"
+#include "keyspace/store/memory_usage.h"
+#include "keyspace/store/table.h"
 #include "keyspace/store/write.h"
 
 enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, uint32_t position,

@@ -2,7 +2,7 @@
 #include "keyspace/store/placement.h"
 
 #include "base/alloc.h"
-#include "keyspace/store/keyspace_held.h"
+#include "keyspace/store/memory_usage.h"
 
 void cell_truncate(struct shard *s, uint32_t number, struct cell *c, uint32_t len)
 {

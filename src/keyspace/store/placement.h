@@ -4,7 +4,7 @@
 #ifndef QUIPU_KEYSPACE_PLACEMENT_H
 #define QUIPU_KEYSPACE_PLACEMENT_H
 
-#include "keyspace/store/keyspace_form.h"
+#include "keyspace/store/encoding.h"
 
 /* Moves the bytes to room that is at least as long, and pads them. *c may be a stand-in for the cell with that number.
  * ERR_TOO_LONG, ERR_NOMEM. */

@@ -8,7 +8,7 @@
 #ifndef QUIPU_KEYSPACE_POSITION_H
 #define QUIPU_KEYSPACE_POSITION_H
 
-#include "keyspace/keys/collection.h"
+#include "keyspace/store/collection.h"
 
 #define ORDERED_FIELDS_MAX 128u
 

@@ -6,7 +6,7 @@
 #ifndef QUIPU_KEYSPACE_SERIALIZED_H
 #define QUIPU_KEYSPACE_SERIALIZED_H
 
-#include "keyspace/store/keyspace_full.h"
+#include "keyspace/store/expanded.h"
 
 #define SERIALIZED_LEN_BITS 11
 #define SERIALIZED_BYTES_MAX ((1u << SERIALIZED_LEN_BITS) - 1)

@@ -11,7 +11,7 @@
  * socket while its reader stands still, and then tells an old time; so the verdict waits for a few more. */
 #include "node/peers/skew.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "node/internal.h"
 
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/barrier.h"
 
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "node/internal.h"
 
 #define TIMESTAMP_MAX (UINT64_MAX / 2) /* so that the Lamport clock cannot overflow */

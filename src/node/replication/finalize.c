@@ -2,8 +2,8 @@
 #include "node/replication/finalize.h"
 
 #include "base/force.h"
-#include "keyspace/merge/keyspace_replica.h"
 #include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/replica.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
 

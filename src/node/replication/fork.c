@@ -21,7 +21,7 @@
  *      snapshot. So a replay comes to the same. */
 #include "node/replication/fork.h"
 #include "base/alloc.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "node/internal.h"
 #include "node/rotation.h"
 

@@ -3,7 +3,7 @@
 
 #include "base/random.h"
 #include "cluster/recent.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
 #include "base/alloc.h"
 #include "base/random.h"
 #include "cluster/sweep.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #include <stdio.h>
 

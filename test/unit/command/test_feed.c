@@ -3,7 +3,7 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "command/herald.h"
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 
 #include <pthread.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
  * Then one of the boots gives way, or both do. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
+#include "keyspace/change.h"
 #include "keyspace/feed.h"
-#include "keyspace/keyspace_change.h"
 #include "keyspace/merge/keyspace_tidy.h"
 
 #define A 3u

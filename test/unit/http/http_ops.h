@@ -7,7 +7,7 @@
 #include "command/sample.h"
 #include "crdt/replicas.h"
 #include "http/session.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "test/unit/node/order_fixture.h"
 
 struct world {

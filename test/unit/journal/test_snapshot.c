@@ -7,7 +7,7 @@
 #include "crdt/replicas.h"
 #include "journal/journal.h"
 #include "journal/segment.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "sim/world/disk.h"
 
 #include <stdio.h>

@@ -8,9 +8,9 @@
 
 #include "base/random.h"
 #include "crdt/replicas.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/change.h"
 #include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/replica.h"
 
 #define NODES_MAX 4u
 #define BLOCKS_MAX 1024u

@@ -7,7 +7,7 @@
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #define REPLICAS 4 /* index 1 is this node's own */
 #define OWN 1u

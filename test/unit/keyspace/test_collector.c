@@ -3,8 +3,8 @@
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/collector.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/ops/snapshot_blocks.h"
+#include "keyspace/replica.h"
 
 #include <stdio.h>
 

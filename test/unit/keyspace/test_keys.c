@@ -7,7 +7,7 @@
 #include "keyspace/feed.h"
 #include "keyspace/hash/fields.h"
 #include "keyspace/keys/open_key.h"
-#include "keyspace/keyspace_list.h"
+#include "keyspace/ops/list.h"
 
 #include <pthread.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include <stdio.h>

@@ -2,8 +2,8 @@
 /* What a change does and answers on one node. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
-#include "keyspace/keyspace_change.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/change.h"
+#include "keyspace/store/shard.h"
 
 #include <stdio.h>
 

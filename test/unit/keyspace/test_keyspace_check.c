@@ -2,9 +2,9 @@
 /* The invariant checker accepts a valid shard and names each kind of corruption. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/table.h"
 
 static void expect_violation(const struct keyspace *k, const char *words)
 {

@@ -2,9 +2,9 @@
 /* Entries that may not stay after a hole in the journal. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "keyspace/merge/keyspace_drop.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #include <stdio.h>
 

@@ -2,8 +2,8 @@
 /* What a value is made of. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
-#include "keyspace/keyspace_change.h"
-#include "keyspace/keyspace_explain.h"
+#include "keyspace/change.h"
+#include "keyspace/ops/explain.h"
 
 static void change(struct fixture *f, const char *name, struct change what)
 {

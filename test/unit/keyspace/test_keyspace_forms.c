@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A counter is compact, serialized or full (keyspace_cell.h), which nobody may notice. Two clusters live the same
+/* A counter is compact, serialized or full (cell.h), which nobody may notice. Two clusters live the same
  * history, and in one of them each counter becomes full as soon as it can and stays it: all that they answer, show and
  * publish is alike. Memory runs out, and what a node would show after a restart is looked at as well. */
 #define QUIPU_FORCE
 #include "test/unit/keyspace/keyspace_cluster.h"
 
 #include "base/force.h"
-#include "keyspace/store/keyspace_form.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/store/encoding.h"
+#include "keyspace/store/shard.h"
 
 #define HISTORIES 2500
 #define NAMES 3u

@@ -5,7 +5,7 @@
 
 #include "base/random.h"
 #include "crdt/reset.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 
 #include <stdio.h>
 

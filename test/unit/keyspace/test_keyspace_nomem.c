@@ -2,7 +2,7 @@
 /* The keyspace when memory runs out, at every point where that can be. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 
 #include <stdio.h>
 

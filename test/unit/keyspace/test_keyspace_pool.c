@@ -4,7 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
-#include "keyspace/store/keyspace_pool.h"
+#include "keyspace/store/pending_pool.h"
 
 #define CHUNKS 5u
 #define RECORDS (CHUNKS * (POOL_CHUNK_PLACES - 1))

@@ -10,11 +10,11 @@
 
 #include "base/random.h"
 #include "crdt/replicas.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/change.h"
 #include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
-#include "keyspace/store/keyspace_table.h"
+#include "keyspace/store/table.h"
 
 #include <stdio.h>
 

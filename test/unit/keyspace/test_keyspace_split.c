@@ -5,8 +5,8 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/random.h"
-#include "keyspace/collector.h"
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
+#include "keyspace/ops/snapshot_blocks.h"
 
 #include <stdio.h>
 

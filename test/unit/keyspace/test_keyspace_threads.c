@@ -5,9 +5,9 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "base/random.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/merge/keyspace_replica.h"
-#include "keyspace/store/keyspace_shard.h"
+#include "keyspace/change.h"
+#include "keyspace/replica.h"
+#include "keyspace/store/shard.h"
 
 #include <pthread.h>
 #include <sched.h>

@@ -2,10 +2,10 @@
 /* What resets leave behind goes once it is known everywhere; test_keyspace_resets.c has random histories of it. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
+#include "keyspace/change.h"
 #include "keyspace/feed.h"
-#include "keyspace/keyspace_change.h"
-#include "keyspace/keyspace_list.h"
 #include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/ops/list.h"
 
 #include <stdio.h>
 

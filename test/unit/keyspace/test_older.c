@@ -3,7 +3,7 @@
 #include "test/unit/testing.h"
 
 #include "base/random.h"
-#include "keyspace/store/keyspace_older.h"
+#include "keyspace/store/before_image.h"
 
 #include <stdio.h>
 

@@ -4,7 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/random.h"
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "keyspace/store/counter.h"
 
 #include <stdio.h>

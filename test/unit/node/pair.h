@@ -11,7 +11,7 @@
 
 #include "base/random.h"
 #include "journal/journal.h"
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "node/node.h"
 #include "sim/world/disk.h"
 

@@ -5,7 +5,7 @@
 
 #include "test/unit/testing.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "node/internal.h"
 #include "sim/sim.h"
 #include "sim/world/bulk.h"

@@ -4,7 +4,7 @@
 #include "test/unit/node/protocol_stage.h"
 
 #include "journal/journal.h"
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "node/records.h"
 
 static void test_options_that_make_no_sense_are_refused(void **state)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/node/protocol_stage.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "node/records.h"
 
 #define DEAD 9u

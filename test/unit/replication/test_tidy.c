@@ -2,7 +2,7 @@
 /* Two nodes, after deletions: nothing is left on either, whoever was away meanwhile. */
 #include "test/unit/node/pair.h"
 
-#include "keyspace/keyspace_change.h"
+#include "keyspace/change.h"
 #include "test/unit/node/protocol_stage.h"
 
 static void advance(struct pair *p, uint64_t ms)

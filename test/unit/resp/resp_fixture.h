@@ -7,7 +7,7 @@
 #include "base/random.h"
 #include "command/herald.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/keyspace_replica.h"
+#include "keyspace/replica.h"
 #include "node/routing.h"
 #include "resp/session.h"
 #include "resp/shared.h"

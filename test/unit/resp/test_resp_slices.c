@@ -3,7 +3,7 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 #include "test/unit/resp/resp_talk.h"
 
-#include "keyspace/keys/slice.h"
+#include "keyspace/slice.h"
 
 #include <stdio.h>
 

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/keys/field_order.h"
+
+#define STORED_MEMBERS_MAX (64u << 10) /* deleted fields are visited too, until they are collected */
+
+bool hash_is_ordered(const struct open_key *o, const struct seen *key)
+{
+    return key->exists && key->type == KEY_HASH && key->value > 1 && key->value <= ORDERED_FIELDS_MAX &&
+           key_collection(o)->members.count <= STORED_MEMBERS_MAX;
+}
+
+static bool precedes(const struct ordered_field *a, const struct ordered_field *b)
+{
+    if (a->position != b->position) return a->position < b->position;
+    const struct bytes x = a->member.name, y = b->member.name;
+    const int order = memcmp(x.ptr, y.ptr, x.len < y.len ? x.len : y.len);
+    return order != 0 ? order < 0 : x.len < y.len;
+}
+
+/* An insertion sort: on the node that created them, cells are mostly in order already. */
+uint32_t hash_order_fields(const struct open_key *o, struct ordered_field ret_fields[ORDERED_FIELDS_MAX],
+                           uint64_t *commit)
+{
+    uint32_t count = 0, cursor = 0;
+    for (struct ordered_field field; key_member_next(o, &cursor, &field.member);) {
+        key_member_see(o, &field.member, &field.seen);
+        if (field.seen.commit > *commit) *commit = field.seen.commit;
+        if (!field.seen.exists || field.member.type != KEY_HASH || count == ORDERED_FIELDS_MAX) continue;
+        field.position = position_of_field(o->s, shard_cell(o->s, field.member.cell), o->by);
+        uint32_t at = count++;
+        for (; at > 0 && precedes(&field, &ret_fields[at - 1]); at--) ret_fields[at] = ret_fields[at - 1];
+        ret_fields[at] = field;
+    }
+    return count;
+}

@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Observed resets of several counters at once (MSET, MSETNX), and of all (FLUSHALL). */
+#include "base/alloc.h"
+#include "keyspace/change.h"
+#include "keyspace/keys/open_key.h"
+#include "keyspace/store/cell_name.h"
+#include "keyspace/store/memory_usage.h"
+#include "keyspace/store/table.h"
+
+#include <stdlib.h>
+
+#define FLUSH_UNCOMMITTED_MAX 2048u /* cells: about 2 MB of working copies */
+
+/* FLUSHALL */
+
+static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *flush, uint32_t cells_max)
+{
+    static const struct assign_request deletion = { .kind = ASSIGN_DELETE };
+    const struct reader_view by = keyspace_view(k, s);
+    enum err err = ERR_OK;
+    if (flush->cell == 0) flush->end = s->cells.used;
+    if (flush->end > s->cells.used) flush->end = s->cells.used; /* the shard may have been emptied */
+    for (; err == ERR_OK && flush->cell < flush->end && cells_max > 0; cells_max--) {
+        const uint32_t number = ++flush->cell;
+        flush->uncommitted++;
+        const struct cell *c = shard_cell(s, number);
+        if (flush->spared_dbs >> cell_name_parts(s, c).db & 1) continue;
+        struct seen seen;
+        shard_see(k, s, number, by, &seen);
+        if (cell_exists(c)) err = shard_assign(k, s, number, by, &deletion);
+        if (err != ERR_OK) break;
+        shard_see(k, s, number, by, &seen);
+        if (seen.commit > flush->commit) flush->commit = seen.commit;
+    }
+    return err;
+}
+
+void keyspace_flush_end(struct keyspace *k, struct flush *flush)
+{
+    if (flush->is_under_way) keyspace_end_work(k);
+    flush->is_under_way = false;
+}
+
+static enum err flush_begin(struct keyspace *k, struct flush *flush)
+{
+    keyspace_begin_work(k);
+    flush->is_under_way = true;
+    return keyspace_may_write(k);
+}
+
+static enum err flush_on(struct keyspace *k, struct flush *flush, uint32_t cells_max)
+{
+    while (cells_max > 0 && flush->shard < k->count) {
+        struct shard *s = &k->shards[flush->shard];
+        const uint32_t slice = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
+        spinlock_take(&s->lock);
+        enum err err = shard_flush(k, s, flush, slice);
+        spinlock_give(&s->lock);
+        if (err != ERR_OK) return err;
+        cells_max -= slice; /* also for a shard with fewer: many may be empty, and a call is to be short */
+        if (flush->cell < flush->end) continue;
+        flush->shard++;
+        flush->cell = 0;
+    }
+    flush->has_ended = flush->shard == k->count;
+    return ERR_OK;
+}
+
+static bool flush_is_ahead_of_disk(const struct keyspace *k, struct flush *flush)
+{
+    if (flush->shard < k->count && held_is_taken(k, &k->shards[flush->shard], flush->commit)) flush->uncommitted = 0;
+    return flush->uncommitted >= FLUSH_UNCOMMITTED_MAX && keyspace_bytes_limit(k) > 0 && !keyspace_in_section();
+}
+
+enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max)
+{
+    enum err err = flush->is_under_way ? ERR_OK : flush_begin(k, flush);
+    if (err == ERR_OK && !flush_is_ahead_of_disk(k, flush)) err = flush_on(k, flush, cells_max);
+    if (err != ERR_OK || flush->has_ended) keyspace_flush_end(k, flush);
+    return err;
+}
+
+/* MSET, MSETNX */
+
+/* One of several counters that are set together, while their shards are locked. */
+struct setting {
+    const struct named_amount *item;
+    struct shard *shard;
+    uint64_t hash;
+    struct open_key key;
+    size_t text_before;    /* the length of the text that it replaces */
+    struct key_job *job;   /* for a large collection of that name */
+    struct own_change own; /* entry is NULL: not begun */
+    struct entry entry;    /* as the own one is to be */
+};
+
+/* By shard, and then by name: all take the locks in this order, and a name that is there twice stands together. */
+static int setting_compare(const void *a, const void *b)
+{
+    const struct setting *x = a, *y = b;
+    const struct bytes p = x->item->name, q = y->item->name;
+    if (x->shard != y->shard) return x->shard > y->shard ? 1 : -1;
+    if (p.len != q.len) return p.len > q.len ? 1 : -1;
+    const int order = memcmp(p.ptr, q.ptr, p.len);
+    return order != 0 ? order : (x->item > y->item) - (x->item < y->item);
+}
+
+/* Of two for one name the later stays. Returns how many do. */
+static uint32_t settings_sort(struct setting *settings, uint32_t count)
+{
+    uint32_t kept = 0;
+    qsort(settings, count, sizeof *settings, setting_compare);
+    for (uint32_t i = 0; i < count; i++) {
+        const bool is_same = kept > 0 && bytes_equal(settings[kept - 1].item->name, settings[i].item->name);
+        settings[is_same ? kept - 1 : kept++] = settings[i];
+    }
+    return kept;
+}
+
+/* What a read of it has to wait for is added to *commit. */
+static bool setting_exists(struct keyspace *k, struct setting *one, struct reader_view by, uint64_t *commit)
+{
+    struct seen seen;
+    const struct key_ref key = key_of_counter(one->hash, one->item->name);
+    one->key = key_open(k, &key, by);
+    key_read(&one->key, &seen);
+    if (seen.commit > *commit) *commit = seen.commit;
+    if (seen.form == VALUE_TEXT) one->text_before = key_value(&one->key, &seen).text.len;
+    return seen.exists;
+}
+
+/* Everything that can fail. */
+static enum err setting_begin(struct keyspace *k, struct setting *one, enum assign_kind kind)
+{
+    enum err err = key_reserve_counter(&one->key);
+    if (err == ERR_OK) err = shard_begin_own(k, one->shard, one->key.counter, one->key.by, &one->own);
+    if (err != ERR_OK) return err;
+    one->entry = *one->own.entry;
+    one->entry.extras = NULL;
+    err = extras_copy(one->own.entry->extras, &one->entry.extras);
+    const struct named_amount *item = one->item;
+    const struct value value =
+        item->form == VALUE_INTEGER ? value_of_integer(item->amount) : value_of_bytes(item->text);
+    const struct assign_request request = { .kind = kind, .value = value };
+    return err == ERR_OK ? own_assign(one->shard, one->key.counter, &one->own, &one->entry, &request) : err;
+}
+
+static void setting_end(struct keyspace *k, struct setting *one, bool is_set)
+{
+    if (one->own.entry && is_set) {
+        struct entry *own = one->own.entry;
+        const struct entry before = *own;
+        *own = one->entry;
+        one->entry = before;
+        one->own.has_changed = true;
+    }
+    extras_free(one->entry.extras);
+    if (one->own.entry) shard_end_own(k, one->shard, one->key.counter, &one->own);
+    if (one->item->form == VALUE_TEXT) held_weigh(k, one->shard);
+}
+
+/* What the missing ones and longer text take at least: with half of them made there would be room for nobody's, and
+ * nothing set. */
+static uint64_t settings_bytes(const struct setting *settings, uint32_t count)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct named_amount *item = settings[i].item;
+        if (settings[i].key.counter == 0) bytes += assigned_counter_bytes(item->name.len);
+        if (item->form == VALUE_TEXT && item->text.len > settings[i].text_before)
+            bytes += item->text.len - settings[i].text_before;
+    }
+    return bytes;
+}
+
+static uint64_t settings_working_bytes(const struct setting *settings, uint32_t count)
+{
+    uint64_t bytes = 0;
+    for (const struct setting *one = settings; one < settings + count; one++)
+        bytes += one->item->name.len + one->item->text.len + one->text_before;
+    return cost_of_members(count, 0, bytes).working;
+}
+
+static enum err set_all(struct keyspace *k, struct setting *settings, uint32_t count, bool if_absent, bool *ret_done,
+                        uint64_t *ret_commit)
+{
+    const struct reader_view by = keyspace_view(k, count > 0 ? settings[0].shard : k->shards);
+    uint32_t existing = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        existing += setting_exists(k, &settings[i], by, ret_commit);
+        if (existing > 0 && if_absent) return ERR_OK;
+    }
+    enum err err = keyspace_may_write(k);
+    const uint64_t growth = settings_bytes(settings, count);
+    if (err == ERR_OK && (existing < count || growth > 0) && !held_has_room(k, growth)) err = ERR_NOMEM;
+    if (err == ERR_OK && !keyspace_in_section() && !keyspace_reserve(k, settings_working_bytes(settings, count)))
+        err = ERR_NOMEM;
+    const enum assign_kind kind = if_absent ? ASSIGN_IF_ABSENT : ASSIGN_SET;
+    for (uint32_t i = 0; i < count && err == ERR_OK; i++) err = setting_begin(k, &settings[i], kind);
+    struct key_slice slice = { 0 };
+    for (uint32_t i = 0; i < count && err == ERR_OK && !if_absent; i++)
+        err = key_delete_members(&settings[i].key, &slice, &settings[i].job);
+    *ret_done = err == ERR_OK;
+    for (uint32_t i = 0; i < count; i++) {
+        setting_end(k, &settings[i], *ret_done);
+        if (*ret_done && settings[i].shard->number > *ret_commit) *ret_commit = settings[i].shard->number;
+    }
+    return err;
+}
+
+enum err keyspace_start_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
+                                bool *ret_done, uint64_t *ret_commit, struct key_job **ret_jobs)
+{
+    *ret_jobs = NULL;
+    struct setting *settings = mem_alloc_zero(count, sizeof *settings);
+    if (!settings) return ERR_NOMEM;
+    for (uint32_t i = 0; i < count; i++) {
+        const uint64_t hash = keyspace_hash(k, items[i].name);
+        settings[i] = (struct setting){ .item = &items[i], .shard = keyspace_shard(k, hash), .hash = hash };
+        if (name_is_of_key(items[i].name) && items[i].text.len <= TEXT_BYTES_MAX) continue;
+        mem_free(settings);
+        return name_is_of_key(items[i].name) ? ERR_VALUE_TOO_LONG : ERR_INVALID;
+    }
+    count = settings_sort(settings, count);
+    uint64_t commit = 0;
+    bool done = false;
+    for (uint32_t i = 0; i < count; i++) {
+        if (i == 0 || settings[i].shard != settings[i - 1].shard) spinlock_take(&settings[i].shard->lock);
+    }
+    enum err err = set_all(k, settings, count, if_absent, &done, &commit);
+    for (uint32_t i = 0; i < count; i++) {
+        if (i + 1 == count || settings[i].shard != settings[i + 1].shard) spinlock_give(&settings[i].shard->lock);
+    }
+    for (uint32_t i = 0; i < count; i++) key_job_push(ret_jobs, settings[i].job);
+    mem_free(settings);
+    *ret_done = done;
+    *ret_commit = commit;
+    return err;
+}
+
+enum err keyspace_set_all(struct keyspace *k, const struct named_amount *items, uint32_t count, bool if_absent,
+                          bool *ret_done, uint64_t *ret_commit)
+{
+    struct key_job *jobs;
+    const enum err err = keyspace_start_set_all(k, items, count, if_absent, ret_done, ret_commit, &jobs);
+    const enum err finished = key_job_finish(jobs, ret_commit);
+    return err != ERR_OK ? err : finished;
+}

@@ -1,0 +1,325 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/change.h"
+
+#include "base/alloc.h"
+#include "keyspace/hyperloglog/sketch.h"
+#include "keyspace/keys/open_key.h"
+#include "keyspace/receipts/effect.h"
+#include "keyspace/store/memory_usage.h"
+
+bool keyspace_is_full(const struct keyspace *k)
+{
+    return !held_is_below_limit(k, 0);
+}
+
+/* One change under the shard's lock. */
+struct changing {
+    struct open_key key;
+    struct bytes name; /* the stored one */
+    const struct change *change;
+    struct changed *changed;
+    uint64_t at_ms;         /* the expiry that is asked for, by the wall clock; EXPIRY_NEVER: none */
+    struct ttl_request ttl; /* what becomes of it, once the conditions are checked */
+};
+
+/* Valid until the counter is written. */
+static struct value value_before(const struct changing *ch)
+{
+    const struct seen *before = &ch->changed->before;
+    return before->form == VALUE_INTEGER ? value_of_integer(before->value) : key_value(&ch->key, before);
+}
+
+/* Deciding */
+
+/* What is to be added; false: a bound forbids it. exact: the value, which may be beyond what is shown. Then a value
+ * that is shown at its bound already stays as it is. */
+static bool add_amount(const struct change *change, int64_t value, int128 exact, int128 *ret_amount)
+{
+    const int128 wanted = (int128)value + change->amount;
+    int128 result = wanted;
+    if (result > change->upper) result = change->upper;
+    if (result < change->lower) result = change->lower;
+    *ret_amount = result == wanted ? change->amount : result == value ? 0 : result - exact;
+    return result == wanted || change->saturate;
+}
+
+static bool conditions_hold(uint32_t conditions, const struct seen *seen, uint64_t at_ms)
+{
+    if (conditions & IF_ABSENT && seen->exists) return false;
+    if (conditions & IF_PRESENT && !seen->exists) return false;
+    if (conditions & IF_IMMORTAL && seen->expires_ms > 0) return false;
+    if (conditions & IF_MORTAL && seen->expires_ms == 0) return false;
+    const uint64_t ends_ms = seen->expires_ms > 0 ? seen->expires_ms : EXPIRY_NEVER;
+    if (conditions & IF_ENDS_LATER && at_ms <= ends_ms) return false;
+    return !(conditions & IF_ENDS_SOONER) || at_ms < ends_ms;
+}
+
+/* `crossing` is the result that was wanted, less the nearest one within the bounds. */
+static bool is_rejected(const struct change *change, int128 crossing, bool adds_nothing)
+{
+    const bool is_bound = crossing > 0 ? change->upper < INT64_MAX : crossing < 0 && change->lower > INT64_MIN;
+    return is_bound && (!change->saturate || adds_nothing);
+}
+
+static enum err decide_add(struct changing *ch)
+{
+    if (ch->changed->before.form != VALUE_INTEGER) return ERR_NOT_INTEGER;
+    int128 amount;
+    const int64_t value = ch->changed->before.value;
+    const uint32_t number = ch->key.counter;
+    ch->changed->done =
+        add_amount(ch->change, value, number > 0 ? cell_exact_value(shard_cell(ch->key.s, number)) : 0, &amount);
+    ch->changed->is_rejected = is_rejected(ch->change, ch->change->amount - amount, amount == 0);
+    if (!ch->changed->done) return ERR_OK;
+    if (!net_is_narrow(amount)) return ERR_RANGE;
+    ch->changed->applied = (int64_t)amount;
+    return ERR_OK;
+}
+
+static enum err decide_add_decimal(struct changing *ch)
+{
+    const struct change *change = ch->change;
+    struct changed *changed = ch->changed;
+    const struct value value = value_before(ch);
+    const enum err err = value_number(&value, &changed->number);
+    if (err != ERR_OK) return err;
+    const decimal lower = decimal_make(change->lower, change->lower_fraction);
+    const decimal upper = decimal_make(change->upper, change->upper_fraction);
+    const decimal wanted = changed->number + decimal_make(change->amount, change->fraction);
+    const decimal result = wanted > upper ? upper : wanted < lower ? lower : wanted;
+    const decimal amount = result - changed->number;
+    changed->done = result == wanted || change->saturate;
+    changed->is_rejected = is_rejected(change, wanted - result, amount == 0);
+    if (!changed->done) return ERR_OK;
+    if (amount > DECIMAL_MAX || amount < DECIMAL_MIN) return ERR_RANGE;
+    changed->applied = result == wanted ? change->amount : decimal_whole(amount);
+    changed->applied_fraction = result == wanted ? change->fraction : decimal_fraction(amount);
+    changed->number = result;
+    return ERR_OK;
+}
+
+static struct ttl_request decide_ttl(const struct changing *ch)
+{
+    const struct change *change = ch->change;
+    const struct seen *before = &ch->changed->before;
+    const bool applies = change->kind != CHANGE_DRAIN && change->life != LIFE_KEEP &&
+                         conditions_hold(change->life_conditions, before, ch->at_ms);
+    if (!applies || (change->life == LIFE_FOREVER && before->expires_ms == 0))
+        return (struct ttl_request){ TTL_KEEP, 0 };
+    return change->life == LIFE_LASTS ? (struct ttl_request){ TTL_AFTER, change->at_ms }
+                                      : (struct ttl_request){ TTL_AT, ch->at_ms };
+}
+
+/* Sets `done` if there is anything to do. */
+static enum err decide(struct changing *ch)
+{
+    const enum change_kind kind = ch->change->kind;
+    const struct open_key *o = &ch->key;
+    ch->ttl = decide_ttl(ch);
+    if (kind == CHANGE_ADD) return ch->change->is_decimal ? decide_add_decimal(ch) : decide_add(ch);
+    ch->changed->done = kind == CHANGE_SET || kind == CHANGE_SPLICE || ch->changed->before.exists;
+    if (kind == CHANGE_LIFE) ch->changed->done &= ch->ttl.kind != TTL_KEEP;
+    /* A collector polls many counters, and most have only other nodes' increments. Nothing is written for those. */
+    if (kind == CHANGE_DRAIN && ch->changed->done) ch->changed->done = shard_has_local_counts(o->s, o->counter, o->by);
+    return ERR_OK;
+}
+
+/* Applying */
+
+/* The counter is written first, which hides a collection at once. */
+static enum err replace_key(struct changing *ch, const struct assign_request *request)
+{
+    const enum err err = key_assign(&ch->key, request);
+    if (err != ERR_OK || ch->key.collection == 0 || request->kind == ASSIGN_IF_ABSENT) return err;
+    return key_delete_members(&ch->key, &ch->changed->work, &ch->changed->job);
+}
+
+static enum err apply_set(struct changing *ch, struct value value)
+{
+    const struct seen *before = &ch->changed->before;
+    if (value.form == VALUE_TEXT && !held_has_room(ch->key.k, value.text.len) &&
+        !held_admits_text(ch->key.k, value.text.len, value_before(ch).text.len))
+        return ERR_NOMEM;
+    struct assign_request request = { .kind = ASSIGN_SET, .value = value, .ttl = ch->ttl };
+    if (ch->ttl.kind == TTL_KEEP && before->expires_ms > 0) {
+        request.kind = ASSIGN_KEEPING_TTL;
+        if (before->type != KEY_COUNTER) request.ttl = (struct ttl_request){ TTL_AT, before->expires_ms };
+    } else if (ch->at_ms == EXPIRY_NEVER) {
+        request.ttl.kind = TTL_KEEP; /* a new generation has none */
+    }
+    if (ch->change->conditions & IF_ABSENT) request.kind = ASSIGN_IF_ABSENT;
+    return replace_key(ch, &request);
+}
+
+static enum err apply_splice(struct changing *ch)
+{
+    const struct bytes text = ch->change->text;
+    const struct value value = value_before(ch);
+    struct decimal_text room;
+    const struct bytes old = ch->changed->before.exists ? value_bytes(&value, &room) : bytes_of_text("");
+    const uint64_t offset = ch->change->amount == SPLICE_AT_END ? old.len : (uint64_t)ch->change->amount;
+    if (offset > TEXT_BYTES_MAX - text.len) return ERR_VALUE_TOO_LONG;
+    const size_t len = offset + text.len > old.len ? offset + text.len : old.len;
+    uint8_t *spliced = mem_alloc_zero(len + 1, 1);
+    if (!spliced) return ERR_NOMEM;
+    memcpy(spliced, old.ptr, old.len);
+    if (text.len > 0) memcpy(spliced + offset, text.ptr, text.len);
+    const enum err err = apply_set(ch, value_of_bytes(bytes_of(spliced, len)));
+    mem_free(spliced);
+    ch->changed->applied = (int64_t)len;
+    return err;
+}
+
+static enum err apply_add(struct changing *ch)
+{
+    struct open_key *o = &ch->key;
+    const struct changed *changed = ch->changed;
+    if (ch->ttl.kind == TTL_KEEP && ch->change->is_decimal && o->counter > 0 &&
+        shard_add_decimal_plain(o->k, o->s, o->counter, decimal_make(changed->applied, changed->applied_fraction),
+                                o->by))
+        return ERR_OK;
+    if (ch->ttl.kind == TTL_KEEP && changed->applied_fraction == 0 && changed->before.form == VALUE_INTEGER) {
+        struct seen seen;
+        void *retired = NULL;
+        const uint32_t number = o->counter > 0 ? o->counter : shard_next_cell(o->s);
+        const enum err err =
+            shard_add_at(o->k, o->s, o->counter, o->key.hash, ch->name, ch->changed->applied, o->by, &seen, &retired);
+        mem_free(retired);
+        if (err == ERR_OK) o->counter = number;
+        return err;
+    }
+    const enum err err = key_reserve_counter(o);
+    const struct add_request request = { .delta = changed->applied,
+                                         .fraction = changed->applied_fraction,
+                                         .is_decimal = ch->change->is_decimal,
+                                         .ttl = ch->ttl };
+    return err == ERR_OK ? shard_add_general(o->k, o->s, o->counter, o->by, &request) : err;
+}
+
+static enum err apply(struct changing *ch)
+{
+    const struct change *change = ch->change;
+    const enum change_kind kind = change->kind;
+    struct open_key *o = &ch->key;
+    const bool sets_expiry = kind != CHANGE_DELETE && ch->ttl.kind != TTL_KEEP && ch->at_ms < EXPIRY_NEVER;
+    if (sets_expiry && ch->at_ms > 0 && keyspace_deadlines_refused(o->k) && !keyspace_in_section()) return ERR_SKEWED;
+    if (kind == CHANGE_DELETE || (sets_expiry && ch->at_ms <= view_ms(o->by)))
+        return replace_key(ch, &(struct assign_request){ .kind = ASSIGN_DELETE });
+    if (kind == CHANGE_SET)
+        return apply_set(ch, (struct value){ change->form, change->amount, change->fraction, change->text });
+    if (kind == CHANGE_SPLICE) return apply_splice(ch);
+    if (kind == CHANGE_ADD) return apply_add(ch);
+    if (kind == CHANGE_LIFE) return key_set_ttl(o, ch->ttl);
+    /* A baseline would make a drained duplicate look deleted, and it would never be corrected. */
+    const bool subtracts = counter_has_receipts(o->k, (struct counter_name){ o->key.hash, ch->name });
+    return shard_drain_local(o->k, o->s, o->counter, o->by, subtracts, &ch->changed->applied);
+}
+
+/* To commands on strings a HyperLogLog is one, as in Redis, but it cannot be edited. */
+static enum err check_type(const struct change *change, const struct seen *key)
+{
+    if (!key->exists || key->type == change->only_type) return ERR_OK;
+    if (change->only_type != KEY_COUNTER) return ERR_WRONG_TYPE;
+    if (change->any_type) return ERR_OK;
+    if (key->type != KEY_HYPERLOGLOG) return ERR_WRONG_TYPE;
+    if (change->kind == CHANGE_ADD) return change->is_decimal ? ERR_NOT_NUMBER : ERR_NOT_INTEGER;
+    return change->text_before ? ERR_OK : ERR_WRONG_TYPE;
+}
+
+/* After copy_text. */
+static void show_sketch_as_string(struct seen *seen)
+{
+    if (seen->type != KEY_HYPERLOGLOG) return;
+    seen->type = KEY_COUNTER;
+    seen->form = VALUE_TEXT;
+    seen->value = 0;
+}
+
+/* Appends the bytes of a string that is not an integer. */
+static enum err copy_text(const struct open_key *o, const struct seen *seen, struct buffer *text)
+{
+    if (seen->type == KEY_HYPERLOGLOG) return sketch_format(o, text);
+    if (seen->form == VALUE_INTEGER) return ERR_OK;
+    const struct value value = key_value(o, seen);
+    struct decimal_text room;
+    buffer_bytes(text, value_bytes(&value, &room));
+    return buffer_end(text);
+}
+
+static enum err change_key(struct changing *ch)
+{
+    const struct change *change = ch->change;
+    struct changed *changed = ch->changed;
+    key_read(&ch->key, &changed->before);
+    changed->after = changed->before;
+    enum err err = check_type(change, &changed->before);
+    if (err != ERR_OK) return err;
+    if (change->text.len > TEXT_BYTES_MAX) return ERR_VALUE_TOO_LONG;
+    if (change->text_before && copy_text(&ch->key, &changed->before, change->text_before) != ERR_OK) return ERR_NOMEM;
+    if (!conditions_hold(change->conditions, &changed->before, ch->at_ms)) return ERR_OK;
+    if (change->kind == CHANGE_NOTHING) {
+        changed->done = true;
+        return ERR_OK;
+    }
+    err = keyspace_may_write(ch->key.k);
+    if (err == ERR_OK) err = decide(ch);
+    if (err != ERR_OK || !changed->done) return err;
+    err = !changed->before.exists && held_is_full(ch->key.k) ? ERR_NOMEM : apply(ch);
+    if (err == ERR_OK) key_read(&ch->key, &changed->after);
+    if (changed->after.form == VALUE_TEXT) held_weigh(ch->key.k, ch->key.s);
+    return err;
+}
+
+enum err keyspace_change_locked(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                                struct changed *ret_changed)
+{
+    const struct key_ref key = key_of_counter(hash, name);
+    const struct reader_view by = keyspace_view(k, keyspace_shard(k, hash));
+    struct changing ch = { key_open(k, &key, by), name, change, ret_changed, EXPIRY_NEVER, { TTL_KEEP, 0 } };
+    if (change->life == LIFE_ENDS) ch.at_ms = change->at_ms;
+    if (change->life == LIFE_LASTS) ch.at_ms = view_ms(by) + change->at_ms;
+    *ret_changed = (struct changed){ 0 };
+    const enum err err = change_key(&ch);
+    if (err != ERR_OK) ret_changed->done = false;
+    if (change->text_before) show_sketch_as_string(&ret_changed->before);
+    return err;
+}
+
+enum err keyspace_read(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen, struct buffer *text)
+{
+    const struct key_ref key = key_of_counter(hash, name);
+    const struct open_key o = key_lock(k, &key);
+    key_read(&o, ret_seen);
+    buffer_clear(text);
+    const enum err err = copy_text(&o, ret_seen, text);
+    show_sketch_as_string(ret_seen);
+    key_unlock(&o);
+    return err;
+}
+
+struct bytes seen_bytes(const struct seen *seen, const struct buffer *text, struct decimal_text *room)
+{
+    if (seen->exists && seen->form == VALUE_INTEGER) return decimal_format(decimal_make(seen->value, 0), room);
+    return seen->exists && text->len > 0 ? buffer_view(text) : bytes_of_text("");
+}
+
+enum err changed_finish(struct changed *changed)
+{
+    struct key_job *job = changed->job;
+    changed->job = NULL;
+    return key_job_finish(job, &changed->after.commit);
+}
+
+enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                         struct changed *ret_changed)
+{
+    if (!name_is_of_key(name)) {
+        *ret_changed = (struct changed){ 0 };
+        return ERR_INVALID;
+    }
+    struct shard *s = keyspace_shard(k, hash);
+    spinlock_take(&s->lock);
+    const enum err err = keyspace_change_locked(k, hash, name, change, ret_changed);
+    spinlock_give(&s->lock);
+    return ret_changed->job && !change->leaves_job ? changed_finish(ret_changed) : err;
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/ops/explain.h"
+
+#include "base/alloc.h"
+#include "crdt/replicas.h"
+#include "crdt/reset.h"
+#include "keyspace/keys/open_key.h"
+#include "keyspace/sorted_set/score_index.h"
+#include "keyspace/store/counter.h"
+
+struct amount amount_sum(struct amount a, struct amount b)
+{
+    amount_add(&a.whole, &a.fraction, b.whole, b.fraction);
+    return a;
+}
+
+const char *amount_text(struct amount a, char room[AMOUNT_TEXT_BYTES])
+{
+    char digits[INT128_TEXT_BYTES];
+    struct decimal_text fraction_room;
+    const struct bytes whole = bytes_of_text(a.whole == 0 && a.fraction < 0 ? "-0" : int128_text(a.whole, digits));
+    const struct bytes fraction = decimal_format(a.fraction < 0 ? -a.fraction : a.fraction, &fraction_room);
+    memcpy(room, whole.ptr, whole.len);
+    memcpy(room + whole.len, fraction.ptr + 1, fraction.len - 1); /* without its leading 0 */
+    room[whole.len + fraction.len - 1] = '\0';
+    return room;
+}
+
+static bool has_decimal_parts(const struct extras *x)
+{
+    for (uint32_t i = 0; x && i < x->parts.count; i++) {
+        if (x->parts.items[i].is_decimal) return true;
+    }
+    return x && x->is_decimal;
+}
+
+static struct explained_part explain_share(const struct open_key *o, struct counter_view view, uint32_t which,
+                                           const struct lifetime *lifetime)
+{
+    struct counter_room room;
+    const struct share *share = &view.shares[which];
+    const struct contribution counts = share_contribution(view, which, lifetime);
+    const int128 base = has_decimal_parts(share->entry.extras) ? 0 : share->entry.net - counts.amount;
+    return (struct explained_part){
+        .replica = *replicas_id(o->by.replicas, share->replica),
+        .is_local = share->replica == atomic_load(&o->k->own) || share_is_former(o->by.replicas, share),
+        .seq = cell_entry(o->s, shard_cell(o->s, o->counter), share->replica, &room).seq,
+        .base = base,
+        .counts = { counts.amount, counts.fraction },
+        .net = { base + counts.amount, counts.fraction },
+    };
+}
+
+static enum err explain_counter(const struct open_key *o, struct explanation *e)
+{
+    struct counter_room room;
+    const struct counter_view view = shard_view(o->s, o->counter, &room);
+    const struct lifetime lifetime = counter_lifetime(o->by.replicas, view, view_ms(o->by));
+    e->bytes = shard_counter_bytes(o->s, o->counter);
+    if (!explanation_is_of_number(e)) return ERR_OK;
+    e->parts = mem_alloc(view.count * sizeof *e->parts);
+    if (!e->parts) return ERR_NOMEM;
+    const struct evaluation evaluation = counter_evaluate(o->by.replicas, view, &lifetime);
+    const struct value shown = evaluation_value(&evaluation);
+    e->value = (struct amount){ shown.integer, shown.fraction };
+    e->is_assigned = evaluation.assigned != NULL;
+    e->assigned = (struct amount){ evaluation.value, evaluation.fraction }; /* by difference, as it may be text */
+    for (; e->count < view.count; e->count++) {
+        const struct explained_part part = e->parts[e->count] = explain_share(o, view, e->count, &lifetime);
+        e->assigned = amount_sum(e->assigned, (struct amount){ -part.counts.whole, -part.counts.fraction });
+    }
+    return ERR_OK;
+}
+
+/* A collection has a size, but no parts. That of a large one is estimated from its first members. */
+static uint64_t collection_bytes(const struct open_key *o)
+{
+    const struct collection *h = key_collection(o);
+    uint64_t bytes = 0;
+    uint32_t cursor = 0, count = 0;
+    for (struct key_member m; count < KEY_ATOMIC_MEMBERS_MAX && key_member_next(o, &cursor, &m); count++)
+        bytes += sizeof m.cell + shard_counter_bytes(o->s, m.cell);
+    if (count > 0) bytes = bytes * h->members.count / count;
+    bytes += score_index_bytes(o->s, h);
+    return bytes + sizeof *h + h->key_len + (h->head > 0 ? shard_counter_bytes(o->s, h->head) : 0);
+}
+
+enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name, struct explanation *ret_explanation)
+{
+    if (!name_is_of_key(name)) return ERR_INVALID;
+    struct explanation e = { 0 };
+    const struct key_ref key = key_of_counter(hash, name);
+    const struct open_key o = key_lock(k, &key);
+    enum err err = ERR_OK;
+    key_read(&o, &e.seen);
+    if (e.seen.exists && e.seen.type == KEY_COUNTER) err = explain_counter(&o, &e);
+    if (e.seen.exists && e.seen.type != KEY_COUNTER) e.bytes = collection_bytes(&o);
+    key_unlock(&o);
+    if (err == ERR_OK) *ret_explanation = e;
+    return err;
+}
+
+void explanation_release(struct explanation *e)
+{
+    mem_free(e->parts);
+    *e = (struct explanation){ 0 };
+}

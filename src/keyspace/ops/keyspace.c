@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What any thread may call, and the life of a keyspace. replica.h has the replica thread's side,
+ * shard.h the layout. */
+#include "keyspace/replica.h"
+
+#include "base/alloc.h"
+#include "base/invariant.h"
+#include "crdt/block.h"
+#include "crdt/replicas.h"
+#include "keyspace/feed.h"
+#include "keyspace/keys/open_key.h"
+#include "keyspace/receipts/receipts.h"
+#include "keyspace/store/cell_name.h"
+#include "keyspace/store/memory_usage.h"
+#include "keyspace/store/table.h"
+
+#define SHARDS_MAX 65536u
+
+enum err keyspace_new(const struct keyspace_options *options, struct keyspace **ret_keyspace)
+{
+    REQUIRE(options->shards > 0 && options->shards <= SHARDS_MAX);
+    REQUIRE((options->shards & (options->shards - 1)) == 0);
+    struct keyspace *k = mem_alloc_zero(1, sizeof *k);
+    void *memory = mem_alloc_zero(options->shards + 1, sizeof(struct shard)); /* one more, to align the others */
+    struct older *olders = mem_alloc_zero(options->shards, sizeof *olders);
+    struct ends *ends = mem_alloc_zero(options->shards, sizeof *ends);
+    struct untidy_cells *untidy = mem_alloc_zero(options->shards, sizeof *untidy);
+    struct key_index *indexes = mem_alloc_zero(options->shards, sizeof *indexes);
+    struct held *held = held_new(options);
+    struct feed *feed = mem_alloc_zero(1, sizeof *feed);
+    _Atomic(uint64_t) *marks = mem_alloc_zero(marks_words(options->shards), sizeof *marks);
+    uint32_t *drained = mem_alloc(options->shards * sizeof *drained);
+    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks || !drained || !indexes) {
+        mem_free(indexes);
+        mem_free(drained);
+        mem_free(marks);
+        mem_free(feed);
+        mem_free(held);
+        mem_free(untidy);
+        mem_free(ends);
+        mem_free(olders);
+        mem_free(memory);
+        mem_free(k);
+        return ERR_NOMEM;
+    }
+    uintptr_t align = _Alignof(struct shard);
+    k->shards = (struct shard *)(((uintptr_t)memory + align - 1) / align * align);
+    k->memory = memory;
+    k->olders = olders;
+    k->ends = ends;
+    k->indexes = indexes;
+    k->held = held;
+    k->feed = feed;
+    k->marks = marks;
+    k->drained.shards = drained;
+    atomic_init(&k->next, 1);
+    k->untidy = untidy;
+    k->replicas = options->replicas;
+    k->hash_seed = options->hash_seed;
+    k->count = options->shards;
+    k->shift = 63 - (uint32_t)__builtin_ctz(options->shards);
+    for (uint32_t i = 0; i < k->count; i++) {
+        k->shards[i].number = 1;
+        k->shards[i].keyspace = k;
+        table_init(&k->shards[i]);
+    }
+    k->receipts = receipts_new(options->hash_seed);
+    if (!k->receipts) {
+        keyspace_free(k);
+        return ERR_NOMEM;
+    }
+    *ret_keyspace = k;
+    return ERR_OK;
+}
+
+void keyspace_free(struct keyspace *k)
+{
+    if (!k) return;
+    CHECK_INVARIANTS(keyspace_check(k));
+    for (uint32_t i = 0; i < k->count; i++) shard_release(k, &k->shards[i]);
+    mem_free(k->drained.shards);
+    receipts_free(k->receipts);
+    feed_release(k->feed);
+    mem_free(k->feed);
+    mem_free(k->marks);
+    mem_free(k->held);
+    mem_free(k->untidy);
+    mem_free(k->ends);
+    mem_free(k->indexes);
+    mem_free(k->olders);
+    mem_free(k->memory);
+    mem_free(k);
+}
+
+void keyspace_set_own(struct keyspace *k, uint32_t replica)
+{
+    REQUIRE(replica != REPLICA_NONE && replica <= REPLICAS_MAX);
+    const struct known *known = replicas_known(k->replicas, replica);
+    atomic_store_explicit(&k->own, replica, memory_order_relaxed);
+    atomic_store_explicit(&k->given, known->known, memory_order_relaxed);
+    /* The floor may be hearsay from before the id became this node's; what was never written was not dropped. */
+    atomic_store_explicit(&k->gone, known->floor < known->known ? known->floor : known->known, memory_order_relaxed);
+}
+
+void keyspace_foresee(struct keyspace *k, uint64_t bytes, uint64_t bytes_all)
+{
+    const uint64_t sixteenths = bytes > 0 && bytes < bytes_all ? 16 * bytes_all / bytes : 0;
+    atomic_store_explicit(&k->foreseen, sixteenths < UINT32_MAX ? (uint32_t)sixteenths : UINT32_MAX,
+                          memory_order_relaxed);
+}
+
+void keyspace_refuse_writes(struct keyspace *k, enum err reason)
+{
+    atomic_store_explicit(&k->refused, (int)reason, memory_order_relaxed);
+    /* Whoever has asked before, under a shard's lock, has written when that is free. */
+    for (uint32_t i = 0; reason != ERR_OK && i < k->count; i++) {
+        spinlock_take(&k->shards[i].lock);
+        spinlock_give(&k->shards[i].lock);
+    }
+}
+
+struct feed *keyspace_feed(const struct keyspace *k)
+{
+    return k->feed;
+}
+
+bool keyspace_is_dirty(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->dirty, memory_order_relaxed);
+}
+
+void keyspace_set_catching_up(struct keyspace *k, bool is_catching_up)
+{
+    if (atomic_load(&k->is_catching_up) != is_catching_up) atomic_store(&k->is_catching_up, is_catching_up);
+}
+
+bool keyspace_has_collections(const struct keyspace *k)
+{
+    return atomic_load(&k->has_collections);
+}
+
+/* For a name whose counter does not exist. */
+static void see_collection(struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name, struct seen *seen)
+{
+    struct name_parts parts;
+    if (!name_parse(name, &parts) || parts.kind != NAME_COUNTER) return;
+    const struct open_key o = key_open(k, &(struct key_ref){ parts.key, hash, parts.db }, keyspace_view(k, s));
+    key_read(&o, seen);
+}
+
+/* number is the counter's cell, or 0. */
+static inline void shard_see_key(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                                 struct seen *ret_seen)
+{
+    *ret_seen = (struct seen){ 0 };
+    if (number > 0) shard_see(k, s, number, keyspace_view(k, s), ret_seen);
+    if (!ret_seen->exists && shard_index(k, s)->count > 0) see_collection(k, s, hash, name, ret_seen);
+}
+
+static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
+                        struct seen *ret_seen)
+{
+    if (!name_is_of_key(name)) return ERR_INVALID;
+    if (shard_index(k, s)->count == 0) return ERR_OK;
+    shard_see_key(k, s, number, hash, name, ret_seen);
+    if (ret_seen->type == KEY_COUNTER) return ERR_OK;
+    return ret_seen->type == KEY_HYPERLOGLOG ? ERR_NOT_INTEGER : ERR_WRONG_TYPE;
+}
+
+enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)
+{
+    struct shard *s = keyspace_shard(k, hash);
+    void *retired = NULL;
+    spinlock_take(&s->lock);
+    const uint32_t number = table_find(s, hash, name);
+    enum err err = ERR_OK;
+    if (number == 0 || !shard_add_plain(k, s, number, delta, ret_seen)) {
+        err = may_add(k, s, number, hash, name, ret_seen);
+        if (err == ERR_OK) err = shard_add_at(k, s, number, hash, name, delta, keyspace_view(k, s), ret_seen, &retired);
+    }
+    spinlock_give(&s->lock);
+    if (retired) mem_free(retired);
+    return err;
+}
+
+/* Reading */
+
+void keyspace_get(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen)
+{
+    struct shard *s = keyspace_shard(k, hash);
+    spinlock_take(&s->lock);
+    shard_see_key(k, s, table_find(s, hash, name), hash, name, ret_seen);
+    spinlock_give(&s->lock);
+}
+
+bool keyspace_end_due(struct keyspace *k, uint32_t cells_max)
+{
+    for (uint32_t i = 0; i < k->count && cells_max > 0; i++) {
+        struct shard *s = &k->shards[i];
+        uint32_t ended;
+        do {
+            spinlock_take(&s->lock);
+            ended = shard_end_due(k, s, cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS);
+            held_weigh(k, s);
+            spinlock_give(&s->lock);
+            cells_max -= ended;
+        } while (ended == SLICE_ITEMS);
+    }
+    return cells_max == 0;
+}
+
+uint64_t keyspace_count_keys(struct keyspace *k, uint32_t db, uint64_t *ret_volatile)
+{
+    uint64_t count = 0;
+    *ret_volatile = 0;
+    for (uint32_t i = 0; i < k->count; i++) {
+        struct shard *s = &k->shards[i];
+        spinlock_take(&s->lock);
+        (void)shard_end_due(k, s, SLICE_ITEMS);
+        count += shard_index(k, s)->keys[db];
+        *ret_volatile += shard_index(k, s)->volatile_keys[db];
+        spinlock_give(&s->lock);
+    }
+    return count;
+}
+
+uint64_t keyspace_count_mortal(const struct keyspace *k, uint64_t *ret_ended)
+{
+    uint64_t count = 0;
+    *ret_ended = 0;
+    for (uint32_t i = 0; i < k->count; i++) {
+        struct shard *s = &k->shards[i];
+        spinlock_take(&s->lock);
+        (void)shard_end_due(k, s, SLICE_ITEMS);
+        for (uint32_t db = 0; db < DATABASES; db++) count += shard_index(k, s)->volatile_keys[db];
+        *ret_ended += keyspace_ends(k, s)->passed + shard_index(k, s)->timers.passed;
+        spinlock_give(&s->lock);
+    }
+    return count;
+}
+
+uint64_t keyspace_count(const struct keyspace *k)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < k->count; i++) {
+        struct shard *s = &k->shards[i];
+        spinlock_take(&s->lock);
+        (void)shard_end_due(k, s, SLICE_ITEMS);
+        count += s->existing;
+        spinlock_give(&s->lock);
+    }
+    return count;
+}
+
+static void shard_visit(const struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                        keyspace_visitor *visitor, void *context)
+{
+    const struct cell *c = shard_cell(s, number);
+    struct seen seen;
+    struct name_buffer room;
+    shard_see(k, s, number, by, &seen);
+    struct visit visit = {
+        .name = cell_name(s, c, &room),
+        .cell = cell_ref_of(k, s, number),
+        .value = seen.value,
+        .form = seen.form,
+        .exists = seen.exists,
+        .expires_ms = seen.expires_ms,
+        .commit = seen.commit,
+        .older = keyspace_older(k, s),
+    };
+    struct value whole;
+    if (seen.form != VALUE_INTEGER) {
+        whole = shard_value(s, number, by, &seen);
+        visit.whole = &whole;
+    }
+    cell_visit_durable(s, c, &visit, visitor, context);
+}
+
+uint32_t visit_older(const struct visit *visit, const struct share *share, struct entry ret_older[BLOCK_OLDER_MAX])
+{
+    return older_find(visit->older, (uint32_t)visit->cell, share->replica, share->entry.seq, ret_older);
+}
+
+/* A cell that is used again is another counter's, new since the walk began: it need not be visited. */
+static uint32_t shard_walk(const struct keyspace *k, struct shard *s, uint32_t from, uint32_t cells_max,
+                           keyspace_visitor *visitor, void *context)
+{
+    spinlock_take(&s->lock);
+    const struct reader_view by = keyspace_view(k, s);
+    uint32_t left = s->cells.used > from ? s->cells.used - from : 0; /* the shard may have been emptied */
+    uint32_t count = left < cells_max ? left : cells_max;
+    /* The cells of the next slice, and what those of this one point to. */
+    for (uint32_t i = count + 1; i <= left && i <= 2 * count; i++) cell_prefetch(shard_cell(s, from + i));
+    if (shard_points_much(s))
+        for (uint32_t i = 1; i <= count; i++) cell_prefetch_heap(s, shard_cell(s, from + i));
+    for (uint32_t i = 1; i <= count; i++) {
+        if (!cell_is_free(shard_cell(s, from + i))) shard_visit(k, s, from + i, by, visitor, context);
+    }
+    spinlock_give(&s->lock);
+    return count;
+}
+
+bool keyspace_walk(struct keyspace *k, struct walk *walk, uint32_t cells_max, keyspace_visitor *visitor, void *context)
+{
+    while (cells_max > 0 && walk->shard < k->count) {
+        uint32_t want = cells_max < SLICE_ITEMS ? cells_max : SLICE_ITEMS;
+        uint32_t got = shard_walk(k, &k->shards[walk->shard], walk->cell, want, visitor, context);
+        cells_max -= got;
+        walk->cell += got;
+        if (got == want) continue;
+        *walk = (struct walk){ .shard = walk->shard + 1 };
+        cells_max--; /* many shards may be empty, and a slice is to be short */
+    }
+    return walk->shard < k->count;
+}
+
+/* Looks at one cell, or passes a shard in which nothing exists. */
+static bool visit_next(struct keyspace *k, struct walk *walk, keyspace_visitor *visitor, void *context)
+{
+    const uint32_t shard = walk->shard % k->count;
+    struct shard *s = &k->shards[shard];
+    struct seen seen = { .exists = false };
+    spinlock_take(&s->lock);
+    const uint32_t used = s->existing > 0 ? s->cells.used : 0;
+    const uint32_t number = used > 0 ? walk->cell % used + 1 : 0;
+    if (number > 0) {
+        const struct reader_view by = keyspace_view(k, s);
+        shard_see(k, s, number, by, &seen);
+        if (seen.exists) shard_visit(k, s, number, by, visitor, context);
+    }
+    spinlock_give(&s->lock);
+    *walk = number < used ? (struct walk){ shard, number } : (struct walk){ .shard = shard + 1 };
+    return seen.exists;
+}
+
+bool keyspace_visit_any(struct keyspace *k, struct walk *walk, uint32_t cells_max, keyspace_visitor *visitor,
+                        void *context)
+{
+    bool is_found = false;
+    for (uint32_t i = 0; i < cells_max && !is_found; i++) is_found = visit_next(k, walk, visitor, context);
+    return is_found;
+}

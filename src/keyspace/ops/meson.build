@@ -1,0 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
+keyspace_sources += files(
+  'bulk_reset.c',
+  'change.c',
+  'explain.c',
+  'key_type.c',
+  'keyspace.c',
+  'list.c',
+  'snapshot_blocks.c',
+  'tombstones.c',
+)

@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/store/collection.h"
+
+#include "base/alloc.h"
+#include "crdt/legacy/legacy_ttl.h"
+
+/* The lifetime */
+
+struct lifetime collection_lifetime(const struct shard *s, const struct collection *h, struct reader_view by,
+                                    struct counter_room *room)
+{
+    const struct counter_view head = h->head > 0 ? shard_view(s, h->head, room) : (struct counter_view){ 0 };
+    struct lifetime l = {
+        .holders = head.shares, .holders_count = head.count, .wall_ms = view_ms(by), .now_ms = view_ms(by)
+    };
+    for (const struct group *g = h->groups.first; g; g = g->next) lifetime_note_birth(&l, g->generation);
+    for (uint32_t i = 0; i < head.count; i++) {
+        if (head.shares[i].entry.extras) lifetime_note_record(&l, &head.shares[i].entry.extras->ttls);
+    }
+    legacy_collection_ttls(by.replicas, &l);
+    return l;
+}
+
+struct survey collection_survey(const struct collection *h, const struct lifetime *l)
+{
+    struct survey survey = { 0 };
+    for (const struct group *g = h->groups.first; g; g = g->next) (void)survey_add(&survey, l, g->generation);
+    return survey;
+}
+
+/* Groups */
+
+static enum key_type member_type(const struct cell *member)
+{
+    return key_type_of_member(cell_name_kind(member));
+}
+
+struct group_summary collection_group(const struct collection *h, const struct cell *member)
+{
+    return groups_summarize(&h->groups, member_type(member), cell_generation(member));
+}
+
+void collection_release(struct key_index *x, struct collection *h)
+{
+    groups_release(&h->groups, &x->heap_bytes);
+    order_hooks()->release(x, h);
+}
+
+static void enter_groups(const struct shard *s, struct collection *h, struct cell *member, struct counter_view view,
+                         struct groups_change *change)
+{
+    cell_set_generation(member, groups_enter(&h->groups, member_type(member), s->keyspace->replicas, view, change));
+    if (!change->is_out_of_memory) return;
+    mem_forgive();
+    h->is_ungrouped = true;
+}
+
+/* Only the ids of overlaps change in the cells, whose serialized entries are relative to any other mark. */
+static void regroup_all(struct shard *s, struct collection *h)
+{
+    struct groups_change change = { .heap_bytes = &shard_index(s->keyspace, s)->heap_bytes };
+    groups_release(&h->groups, change.heap_bytes);
+    h->is_ungrouped = false;
+    for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {
+        struct cell *member = shard_cell(s, number);
+        struct counter_room room;
+        const struct cell_generation mark = cell_generation(member);
+        struct share only = { .entry = { .seq = 1, .generation = mark.only } };
+        if (mark.kind == HOLDS_ONE) enter_groups(s, h, member, (struct counter_view){ &only, 1 }, &change);
+        if (mark.kind == HOLDS_SEVERAL) enter_groups(s, h, member, cell_view(s, member, &room), &change);
+    }
+}
+
+/* Evaluating */
+
+/* Adds the collection to its shard's totals, or with a sign of -1 takes it out. */
+static void tally(struct shard *s, struct collection *h, int sign)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    s->existing += (uint64_t)(sign * (int64_t)h->length);
+    if (sign > 0) h->has_live_head = h->head > 0 && h->length > 0;
+    if (h->has_live_head) x->live_heads += (uint32_t)sign;
+    if (collection_is_visible(h)) x->keys[h->db] += (uint32_t)sign;
+    if (collection_is_visible(h) && h->end_ms < EXPIRY_NEVER) x->volatile_keys[h->db] += (uint32_t)sign;
+}
+
+static void evaluate(struct shard *s, struct collection *h, struct reader_view by)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    struct counter_room room;
+    const struct lifetime l = collection_lifetime(s, h, by, &room);
+    const struct survey survey = collection_survey(h, &l);
+    const struct groups_news news = groups_evaluate(&h->groups, &l, &survey);
+    if (news.changes_liveness) order_hooks()->invalidate(s, h);
+    if (news.has_ended) {
+        h->is_sweeping = true;
+        h->sweep = 0;
+        h->estimate = 0;
+    }
+    const uint32_t length = h->length;
+    tally(s, h, -1);
+    h->length = 0;
+    for (uint8_t type = 0; type < KEY_TYPES && h->length == 0; type++) {
+        h->length = groups_count_live(&h->groups, (enum key_type)type);
+        if (h->length > 0) h->type = type;
+    }
+    if (h->length != length) h->estimate = 0;
+    h->end_ms = survey.last_end_ms;
+    h->since_ms = survey.has_ended ? view_ms(by) : 0;
+    h->until_ms = h->is_ungrouped ? 0 : survey_until_ms(&survey);
+    tally(s, h, 1);
+    ends_schedule(&x->timers, collection_number(x, h), collection_due_ms(h));
+}
+
+void collection_refresh(struct shard *s, struct collection *h, struct reader_view by)
+{
+    const struct keyspace *k = s->keyspace;
+    struct key_index *x = shard_index(k, s);
+    const uint32_t length = h->length;
+    const bool was_ungrouped = h->is_ungrouped;
+    if (was_ungrouped) regroup_all(s, h);
+    evaluate(s, h, by);
+    if (was_ungrouped) order_hooks()->invalidate(s, h);
+    if (h->length == length || h->is_shadowed) return;
+    x->timers.passed += h->length == 0;
+    const uint32_t events = h->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
+    const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | collection_number(x, h));
+    if (feed_is_on(k->feed)) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)h->hash, events });
+}
+
+static bool is_counted(const struct collection *h, const struct cell *member)
+{
+    return member_type(member) == h->type && collection_group(h, member).state < GROUP_ENDED;
+}
+
+void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by)
+{
+    struct collection *h = collection_of(s, member);
+    collection_update(s, h, by);
+    h->estimate = 0;
+    const uint32_t length = h->length;
+    const struct cell_generation old_mark = cell_generation(member);
+    const bool was_grouped = !h->is_ungrouped, was_counted = is_counted(h, member);
+    struct groups_change change = { .heap_bytes = &shard_index(s->keyspace, s)->heap_bytes };
+    enter_groups(s, h, member, view, &change);
+    if (was_grouped) groups_leave(&h->groups, member_type(member), old_mark, &change);
+    if (change.needs_evaluation || h->is_ungrouped) {
+        evaluate(s, h, by);
+    } else if (was_counted != is_counted(h, member)) {
+        tally(s, h, -1);
+        h->length = was_counted ? length - 1 : length + 1;
+        tally(s, h, 1);
+    }
+    for (uint32_t i = 0; i < view.count; i++) {
+        if (view.shares[i].entry.position > h->position_max) h->position_max = view.shares[i].entry.position;
+    }
+    if (length == 0 && h->length > 0) h->is_new = feed_is_on(s->keyspace->feed);
+    if (length != h->length) h->was_emptied = h->length == 0;
+}
+
+void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed)
+{
+    tally(s, h, -1);
+    h->is_shadowed = is_shadowed;
+    tally(s, h, 1);
+}
+
+/* Reading */
+
+static void evaluate_member(const struct shard *s, const struct cell *member, struct reader_view by, struct seen *seen)
+{
+    struct counter_room room, head_room;
+    const struct lifetime l = collection_lifetime(s, collection_of(s, member), by, &head_room);
+    const struct evaluation e = counter_evaluate(by.replicas, cell_view(s, member, &room), &l);
+    seen_set_value(seen, e.form, e.value);
+    seen->exists = survey_has_live(&e.survey);
+    seen->expires_ms = survey_expires_ms(&e.survey);
+}
+
+void collection_see_member(struct shard *s, const struct cell *member, struct reader_view by, struct seen *seen)
+{
+    struct collection *h = collection_of(s, member);
+    collection_update(s, h, by);
+    const struct group_summary group = collection_group(h, member);
+    if (h->is_ungrouped || group.state == GROUP_MIXED) {
+        evaluate_member(s, member, by, seen);
+        return;
+    }
+    seen->exists = group.state < GROUP_ENDED;
+    if (!seen->exists) seen_set_value(seen, VALUE_INTEGER, 0);
+    seen->expires_ms = seen->exists && group.end_ms < EXPIRY_NEVER ? group.end_ms : 0;
+}
+
+/* Invariants */
+
+static bool member_is_grouped(const struct shard *s, const struct collection *h, const struct cell *member)
+{
+    struct counter_room room;
+    const struct counter_view view = cell_view(s, member, &room);
+    return groups_match(&h->groups, member_type(member), cell_generation(member), s->keyspace->replicas, view) ||
+           view_has_doubtful_base(view);
+}
+
+const char *collection_check(const struct shard *s, const struct collection *h)
+{
+    const struct key_index *x = shard_index(s->keyspace, s);
+    if (collection_due_ms(h) < EXPIRY_NEVER && !ends_covers(&x->timers, collection_number(x, h), collection_due_ms(h)))
+        return "the expiry timer would miss a collection";
+    uint32_t length = 0, grouped = 0;
+    for (uint32_t number = 0; (number = cell_set_next(&h->members, number)) > 0;) {
+        const struct cell *member = shard_cell(s, number);
+        if (!cell_is_member(member) || collection_of(s, member) != h) return "a collection lists a foreign cell";
+        if (!h->is_ungrouped && !member_is_grouped(s, h, member)) return "a member is in the wrong group";
+        grouped += cell_generation(member).kind != HOLDS_NOTHING;
+        length += is_counted(h, member);
+    }
+    if (h->is_ungrouped) return NULL;
+    if (length != h->length) return "the length of a collection is not the number of its members";
+    const char *violation = groups_check(&h->groups, grouped);
+    return violation ? violation : order_hooks()->check(s, h);
+}

@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* collection: a key that consists of members, such as a hash. It is derived from the stored counters, and is never
+ * stored or replicated itself. Private to the keyspace; call under the shard's lock.
+ *
+ * The members hold the data. One more stored counter, the head, holds the TTL records. A member's cell caches its value
+ * as if nothing had expired, and is counted in the group of each of its generations. So a new TTL, or the passing of
+ * one, only has to look at the groups.
+ *
+ *  (1) Every member that holds anything is counted in its groups.
+ *  (2) The groups' states, `type`, `length` and `end_ms` hold from since_ms until the clock reaches until_ms.
+ *  (3) It exists for clients if a member does and no counter of the same name does.
+ *  (4) After a generation ends, a sweep hands this node's entries in it to garbage collection. */
+#ifndef QUIPU_KEYSPACE_COLLECTION_H
+#define QUIPU_KEYSPACE_COLLECTION_H
+
+#include "keyspace/store/cell_set.h"
+#include "keyspace/store/groups.h"
+
+struct collection {
+    uint8_t *key;            /* NULL: this slot of the index is free */
+    uint64_t hash;           /* as in struct key_ref */
+    struct cell_set members; /* including deleted ones, until they are collected */
+    struct groups groups;
+    uint64_t since_ms, until_ms;
+    uint64_t end_ms;       /* of the generation that lasts longest */
+    uint64_t commit;       /* covers the local changes of length and TTL */
+    uint32_t head;         /* its cell, or 0 */
+    uint32_t length;       /* members of `type` that exist */
+    uint32_t next;         /* in its bucket, or among the free ones */
+    uint32_t sweep;        /* the member after which the sweep continues */
+    uint32_t estimate;     /* of a HyperLogLog, until a member changes, ends or returns; 0: unknown */
+    uint32_t position_max; /* no live field has a higher one (store/position.h) */
+    uint16_t key_len;
+    uint8_t db;
+    uint8_t type;                     /* enum key_type */
+    bool has_live_head : 1;           /* as counted in the index */
+    bool is_shadowed : 1;             /* a counter of the same name exists */
+    bool is_sweeping : 1;             /* (4) */
+    bool is_ungrouped : 1;            /* an allocation failed, and (1) does not hold until the next update */
+    bool is_unranked : 1;             /* the order of a sorted set needs repair (sorted_set/score_index.h) */
+    bool is_new : 1, was_emptied : 1; /* not yet reported to the change feed */
+};
+
+/* The collections of a shard, and the sizes of its databases. key_index.h maintains the table. */
+struct key_index {
+    struct collection *collections; /* numbered from 1; they move when one is added */
+    uint32_t *buckets;
+    struct score_index **score_indexes; /* by the number of the collection; NULL until the shard has a sorted set */
+    uint32_t cap, used, count, free, score_indexes_cap;
+    uint32_t members;                 /* cells */
+    uint32_t live_heads;              /* of collections with a length */
+    size_t heap_bytes;                /* keys, groups and score indexes */
+    struct ends timers;               /* by the number of the collection */
+    struct range_snapshot *snapshots; /* in use; they outlive their collections */
+    uint32_t keys[DATABASES], volatile_keys[DATABASES];
+};
+
+static inline struct key_index *shard_index(const struct keyspace *k, const struct shard *s)
+{
+    return &k->indexes[s - k->shards];
+}
+
+/* Of a member or a head. */
+static inline struct collection *collection_of(const struct shard *s, const struct cell *c)
+{
+    return &shard_index(s->keyspace, s)->collections[cell_collection(c) - 1];
+}
+
+static inline uint32_t collection_number(const struct key_index *x, const struct collection *h)
+{
+    return (uint32_t)(h - x->collections) + 1;
+}
+
+static inline struct key_ref collection_key(const struct collection *h)
+{
+    return (struct key_ref){ bytes_of(h->key, h->key_len), h->hash, h->db };
+}
+
+static inline bool collection_is_visible(const struct collection *h)
+{
+    return h->length > 0 && !h->is_shadowed;
+}
+
+/* When the expiry timer has to look at it. */
+static inline uint64_t collection_due_ms(const struct collection *h)
+{
+    return h->is_sweeping ? 0 : h->until_ms;
+}
+
+/* How the key layer keeps the order of a sorted set up to date. All but `follow` accept any collection. */
+struct derived_index {
+    /* After the value or the existence of a member may have changed. */
+    void (*follow)(struct shard *s, uint32_t number, struct reader_view by);
+    /* After a generation has ended or returned. */
+    void (*invalidate)(struct shard *s, struct collection *h);
+    /* Before a member's cell is freed, if the shard has snapshots. */
+    void (*forget)(const struct key_index *x, const struct collection *h, uint32_t number);
+    void (*release)(struct key_index *x, const struct collection *h);
+    /* NULL, or the invariant that is violated. */
+    const char *(*check)(const struct shard *s, const struct collection *h);
+};
+
+static inline const struct derived_index *order_hooks(void)
+{
+    return key_types[KEY_SORTED_SET].index;
+}
+
+static inline bool cell_is_ranked(const struct cell *c)
+{
+    return cell_name_kind(c) == NAME_SCORED;
+}
+
+/* Evaluates it again, after its head has changed or time has passed. Reports an expiry or a return to the feed. */
+void collection_refresh(struct shard *s, struct collection *h, struct reader_view by);
+
+/* Restores (1) and (2). Call it before reading anything but the key and the cells. */
+static inline void collection_update(struct shard *s, struct collection *h, struct reader_view by)
+{
+    if (view_ms(by) < h->since_ms || view_ms(by) >= h->until_ms) collection_refresh(s, h, by);
+}
+
+/* It borrows from *room, or from the head. */
+struct lifetime collection_lifetime(const struct shard *s, const struct collection *h, struct reader_view by,
+                                    struct counter_room *room);
+struct survey collection_survey(const struct collection *h, const struct lifetime *l);
+
+struct group_summary collection_group(const struct collection *h, const struct cell *member);
+/* What a read of the member shows; leaves `commit` alone. *seen comes with its value as if nothing had expired. */
+void collection_see_member(struct shard *s, const struct cell *member, struct reader_view by, struct seen *seen);
+/* Moves the member to the groups for these shares, which it has now, and records that in its cell. */
+void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by);
+/* A counter of the same name has come to exist, or ceased to. */
+void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed);
+/* Frees its groups and its score index. */
+void collection_release(struct key_index *x, struct collection *h);
+
+/* NULL, or the invariant that is violated. */
+const char *collection_check(const struct shard *s, const struct collection *h);
+
+#endif

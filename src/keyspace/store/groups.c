@@ -1,0 +1,291 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/store/groups.h"
+
+#include "base/alloc.h"
+
+#define OVERLAPS_FIRST_CAP 2u
+
+struct overlap {
+    struct group **groups; /* NULL: this slot is free */
+    uint32_t count;
+    uint32_t next_free;
+};
+
+struct overlap_table {
+    uint32_t cap, used, count, free;
+    uint32_t live[KEY_TYPES]; /* overlaps with a live group */
+    struct overlap slots[];   /* an id is an index plus 1 */
+};
+
+/* Groups */
+
+static struct group *group_find(const struct groups *g, enum key_type type, generation_id generation)
+{
+    struct group *group = g->first;
+    while (group && (group->generation != generation || group->type != type)) group = group->next;
+    return group;
+}
+
+/* A new one is empty. NULL without memory. */
+static struct group *group_for(struct groups *g, enum key_type type, generation_id generation,
+                               struct groups_change *change)
+{
+    struct group *group = group_find(g, type, generation);
+    if (group) return group;
+    group = mem_alloc(sizeof *group);
+    if (!group) return NULL;
+    *group = (struct group){ .next = g->first, .generation = generation, .type = type, .state = GROUP_LIVE };
+    g->first = group;
+    *change->heap_bytes += sizeof *group;
+    change->needs_evaluation = true;
+    return group;
+}
+
+static void group_free_if_empty(struct groups *g, struct group *group, struct groups_change *change)
+{
+    if (group->members > 0 || group->overlaps > 0) return;
+    struct group **link = &g->first;
+    while (*link != group) link = &(*link)->next;
+    *link = group->next;
+    *change->heap_bytes -= sizeof *group;
+    change->needs_evaluation = true;
+    mem_free(group);
+}
+
+/* Overlaps */
+
+static size_t table_bytes_for(uint32_t cap)
+{
+    return sizeof(struct overlap_table) + cap * sizeof(struct overlap);
+}
+
+static bool overlap_has(const struct overlap *o, generation_id generation)
+{
+    for (uint32_t i = 0; i < o->count; i++) {
+        if (o->groups[i]->generation == generation) return true;
+    }
+    return false;
+}
+
+static struct group_summary overlap_summarize(const struct overlap *o)
+{
+    struct group_summary sum = { GROUP_CURRENT, 0 };
+    uint32_t ended = 0;
+    for (uint32_t i = 0; i < o->count; i++) {
+        const struct group *group = o->groups[i];
+        ended += group->state == GROUP_ENDED;
+        if (group->state == GROUP_LIVE) sum.state = GROUP_LIVE;
+        if (group->state != GROUP_ENDED && group->end_ms > sum.end_ms) sum.end_ms = group->end_ms;
+    }
+    if (ended > 0) sum.state = ended == o->count ? GROUP_ENDED : GROUP_MIXED;
+    return sum;
+}
+
+static bool overlap_is_live(const struct overlap *o)
+{
+    return overlap_summarize(o).state != GROUP_ENDED;
+}
+
+static void overlap_release(struct groups *g, struct overlap *o, struct groups_change *change)
+{
+    for (uint32_t i = 0; i < o->count; i++) {
+        o->groups[i]->overlaps--;
+        group_free_if_empty(g, o->groups[i], change);
+    }
+    mem_free(o->groups);
+    *o = (struct overlap){ 0 };
+}
+
+/* `holdings` is their number. False without memory; release *ret_overlap then. */
+static bool overlap_build(struct groups *g, enum key_type type, struct contents contents, uint32_t holdings,
+                          struct overlap *ret_overlap, struct groups_change *change)
+{
+    *ret_overlap = (struct overlap){ .groups = mem_alloc(holdings * sizeof(struct group *)) };
+    if (!ret_overlap->groups) return false;
+    for (struct holding h; contents_next(&contents, &h);) {
+        if (overlap_has(ret_overlap, h.generation)) continue;
+        struct group *group = group_for(g, type, h.generation, change);
+        if (!group) return false;
+        group->overlaps++;
+        ret_overlap->groups[ret_overlap->count++] = group;
+    }
+    return true;
+}
+
+static bool table_reserve(struct groups *g, size_t *heap_bytes)
+{
+    const struct overlap_table *old = g->overlaps;
+    if (old && old->count < old->cap) return true;
+    const uint32_t old_cap = old ? old->cap : 0, cap = old ? 2 * old_cap : OVERLAPS_FIRST_CAP;
+    struct overlap_table *t = mem_resize(g->overlaps, table_bytes_for(cap));
+    if (!t) return false;
+    if (old_cap == 0) *t = (struct overlap_table){ 0 };
+    *heap_bytes += table_bytes_for(cap) - (old_cap > 0 ? table_bytes_for(old_cap) : 0);
+    t->cap = cap;
+    g->overlaps = t;
+    return true;
+}
+
+/* Returns the id, or 0 without memory. */
+static uint32_t overlap_add(struct groups *g, enum key_type type, struct contents contents, uint32_t holdings,
+                            struct groups_change *change)
+{
+    struct overlap o;
+    if (!overlap_build(g, type, contents, holdings, &o, change) || !table_reserve(g, change->heap_bytes)) {
+        overlap_release(g, &o, change);
+        return 0;
+    }
+    struct overlap_table *t = g->overlaps;
+    const uint32_t id = t->free > 0 ? t->free : ++t->used;
+    if (t->free > 0) t->free = t->slots[id - 1].next_free;
+    t->slots[id - 1] = o;
+    t->count++;
+    t->live[type] += overlap_is_live(&o);
+    *change->heap_bytes += o.count * sizeof(struct group *);
+    return id;
+}
+
+static void overlap_remove(struct groups *g, uint32_t id, struct groups_change *change)
+{
+    struct overlap_table *t = g->overlaps;
+    struct overlap *o = &t->slots[id - 1];
+    t->live[o->groups[0]->type] -= overlap_is_live(o);
+    *change->heap_bytes -= o->count * sizeof(struct group *);
+    overlap_release(g, o, change);
+    o->next_free = t->free;
+    t->free = id;
+    if (--t->count > 0) return;
+    *change->heap_bytes -= table_bytes_for(t->cap);
+    mem_free(t);
+    g->overlaps = NULL;
+}
+
+/* Members */
+
+struct cell_generation groups_enter(struct groups *g, enum key_type type, const struct replicas *replicas,
+                                    struct counter_view view, struct groups_change *change)
+{
+    const struct contents all = contents_of(replicas, view);
+    struct contents contents = all;
+    struct cell_generation mark = { .kind = HOLDS_NOTHING };
+    uint32_t holdings = 0;
+    for (struct holding h; contents_next(&contents, &h); holdings++) {
+        if (holdings == 0) mark = (struct cell_generation){ HOLDS_ONE, .only = h.generation };
+        if (h.generation != mark.only) mark.kind = HOLDS_SEVERAL;
+    }
+    if (mark.kind == HOLDS_SEVERAL) {
+        mark.overlap = overlap_add(g, type, all, holdings, change);
+        change->is_out_of_memory |= mark.overlap == 0;
+    } else if (mark.kind == HOLDS_ONE) {
+        struct group *group = group_for(g, type, mark.only, change);
+        if (group) group->members++;
+        change->is_out_of_memory |= !group;
+    }
+    return mark;
+}
+
+void groups_leave(struct groups *g, enum key_type type, struct cell_generation mark, struct groups_change *change)
+{
+    if (mark.kind == HOLDS_SEVERAL) overlap_remove(g, mark.overlap, change);
+    if (mark.kind != HOLDS_ONE) return;
+    struct group *group = group_find(g, type, mark.only);
+    REQUIRE(group && group->members > 0);
+    group->members--;
+    group_free_if_empty(g, group, change);
+}
+
+void groups_release(struct groups *g, size_t *heap_bytes)
+{
+    struct groups_change change = { .heap_bytes = heap_bytes };
+    for (uint32_t id = 1; g->overlaps; id++) {
+        if (g->overlaps->slots[id - 1].groups) overlap_remove(g, id, &change);
+    }
+    while (g->first) {
+        g->first->members = 0;
+        group_free_if_empty(g, g->first, &change);
+    }
+}
+
+/* Evaluating */
+
+static void count_live_overlaps(const struct overlap_table *t, uint32_t ret_live[KEY_TYPES])
+{
+    for (uint32_t type = 0; type < KEY_TYPES; type++) ret_live[type] = 0;
+    for (const struct overlap *o = t->slots; o < t->slots + t->used; o++) {
+        if (o->groups) ret_live[o->groups[0]->type] += overlap_is_live(o);
+    }
+}
+
+struct groups_news groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey)
+{
+    struct groups_news news = { 0 };
+    bool changes_overlaps = false;
+    for (struct group *group = g->first; group; group = group->next) {
+        const bool was_live = group->state != GROUP_ENDED, is_new = was_live && group->end_ms == 0;
+        group->end_ms = lifetime_end_ms(l, group->generation);
+        const bool is_live = group->end_ms > l->now_ms;
+        const enum group_state if_live =
+            survey_allows_write(survey, group->generation, group->end_ms) ? GROUP_CURRENT : GROUP_LIVE;
+        group->state = is_live ? if_live : GROUP_ENDED;
+        news.has_ended |= was_live && !is_live;
+        news.changes_liveness |= was_live != is_live && !is_new;
+        changes_overlaps |= was_live != is_live && group->overlaps > 0;
+    }
+    if (changes_overlaps) count_live_overlaps(g->overlaps, g->overlaps->live);
+    return news;
+}
+
+struct group_summary groups_summarize(const struct groups *g, enum key_type type, struct cell_generation mark)
+{
+    if (mark.kind == HOLDS_SEVERAL && mark.overlap > 0) return overlap_summarize(&g->overlaps->slots[mark.overlap - 1]);
+    const struct group *group = mark.kind == HOLDS_ONE ? group_find(g, type, mark.only) : NULL;
+    return group ? (struct group_summary){ group->state, group->end_ms } : (struct group_summary){ GROUP_NONE, 0 };
+}
+
+uint32_t groups_count_live(const struct groups *g, enum key_type type)
+{
+    uint32_t live = g->overlaps ? g->overlaps->live[type] : 0;
+    for (const struct group *group = g->first; group; group = group->next) {
+        if (group->type == type && group->state != GROUP_ENDED) live += group->members;
+    }
+    return live;
+}
+
+/* Invariants */
+
+static bool holds_generation(struct contents contents, generation_id generation)
+{
+    for (struct holding h; contents_next(&contents, &h);) {
+        if (h.generation == generation) return true;
+    }
+    return false;
+}
+
+bool groups_match(const struct groups *g, enum key_type type, struct cell_generation mark,
+                  const struct replicas *replicas, struct counter_view view)
+{
+    struct group *only = mark.kind == HOLDS_ONE ? group_find(g, type, mark.only) : NULL;
+    const struct overlap o = mark.kind == HOLDS_SEVERAL ? g->overlaps->slots[mark.overlap - 1]
+                                                        : (struct overlap){ .groups = &only, .count = only != NULL };
+    struct contents contents = contents_of(replicas, view);
+    for (uint32_t i = 0; i < o.count; i++) {
+        if (!holds_generation(contents, o.groups[i]->generation)) return false;
+    }
+    for (struct holding h; contents_next(&contents, &h);) {
+        if (!overlap_has(&o, h.generation)) return false;
+    }
+    return true;
+}
+
+const char *groups_check(const struct groups *g, uint32_t members)
+{
+    uint32_t counted = g->overlaps ? g->overlaps->count : 0, live[KEY_TYPES];
+    for (const struct group *group = g->first; group; group = group->next) {
+        if (group->members == 0 && group->overlaps == 0) return "a group is empty";
+        counted += group->members;
+    }
+    if (counted != members) return "a group has the wrong number of members";
+    if (!g->overlaps) return NULL;
+    count_live_overlaps(g->overlaps, live);
+    return memcmp(live, g->overlaps->live, sizeof live) == 0 ? NULL : "the number of live overlaps is wrong";
+}

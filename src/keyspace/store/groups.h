@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* groups: counts the members of a collection by generation, so that a TTL is evaluated once per generation instead of
+ * once per member. A member's cell has a mark: its only generation, or the id of its overlap if it holds several.
+ *
+ *  (1) There is one group for each generation and type that some member holds.
+ *  (2) An overlap lists the groups of one member. Only the end or return of a generation visits all overlaps. */
+#ifndef QUIPU_KEYSPACE_GROUPS_H
+#define QUIPU_KEYSPACE_GROUPS_H
+
+#include "keyspace/key_type.h"
+#include "keyspace/store/counter.h"
+
+/* Of a group, or of all groups of a member. */
+enum group_state {
+    GROUP_CURRENT, /* a write may add to it (survey_allows_write) */
+    GROUP_LIVE,
+    GROUP_MIXED, /* some of the member's groups have ended, so its cached value does not hold */
+    GROUP_ENDED,
+    GROUP_NONE, /* the member holds nothing */
+};
+
+struct group {
+    struct group *next;
+    generation_id generation;
+    uint64_t end_ms;            /* 0 before its first evaluation */
+    uint32_t members, overlaps; /* that hold only this generation; that also hold others */
+    enum key_type type;
+    enum group_state state;
+};
+
+/* Zero-initialized is empty. */
+struct groups {
+    struct group *first;
+    struct overlap_table *overlaps; /* NULL while there is none */
+};
+
+struct group_summary {
+    enum group_state state;
+    uint64_t end_ms; /* the latest */
+};
+
+struct groups_change {
+    size_t *heap_bytes;    /* is kept up to date */
+    bool needs_evaluation; /* a group was added or removed */
+    bool is_out_of_memory; /* the member is not counted */
+};
+
+/* Counts a member with these shares, and returns its mark. */
+struct cell_generation groups_enter(struct groups *g, enum key_type type, const struct replicas *replicas,
+                                    struct counter_view view, struct groups_change *change);
+/* Undoes a successful groups_enter. */
+void groups_leave(struct groups *g, enum key_type type, struct cell_generation mark, struct groups_change *change);
+void groups_release(struct groups *g, size_t *heap_bytes);
+
+/* What has happened since the last evaluation. */
+struct groups_news {
+    bool has_ended;        /* a generation, which may be a new one */
+    bool changes_liveness; /* a group that was evaluated before has ended or returned */
+};
+/* Sets every group's state. */
+struct groups_news groups_evaluate(struct groups *g, const struct lifetime *l, const struct survey *survey);
+/* These two go by the last evaluation. */
+struct group_summary groups_summarize(const struct groups *g, enum key_type type, struct cell_generation mark);
+uint32_t groups_count_live(const struct groups *g, enum key_type type);
+
+/* Whether the mark stands for exactly the generations that the shares hold. */
+bool groups_match(const struct groups *g, enum key_type type, struct cell_generation mark,
+                  const struct replicas *replicas, struct counter_view view);
+/* NULL, or the invariant that is violated, given how many members hold anything. */
+const char *groups_check(const struct groups *g, uint32_t members);
+
+#endif

@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "keyspace/store/key_index.h"
+
+#include "base/alloc.h"
+#include "keyspace/store/table.h"
+
+static struct key_ref key_of_parts(const struct shard *s, const struct name_parts *parts)
+{
+    return key_in_db(parts->key, keyspace_hash_key(s->keyspace, parts->key), parts->db);
+}
+
+uint32_t key_find_counter(const struct shard *s, const struct key_ref *key)
+{
+    struct name_buffer room;
+    return table_find(s, key->hash, key_stored_name(key, &room));
+}
+
+static bool counter_exists(const struct shard *s, const struct key_ref *key)
+{
+    const uint32_t number = key_find_counter(s, key);
+    return number > 0 && cell_exists(shard_cell(s, number));
+}
+
+/* The table of collections */
+
+static uint32_t *bucket_of(const struct key_index *x, uint64_t hash)
+{
+    return &x->buckets[table_home(x->cap, hash)];
+}
+
+static void list_push(const struct key_index *x, uint32_t *list, struct collection *h)
+{
+    h->next = *list;
+    *list = collection_number(x, h);
+}
+
+struct collection *index_find(const struct shard *s, const struct key_ref *key)
+{
+    const struct key_index *x = shard_index(s->keyspace, s);
+    if (x->count == 0) return NULL;
+    for (uint32_t number = *bucket_of(x, key->hash); number > 0; number = x->collections[number - 1].next) {
+        struct collection *h = &x->collections[number - 1];
+        if (h->hash == key->hash && h->db == key->db && bytes_equal(collection_key(h).name, key->name)) return h;
+    }
+    return NULL;
+}
+
+struct collection *index_at(const struct key_index *x, uint32_t number)
+{
+    return number > 0 && number <= x->used && x->collections[number - 1].key ? &x->collections[number - 1] : NULL;
+}
+
+static enum err index_reserve(struct key_index *x)
+{
+    if (x->free > 0 || x->used < x->cap) return ERR_OK;
+    const uint32_t cap = x->cap + x->cap / 4 + 2;
+    x->timers.cells = cap;
+    if (cap > CELL_COLLECTIONS_MAX || ends_reserve(&x->timers) != ERR_OK) return ERR_NOMEM;
+    uint32_t *buckets = mem_alloc_zero(cap, sizeof *buckets);
+    struct collection *collections = buckets ? mem_resize(x->collections, cap * sizeof *collections) : NULL;
+    if (!collections) {
+        mem_free(buckets);
+        return ERR_NOMEM;
+    }
+    mem_free(x->buckets);
+    x->collections = collections;
+    x->buckets = buckets;
+    x->cap = cap;
+    for (uint32_t i = 0; i < x->used; i++) list_push(x, bucket_of(x, collections[i].hash), &collections[i]);
+    return ERR_OK;
+}
+
+/* NULL without memory. */
+static struct collection *index_insert(struct shard *s, const struct key_ref *key)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    uint8_t *name = index_reserve(x) == ERR_OK ? mem_alloc(key->name.len) : NULL;
+    if (!name) return NULL;
+    struct collection *h = &x->collections[x->free > 0 ? x->free - 1 : x->used++];
+    if (x->free > 0) x->free = h->next;
+    *h = (struct collection){ .key = memcpy(name, key->name.ptr, key->name.len),
+                              .key_len = (uint16_t)key->name.len,
+                              .hash = key->hash,
+                              .db = (uint8_t)key->db,
+                              .type = KEY_HASH,
+                              .until_ms = EXPIRY_NEVER,
+                              .is_shadowed = counter_exists(s, key) };
+    list_push(x, bucket_of(x, h->hash), h);
+    x->count++;
+    x->heap_bytes += h->key_len;
+    return h;
+}
+
+static void collection_free(struct key_index *x, struct collection *h)
+{
+    collection_release(x, h);
+    cell_set_release(&h->members);
+    x->heap_bytes -= h->key_len;
+    mem_free(h->key);
+    *h = (struct collection){ .until_ms = EXPIRY_NEVER };
+}
+
+static void index_erase_if_unused(struct key_index *x, struct collection *h)
+{
+    if (h->members.count > 0 || h->head > 0) return;
+    uint32_t *link = bucket_of(x, h->hash);
+    while (*link != collection_number(x, h)) link = &x->collections[*link - 1].next;
+    *link = h->next;
+    collection_free(x, h);
+    list_push(x, &x->free, h);
+    if (--x->count == 0) index_release(x);
+}
+
+void index_release(struct key_index *x)
+{
+    for (uint32_t i = 0; i < x->used; i++) collection_free(x, &x->collections[i]);
+    mem_free(x->collections);
+    mem_free(x->score_indexes);
+    mem_free(x->buckets);
+    ends_release(&x->timers);
+    memset(x, 0, offsetof(struct key_index, timers));
+}
+
+/* Cells */
+
+enum err index_add_cell(struct shard *s, uint32_t number, const struct name_parts *name, uint32_t *ret_collection)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    const struct key_ref key = key_of_parts(s, name);
+    struct collection *h = index_find(s, &key);
+    if (!h) h = index_insert(s, &key);
+    if (!h) return ERR_NOMEM;
+    if (name->kind == NAME_HEAD) {
+        h->head = number;
+    } else if (cell_set_add(&h->members, number) == ERR_OK) {
+        x->members++;
+    } else {
+        index_erase_if_unused(x, h);
+        return ERR_NOMEM;
+    }
+    *ret_collection = collection_number(x, h);
+    return ERR_OK;
+}
+
+void index_remove_cell(struct shard *s, uint32_t number)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    struct collection *h = collection_of(s, shard_cell(s, number));
+    if (number == h->head) {
+        h->head = 0;
+        x->live_heads -= h->has_live_head;
+        h->has_live_head = false;
+    } else {
+        if (x->snapshots) order_hooks()->forget(x, h, number);
+        cell_set_remove(&h->members, number);
+        x->members--;
+        if (h->members.count == 0 && h->head > 0) gc_queue_add(s, h->head);
+    }
+    index_erase_if_unused(x, h);
+}
+
+void index_counter_changed(struct shard *s, const struct cell *c, struct counter_transition t)
+{
+    struct key_index *x = shard_index(s->keyspace, s);
+    const bool was_volatile = t.existed && t.old_expires_ms > 0, is_volatile = t.exists && t.expires_ms > 0;
+    if (t.exists == t.existed && is_volatile == was_volatile) return;
+    const struct name_parts parts = name_decode(cell_stored_bytes(c));
+    s->existing += (uint64_t)t.exists - t.existed;
+    x->keys[parts.db] += (uint32_t)t.exists - t.existed;
+    x->volatile_keys[parts.db] += (uint32_t)is_volatile - was_volatile;
+    if (t.exists == t.existed || x->count == 0) return;
+    const struct key_ref key = key_of_parts(s, &parts);
+    struct collection *h = index_find(s, &key);
+    if (h) collection_shadow(s, h, t.exists);
+}
+
+/* The change feed */
+
+static uint32_t member_events(struct collection *h, const struct cell *member, uint32_t events)
+{
+    const struct key_type_row *type = &key_types[key_type_of_member(cell_name_kind(member))];
+    uint32_t result = (events & FEED_SET ? type->set_event : 0u) |
+                      (events & FEED_INCRBY ? type->add_event | (events & FEED_FRACTION) : 0u);
+    if (result && h->is_new) result |= FEED_NEW;
+    if (result) h->is_new = false;
+    if (!(events & FEED_DEL)) return result;
+    if (h->length > 0) return result | type->delete_event;
+    if (h->was_emptied) result |= FEED_DEL;
+    h->was_emptied = false;
+    return result;
+}
+
+void index_notify(const struct shard *s, uint32_t number, uint32_t events)
+{
+    const struct keyspace *k = s->keyspace;
+    const struct cell *c = shard_cell(s, number);
+    if (!cell_is_in_collection(c)) {
+        const uint32_t hash = (uint32_t)shard_cell_hash(s, c);
+        feed_note(k->feed, &(struct feed_record){ cell_ref_of(k, s, number), hash, events });
+        return;
+    }
+    struct collection *h = collection_of(s, c);
+    const uint32_t ttl_events = h->length > 0 ? events & (FEED_EXPIRE | FEED_PERSIST) : 0;
+    events = cell_is_member(c) ? member_events(h, c, events) : ttl_events;
+    const cell_ref ref = cell_ref_of(k, s, CELL_IS_COLLECTION | cell_collection(c));
+    if (events != 0 && !h->is_shadowed) feed_note(k->feed, &(struct feed_record){ ref, (uint32_t)h->hash, events });
+}
+
+/* Invariants */
+
+const char *index_check(const struct shard *s)
+{
+    const struct key_index *x = shard_index(s->keyspace, s);
+    uint32_t keys[DATABASES] = { 0 }, members = 0;
+    uint64_t existing = 0;
+    for (uint32_t number = 1; number <= s->cells.used; number++) {
+        const struct cell *c = shard_cell(s, number);
+        members += cell_is_member(c);
+        if (cell_is_in_collection(c) || !cell_exists(c)) continue;
+        keys[name_decode(cell_stored_bytes(c)).db]++;
+        existing++;
+    }
+    if (members != x->members) return "a member is in no collection";
+    for (uint32_t number = 1; number <= x->used; number++) {
+        const struct collection *h = index_at(x, number);
+        if (!h) continue;
+        const struct key_ref key = collection_key(h);
+        const char *violation = collection_check(s, h);
+        if (violation) return violation;
+        if (h->is_shadowed != counter_exists(s, &key)) return "a collection is wrong about the counter of its name";
+        keys[h->db] += collection_is_visible(h);
+        existing += h->length;
+    }
+    if (existing != s->existing) return "the number of counters is wrong";
+    return memcmp(keys, x->keys, sizeof keys) == 0 ? NULL : "the size of a database is not the number of its keys";
+}
