@@ -232,20 +232,20 @@ MUTANTS = (
     Mutant(
         "tidy_without_the_absent",
         "while a member is away nothing goes that it may not have",
-        "src/node/replication/tidy.c",
+        "src/node/gc/gc.c",
         "    return here == members;\n",
         "    return here <= members;\n",
         quick=True),
     Mutant(
         "base_goes_early",
         "a base for another's share goes when all have heard its owner say the same",
-        "src/crdt/gc.c",
+        "src/crdt/gc/rules.c",
         "if (!share || !spread_has_entry(spread, share)) return",
         "if (!share || share->replica >= spread->count) return"),
     Mutant(
         "none_goes_early",
         "\"none\" stays while somebody may write what it has to beat",
-        "src/crdt/gc.c",
+        "src/crdt/gc/rules.c",
         "r->are_everywhere && g->view.shares[which].entry.seq <= g->spread->settled;",
         "r->are_everywhere && which < g->view.count;",
         nodes=2),
@@ -253,7 +253,7 @@ MUTANTS = (
     Mutant(
         "begins_without_a_word",
         "an entry that may have been dropped says that it begins anew, so that older resets take nothing off it",
-        "src/keyspace/merge/keyspace_tidy.c",
+        "src/keyspace/gc/collect.c",
         "    if (is_own && share->entry.seq > keyspace_gone(k))\n",
         "    if (is_own && share->entry.seq == UINT64_MAX)\n",
         always=("FORGET", "KILL", "START"),

@@ -106,7 +106,7 @@ TYPE_MUTANTS = (
     Mutant(
         "sketch_deletion_not_pinned",
         "GC keeps the DEL of a HyperLogLog that an excused member knows",
-        "src/keyspace/merge/gc_outage.c",
+        "src/keyspace/gc/outage.c",
         "(shard_cell(s, number), contact_ms)) return true;",
         "(shard_cell(s, number), contact_ms * 0)) return true;",
         scenario="SIM-82b"),
@@ -141,7 +141,7 @@ TYPE_MUTANTS = (
     Mutant(
         "parked_counters_stay",
         "GC resumes for the counters that waited for an excused member",
-        "src/keyspace/merge/gc_outage.c",
+        "src/keyspace/gc/outage.c",
         "u->parked_ms != t->spread.contact_ms || ",
         "",
         scenario="SIM-82b"),

@@ -233,7 +233,7 @@ void story_exact_with_bad_link(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
-/* The member is excused, and after the second start on probation (node/peers/outage.h). */
+/* The member is excused, and after the second start on probation (node/gc/outage.h). */
 void story_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
 {
     struct sim_options options = draw_options(seed, 2);

@@ -25,7 +25,7 @@ struct deed {
     uint32_t counter;
     uint32_t before; /* one above the place of the deed before it, of the same counter; 0: there is none */
     bool gone;       /* with the last disk that had it */
-    bool is_bare;    /* its entry: nothing is in it (crdt/gc.h) */
+    bool is_bare;    /* its entry: nothing is in it (crdt/gc/rules.h) */
     const struct cleared *cleared; /* by the boot's resets of the counter, up to this one; NULL: nothing */
 };
 

@@ -5,7 +5,7 @@
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "node/resync/discards.h"
+#include "node/gc/discards.h"
 #include "node/rotation.h"
 #include "sim/cell.h"
 
@@ -186,7 +186,7 @@ static void append_peer(struct sim *s, uint32_t node, struct bytes block, struct
     while (oracle_block_next(s, node, &reader, &seq, &entry)) {
         oracle_entry_is_true(s, node, line, seq, &entry);
         const uint64_t bare = entry.is_bare ? line_bare_from(&s->registry.lines[line], entry.counter, seq) : seq;
-        /* Else it was put in the place of one that others had dropped: node/resync/discards.c. */
+        /* Else it was put in the place of one that others had dropped: node/gc/discards.c. */
         fact_add(&sim_machine(s, node)->ledger, a,
                  &(struct fact){ line, entry.counter, bare == seq ? seq : 0, bare == seq ? 0 : bare });
     }

@@ -117,7 +117,7 @@ static void look_at_share(struct sim *s, uint32_t node, uint32_t counter, const 
     const struct version known = ledger_version(l, line, counter);
     const uint64_t held = known.seq;
     s->tally->checks[CHECK_SEQ_RISES]++;
-    /* node/resync/discards.c: what others have dropped is bare here too, or was before. */
+    /* node/gc/discards.c: what others have dropped is bare here too, or was before. */
     if (known.gone > held && share->entry.seq <= held + 1 && entry_is_bare(&share->entry)) return;
     if (known.gone > held)
         oracle_fail(s, node, "SEQ_RISES", "%s of line %u has seq %llu, and was bare at %llu", name_of(s, counter), line,
@@ -254,7 +254,7 @@ static void visit_recovered(void *context, const struct visit *visit)
             entry_is_bare(entry) && (is_ahead || line_bare_from(truth, counter, entry->seq) != entry->seq);
         struct version *held = ledger_held(l, line, counter);
         held->seq = entry->seq - is_put;
-        if (is_put) held->gone = line_bare_from(truth, counter, entry->seq); /* node/resync/discards.c */
+        if (is_put) held->gone = line_bare_from(truth, counter, entry->seq); /* node/gc/discards.c */
         if (line == l->own) l->total[counter] = entry->net;
     }
 }

@@ -3,7 +3,7 @@
 #include "sim/cell.h"
 #include "sim/world/world.h"
 
-#include "crdt/gc.h"
+#include "crdt/gc/rules.h"
 #include "node/rotation.h"
 
 #include <stdio.h>

@@ -37,8 +37,8 @@ static inline bool fate_holds_value(const struct fate *f)
 struct line_entry {
     int128 net;
     uint32_t counter;
-    bool is_bare;          /* nothing is in it: it may be dropped (crdt/gc.h) */
-    bool is_retired;       /* a node has removed it without a tombstone (crdt/retirement.h) */
+    bool is_bare;          /* nothing is in it: it may be dropped (crdt/gc/rules.h) */
+    bool is_retired;       /* a node has removed it without a tombstone (crdt/gc/retirement.h) */
     bool has_value;        /* it holds the value of a SET */
     uint32_t extras;       /* a digest of what is beyond net; 0: nothing is */
     uint32_t adds, resets; /* oracle_reset.c: so much of the counter's past is in it */

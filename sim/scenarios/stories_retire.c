@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Retirement of the entries of replicas that no member owns (crdt/retirement.h). */
+/* Retirement of the entries of replicas that no member owns (crdt/gc/retirement.h). */
 #include "sim/scenarios/stories.h"
 
 #include "node/counters.h"

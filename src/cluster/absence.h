@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* absence: the state that node/peers/outage.h keeps for each member. The numbers refer to its rules. */
+/* absence: the state that node/gc/outage.h keeps for each member. The numbers refer to its rules. */
 #ifndef QUIPU_CLUSTER_ABSENCE_H
 #define QUIPU_CLUSTER_ABSENCE_H
 

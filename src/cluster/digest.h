@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A node's `struct known` of one replica at one moment (node/resync/checkpoint.h). */
+/* A node's `struct known` of one replica at one moment (node/gc/checkpoint.h). */
 struct checkpoint {
     uint64_t known, nonce, print, complete, floor;
 };

@@ -187,7 +187,7 @@ static enum err gather(struct sweep *s, struct gathered *g, uint64_t seq, cell_r
 }
 
 /* All members have heard of it, and some have let go of it. Who has an older one instead finds that out by itself
- * (node/resync/reconcile.h). It may have been made up there, and its seq be another counter's. One beside which older
+ * (node/gc/reconcile.h). It may have been made up there, and its seq be another counter's. One beside which older
  * versions are kept is not gone anywhere: if the boot is split off they are there again. */
 static bool is_gone_elsewhere(const struct sweep *s, const struct sweep_want *want, const struct share *share,
                               uint32_t older_count)

@@ -29,8 +29,8 @@
 struct known {
     uint64_t known, durable, nonce, print, unclaimed;
     uint64_t bare;     /* as print, of bare entries (gc.h). These are not in print, since they go sooner or later */
-    uint64_t floor;    /* the GC horizon: entries up to here may have been collected (node/resync/horizon.h) */
-    uint64_t complete; /* up to here, an absent entry is a collected one (node/resync/checkpoint.h) */
+    uint64_t floor;    /* the GC horizon: entries up to here may have been collected (node/gc/horizon.h) */
+    uint64_t complete; /* up to here, an absent entry is a collected one (node/gc/checkpoint.h) */
     bool is_tracked;   /* false while all entries stem from releases without `complete` (node/resync/legacy.h) */
     uint32_t filling;  /* blocks of entries below `known` that are held, and not on disk yet */
     uint64_t fork_end; /* one past what replicas_note_fork was told; 0: nothing */

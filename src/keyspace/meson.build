@@ -4,6 +4,7 @@ keyspace_sources = files(
   'merge_gate.c',
 )
 subdir('algebra')
+subdir('gc')
 subdir('hash')
 subdir('hyperloglog')
 subdir('keys')

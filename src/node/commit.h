@@ -24,7 +24,7 @@ struct incoming_list {
     struct incoming *items;
     uint32_t count, cap;
     uint64_t bytes;
-    struct buffer discards; /* removed after the blocks are merged (resync/discards.h) */
+    struct buffer discards; /* removed after the blocks are merged (gc/discards.h) */
 };
 
 /* An append under way. */

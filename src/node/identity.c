@@ -3,12 +3,12 @@
  * docs/internals/FORMATS.md has the records byte by byte. */
 #include "base/alloc.h"
 #include "keyspace/replica.h"
+#include "node/gc/discards.h"
 #include "node/internal.h"
 #include "node/journal.h"
 #include "node/records.h"
 #include "node/replication/apply.h"
 #include "node/replication/fork.h"
-#include "node/resync/discards.h"
 #include "node/rotation.h"
 
 static enum err recover_identity(struct node *n, struct bytes record)

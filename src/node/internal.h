@@ -40,6 +40,9 @@
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "node/commit.h"
+#include "node/gc/gc.h"
+#include "node/gc/horizon.h"
+#include "node/gc/retire.h"
 #include "node/ids/corrector.h"
 #include "node/meters/confirmation.h"
 #include "node/meters/sweeper.h"
@@ -62,10 +65,7 @@
 #include "node/replication/lock.h"
 #include "node/replication/merge_queue.h"
 #include "node/replication/replica_sync.h"
-#include "node/replication/retire.h"
 #include "node/replication/salvage.h"
-#include "node/replication/tidy.h"
-#include "node/resync/horizon.h"
 #include "node/rotation.h"
 
 #define LINK_WINDOW_BYTES (32u << 10) /* bulk waits while more than this has not left the process */

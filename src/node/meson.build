@@ -12,9 +12,9 @@ node_sources = files(
   'stall.c',
   'view.c',
 )
+subdir('gc')
 subdir('ids')
 subdir('meters')
 subdir('peers')
 subdir('replication')
-subdir('resync')
 subdir('scripts')

@@ -33,8 +33,8 @@ struct node_options {
     const char *const *seeds;   /* addresses to contact until they answer */
     uint32_t seeds_count;
     uint32_t heartbeat_ms, peer_timeout_ms, backoff_ms_min, backoff_ms_max;
-    uint32_t grace_ms;            /* until an absent member is excused (peers/outage.h); 0: never */
-    uint64_t retention_ms;        /* of deleted entries without an owner (replication/retire.h); 0: none is retired */
+    uint32_t grace_ms;            /* until an absent member is excused (gc/outage.h); 0: never */
+    uint64_t retention_ms;        /* of deleted entries without an owner (gc/retire.h); 0: none is retired */
     uint64_t forget_after_ms;     /* until a member that is down is removed (peers/removal.h); 0: never */
     uint32_t barrier_timeout_ms;  /* 0: the default */
     const char *region;           /* NULL or empty: none */
@@ -42,7 +42,7 @@ struct node_options {
     bool durability_sync;
     bool is_diskless;        /* its journal ends with the process */
     bool keeps_id;           /* for inspecting a data directory: no new replica id at startup (rotation.h) */
-    bool tidies;             /* what resets leave behind goes (crdt/gc.h), where all members do so */
+    bool tidies;             /* what resets leave behind goes (crdt/gc/rules.h), where all members do so */
     bool no_relay;           /* for tests: it takes no part in relaying (peers/relay.h), like release 0.4.0 */
     bool serves_partial;     /* clients do not wait for the initial sync */
     uint32_t shards;         /* of the keyspace: a power of two */

@@ -244,7 +244,7 @@ void older_retain(struct older *o, uint32_t cell, uint32_t replica, const struct
 }
 
 /* A boot that began after a version was superseded has no use for it: whoever keeps one that cannot return sends it to
- * peers that have dropped the counter meanwhile (node/replication/tidy.c). newer: the version that is kept above it, or
+ * peers that have dropped the counter meanwhile (node/gc/gc.c). newer: the version that is kept above it, or
  * NULL. */
 static bool row_is_of_use(const struct older_row *row, const struct older_row *newer, const struct trail *trail,
                           older_entry_seq *entry_seq, const void *context)

@@ -6,7 +6,7 @@
 #ifndef QUIPU_KEYSPACE_COUNTER_H
 #define QUIPU_KEYSPACE_COUNTER_H
 
-#include "crdt/gc.h"
+#include "crdt/gc/rules.h"
 #include "keyspace/store/shard.h"
 
 /* --- Reading --- */

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The counters that keep their reset for an excused member (merge/gc_outage.h). */
+/* The counters that keep their reset for an excused member (gc/outage.h). */
 struct pins {
     uint8_t *bits; /* by cell number */
     uint32_t bytes;

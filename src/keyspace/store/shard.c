@@ -5,7 +5,7 @@
 #include "base/alloc.h"
 #include "base/short.h"
 #include "crdt/block.h"
-#include "crdt/gc.h"
+#include "crdt/gc/rules.h"
 #include "keyspace/change.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/encoding.h"

@@ -5,7 +5,6 @@ node_sources += files(
   'link_monitor.c',
   'merge_guard.c',
   'orders.c',
-  'outage.c',
   'peer_link.c',
   'peering.c',
   'query.c',

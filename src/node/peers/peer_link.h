@@ -6,13 +6,13 @@
 #include "cluster/digest.h"
 #include "cluster/link.h"
 #include "cluster/sweep.h"
+#include "node/gc/gc.h"
+#include "node/gc/outage.h"
+#include "node/gc/reconcile.h"
 #include "node/ids/receipt_sync.h"
 #include "node/peers/link_monitor.h"
-#include "node/peers/outage.h"
 #include "node/peers/tunnel.h"
 #include "node/replication/barrier.h"
-#include "node/replication/tidy.h"
-#include "node/resync/reconcile.h"
 #include "node/scripts/sharing.h"
 
 #include <stdbool.h>

@@ -2,7 +2,7 @@
 #include "node/replication/finalize.h"
 
 #include "base/force.h"
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 #include "keyspace/replica.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"

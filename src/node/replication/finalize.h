@@ -4,7 +4,7 @@
  * The owner runs the vote for its own replica. For a replica without an owner (its node took a new id, left or was
  * forgotten) every member does. Votes only rise, so concurrent rounds agree. fork.c records and answers the votes.
  *
- * With a grace period (peers/outage.h), the owner does not wait for absent members that are verified, and a node
+ * With a grace period (gc/outage.h), the owner does not wait for absent members that are verified, and a node
  * without members votes alone. docs/internals/OUTAGES.md gives the reasons and what this gives up. */
 #ifndef QUIPU_NODE_FINALIZE_H
 #define QUIPU_NODE_FINALIZE_H

@@ -3,9 +3,9 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "node/gc/discards.h"
 #include "node/internal.h"
 #include "node/replication/apply.h"
-#include "node/resync/discards.h"
 
 #define UNMERGED_BYTES_MAX (INCOMING_BYTES_MAX / 4)
 

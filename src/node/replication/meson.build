@@ -13,7 +13,5 @@ node_sources += files(
   'lock.c',
   'merge_queue.c',
   'replica_sync.c',
-  'retire.c',
   'salvage.c',
-  'tidy.c',
 )

@@ -6,7 +6,7 @@
 
 #include "cluster/link.h"
 #include "cluster/recent.h"
-#include "node/resync/checkpoint.h"
+#include "node/gc/checkpoint.h"
 
 #include <stdbool.h>
 #include <stdint.h>

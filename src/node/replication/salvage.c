@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/alloc.h"
-#include "keyspace/merge/keyspace_drop.h"
+#include "keyspace/gc/discard.h"
 #include "keyspace/replica.h"
 #include "node/internal.h"
 #include "node/replication/apply.h"

@@ -6,7 +6,7 @@
 
 #include "keyspace/change.h"
 #include "keyspace/feed.h"
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 
 #define A 3u
 #define B 2u

@@ -2,7 +2,7 @@
 /* What garbage collection removes from an entry, and what it waits for. */
 #include "test/unit/crdt/counter_fixture.h"
 
-#include "crdt/gc.h"
+#include "crdt/gc/rules.h"
 
 static const uint64_t all_stable[SHARES + 1] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX };
 

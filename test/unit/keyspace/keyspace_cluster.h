@@ -9,7 +9,7 @@
 #include "base/random.h"
 #include "crdt/replicas.h"
 #include "keyspace/change.h"
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 #include "keyspace/replica.h"
 
 #define NODES_MAX 4u

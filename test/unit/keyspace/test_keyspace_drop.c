@@ -3,7 +3,7 @@
 #include "test/unit/keyspace/keyspace_fixture.h"
 
 #include "keyspace/change.h"
-#include "keyspace/merge/keyspace_drop.h"
+#include "keyspace/gc/discard.h"
 #include "keyspace/replica.h"
 
 #include <stdio.h>

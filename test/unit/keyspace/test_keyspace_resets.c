@@ -11,7 +11,7 @@
 #include "base/random.h"
 #include "crdt/replicas.h"
 #include "keyspace/change.h"
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"

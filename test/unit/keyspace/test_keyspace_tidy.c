@@ -4,7 +4,7 @@
 
 #include "keyspace/change.h"
 #include "keyspace/feed.h"
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 #include "keyspace/ops/list.h"
 
 #include <stdio.h>

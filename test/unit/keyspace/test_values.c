@@ -2,8 +2,8 @@
 /* Decimals, text and observed removal in the store, across nodes. */
 #include "test/unit/keyspace/keyspace_cluster.h"
 
+#include "keyspace/gc/retire.h"
 #include "keyspace/keys/open_key.h"
-#include "keyspace/merge/keyspace_retire.h"
 
 #include <stdlib.h>
 

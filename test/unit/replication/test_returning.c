@@ -68,7 +68,7 @@ static void test_what_was_deleted_does_not_come_back_from_an_older_backup(void *
     sim_free(s);
 }
 
-/* What others have dropped is made bare at a seq that is made up (resync/discards.c). Here a copy has reset a true
+/* What others have dropped is made bare at a seq that is made up (gc/discards.c). Here a copy has reset a true
  * version of that seq, which had counted 3. */
 static void test_what_was_dropped_takes_nothing_from_a_counter(void **state)
 {

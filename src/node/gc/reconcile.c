@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/resync/reconcile.h"
+#include "node/gc/reconcile.h"
 
 #include "base/force.h"
+#include "node/gc/discards.h"
 #include "node/internal.h"
 #include "node/replication/fork.h"
-#include "node/resync/discards.h"
 
 #define STEP_CELLS 4096u
 #define SLICE_CELLS 16u

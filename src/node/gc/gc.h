@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidy: when entries may go that say nothing any more (crdt/gc.h): once all members have them, and this node knows
- * what those wrote before. Private to src/node.
+/* tidy: when entries may go that say nothing any more (crdt/gc/rules.h): once all members have them, and this node
+ * knows what those wrote before. Private to src/node.
  *
  * Peers that know of this say so by an OPTION; while a member is there that does not, or is away and not excused
- * (peers/outage.h), no counter goes. They tell each other three things more:
+ * (gc/outage.h), no counter goes. They tell each other three things more:
  *   CUT     up to `seen` I had your entries before I wrote anything above `to` of mine, and my clock showed `at_ms`
  *   SPREAD  all members have my entries up to `seen`, of those that I had not written anew up to `to`
  *   FLOORS  of these replicas I have dropped entries, or never had them, up to here: see horizon.h; once more with 0: I
@@ -54,7 +54,7 @@ struct tidy {
     uint64_t own_all;       /* all members have this node's entries up to there ... */
     uint64_t members;       /* ... these */
     uint64_t mended_append; /* a block that may hold old entries is joined with that append */
-    uint64_t excusal;       /* that the keyspace was last told (peers/outage.h) */
+    uint64_t excusal;       /* that the keyspace was last told (gc/outage.h) */
     bool more;
     bool hurries;            /* ... and it is worth it */
     uint64_t awaited_append; /* takes the many entries that the last step rewrote */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "crdt/retirement.h"
+#include "crdt/gc/retirement.h"
 
 bool retirement_covers(const struct retirement_rules *rules, const struct share *share)
 {

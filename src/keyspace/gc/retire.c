@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/merge/keyspace_retire.h"
+#include "keyspace/gc/retire.h"
 
 #include "crdt/reset.h"
 #include "keyspace/store/cell_name.h"

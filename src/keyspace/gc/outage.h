@@ -13,7 +13,7 @@
 #ifndef QUIPU_KEYSPACE_GC_OUTAGE_H
 #define QUIPU_KEYSPACE_GC_OUTAGE_H
 
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 
 struct shard;
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/resync/discards.h"
+#include "node/gc/discards.h"
 
 #include "crdt/name.h"
 #include "node/internal.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "crdt/gc.h"
+#include "crdt/gc/rules.h"
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/replication/tidy.h"
+#include "node/gc/gc.h"
 
 #include "base/alloc.h"
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 #include "node/internal.h"
 
 #define TIDY_MS 100u

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/merge/gc_outage.h"
+#include "keyspace/gc/outage.h"
 
 #include "base/alloc.h"
 #include "keyspace/store/counter.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/resync/checkpoint.h"
+#include "node/gc/checkpoint.h"
 
 #include "node/internal.h"
 

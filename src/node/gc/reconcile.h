@@ -18,7 +18,7 @@ enum resync_message {
     RESYNC_QUERY,
     RESYNC_UNUSED,
     RESYNC_ANSWER,
-    RESYNC_RETIRED, /* the sender has just retired these (replication/retire.h) */
+    RESYNC_RETIRED, /* the sender has just retired these (gc/retire.h) */
     RESYNC_REQUEST, /* the sender has nothing to remove, so the receiver may hold retired entries */
     RESYNC_LAST = RESYNC_REQUEST,
 };

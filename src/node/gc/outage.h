@@ -12,7 +12,7 @@
  *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
  *      verified member may be skipped (finalize.h).
  *  (5) An excusal is new if the member may have received entries since the previous one: it has returned, or its
- *      contact time has risen. GC then pins the resets that it may have (keyspace/merge/gc_outage.h).
+ *      contact time has risen. GC then pins the resets that it may have (keyspace/gc/outage.h).
  *  (6) Whatever a member receives has to be kept for it, until GC has run with it. So if its last link was too brief
  *      for that, a member that restarts after its grace period is on probation: it gets no entries, and counts as
  *      absent, until the link has lasted long enough. Meanwhile its own entries are accepted, and its clients wait

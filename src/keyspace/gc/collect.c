@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/merge/keyspace_tidy.h"
+#include "keyspace/gc/collect.h"
 
 #include "base/alloc.h"
 #include "crdt/replicas.h"
-#include "keyspace/merge/gc_outage.h"
+#include "keyspace/gc/outage.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"

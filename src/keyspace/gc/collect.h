@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keyspace, tidying: the replica thread's slow work that lets entries, and counters that do not exist, go when nobody
- * needs them any more. crdt/gc.h has the rule for one counter.
+ * needs them any more. crdt/gc/rules.h has the rule for one counter.
  *
  * Each shard has a list of those counters that may have something to tidy: one is put on it when it changes, and stays
  * while waiting for entries to spread. So at rest nothing is looked at, however many counters there are. gc_outage.h
@@ -8,7 +8,7 @@
 #ifndef QUIPU_COUNT_KEYSPACE_TIDY_H
 #define QUIPU_COUNT_KEYSPACE_TIDY_H
 
-#include "crdt/gc.h"
+#include "crdt/gc/rules.h"
 #include "keyspace/keyspace.h"
 
 struct tidying {

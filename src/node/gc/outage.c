@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/peers/outage.h"
+#include "node/gc/outage.h"
 
 #include "base/alloc.h"
 #include "base/little_endian.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/resync/horizon.h"
+#include "node/gc/horizon.h"
 
 #include "node/internal.h"
 

@@ -2,7 +2,10 @@
 node_sources += files(
   'checkpoint.c',
   'discards.c',
+  'gc.c',
   'horizon.c',
+  'outage.c',
   'pending.c',
   'reconcile.c',
+  'retire.c',
 )

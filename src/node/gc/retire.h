@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* retire: frees the expired and deleted entries of replicas that no member owns (crdt/retirement.h).
+/* retire: frees the expired and deleted entries of replicas that no member owns (crdt/gc/retirement.h).
  *
  * While all members are connected and such a replica has entries, each node scans its keyspace periodically. It
  * journals what it removes and sends the list to its peers; a peer that misses it reconciles. Until all have removed
@@ -7,7 +7,7 @@
 #ifndef QUIPU_NODE_RETIRE_H
 #define QUIPU_NODE_RETIRE_H
 
-#include "keyspace/merge/keyspace_retire.h"
+#include "keyspace/gc/retire.h"
 
 struct retire {
     uint64_t retention_ms; /* of deleted entries; 0: nothing is retired */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "keyspace/merge/keyspace_drop.h"
+#include "keyspace/gc/discard.h"
 
 #include "crdt/block.h"
 #include "crdt/replicas.h"

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace_retire: scans the keyspace for entries that crdt/retirement.h allows to remove. */
+/* keyspace_retire: scans the keyspace for entries that crdt/gc/retirement.h allows to remove. */
 #ifndef QUIPU_KEYSPACE_RETIRE_H
 #define QUIPU_KEYSPACE_RETIRE_H
 
-#include "crdt/retirement.h"
-#include "keyspace/merge/keyspace_drop.h"
+#include "crdt/gc/retirement.h"
+#include "keyspace/gc/discard.h"
 
 struct retirement_scan {
     struct retirement_rules rules;

@@ -8,7 +8,7 @@
 #ifndef QUIPU_NODE_DISCARDS_H
 #define QUIPU_NODE_DISCARDS_H
 
-#include "keyspace/merge/keyspace_drop.h"
+#include "keyspace/gc/discard.h"
 
 struct node;
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "node/replication/retire.h"
+#include "node/gc/retire.h"
 
+#include "node/gc/discards.h"
 #include "node/internal.h"
 #include "node/replication/finalize.h"
-#include "node/resync/discards.h"
 
 #define SCAN_EVERY_MS 15000u
 #define STEP_SLICES 512u

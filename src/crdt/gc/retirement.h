@@ -9,7 +9,7 @@
 #ifndef QUIPU_CRDT_RETIREMENT_H
 #define QUIPU_CRDT_RETIREMENT_H
 
-#include "crdt/gc.h"
+#include "crdt/gc/rules.h"
 
 struct retirement_rules {
     struct spread spread;
