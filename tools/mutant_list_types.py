@@ -72,7 +72,7 @@ TYPE_MUTANTS = (
         "score_index_misses_expiry",
         "a sorted set is ranked again when a part of it expires or returns",
         "src/keyspace/store/collection.c",
-        "    if (news.changes_liveness) order_hooks()->invalidate(s, h);\n",
+        "    if (news.changes_liveness) invalidate_indexes(s, h);\n",
         "",
         scenario="SIM-81"),
     Mutant(
@@ -135,7 +135,7 @@ TYPE_MUTANTS = (
         "score_index_misses_peers",
         "a sorted set is ranked again when a peer's increment arrives",
         "src/keyspace/store/in_place.c",
-        "    if (cell_is_ranked(c)) order_hooks()->follow(s, number, keyspace_view(s->keyspace, s));\n",
+        "    if (cell_is_member(c)) derived_index_update(s, c, number, keyspace_view(s->keyspace, s));\n",
         "",
         scenario="SIM-82b"),
     Mutant(

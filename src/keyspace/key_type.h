@@ -25,6 +25,10 @@ struct key_type_row {
     /* For a type whose members are not what clients see; otherwise NULL. Copying again changes nothing. */
     enum err (*copy)(const struct open_key *from, struct open_key *to);
     uint64_t (*digest)(const struct open_key *o);
+    /* For a type that string commands can read but not edit, as in Redis; otherwise NULL. Appends its bytes. */
+    enum err (*format_string)(const struct open_key *o, struct buffer *text);
+    /* For a type that cannot be copied or renamed in every state; otherwise NULL. */
+    enum err (*may_copy)(const struct open_key *from);
     /* For a type whose members depend on each other, so that a DEL has to clear a whole generation; otherwise NULL. The
      * second is called after a peer's entry has changed a timestamp of the member. */
     generation_id (*member_generation)(struct bytes name);
@@ -34,7 +38,7 @@ struct key_type_row {
     /* For a type whose members can be more precise than their stored value; otherwise NULL. It may borrow *room. */
     void (*refine_value)(const struct open_key *o, const struct key_member *m, struct value *value,
                          struct decimal_text *room);
-    const struct derived_index *index; /* of sorted sets only (collection.h) */
+    const struct derived_index *index; /* or NULL (store/collection.h) */
 };
 
 extern const struct key_type_row key_types[KEY_TYPES];

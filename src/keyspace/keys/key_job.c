@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 #include "keyspace/change.h"
 #include "keyspace/keys/admission.h"
-#include "keyspace/meter/copy_check.h"
 #include "keyspace/store/memory_usage.h"
 #include "keyspace/store/position.h"
 
@@ -284,7 +283,7 @@ static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uin
     if (target.exists && !copy->replaces) return ERR_EXISTS;
     if (copy->from.db == copy->to.db && bytes_equal(copy->from.name, copy->to.name)) return ERR_OK;
     enum err err = keyspace_may_write(pair->to.k);
-    if (err == ERR_OK && source.type == KEY_METER) err = meter_may_copy(&pair->from);
+    if (err == ERR_OK && key_types[source.type].may_copy) err = key_types[source.type].may_copy(&pair->from);
     if (err != ERR_OK) return err;
     const bool is_collection = source.type != KEY_COUNTER;
     if (!copy->moves && (is_collection || source.form == VALUE_TEXT || !target.exists) && held_is_full(pair->to.k))

@@ -38,8 +38,8 @@ struct key_copy {
     bool replaces; /* otherwise ERR_EXISTS if `to` exists */
     bool moves;    /* deletes `from`, unless it is `to` */
 };
-/* ERR_NOT_FOUND if `from` does not exist, and the error of meter_may_copy. *ret_commit is always set. With ret_job NULL
- * it finishes any job itself; otherwise *ret_job is the remaining work, or NULL. */
+/* ERR_NOT_FOUND if `from` does not exist, and the error of key_type_row.may_copy. *ret_commit is always set. With
+ * ret_job NULL it finishes any job itself; otherwise *ret_job is the remaining work, or NULL. */
 MUST_USE enum err keyspace_copy(struct keyspace *k, const struct key_copy *copy, uint64_t *ret_commit,
                                 struct key_job **ret_job);
 

@@ -155,7 +155,7 @@ static enum err reserve_member(struct open_key *o, struct key_member *m)
     return m->cell > 0 ? ERR_OK : create_cell(o, &parts, m->hash, &m->cell);
 }
 
-static enum err add_to_member(struct open_key *o, struct key_member *m, int64_t delta, struct seen *ret_seen)
+enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct seen *ret_seen)
 {
     const bool is_new_field = m->cell == 0 && m->type == KEY_HASH && o->collection > 0;
     const uint32_t position = is_new_field ? position_of_new_field(key_collection(o)) : 0;
@@ -174,18 +174,9 @@ static enum err add_to_member(struct open_key *o, struct key_member *m, int64_t 
     return ERR_OK;
 }
 
-/* The store's fast paths for increments report no change. */
-enum err key_member_add(struct open_key *o, struct key_member *m, int64_t delta, struct seen *ret_seen)
-{
-    const enum err err = add_to_member(o, m, delta, ret_seen);
-    if (err == ERR_OK && m->type == KEY_SORTED_SET) order_hooks()->follow(o->s, m->cell, o->by);
-    return err;
-}
-
 enum err key_member_add_decimal(struct open_key *o, struct key_member *m, decimal amount, struct seen *ret_seen)
 {
     if (m->cell > 0 && shard_add_decimal_plain(o->k, o->s, m->cell, amount, o->by)) {
-        if (m->type == KEY_SORTED_SET) order_hooks()->follow(o->s, m->cell, o->by);
         key_member_see(o, m, ret_seen);
         return ERR_OK;
     }

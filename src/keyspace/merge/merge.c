@@ -120,7 +120,7 @@ static enum err complete_deletion(struct keyspace *k, struct shard *s, uint32_t 
 {
     const struct cell *c = shard_cell(s, number);
     if (!cell_is_member(c)) return ERR_OK;
-    const struct key_type_row *row = &key_types[key_type_of_member(cell_name_kind(c))];
+    const struct key_type_row *row = member_row(c);
     if (!row->complete_deletion || !k->has_recovered || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
     const struct key_ref key = collection_key(collection_of(s, c));
     struct open_key o = key_open(k, &key, by);

@@ -2,7 +2,6 @@
 #include "keyspace/change.h"
 
 #include "base/alloc.h"
-#include "keyspace/hyperloglog/sketch.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/memory_usage.h"
@@ -215,21 +214,20 @@ static enum err apply(struct changing *ch)
     return shard_drain_local(o->k, o->s, o->counter, o->by, subtracts, &ch->changed->applied);
 }
 
-/* To commands on strings a HyperLogLog is one, as in Redis, but it cannot be edited. */
 static enum err check_type(const struct change *change, const struct seen *key)
 {
     if (!key->exists || key->type == change->only_type) return ERR_OK;
     if (change->only_type != KEY_COUNTER) return ERR_WRONG_TYPE;
     if (change->any_type) return ERR_OK;
-    if (key->type != KEY_HYPERLOGLOG) return ERR_WRONG_TYPE;
+    if (!key_types[key->type].format_string) return ERR_WRONG_TYPE;
     if (change->kind == CHANGE_ADD) return change->is_decimal ? ERR_NOT_NUMBER : ERR_NOT_INTEGER;
     return change->text_before ? ERR_OK : ERR_WRONG_TYPE;
 }
 
 /* After copy_text. */
-static void show_sketch_as_string(struct seen *seen)
+static void show_as_string(struct seen *seen)
 {
-    if (seen->type != KEY_HYPERLOGLOG) return;
+    if (!key_types[seen->type].format_string) return;
     seen->type = KEY_COUNTER;
     seen->form = VALUE_TEXT;
     seen->value = 0;
@@ -238,7 +236,7 @@ static void show_sketch_as_string(struct seen *seen)
 /* Appends the bytes of a string that is not an integer. */
 static enum err copy_text(const struct open_key *o, const struct seen *seen, struct buffer *text)
 {
-    if (seen->type == KEY_HYPERLOGLOG) return sketch_format(o, text);
+    if (key_types[seen->type].format_string) return key_types[seen->type].format_string(o, text);
     if (seen->form == VALUE_INTEGER) return ERR_OK;
     const struct value value = key_value(o, seen);
     struct decimal_text room;
@@ -281,7 +279,7 @@ enum err keyspace_change_locked(struct keyspace *k, uint64_t hash, struct bytes 
     *ret_changed = (struct changed){ 0 };
     const enum err err = change_key(&ch);
     if (err != ERR_OK) ret_changed->done = false;
-    if (change->text_before) show_sketch_as_string(&ret_changed->before);
+    if (change->text_before) show_as_string(&ret_changed->before);
     return err;
 }
 
@@ -292,7 +290,7 @@ enum err keyspace_read(struct keyspace *k, uint64_t hash, struct bytes name, str
     key_read(&o, ret_seen);
     buffer_clear(text);
     const enum err err = copy_text(&o, ret_seen, text);
-    show_sketch_as_string(ret_seen);
+    show_as_string(ret_seen);
     key_unlock(&o);
     return err;
 }

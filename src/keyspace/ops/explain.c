@@ -5,7 +5,6 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 #include "keyspace/keys/open_key.h"
-#include "keyspace/sorted_set/score_index.h"
 #include "keyspace/store/counter.h"
 
 struct amount amount_sum(struct amount a, struct amount b)
@@ -81,7 +80,7 @@ static uint64_t collection_bytes(const struct open_key *o)
     for (struct key_member m; count < KEY_ATOMIC_MEMBERS_MAX && key_member_next(o, &cursor, &m); count++)
         bytes += sizeof m.cell + shard_counter_bytes(o->s, m.cell);
     if (count > 0) bytes = bytes * h->members.count / count;
-    bytes += score_index_bytes(o->s, h);
+    bytes += derived_index_bytes(o->s, h);
     return bytes + sizeof *h + h->key_len + (h->head > 0 ? shard_counter_bytes(o->s, h->head) : 0);
 }
 

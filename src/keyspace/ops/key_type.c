@@ -3,6 +3,7 @@
 
 #include "keyspace/feed.h"
 #include "keyspace/hyperloglog/sketch.h"
+#include "keyspace/meter/copy_check.h"
 #include "keyspace/meter/open_meter.h"
 #include "keyspace/sorted_set/score_index.h"
 
@@ -16,10 +17,10 @@ const struct key_type_row key_types[KEY_TYPES] = {
     [KEY_SET] = { "set", "hashtable", NAME_ELEMENT, .set_event = FEED_SADD, FEED_SADD, FEED_SREM },
     [KEY_HYPERLOGLOG] = { "string", "raw", NAME_REGISTERS, .set_event = FEED_PFADD, FEED_PFADD, 0, .copy = sketch_copy,
                           .digest = sketch_digest, .member_generation = sketch_member_generation,
-                          .complete_deletion = sketch_complete_deletion },
+                          .complete_deletion = sketch_complete_deletion, .format_string = sketch_format },
 
     [KEY_METER] = { "meter", "buckets", NAME_BUCKET, .set_event = FEED_RECORD, FEED_RECORD, 0,
-                    .adjust_copy = meter_adjust_copy },
+                    .may_copy = meter_may_copy, .adjust_copy = meter_adjust_copy },
 };
 
 enum key_type key_type_of_member(enum name_kind kind)

@@ -164,7 +164,7 @@ static enum err may_add(struct keyspace *k, struct shard *s, uint32_t number, ui
     if (shard_index(k, s)->count == 0) return ERR_OK;
     shard_see_key(k, s, number, hash, name, ret_seen);
     if (ret_seen->type == KEY_COUNTER) return ERR_OK;
-    return ret_seen->type == KEY_HYPERLOGLOG ? ERR_NOT_INTEGER : ERR_WRONG_TYPE;
+    return key_types[ret_seen->type].format_string ? ERR_NOT_INTEGER : ERR_WRONG_TYPE;
 }
 
 enum err keyspace_add(struct keyspace *k, uint64_t hash, struct bytes name, int64_t delta, struct seen *ret_seen)

@@ -56,13 +56,18 @@ const struct order_tree *score_index_tree(const struct shard *s, const struct co
     return index ? &index->by_score : &empty;
 }
 
-size_t score_index_bytes(const struct shard *s, const struct collection *h)
+static size_t score_index_bytes(const struct shard *s, const struct collection *h)
 {
     const struct score_index *index = score_index_of(shard_index(s->keyspace, s), h);
     return index ? bytes_of_index(index) : 0;
 }
 
 /* Items */
+
+static bool cell_is_ranked(const struct cell *c)
+{
+    return cell_name_kind(c) == NAME_SCORED;
+}
 
 static struct bytes name_of_cell(const void *shard, uint32_t number)
 {
@@ -263,5 +268,6 @@ const struct derived_index score_index_hooks = {
     .invalidate = score_index_invalidate,
     .forget = range_snapshots_forget,
     .release = score_index_release,
+    .bytes = score_index_bytes,
     .check = score_index_check,
 };

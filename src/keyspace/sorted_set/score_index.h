@@ -13,7 +13,6 @@
 
 /* Its items are scores and cell numbers. */
 const struct order_tree *score_index_tree(const struct shard *s, const struct collection *h);
-size_t score_index_bytes(const struct shard *s, const struct collection *h);
 /* For searching that tree. */
 struct order_key score_index_key(const struct shard *s, enum order_by by, double score, struct bytes name);
 /* False if the member does not exist. Raises *commit to what that result depends on. */

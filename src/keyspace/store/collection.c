@@ -28,6 +28,22 @@ struct survey collection_survey(const struct collection *h, const struct lifetim
     return survey;
 }
 
+/* Derived indexes */
+
+static void invalidate_indexes(struct shard *s, struct collection *h)
+{
+    for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
+        if (row->index) row->index->invalidate(s, h);
+}
+
+size_t derived_index_bytes(const struct shard *s, const struct collection *h)
+{
+    size_t bytes = 0;
+    for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
+        if (row->index) bytes += row->index->bytes(s, h);
+    return bytes;
+}
+
 /* Groups */
 
 static enum key_type member_type(const struct cell *member)
@@ -43,7 +59,8 @@ struct group_summary collection_group(const struct collection *h, const struct c
 void collection_release(struct key_index *x, struct collection *h)
 {
     groups_release(&h->groups, &x->heap_bytes);
-    order_hooks()->release(x, h);
+    for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES; row++)
+        if (row->index) row->index->release(x, h);
 }
 
 static void enter_groups(const struct shard *s, struct collection *h, struct cell *member, struct counter_view view,
@@ -91,7 +108,7 @@ static void evaluate(struct shard *s, struct collection *h, struct reader_view b
     const struct lifetime l = collection_lifetime(s, h, by, &room);
     const struct survey survey = collection_survey(h, &l);
     const struct groups_news news = groups_evaluate(&h->groups, &l, &survey);
-    if (news.changes_liveness) order_hooks()->invalidate(s, h);
+    if (news.changes_liveness) invalidate_indexes(s, h);
     if (news.has_ended) {
         h->is_sweeping = true;
         h->sweep = 0;
@@ -120,7 +137,7 @@ void collection_refresh(struct shard *s, struct collection *h, struct reader_vie
     const bool was_ungrouped = h->is_ungrouped;
     if (was_ungrouped) regroup_all(s, h);
     evaluate(s, h, by);
-    if (was_ungrouped) order_hooks()->invalidate(s, h);
+    if (was_ungrouped) invalidate_indexes(s, h);
     if (h->length == length || h->is_shadowed) return;
     x->timers.passed += h->length == 0;
     const uint32_t events = h->length == 0 ? FEED_EXPIRED : length == 0 ? FEED_NEW : 0;
@@ -217,5 +234,7 @@ const char *collection_check(const struct shard *s, const struct collection *h)
     if (h->is_ungrouped) return NULL;
     if (length != h->length) return "the length of a collection is not the number of its members";
     const char *violation = groups_check(&h->groups, grouped);
-    return violation ? violation : order_hooks()->check(s, h);
+    for (const struct key_type_row *row = key_types; row < key_types + KEY_TYPES && !violation; row++)
+        if (row->index) violation = row->index->check(s, h);
+    return violation;
 }

@@ -87,28 +87,34 @@ static inline uint64_t collection_due_ms(const struct collection *h)
     return h->is_sweeping ? 0 : h->until_ms;
 }
 
-/* How the key layer keeps the order of a sorted set up to date. All but `follow` accept any collection. */
+/* An in-memory index that a type derives from its members, such as the order of a sorted set. The store maintains it
+ * through the type's row. A collection can hold members of several types, so the last four get every collection. */
 struct derived_index {
     /* After the value or the existence of a member may have changed. */
     void (*follow)(struct shard *s, uint32_t number, struct reader_view by);
+    /* Before a member's cell is freed. */
+    void (*forget)(const struct key_index *x, const struct collection *h, uint32_t number);
     /* After a generation has ended or returned. */
     void (*invalidate)(struct shard *s, struct collection *h);
-    /* Before a member's cell is freed, if the shard has snapshots. */
-    void (*forget)(const struct key_index *x, const struct collection *h, uint32_t number);
     void (*release)(struct key_index *x, const struct collection *h);
+    size_t (*bytes)(const struct shard *s, const struct collection *h);
     /* NULL, or the invariant that is violated. */
     const char *(*check)(const struct shard *s, const struct collection *h);
 };
 
-static inline const struct derived_index *order_hooks(void)
+static inline const struct key_type_row *member_row(const struct cell *member)
 {
-    return key_types[KEY_SORTED_SET].index;
+    return &key_types[key_type_of_member(cell_name_kind(member))];
 }
 
-static inline bool cell_is_ranked(const struct cell *c)
+/* Every path of the store that can change a member's value or existence ends with this call. It accepts any cell. */
+static inline void derived_index_update(struct shard *s, const struct cell *c, uint32_t number, struct reader_view by)
 {
-    return cell_name_kind(c) == NAME_SCORED;
+    const struct derived_index *index = cell_is_member(c) ? member_row(c)->index : NULL;
+    if (index) index->follow(s, number, by);
 }
+
+size_t derived_index_bytes(const struct shard *s, const struct collection *h);
 
 /* Evaluates it again, after its head has changed or time has passed. Reports an expiry or a return to the feed. */
 void collection_refresh(struct shard *s, struct collection *h, struct reader_view by);
@@ -131,7 +137,7 @@ void collection_see_member(struct shard *s, const struct cell *member, struct re
 void collection_regroup(struct shard *s, struct cell *member, struct counter_view view, struct reader_view by);
 /* A counter of the same name has come to exist, or ceased to. */
 void collection_shadow(struct shard *s, struct collection *h, bool is_shadowed);
-/* Frees its groups and its score index. */
+/* Frees its groups and its derived indexes. */
 void collection_release(struct key_index *x, struct collection *h);
 
 /* NULL, or the invariant that is violated. */

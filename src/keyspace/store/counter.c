@@ -180,8 +180,7 @@ enum err shard_join_first(const struct keyspace *k, struct shard *s, uint64_t ha
     if (err != ERR_OK) return err;
     if (!is_compact) return shard_join_full(k, s, *ret_number, replica, by, entry); /* for which there is room */
     cell_set_compact(shard_cell(s, *ret_number), replica, entry);
-    shard_created_plain(s, shard_cell(s, *ret_number), entry->generation, entry->position, by);
-    if (cell_is_ranked(shard_cell(s, *ret_number))) order_hooks()->follow(s, *ret_number, by);
+    shard_created_plain(s, *ret_number, entry->generation, entry->position, by);
     return ERR_OK;
 }
 

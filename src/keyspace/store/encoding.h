@@ -123,7 +123,7 @@ static inline struct entry compact_entry(const struct cell *c, uint64_t seq, int
 struct counter_view cell_view_durable(const struct shard *s, const struct cell *c, struct counter_room *room);
 
 /* A new cell is about to hold one plain entry of that generation and position, which needs no evaluation. */
-void shard_created_plain(struct shard *s, struct cell *c, generation_id generation, uint32_t position,
+void shard_created_plain(struct shard *s, uint32_t number, generation_id generation, uint32_t position,
                          struct reader_view by);
 /* Makes any cell an expanded one. ERR_NOMEM changes nothing. */
 MUST_USE enum err shard_spill(struct shard *s, struct cell *c);

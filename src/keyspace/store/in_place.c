@@ -186,6 +186,6 @@ enum err shard_join_count(struct shard *s, uint32_t number, const struct share *
     if (!cell_is_compact(c) && !(cell_is_sum(c) && c->was_there)) return ERR_TOO_LONG;
     const enum err err =
         cell_is_compact(c) ? compact_join(s, number, share, ret_old_seq) : sum_join(s, number, share, ret_old_seq);
-    if (cell_is_ranked(c)) order_hooks()->follow(s, number, keyspace_view(s->keyspace, s));
+    if (cell_is_member(c)) derived_index_update(s, c, number, keyspace_view(s->keyspace, s));
     return err;
 }

@@ -22,7 +22,7 @@ enum err shard_add_new(struct keyspace *k, struct shard *s, uint64_t hash, struc
     const generation_id generation = shard_first_generation(s, c, by);
     shard_open(s, number, c);
     c->net = delta;
-    shard_created_plain(s, c, generation, position, by);
+    shard_created_plain(s, number, generation, position, by);
     shard_mark_dirty(k, s, c);
     if (cell_is_member(c)) collection_of(s, c)->commit = s->number;
     shard_see(k, s, number, by, ret_seen);
@@ -140,7 +140,9 @@ enum err shard_add_admitted(struct keyspace *k, struct shard *s, uint32_t number
 {
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     REQUIRE(own != REPLICA_NONE);
-    return shard_add(k, s, number, delta, own, by, true, ret_seen);
+    const enum err err = shard_add(k, s, number, delta, own, by, true, ret_seen);
+    if (err == ERR_OK) derived_index_update(s, shard_cell(s, number), number, by);
+    return err;
 }
 
 bool shard_add_plain(struct keyspace *k, struct shard *s, uint32_t number, int64_t delta, struct seen *ret_seen)
@@ -178,8 +180,12 @@ bool shard_add_decimal_plain(struct keyspace *k, struct shard *s, uint32_t numbe
     struct cell *c = shard_cell(s, number);
     decimal before;
     if (!cell_get_decimal(c, &before) || !shard_is_current(s, c, by, &(uint64_t){ 0 }) || FORCE(SPILL)) return false;
-    if (cell_is_expanded(c)) return full_add_decimal(k, s, number, amount, before + amount);
-    if (!value_is_small(before + amount) || (!c->open && shard_open_reserve(s) != ERR_OK)) return false;
-    shard_set_net(k, s, number, c, (int64_t)(before + amount), &(struct seen){ 0 });
+    if (cell_is_expanded(c)) {
+        if (!full_add_decimal(k, s, number, amount, before + amount)) return false;
+    } else {
+        if (!value_is_small(before + amount) || (!c->open && shard_open_reserve(s) != ERR_OK)) return false;
+        shard_set_net(k, s, number, c, (int64_t)(before + amount), &(struct seen){ 0 });
+    }
+    derived_index_update(s, c, number, by);
     return true;
 }

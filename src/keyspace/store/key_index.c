@@ -151,7 +151,8 @@ void index_remove_cell(struct shard *s, uint32_t number)
         x->live_heads -= h->has_live_head;
         h->has_live_head = false;
     } else {
-        if (x->snapshots) order_hooks()->forget(x, h, number);
+        const struct derived_index *index = member_row(shard_cell(s, number))->index;
+        if (index) index->forget(x, h, number);
         cell_set_remove(&h->members, number);
         x->members--;
         if (h->members.count == 0 && h->head > 0) gc_queue_add(s, h->head);
@@ -178,7 +179,7 @@ void index_counter_changed(struct shard *s, const struct cell *c, struct counter
 
 static uint32_t member_events(struct collection *h, const struct cell *member, uint32_t events)
 {
-    const struct key_type_row *type = &key_types[key_type_of_member(cell_name_kind(member))];
+    const struct key_type_row *type = member_row(member);
     uint32_t result = (events & FEED_SET ? type->set_event : 0u) |
                       (events & FEED_INCRBY ? type->add_event | (events & FEED_FRACTION) : 0u);
     if (result && h->is_new) result |= FEED_NEW;

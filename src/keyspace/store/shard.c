@@ -295,7 +295,7 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
     bool is_in_use;
     if (cell_is_in_collection(c)) {
         is_in_use = collection_cell_refresh(s, number, by);
-        if (cell_is_ranked(c) && (before.exists || c->full->exists)) order_hooks()->follow(s, number, by);
+        if (before.exists || c->full->exists) derived_index_update(s, c, number, by);
     } else {
         counter_refresh(s, number, by, before);
         is_in_use = c->full->exists && !c->full->has_ended;
@@ -304,9 +304,10 @@ void shard_changed(const struct keyspace *k, struct shard *s, uint32_t number, s
     if (!is_in_use || !gc_is_idle(full_view(c->full))) gc_queue_add(s, number);
 }
 
-void shard_created_plain(struct shard *s, struct cell *c, generation_id generation, uint32_t position,
+void shard_created_plain(struct shard *s, uint32_t number, generation_id generation, uint32_t position,
                          struct reader_view by)
 {
+    struct cell *c = shard_cell(s, number);
     if (cell_is_in_collection(c)) {
         struct share share = { .entry = { .seq = 1, .generation = generation, .position = position } };
         collection_regroup(s, c, (struct counter_view){ &share, 1 }, by);
@@ -314,6 +315,7 @@ void shard_created_plain(struct shard *s, struct cell *c, generation_id generati
         index_counter_changed(s, c, (struct counter_transition){ .exists = true });
     }
     c->generation = generation;
+    derived_index_update(s, c, number, by);
 }
 
 enum err shard_create_empty(const struct keyspace *k, struct shard *s, uint64_t hash, struct bytes name,

@@ -41,7 +41,7 @@ bool key_see(struct resp_session *s, const struct request *q, struct seen *ret_s
 bool counter_see(struct resp_session *s, const struct request *q, struct seen *ret_seen)
 {
     const enum err err = command_get(&s->context, request_key(q), ret_seen);
-    return succeeded(s, err == ERR_WRONG_TYPE && ret_seen->type == KEY_HYPERLOGLOG ? ERR_OK : err);
+    return succeeded(s, err == ERR_WRONG_TYPE && key_types[ret_seen->type].format_string ? ERR_OK : err);
 }
 
 bool counter_change(struct resp_session *s, const struct request *q, const struct change *change,

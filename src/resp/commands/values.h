@@ -32,8 +32,9 @@ MUST_USE static inline enum err string_read(struct resp_session *s, struct key k
                                             struct buffer *text)
 {
     const enum err err = command_read(&s->context, key, ret_seen, text);
-    return err == ERR_OK && ret_seen->type == KEY_HYPERLOGLOG ? command_read_text(&s->context, key, ret_seen, text)
-                                                              : err;
+    return err == ERR_OK && key_types[ret_seen->type].format_string
+               ? command_read_text(&s->context, key, ret_seen, text)
+               : err;
 }
 
 /* Reads the first argument's key; the caller releases *text. False after an error reply. */
