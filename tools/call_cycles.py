@@ -22,6 +22,8 @@ DISPATCH_TABLES = {
     "src/keyspace/ops/key_type.c": "it points at the hooks of each type, which use the key layer",
     "src/resp/table.c": "it points at every handler, and COMMAND, EXEC and EVAL look commands up in it",
 }
+# Its subfolders must not call each other in a cycle either. They share headers, so includes do not show every call.
+LAYERED_FOLDER = "src/keyspace/"
 
 Graph = dict[str, dict[str, list[str]]]  # caller's file -> callee's file -> symbols
 
@@ -68,6 +70,10 @@ def cycles(graph: Graph) -> list[tuple[str, ...]]:
     return sorted({tuple(sorted(b for b in reach[a] if a in reach[b])) for a in graph if a in reach[a]})
 
 
+def calls_among(graph: Graph, names: Collection[str]) -> str:
+    return "".join(f"\n  {a} -> {b}: {', '.join(graph[a][b])}" for a in names for b in names if b in graph[a])
+
+
 def findings(graph: Graph, allowed: Collection[str], tables: Collection[str]) -> list[str]:
     found = []
     unused = set(allowed) | set(tables).difference(*cycles(graph))
@@ -75,9 +81,21 @@ def findings(graph: Graph, allowed: Collection[str], tables: Collection[str]) ->
         patterns = {pattern for pattern in allowed if all(fnmatch(file, pattern) for file in files)}
         unused -= patterns
         if not patterns:
-            calls = "".join(f"\n  {a} -> {b}: {', '.join(graph[a][b])}" for a in files for b in files if b in graph[a])
+            calls = calls_among(graph, files)
             found.append(f"call cycle among {len(files)} files; move the shared functions below their callers:{calls}")
     return found + [f"no call cycle matches {pattern}; remove that exception" for pattern in sorted(unused)]
+
+
+def subfolder_findings(graph: Graph, folder: str, tables: Collection[str]) -> list[str]:
+    subfolder = {source: os.path.dirname(source) for source in graph
+                 if source.startswith(folder) and source not in tables}
+    merged: Graph = {name: {} for name in subfolder.values()}
+    for source, caller in subfolder.items():
+        for callee, symbols in graph[source].items():
+            if subfolder.get(callee, caller) != caller:
+                merged[caller].setdefault(subfolder[callee], []).extend(symbols)
+    return [f"call cycle among {len(names)} folders; a layer may call only lower ones:{calls_among(merged, names)}"
+            for names in cycles(merged)]
 
 
 def main() -> int:
@@ -87,7 +105,7 @@ def main() -> int:
         graph = read_graph(Path(__file__).resolve().parent.parent, Path(sys.argv[1]).resolve())
     except (OSError, RuntimeError) as error:
         sys.exit(f"cannot read the symbols in {sys.argv[1]} ({error}); build that folder first")
-    found = findings(graph, ALLOWED, DISPATCH_TABLES)
+    found = findings(graph, ALLOWED, DISPATCH_TABLES) + subfolder_findings(graph, LAYERED_FOLDER, DISPATCH_TABLES)
     for finding in found:
         print(finding)
     return 1 if found else 0

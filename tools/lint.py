@@ -38,6 +38,17 @@ INCLUDES = {
     "server": DOORS | {"access", "command", "resp", "http", "os", "config", "net"},
     "cli": DOORS | {"access", "command", "resp", "http", "os", "config", "net", "server"},
 }
+# Inside src/keyspace, from the bottom up; "" is the folder's own files. A subfolder includes itself and lower layers.
+KEYSPACE_LAYERS = [
+    {""},
+    {"store"},
+    {"keys"},
+    {"receipts"},
+    {"merge", "hash", "set", "sorted_set", "hyperloglog", "meter"},
+    {"gc", "algebra"},
+    {"ops"},
+]
+KEYSPACE_SHARED = {"keyspace/meter/bucket.h"}  # in the lowest layer, because receipts are filed by bucket name
 # Outside src/: the simulator drives the core, tests may see everything.
 TESTERS = {"sim", "test", "fuzz", "bench"}
 
@@ -237,6 +248,28 @@ def check_layers(source: Source) -> Iterator[tuple[int, str, str]]:
                    f'"{name}" from {source.folder}; allowed is {source.folder}, {", ".join(sorted(allowed))}')
 
 
+def keyspace_subfolder(name: str) -> str:
+    """keyspace/store/shard.h is in store, and keyspace/key.h is in none."""
+    parts = name.split("/")
+    return parts[1] if len(parts) > 2 and name not in KEYSPACE_SHARED else ""
+
+
+def check_keyspace_layers(source: Source) -> Iterator[tuple[int, str, str]]:
+    if not source.path.startswith("src/keyspace/") or not source.is_c:
+        return
+    own = keyspace_subfolder(source.path.removeprefix("src/"))
+    level = next((level for level, layer in enumerate(KEYSPACE_LAYERS) if own in layer), None)
+    if level is None:
+        yield 1, "layers", f"folder 'keyspace/{own}' has no layer; add it to KEYSPACE_LAYERS in tools/lint.py"
+        return
+    allowed = {own}.union(*KEYSPACE_LAYERS[:level])
+    for match in INCLUDE.finditer(source.text):
+        name = match.group(2)
+        if name.startswith("keyspace/") and keyspace_subfolder(name) not in allowed:
+            folders = ", ".join(f"keyspace/{folder}" for folder in sorted(allowed))
+            yield source.line_of(match.start()), "layers", f'"{name}" from keyspace/{own}; allowed is {folders}'
+
+
 def check_core_headers(source: Source) -> Iterator[tuple[int, str, str]]:
     if not source.in_core:
         return
@@ -276,8 +309,6 @@ def check_encodings(source: Source) -> Iterator[tuple[int, str, str]]:
     if not source.path.startswith("src/") or not source.is_c:
         return
     if source.path.startswith(STORE):
-        for match in re.finditer(r'#include "keyspace/merge/', source.text):
-            yield source.line_of(match.start()), "layers", "the store does not include keyspace/merge"
         return
     found = list(ENCODING_HEADER.finditer(source.text))
     if source.folder == "keyspace" or '"keyspace/store/' in source.text:
@@ -305,8 +336,7 @@ def check_sleeps(source: Source) -> Iterator[tuple[int, str, str]]:
 
 
 RULES = (check_text, check_prose_width, check_file_length, check_layers, check_core_headers, check_calls,
-         check_command_layer, check_must_use, check_sleeps,
-         check_encodings)
+         check_keyspace_layers, check_command_layer, check_must_use, check_sleeps, check_encodings)
 
 
 # --- Rules that need the whole tree.

@@ -7,7 +7,11 @@
 #ifndef QUIPU_COUNT_KEYSPACE_CHANGE_H
 #define QUIPU_COUNT_KEYSPACE_CHANGE_H
 
-#include "keyspace/keys/key_job.h"
+#include "keyspace/keyspace.h"
+#include "keyspace/slice.h"
+
+struct key_job;
+struct request_id;
 
 enum change_kind {
     CHANGE_NOTHING, /* a read with the same answer */
@@ -93,9 +97,10 @@ struct changed {
  * ERR_FULL, ERR_FENCED, ERR_CLOSED, ERR_NOMEM, ERR_INVALID as for keyspace_add. After an error nothing has changed. */
 MUST_USE enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
                                   struct changed *ret_changed);
-/* The same with the shard locked and a key's name. It leaves any job to the caller. */
-MUST_USE enum err keyspace_change_locked(struct keyspace *k, uint64_t hash, struct bytes name,
-                                         const struct change *change, struct changed *ret_changed);
+/* keyspace_change for a CHANGE_ADD without `saturate`. If the id has been used on this counter, nothing changes and
+ * ret_changed->is_replay is set. Fails as keyspace_change does, or with ERR_ID_REUSED or ERR_IDS_FULL. */
+MUST_USE enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                                    struct request_id id, struct changed *ret_changed);
 
 /* keyspace_get, which also replaces the contents of *text by the bytes of a decimal or of text. A HyperLogLog is shown
  * as text in the format of Redis, here and with `text_before`. ERR_NOMEM. */

@@ -10,6 +10,7 @@
 #include "keyspace/feed.h"
 #include "keyspace/hash/fields.h"
 #include "keyspace/hyperloglog/hyperloglog.h"
+#include "keyspace/keys/key_job.h"
 #include "keyspace/keys/sample.h"
 #include "keyspace/keyspace.h"
 #include "keyspace/ops/explain.h"

@@ -48,6 +48,14 @@ def test_unused_exceptions_are_reported(tmp_path):
         f"no call cycle matches {name}; remove that exception" for name in ("src/*.c", "src/a.c")]
 
 
+def test_cycle_between_subfolders_is_reported_although_no_files_form_one():
+    graph = {"k/low/a.c": {"k/high/b.c": ["up"]}, "k/low/c.c": {"other/e.c": ["out"]},
+             "k/high/b.c": {}, "k/high/d.c": {"k/low/c.c": ["down"], "k/high/b.c": ["up"]}, "other/e.c": {}}
+    [finding] = TOOL["subfolder_findings"](graph, "k/", tables=[])
+    assert finding.split("\n  ")[1:] == ["k/high -> k/low: down", "k/low -> k/high: up"]
+    assert TOOL["subfolder_findings"](graph, "k/", tables=["k/high/b.c"]) == []
+
+
 def test_missing_build_is_an_error(tmp_path):
     run = subprocess.run([sys.executable, SCRIPT, tmp_path], capture_output=True, text=True, check=False)
     assert run.returncode == 1 and "build that folder first" in run.stderr

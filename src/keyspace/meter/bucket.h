@@ -6,7 +6,7 @@
 #ifndef QUIPU_METER_BUCKET_H
 #define QUIPU_METER_BUCKET_H
 
-#include "base/bytes.h"
+#include "crdt/name.h"
 
 #define MINUTE_MS UINT64_C(60000)
 #define HOUR_MS (60 * MINUTE_MS)
@@ -101,6 +101,13 @@ static inline bool bucket_decode(struct bytes name, struct bucket *ret_bucket)
     *ret_bucket = (struct bucket){ (enum resolution)name.ptr[0], 0 };
     for (uint32_t i = 1; i < BUCKET_NAME_BYTES; i++) ret_bucket->number = ret_bucket->number << 8 | name.ptr[i];
     return bucket_start_ms(*ret_bucket) < METER_TIME_MAX;
+}
+
+/* The bucket of a stored name; false if it is none. */
+static inline bool meter_bucket_of_name(struct bytes stored, struct bucket *ret_bucket)
+{
+    const struct name_parts parts = name_decode(stored);
+    return parts.kind == NAME_BUCKET && bucket_decode(parts.field, ret_bucket);
 }
 
 #endif

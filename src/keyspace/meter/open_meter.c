@@ -46,12 +46,6 @@ enum err meter_add(struct open_key *o, struct bucket bucket, decimal amount, uin
     return err;
 }
 
-bool meter_bucket_of_name(struct bytes stored, struct bucket *ret_bucket)
-{
-    const struct name_parts parts = name_decode(stored);
-    return parts.kind == NAME_BUCKET && bucket_decode(parts.field, ret_bucket);
-}
-
 struct bytes meter_stored_name(const struct open_key *o, const struct key_member *m, struct name_buffer *room)
 {
     return name_encode(&(struct name_parts){ NAME_BUCKET, o->key.db, o->key.name, m->name }, room->bytes);

@@ -33,8 +33,6 @@ MUST_USE enum err meter_hold_floor(struct open_key *o, enum resolution r, uint64
 /* For the type's row: the copy of a floor gets its highest value. */
 void meter_adjust_copy(const struct open_key *from, const struct key_member *m, struct value *value);
 
-/* The bucket of a stored name; false if it is none. */
-bool meter_bucket_of_name(struct bytes stored, struct bucket *ret_bucket);
 struct bytes meter_stored_name(const struct open_key *o, const struct key_member *m, struct name_buffer *room);
 
 /* For checksums over amounts, in which errors in different periods do not cancel out. It has 128 bits, because

@@ -2,6 +2,7 @@
 /* Observed resets of several counters at once (MSET, MSETNX), and of all (FLUSHALL). */
 #include "base/alloc.h"
 #include "keyspace/change.h"
+#include "keyspace/keys/key_job.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/memory_usage.h"

@@ -2,9 +2,11 @@
 #include "keyspace/change.h"
 
 #include "base/alloc.h"
+#include "keyspace/keys/key_job.h"
 #include "keyspace/keys/open_key.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/memory_usage.h"
+#include "keyspace/store/table.h"
 
 bool keyspace_is_full(const struct keyspace *k)
 {
@@ -268,8 +270,9 @@ static enum err change_key(struct changing *ch)
     return err;
 }
 
-enum err keyspace_change_locked(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
-                                struct changed *ret_changed)
+/* It leaves any job to the caller. */
+static enum err change_locked(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                              struct changed *ret_changed)
 {
     const struct key_ref key = key_of_counter(hash, name);
     const struct reader_view by = keyspace_view(k, keyspace_shard(k, hash));
@@ -317,7 +320,44 @@ enum err keyspace_change(struct keyspace *k, uint64_t hash, struct bytes name, c
     }
     struct shard *s = keyspace_shard(k, hash);
     spinlock_take(&s->lock);
-    const enum err err = keyspace_change_locked(k, hash, name, change, ret_changed);
+    const enum err err = change_locked(k, hash, name, change, ret_changed);
+    spinlock_give(&s->lock);
+    return ret_changed->job && !change->leaves_job ? changed_finish(ret_changed) : err;
+}
+
+/* A replay shows the present value, or 0 if text has replaced the number. */
+static struct changed replayed(struct keyspace *k, struct shard *s, uint32_t number, const struct change *change)
+{
+    const struct reader_view by = keyspace_view(k, s);
+    struct changed changed = {
+        .applied = change->amount, .applied_fraction = change->fraction, .done = true, .is_replay = true
+    };
+    if (number == 0) return changed;
+    shard_see(k, s, number, by, &changed.before);
+    changed.after = changed.before;
+    const struct value value = shard_value(s, number, by, &changed.after);
+    if (value_number(&value, &changed.number) != ERR_OK) changed.number = 0;
+    return changed;
+}
+
+enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
+                           struct request_id id, struct changed *ret_changed)
+{
+    REQUIRE(change->kind == CHANGE_ADD && !change->saturate);
+    *ret_changed = (struct changed){ 0 };
+    if (!name_is_of_key(name)) return ERR_INVALID;
+    struct shard *s = keyspace_shard(k, hash);
+    const struct counter_name key = { hash, name };
+    uint32_t ref = 0;
+    spinlock_take(&s->lock);
+    enum err err = receipt_reserve(k, s, key, id, decimal_make(change->amount, change->fraction), &ref);
+    if (err == ERR_OK) {
+        err = change_locked(k, hash, name, change, ret_changed);
+        receipt_conclude(k, s, key, ref, ret_changed->done && ret_changed->after.exists);
+    } else if (err == ERR_EXISTS) {
+        *ret_changed = replayed(k, s, table_find(s, hash, name), change);
+        err = ERR_OK;
+    }
     spinlock_give(&s->lock);
     return ret_changed->job && !change->leaves_job ? changed_finish(ret_changed) : err;
 }

@@ -2,7 +2,8 @@
 #include "keyspace/receipts/duplicates.h"
 
 #include "crdt/reset.h"
-#include "keyspace/meter/open_meter.h"
+#include "keyspace/keys/open_key.h"
+#include "keyspace/meter/bucket.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/write.h"
@@ -195,7 +196,8 @@ static void correct_coarser_buckets(const struct open_key *o, struct bucket leaf
 {
     for (enum resolution r = leaf.resolution + 1; r < RESOLUTIONS; r++) {
         struct bucket_name room;
-        const uint32_t cell = meter_find(o, bucket_at(r, bucket_start_ms(leaf)), &room).cell;
+        const struct bytes name = bucket_encode(bucket_at(r, bucket_start_ms(leaf)), &room);
+        const uint32_t cell = key_member_find(o, KEY_METER, name).cell;
         if (cell > 0 && shard_add_general(o->k, o->s, cell, o->by, request) != ERR_OK) return;
     }
 }
@@ -308,10 +310,10 @@ bool meter_has_duplicates(const struct open_key *o, uint64_t from_ms, uint64_t t
     const struct examination blank = { r, &(struct duplicate_pass){ 0 }, o, .is_meter = true };
     struct bucket_name member;
     struct name_buffer room;
-    const struct key_member any = { .name = bucket_encode((struct bucket){ 0 }, &member) };
+    const struct name_parts any = { NAME_BUCKET, o->key.db, o->key.name, bucket_encode((struct bucket){ 0 }, &member) };
     bool has_duplicates = false;
     spinlock_take(&r->lock);
-    const uint32_t scope = receipts_find_scope(r, (struct counter_name){ .name = meter_stored_name(o, &any, &room) });
+    const uint32_t scope = receipts_find_scope(r, (struct counter_name){ .name = name_encode(&any, room.bytes) });
     const struct bytes contested = receipts_contested(r, scope);
     for (size_t i = 0; i < contested.len / sizeof(struct request_id) && !has_duplicates; i++) {
         const struct request_id id = ((const struct request_id *)(const void *)contested.ptr)[i];

@@ -9,10 +9,6 @@
 #define ID_WINDOW_MS_DEFAULT 600000u
 #define ID_MEMORY_DEFAULT (UINT64_C(256) << 20)
 
-/* keyspace_change for a CHANGE_ADD without `saturate`. If the id has been used on this counter, nothing changes and
- * ret_changed->is_replay is set. Fails as keyspace_change does, or with ERR_ID_REUSED or ERR_IDS_FULL. */
-MUST_USE enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct bytes name, const struct change *change,
-                                    struct request_id id, struct changed *ret_changed);
 /* Whether keyspace_add_once would find that the id has been used on this counter, with any amount. */
 bool keyspace_has_id(struct keyspace *k, uint64_t hash, struct bytes name, struct request_id id);
 

@@ -9,6 +9,7 @@
 #define QUIPU_KEYSPACE_SORTED_SET_H
 
 #include "keyspace/change.h"
+#include "keyspace/keys/key_job.h"
 #include "keyspace/sorted_set/score.h"
 
 /* --- Single members. Each call is atomic on this node. --- */

@@ -10,6 +10,7 @@
 #include "crdt/replicas.h"
 #include "keyspace/change.h"
 #include "keyspace/gc/collect.h"
+#include "keyspace/keys/key_job.h"
 #include "keyspace/replica.h"
 
 #define NODES_MAX 4u

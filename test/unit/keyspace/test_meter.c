@@ -2,6 +2,7 @@
 /* The rules of meters that need a particular order of entries. sim/meters/ covers the rest. */
 #include "test/unit/keyspace/keyspace_fixture.h"
 
+#include "keyspace/keys/key_job.h"
 #include "keyspace/meter/meter.h"
 #include "keyspace/meter/sweep.h"
 #include "keyspace/receipts/receipts.h"
