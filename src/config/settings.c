@@ -53,6 +53,8 @@ static void settings_complete(struct settings *s, const struct words *w)
         s->workers = cores < WORKERS_MAX ? cores : WORKERS_MAX;
         s->balances_workers = s->workers > 1;
     }
+    if (w->items[ROW_METER_HOURS].source == SOURCE_DEFAULT && s->meter_hours_ms < s->meter_minutes_ms)
+        s->meter_hours_ms = s->meter_minutes_ms;
     if (!w->items[ROW_DISCOVER].value) {
         s->discover = endpoint_is_loopback(&s->listen) ? DISCOVER_LOOPBACK : DISCOVER_OFF;
     }
@@ -126,8 +128,11 @@ static enum err check_order(const struct words *w, enum row_id low, enum row_id 
 
 static enum err check_retention(const struct settings *s, const struct words *w)
 {
-    const enum err err = check_order(w, ROW_METER_MINUTES, ROW_METER_HOURS, s->meter_minutes_ms <= s->meter_hours_ms,
-                                     "at most", "at least");
+    enum err err = check_order(w, ROW_METER_MINUTES, ROW_METER_DAYS, s->meter_minutes_ms <= s->meter_days_ms, "at most",
+                               "at least");
+    if (err != ERR_OK) return err;
+    err = check_order(w, ROW_METER_MINUTES, ROW_METER_HOURS, s->meter_minutes_ms <= s->meter_hours_ms, "at most",
+                      "at least");
     if (err != ERR_OK) return err;
     return check_order(w, ROW_METER_HOURS, ROW_METER_DAYS, s->meter_hours_ms <= s->meter_days_ms, "at most",
                        "at least");

@@ -414,10 +414,13 @@ const struct row settings_rows[ROW_COUNT] = {
                               "whether an increment whose Idempotency-Key header cannot be honoured is counted "
                               "(lenient) or refused (strict); off always ignores the header",
                               parse_idempotency_key, 0, 0 },
-    [ROW_METER_MINUTES] = { "--meter-minute-retention", "QUIPU_METER_MINUTE_RETENTION", "MS", "2h", "1h to 7d",
-                            "how long meters keep their sums by minute", parse_meter_minutes_ms, 3600000, 604800000 },
+    [ROW_METER_MINUTES] = { "--meter-minute-retention", "QUIPU_METER_MINUTE_RETENTION", "MS", "2h", "1h to 100d",
+                            "how long meters keep their sums by minute, which periods that start within a UTC hour "
+                            "need",
+                            parse_meter_minutes_ms, 3600000, 8640000000 },
     [ROW_METER_HOURS] = { "--meter-hour-retention", "QUIPU_METER_HOUR_RETENTION", "MS", "62d", "1h to 731d",
-                          "how long meters keep their sums by hour, which other time zones than UTC need",
+                          "how long meters keep their sums by hour, which other time zones than UTC need; the default "
+                          "rises with the minutes' retention",
                           parse_meter_hours_ms, 3600000, 63158400000 },
     [ROW_METER_DAYS] = { "--meter-day-retention", "QUIPU_METER_DAY_RETENTION", "MS", "731d", "1d to 36500d",
                          "how long meters keep their sums by day; older usage is deleted", parse_meter_days_ms,
