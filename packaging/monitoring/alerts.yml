@@ -121,6 +121,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Counters use over 90 % of --max-memory. Raise it or delete counters.
+      - alert: QuipuMeterReserveLow
+        expr: >-
+          (quipu_counters_memory_bytes - quipu_counters_memory_limit_bytes) / (quipu_meters_reserve_bytes > 0) > 0.25
+        labels: { severity: critical }
+        annotations:
+          summary: Meters will refuse events once their reserve is used up. Raise --max-memory or delete keys.
       - alert: QuipuOutOfMemory
         expr: increase(quipu_memory_refusals_total[10m]) > 0
         labels: { severity: critical }

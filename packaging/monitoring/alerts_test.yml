@@ -254,6 +254,21 @@ tests:
               summary: Counters use over 90 % of --max-memory. Raise it or delete counters.
   - interval: 1m
     input_series:
+      - { series: 'quipu_counters_memory_bytes{instance="bad"}', values: '110x60' }
+      - { series: 'quipu_counters_memory_limit_bytes{instance="bad"}', values: '100x60' }
+      - { series: 'quipu_meters_reserve_bytes{instance="bad"}', values: '25x60' }
+      - { series: 'quipu_counters_memory_bytes{instance="good"}', values: '110x60' }
+      - { series: 'quipu_counters_memory_limit_bytes{instance="good"}', values: '0x60' }
+      - { series: 'quipu_meters_reserve_bytes{instance="good"}', values: '0x60' }
+    alert_rule_test:
+      - alertname: QuipuMeterReserveLow
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { instance: bad, severity: critical }
+            exp_annotations:
+              summary: Meters will refuse events once their reserve is used up. Raise --max-memory or delete keys.
+  - interval: 1m
+    input_series:
       - { series: 'quipu_memory_refusals_total{instance="bad"}', values: '0x54 1x5' }
       - { series: 'quipu_memory_refusals_total{instance="good"}', values: '0x30 1x29' }
     alert_rule_test:

@@ -2,11 +2,14 @@
 #include "command/atomic.h"
 
 #include "command/counter.h"
+#include "node/meters.h"
 
 bool command_would_create(const struct command_context *c, struct bytes name)
 {
     struct seen seen;
-    return command_peek(c, command_key(c, name), &seen) == ERR_OK && !seen.exists;
+    if (command_peek(c, command_key(c, name), &seen) != ERR_OK) return false;
+    if (!seen.exists) return true;
+    return seen.type == KEY_METER && meter_reserve_state(c->service->keyspace, 0) == RESERVE_EXHAUSTED;
 }
 
 bool command_would_grow(const struct command_context *c, struct bytes name, size_t text_len)

@@ -20,7 +20,8 @@ struct write_limits {
 
 /* Returns ERR_SKEWED or ERR_NOMEM if a write would hit a limit. Called only while one applies. */
 typedef enum err write_preflight(void *context, struct write_limits limits);
-/* For a preflight: whether a write to this name would create a counter. */
+/* For a preflight: whether a write to this name would create a counter, or may need a bucket beyond the meters'
+ * reserve. */
 bool command_would_create(const struct command_context *c, struct bytes name);
 /* The same, or whether text of this length is longer than the key's. */
 bool command_would_grow(const struct command_context *c, struct bytes name, size_t text_len);

@@ -4,5 +4,6 @@
 #define QUIPU_NODE_METERS_H
 
 #include "keyspace/meter/meter.h"
+#include "keyspace/meter/reserve.h"
 
 #endif

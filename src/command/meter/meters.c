@@ -55,6 +55,28 @@ static enum err refuse_time(uint64_t at_ms, const struct recorded *recorded, cha
     return ERR_STALE;
 }
 
+uint64_t command_meter_reserve_bytes(const struct service *service)
+{
+    return meter_reserve_bytes(service->keyspace);
+}
+
+/* At most once a minute for each worker. */
+static void warn_of_reserve(const struct command_context *c)
+{
+    static _Thread_local uint64_t warned_minute;
+    if (meter_reserve_state(c->service->keyspace, 0) == RESERVE_UNUSED) return;
+    const uint64_t minute = keyspace_clock_ms(c->service->keyspace) / MINUTE_MS;
+    if (minute != warned_minute) command_audit(c, AUDIT_METER_RESERVE, NULL, 0);
+    warned_minute = minute;
+}
+
+const char *record_memory_detail(const struct command_context *c, enum err err)
+{
+    if (err != ERR_NOMEM || meter_reserve_state(c->service->keyspace, 0) != RESERVE_EXHAUSTED) return NULL;
+    return "the event was not recorded: used memory exceeds 'maxmemory' and the meters' reserve; raise --max-memory or "
+           "delete keys, and send it again";
+}
+
 enum err command_record(struct command_context *c, struct key key, const struct meter_event *event,
                         struct record_result *ret_result)
 {
@@ -72,6 +94,7 @@ enum err command_record(struct command_context *c, struct key key, const struct 
     ret_result->is_replay = recorded.outcome == RECORD_REPLAYED;
     if (recorded.outcome != RECORD_APPLIED && !ret_result->is_replay)
         return refuse_time(event->at_ms, &recorded, ret_result->detail);
+    warn_of_reserve(c);
     c->has_replay |= ret_result->is_replay;
     stats_add(c->service->stats, ret_result->is_replay ? STAT_replays : STAT_increments, 1);
     return ERR_OK;

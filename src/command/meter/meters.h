@@ -18,6 +18,9 @@ struct record_result {
 };
 MUST_USE enum err command_record(struct command_context *c, struct key key, const struct meter_event *event,
                                  struct record_result *ret_result);
+/* Explains an error of command_record that is due to the meters' reserve; otherwise NULL. */
+const char *record_memory_detail(const struct command_context *c, enum err err);
+uint64_t command_meter_reserve_bytes(const struct service *service);
 /* *ret_is_set is false if the bucket is past the retention, or has been freed. A dry run changes nothing. */
 MUST_USE enum err command_set_bucket(struct command_context *c, struct key key, struct bucket_amount bucket,
                                      bool is_dry_run, bool *ret_is_set, char ret_detail[METER_DETAIL_BYTES]);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Prometheus text, format 0.0.4. Base units; one label per peer, never one per counter. */
+#include "command/meter/meters.h"
 #include "command/metric.h"
 #include "http/exchange.h"
 
@@ -89,6 +90,8 @@ static void write_service(struct buffer *out, const struct service *service)
     metric_gauge(out, "quipu_counters_memory_bytes", status_key_bytes(service), "Memory used by counters.");
     metric_gauge(out, "quipu_counters_memory_limit_bytes", info.max_memory,
                  "Memory at which new counters are refused, 0 for no limit.");
+    metric_gauge(out, "quipu_meters_reserve_bytes", command_meter_reserve_bytes(service),
+                 "Memory above the counters' limit in which existing meters keep recording.");
     metric_gauge(out, "quipu_journal_disk_bytes", info.journal_bytes, "Size of the journal on disk.");
     metric_gauge(out, "quipu_snapshot_disk_bytes", info.snapshot_bytes, "Size of the newest snapshot on disk.");
     metric_header(out, "quipu_journal_sync_p99_seconds", "gauge", "Journal sync latency, 99th percentile.");

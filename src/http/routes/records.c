@@ -119,7 +119,7 @@ static void take_header_id(const struct exchange *x, struct item *item, struct r
     item->has_optional_id = !x->service->is_id_header_strict;
 }
 
-/* Writes the result, unless there is an error. *ret_detail is NULL or in *result. */
+/* Writes the result, unless there is an error. *ret_detail is NULL, static or in *result. */
 static enum fault record(struct exchange *x, struct item *item, struct record_result *result, const char **ret_detail)
 {
     const struct key key = command_lock_key(x->context, bytes_of(item->name.ptr, item->name.len));
@@ -128,7 +128,7 @@ static enum fault record(struct exchange *x, struct item *item, struct record_re
         item->event.has_id = false;
         err = command_record(x->context, key, &item->event, result);
     }
-    *ret_detail = err == ERR_STALE ? result->detail : NULL;
+    *ret_detail = err == ERR_STALE ? result->detail : record_memory_detail(x->context, err);
     if (err != ERR_OK) return err == ERR_STALE ? FAULT_INVALID : fault_of_err(err);
     if (!item->event.has_id) exchange_ignore_key(x);
     buffer_u8(&x->answer->body, '{');

@@ -4,6 +4,7 @@ keyspace_sources += files(
   'open_meter.c',
   'periods.c',
   'record.c',
+  'reserve.c',
   'sweep.c',
   'usage.c',
 )

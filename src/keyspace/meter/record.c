@@ -3,6 +3,7 @@
 #include "keyspace/meter/meter.h"
 
 #include "keyspace/meter/open_meter.h"
+#include "keyspace/meter/reserve.h"
 #include "keyspace/receipts/effect.h"
 #include "keyspace/store/memory_usage.h"
 
@@ -70,7 +71,7 @@ static void depend_on_first_attempt(const struct open_key *o, struct counter_nam
 static enum err add_event(struct open_key *o, struct bucket leaf, decimal amount, uint64_t *commit)
 {
     struct bucket_name room;
-    if (held_is_full(o->k) && meter_find(o, leaf, &room).cell == 0) return ERR_NOMEM;
+    if (meter_admit(o, 0) != ERR_OK && meter_find(o, leaf, &room).cell == 0) return ERR_NOMEM;
     const enum err err = leaf.resolution > RESOLUTION_MINUTE ? meter_hold_floor(o, leaf.resolution - 1, 0) : ERR_OK;
     return err == ERR_OK ? add_down_to(o, leaf.resolution, bucket_start_ms(leaf), amount, commit) : err;
 }

@@ -5,8 +5,8 @@
 #include "keyspace/receipts/effect.h"
 
 #include "keyspace/meter/bucket.h"
+#include "keyspace/meter/reserve.h"
 #include "keyspace/store/cell_name.h"
-#include "keyspace/store/memory_usage.h"
 #include "keyspace/store/table.h"
 
 struct receipts *keyspace_receipts(const struct keyspace *k)
@@ -91,7 +91,8 @@ enum err receipt_look_up(const struct keyspace *k, const struct shard *s, struct
 static bool may_keep_more(const struct keyspace *k, struct bytes stored)
 {
     const uint64_t kept_bytes = k->receipts->kept_bytes;
-    return kept_bytes == 0 || held_is_below_limit(k, kept_bytes) || name_decode(stored).kind != NAME_BUCKET;
+    return kept_bytes == 0 || meter_reserve_state(k, kept_bytes) != RESERVE_EXHAUSTED ||
+           name_decode(stored).kind != NAME_BUCKET;
 }
 
 enum err receipt_reserve(struct keyspace *k, const struct shard *s, struct counter_name name, struct request_id id,

@@ -53,7 +53,11 @@ void quipu_record(struct resp_session *s, const struct request *q)
     event.has_id = id.ptr != NULL;
     if (event.has_id) event.id = request_id_of(id);
     struct record_result result;
-    if (meter_succeeded(s, command_record(&s->context, request_key(q), &event, &result), result.detail))
+    const enum err err = command_record(&s->context, request_key(q), &event, &result);
+    const char *no_memory = record_memory_detail(&s->context, err);
+    if (no_memory)
+        reply_errorf(&s->reply, "OOM %s", no_memory);
+    else if (meter_succeeded(s, err, result.detail))
         reply_integer(&s->reply, !result.is_replay);
 }
 

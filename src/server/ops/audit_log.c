@@ -27,6 +27,11 @@ static struct audit_channel {
                               "out_of_memory",
                               "write refused: out of memory; raise --max-memory or delete counters",
                               { .place = "refused writes" } },
+    [AUDIT_METER_RESERVE] = { LOG_WARN,
+                              "meter_reserve",
+                              "--max-memory is reached, and meters are recording in their reserve; raise the limit or "
+                              "delete keys before events are refused",
+                              { .place = "the meters' reserve" } },
     [AUDIT_SCRIPT_ABORTED] = { LOG_WARN,
                                "script_aborted",
                                "script aborted by a limit or SCRIPT KILL",

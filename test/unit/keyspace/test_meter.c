@@ -321,7 +321,7 @@ static void ids_past_the_window_count_against_the_memory_of_keys(void **state)
     }
     assert_true(keyspace_id_stats(f.keyspace).abandoned > ids / 8);
 
-    keyspace_limit_bytes(f.keyspace, keyspace_bytes(f.keyspace) + limit);
+    keyspace_limit_bytes(f.keyspace, keyspace_bytes(f.keyspace)); /* the kept ids exceed the reserve */
     assert_err(record(&f, NOW_MS, 1, ids), ERR_IDS_FULL);
     assert_err(record(&f, NOW_MS, 1, 1), ERR_EXISTS);
     assert_ok(add_to_counter(&f, ids));
