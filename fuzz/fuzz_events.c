@@ -11,7 +11,7 @@
 #include "crdt/block.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "test/unit/node/lone_peer.h"
 
 #include <stdio.h>

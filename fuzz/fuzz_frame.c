@@ -7,7 +7,7 @@
  * to be given their heads: kind, length (two bytes), body. The mutator takes such a list apart, and forges bodies. */
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/scripts/cache.h"
 #include "test/unit/node/lone_peer.h"
 
@@ -155,7 +155,7 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     /* An initial sync starts and ends by what has reached the journal, which depends on how the input is split. */
     w->notices[NOTICE_SYNC_PROGRESS] = w->notices[NOTICE_SYNC_STALLED] = w->notices[NOTICE_SYNC_DONE] = 0;
     /* A tunnel's frames are read after the whole piece that brought them. */
-    return !has_fork(w) && !was_forgotten && w->node->relay.tunnels_made == 0;
+    return !has_fork(w) && !was_forgotten && tunnels_made(w->node) == 0;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -12,7 +12,7 @@
 #include "fuzz/harness.h"
 #include "journal/journal.h"
 #include "journal/segment.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/world/disk.h"
 #include "test/unit/node/lone_peer.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fuzz/harness.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/cell.h"
 
 #include <stdio.h>

@@ -298,9 +298,9 @@ MUTANTS = (
     Mutant(
         "commit_before_boot_is_synced",
         "no seq is given before the record of the boot is on disk",
-        "src/node/node.c",
-        "    n->commits.gate = 1;\n",
-        "    n->commits.gate = 0;\n",
+        "src/node/commit.c",
+        "(FORCE(COMMIT_WAITS) || c->synced == 0)",
+        "FORCE(COMMIT_WAITS)",
         quick=True),
     Mutant(
         "one_slice_of_the_list",
@@ -481,9 +481,9 @@ MUTANTS = (
     Mutant(
         "snapshot_before_all_is_in",
         "the walk of a snapshot begins when all that the old segments hold is in the keyspace",
-        "src/node/commit.c",
-        "        c->snapshot_after = c->appended;\n",
-        "        c->snapshot_after = c->synced;\n"),
+        "src/node/snapshots.c",
+        "        s->after = n->commits.appended;\n",
+        "        s->after = n->commits.synced;\n"),
     Mutant(
         "snapshot_claims_the_accepted",
         "the vector in a snapshot is what is known, not what waits",
@@ -506,7 +506,7 @@ MUTANTS = (
         "damaged_snapshot_is_believed",
         "what a damaged snapshot claims is not believed",
         "src/node/identity.c",
-        "        if (!n->salvage.is_damaged) replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
+        "        if (!salvage_is_damaged(n)) replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
         "        replicas_raise_known(n->replicas, replica, item.known, item.nonce);\n",
         always=DAMAGE),
     Mutant(
@@ -579,7 +579,7 @@ MUTANTS = (
         "firm_at_once",
         "a boot is firm after every member has compared notes and pledged",
         "src/node/replication/finalize.c",
-        "    else if (have_all_voted || (is_running && n->unpledged_to <= n->boot_start))\n",
+        "    else if (have_all_voted || (is_running && !history_wrote_before_vote(n)))\n",
         "    else\n"),
     Mutant(
         "verified_by_some",
@@ -590,9 +590,9 @@ MUTANTS = (
     Mutant(
         "pledge_before_disk",
         "a pledge is on disk before it is given",
-        "src/node/replication/fork.c",
-        "        if (sync->pledge_append == 0 || sync->pledge_append > append) continue;\n",
-        "        if (append == 0 || (sync->pledge_due == 0 && sync->firm_due == 0)) continue;\n"),
+        "src/node/replication/history.c",
+        "        if (sync->vote.append == 0 || sync->vote.append > append) continue;\n",
+        "        if (append == 0 || (sync->vote.pledged == 0 && sync->vote.firm == 0)) continue;\n"),
     Mutant(
         "snapshot_forgets_older_versions",
         "a snapshot holds the superseded versions too",
@@ -647,15 +647,15 @@ MUTANTS = (
         "removal_timer_runs_in_minority",
         "the time without a majority does not count",
         "src/node/peers/removal.c",
-        "n->readiness.has_majority && ",
+        "readiness_has_majority(n) && ",
         "",
         scenario="SIM-65c"),
     Mutant(
         "members_are_not_kept",
         "known members are on disk, so that a cluster that starts as a whole finds itself",
         "src/node/commit.c",
-        "    if (has_identity || n->members_changed) members_record(n, records, &count);\n",
-        "    if (has_identity) members_record(n, records, &count);\n"),
+        "    if (has_identity || has_members) members_record(n, has_identity, records, &count);\n",
+        "    if (has_identity || (has_members && c->number == 1)) members_record(n, has_identity, records, &count);\n"),
     Mutant(
         "hearsay_brings_back",
         "a member that was forgotten comes back by contact with itself, and by nothing else",
@@ -672,7 +672,7 @@ MUTANTS = (
         "claim_counts_as_the_write",
         "a peer is counted for a write once it has the counter, not once it knows of a later seq",
         "src/node/replication/acks.c",
-        "return m->checked && l->whole >= mark.seq;\n",
+        "return m->checked && l->acks.whole >= mark.seq;\n",
         "return m->checked && m->confirmed >= mark.seq;\n",
         always=("SLOW",), large=True),
     Mutant(
@@ -687,8 +687,8 @@ MUTANTS = (
         "paused_node_judges",
         "a node that stood still judges nobody before it has listened for a whole timeout",
         "src/node/node.c",
-        "    membership_forgive(&n->members, now_ms);\n    for (",
-        "    for ("),
+        "    roster_forgive(n, now_ms);\n",
+        "    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = now_ms;\n"),
     Mutant(
         "accused_is_asked",
         "before a silent member counts as down, others are asked whether they hear it",
@@ -706,7 +706,7 @@ MUTANTS = (
         "who is asked says whether it hears the member itself",
         "src/node/peers/roster.c",
         "        heard = m->link != 0 && n->now_ms - m->heard_ms <= "
-        "(n->members.peer_timeout_ms + n->heartbeat_ms) / 2;\n",
+        "(n->members.peer_timeout_ms + n->config.heartbeat_ms) / 2;\n",
         "        heard = m->state == MEMBER_ALIVE || m->state == MEMBER_INDIRECT;\n"),
 
     # --- Read barrier
@@ -746,8 +746,8 @@ MUTANTS = (
         "barrier_without_a_timer",
         "a round ends at its timeout, also on an idle node",
         "src/node/node.c",
-        "if (barrier_wake_at_ms(",
-        "if (n->acks.count > 0 && barrier_wake_at_ms("),
+        "    wake = earlier(wake, barrier_wake_at_ms(n));\n",
+        ""),
 
     # --- Increments with an id
 
@@ -869,6 +869,6 @@ MUTANTS = (
         "acked_by_the_commit_before",
         "who waits for a commit waits for all that is in it",
         "src/node/replication/acks.c",
-        "    n->acks.marks[commit % ACK_MARKS] = (struct ack_mark){ n->own, seq };\n",
-        "    n->acks.marks[(commit + 1) % ACK_MARKS] = (struct ack_mark){ n->own, seq };\n"),
+        "    n->acks->marks[commit % ACK_MARKS] = (struct ack_mark){ n->own, seq };\n",
+        "    n->acks->marks[(commit + 1) % ACK_MARKS] = (struct ack_mark){ n->own, seq };\n"),
 )

@@ -42,7 +42,7 @@ GC_MUTANTS = (
         "return_not_durable",
         "a return ends the absence on disk",
         "src/node/gc/outage.c",
-        "        n->members_changed = true;\n        a->ended_append = n->commits.appended + 1;\n",
+        "        staging_request(n, RECORD_MEMBERS);\n        a->ended_append = n->commits.appended + 1;\n",
         "",
         scenario="SIM-50b"),
     Mutant(
@@ -70,7 +70,7 @@ GC_MUTANTS = (
         "old_disk_brings_them_back",
         "a node removes the entries that a peer has collected",
         "src/node/gc/reconcile.c",
-        "    discards_apply(n, list);",
+        "    staging_add_discards(n, list);",
         "    (void)list;",
         scenario="SIM-8e"),
     Mutant(
@@ -84,8 +84,8 @@ GC_MUTANTS = (
         "complete_survives_corruption",
         "corruption resets `complete`",
         "src/node/gc/checkpoint.c",
-        "if (n->salvage.is_damaged) replicas_reset",
-        "if (false) replicas_reset",
+        "if (is_damaged) replicas_reset",
+        "if (is_damaged && false) replicas_reset",
         scenario="SIM-60b"),
     Mutant(
         "complete_beyond_the_sender",
@@ -182,8 +182,8 @@ GC_MUTANTS = (
         "contact_ignores_skew",
         "the contact time allows for a member whose clock is ahead",
         "src/node/gc/outage.c",
-        "n->skew.judged_ms + (uint64_t)lead_ms + ",
-        "n->skew.judged_ms + ",
+        "n->clock_ms + (uint64_t)lead_ms + ",
+        "n->clock_ms + ",
         scenario="SIM-50b"),
     Mutant(
         "link_ends_grace",
@@ -216,16 +216,16 @@ GC_MUTANTS = (
     Mutant(
         "restore_keeps_absences",
         "a restore counts as contact with every member",
-        "src/node/identity.c",
-        "n->is_copy || n->restored == n->own || n->salvage",
-        "n->is_copy || n->salvage",
+        "src/node/rotation.c",
+        "n->rotation->is_copy || n->rotation->restored.replica == n->own",
+        "n->rotation->is_copy",
         scenario="SIM-50k"),
     Mutant(
         "copy_keeps_absences",
         "a file copy does not trust the absences that it recorded",
-        "src/node/identity.c",
-        "may_be_outdated = n->is_copy || ",
-        "may_be_outdated = ",
+        "src/node/rotation.c",
+        "return n->rotation->is_copy || ",
+        "return ",
         scenario="SIM-50k"),
     Mutant(
         "unverified_keeps_id",
@@ -308,7 +308,7 @@ GC_MUTANTS = (
         "cut_before_commit",
         "a CUT waits for pending commits",
         "src/node/gc/gc.c",
-        "n->commits.count > 0 || keyspace_is_dirty(n->keyspace)",
+        "n->commits.synced < n->commits.appended || keyspace_is_dirty(n->keyspace)",
         "false",
         scenario="SIM-50i"),
     Mutant(

@@ -120,9 +120,9 @@ TYPE_MUTANTS = (
     Mutant(
         "snapshot_before_merge",
         "a snapshot waits for the blocks that a script has held back",
-        "src/node/commit.c",
-        "commits_settled(c) < c->snapshot_after",
-        "c->synced < c->snapshot_after",
+        "src/node/snapshots.c",
+        "commits_settled(&n->commits) < s->after",
+        "n->commits.synced < s->after",
         scenario="SIM-82"),
     Mutant(
         "sketch_reads_ended_chunks",

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/exact/exact.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/replication/fork.h"
 #include "sim/exact/worker.h"
 #include "sim/scenarios/stories.h"
@@ -302,7 +302,7 @@ void story_exact_with_backlog(uint64_t seed, struct tally *tally)
     linearizability_restarted(&e.history, 2, true);
     linearizability_fault_ends(&e.history, 2, true);
     serve(&e, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
-    story_expect(e.sim, sim_node(e.sim, 2)->catch_up.state == CATCH_UP_BLOCKING, "the transfer is still under way");
+    story_expect(e.sim, catch_up_state(sim_node(e.sim, 2)) == CATCH_UP_BLOCKING, "the transfer is still under way");
     serve(&e, 3000);
     sim_free(e.sim);
 }

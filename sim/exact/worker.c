@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/exact/worker.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/world/world.h"
 
 static struct region_lock *lock_of(struct sim *s, const struct sim_worker *w)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/oracle/oracle_barrier.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/world/world.h"
 
 #define CHECKED_ENTRIES_MAX 256u /* the newest of each node */
@@ -56,7 +56,7 @@ void oracle_barrier_stepped(struct sim *s, uint32_t node)
     if (!barrier_has_ended(rounds, check->round)) {
         if (atomic_load(&rounds->started) < check->round) return;
         if (check->deadline_ms == 0) check->deadline_ms = sim_node_ms(s, node) + BARRIER_TIMEOUT_MS_DEFAULT;
-        const uint64_t after_script_ms = sim_node_ms(s, node) + barrier_period_ms(&m->node->barrier);
+        const uint64_t after_script_ms = sim_node_ms(s, node) + m->node->config.barrier_period_ms;
         if (keyspace_merge_gate(m->node->keyspace)->state != MERGE_GATE_OPEN && check->deadline_ms < after_script_ms)
             check->deadline_ms = after_script_ms; /* a client waits for a long script on its node */
         if (node_wake_at_ms(m->node) > check->deadline_ms)

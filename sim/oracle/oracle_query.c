@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/oracle/oracle_query.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/query.h"
 #include "sim/world/world.h"
 
 #include <inttypes.h>
@@ -153,7 +154,7 @@ void oracle_query_ended(struct sim *s, uint32_t node, const struct action *actio
 void oracle_query_stepped(struct sim *s, uint32_t node)
 {
     const struct machine *m = sim_machine(s, node);
-    if (!m->queries.first && m->node->queries.first) oracle_fail(s, node, "QUERY", "an ended query is kept");
+    if (!m->queries.first && queries_are_open(m->node)) oracle_fail(s, node, "QUERY", "an ended query is kept");
     for (const struct open_query *q = m->queries.first; q; q = q->next) {
         if (sim_node_ms(s, node) >= q->deadline_ms || node_wake_at_ms(m->node) > q->deadline_ms + LATE_MS_MAX)
             oracle_fail(s, node, "QUERY", "query %" PRIu64 " outlasts its timeout", q->ticket);

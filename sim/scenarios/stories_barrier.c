@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scenarios of the read barrier and the poll (node/replication/barrier.h). */
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/scenarios/stories.h"
 #include "sim/world/world.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A member that keeps restarting (docs/internals/OUTAGES.md). */
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/application/application.h"
 #include "sim/application/crash_loop.h"
 #include "sim/application/memory.h"
@@ -44,7 +44,7 @@ static void wait_for_missed_writes(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 100);
     sim_start(s, 2);
     const uint64_t started_ms = sim_now_ms(s);
-    while (sim_node(s, 2)->catch_up.state == CATCH_UP_BLOCKING) sim_run_ms(s, 1);
+    while (catch_up_state(sim_node(s, 2)) == CATCH_UP_BLOCKING) sim_run_ms(s, 1);
     story_expect(s, sim_now_ms(s) - started_ms > 1000, "the member is on probation");
     story_expect(s, sim_value(s, 2, "k") == 5, "its clients wait until it has caught up");
     sim_run_ms(s, GRACE_MS);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/scenarios/stories_relay.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/scenarios/stories.h"
 #include "sim/world/bad_link.h"
 #include "sim/world/world.h"

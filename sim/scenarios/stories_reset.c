@@ -4,7 +4,7 @@
 
 #include "crdt/replicas.h"
 #include "keyspace/change.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/cell.h"
 #include "sim/run.h"
 #include "sim/world/world.h"

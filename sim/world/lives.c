@@ -2,7 +2,7 @@
 /* How a process and a machine begin, stand still, end and come back, and what is cut between them. */
 #include "sim/world/lives.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/world/world.h"
 
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 /* machine: what stands around one core: its disk, its journal thread, its life. */
 #include "sim/world/world.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 
 #include <stdio.h>
 #include <stdlib.h>

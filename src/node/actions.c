@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/alloc.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 void action_release(struct action *a)
 {
@@ -49,21 +49,24 @@ void node_fail(struct node *n, enum err err)
     if (err == ERR_NOMEM) n->failed = true;
 }
 
+void *node_grow(struct node *n, void *items, uint32_t count, uint32_t *cap, size_t item_size)
+{
+    if (count < *cap) return items;
+    const uint32_t grown_cap = *cap ? *cap * 2 : 8;
+    void *grown = mem_resize(items, grown_cap * item_size);
+    if (grown) *cap = grown_cap;
+    n->failed |= !grown;
+    return grown;
+}
+
 /* Nothing in it is set. NULL if the node has failed. */
 static struct action *action_add(struct node *n)
 {
     struct actions *list = n->actions;
-    if (list->count == list->cap) {
-        uint32_t cap = list->cap ? list->cap * 2 : 16;
-        struct action *items = mem_resize(list->items, cap * sizeof *items);
-        if (!items) {
-            n->failed = true;
-            return NULL;
-        }
-        list->items = items;
-        list->cap = cap;
-    }
-    return &list->items[list->count++];
+    struct action *items = node_grow(n, list->items, list->count, &list->cap, sizeof *items);
+    if (!items) return NULL;
+    list->items = items;
+    return &items[list->count++];
 }
 
 struct action *node_act(struct node *n, enum action_kind kind)
@@ -75,7 +78,16 @@ struct action *node_act(struct node *n, enum action_kind kind)
     return a;
 }
 
-static void text_set(char *into, size_t cap, const char *text)
+struct action *node_answer_order(struct node *n, uint64_t ticket, enum order_result result)
+{
+    struct action *a = node_act(n, ACTION_ORDERED);
+    if (!a) return NULL;
+    a->as.ordered.ticket = ticket;
+    a->as.ordered.result = result;
+    return a;
+}
+
+void text_copy(char *into, size_t cap, const char *text)
 {
     size_t len = text ? strlen(text) : 0;
     if (len >= cap) len = cap - 1;
@@ -89,8 +101,8 @@ void node_notice(struct node *n, enum notice_kind kind, const char *node, uint64
     if (!a) return;
     a->as.notice.kind = kind;
     a->as.notice.number = number;
-    text_set(a->as.notice.node, sizeof a->as.notice.node, node);
-    text_set(a->as.notice.detail, sizeof a->as.notice.detail, detail);
+    text_copy(a->as.notice.node, sizeof a->as.notice.node, node);
+    text_copy(a->as.notice.detail, sizeof a->as.notice.detail, detail);
 }
 
 void node_send(struct node *n, struct peer_link *l, struct shared *frame)

@@ -8,48 +8,31 @@
  *
  * Under `sync` the next append begins when the last one is synced, under `async` when it is written, so that batches
  * grow with the load by themselves. A counter changed a million times between two appends costs one entry. */
+#include "node/commit.h"
+
 #include "base/alloc.h"
 #include "base/force.h"
 #include "keyspace/replica.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/records.h"
+#include "node/replication/fresh.h"
 
 #define TRAIL_EACH_BYTES (8u << 10) /* more than a sector: no single one has all that tells where a boot began */
 #define TRAIL_AGAIN_BYTES (64u << 10)
+/* A commit's block that reaches this is followed by another: a record of the journal has an end, a commit has none. */
+#define COMMIT_BLOCK_BYTES_MAX (32u << 20)
 
-static struct commit *commit_at(struct commits *c, uint32_t index)
+struct commit_queue {
+    struct commit *items; /* the unsynced appends: a ring of cap, oldest first */
+    uint32_t first, count, cap;
+    struct record *held; /* records that the next append begins with */
+    uint32_t held_count;
+    uint64_t traced_bytes; /* of own blocks and trails, since the identity was written */
+};
+
+static struct commit *commit_at(const struct commit_queue *c, uint32_t index)
 {
     return &c->items[(c->first + index) & (c->cap - 1)];
-}
-
-enum err incoming_add(struct incoming_list *list, const struct incoming *item)
-{
-    if (list->count == list->cap) {
-        uint32_t cap = list->cap ? list->cap * 2 : 4;
-        struct incoming *items = mem_resize(list->items, cap * sizeof *items);
-        if (!items) return ERR_NOMEM;
-        list->items = items;
-        list->cap = cap;
-    }
-    list->items[list->count++] = *item;
-    list->bytes += item->bytes->len;
-    return ERR_OK;
-}
-
-enum err incoming_add_written(struct incoming_list *list, struct incoming *item, struct buffer *block)
-{
-    item->bytes = buffer_end(block) == ERR_OK ? shared_copy(buffer_view(block)) : NULL;
-    const enum err err = item->bytes ? incoming_add(list, item) : ERR_NOMEM;
-    if (err != ERR_OK) shared_drop(item->bytes);
-    return err;
-}
-
-void incoming_release(struct incoming_list *list)
-{
-    for (uint32_t i = 0; i < list->count; i++) shared_drop(list->items[i].bytes);
-    mem_free(list->items);
-    buffer_release(&list->discards);
-    *list = (struct incoming_list){ 0 };
 }
 
 static void commit_release(struct commit *c)
@@ -62,20 +45,16 @@ static void commit_release(struct commit *c)
     *c = (struct commit){ 0 };
 }
 
-void commits_release(struct node *n)
+static void commits_release(struct node *n)
 {
-    struct commits *c = &n->commits;
+    struct commit_queue *c = n->commit_queue;
     for (uint32_t i = 0; i < c->count; i++) commit_release(commit_at(c, i));
     for (uint32_t i = 0; i < c->held_count; i++) shared_drop(c->held[i].bytes);
     mem_free(c->held);
-    c->held = NULL;
-    c->held_count = 0;
     mem_free(c->items);
-    c->items = NULL;
-    c->count = c->cap = 0;
 }
 
-static enum err commits_grow(struct commits *c)
+static enum err commits_grow(struct commit_queue *c)
 {
     uint32_t cap = c->cap ? c->cap * 2 : 8;
     struct commit *items = mem_alloc_zero(cap, sizeof *items);
@@ -137,7 +116,7 @@ static enum err commit_take(struct node *n, struct commit *c)
     enum err err = buffer_end(&out);
     receipt_sync_set_writer(n);
     if (err == ERR_OK) err = keyspace_take(n->keyspace, c->number, n->own_seq + 1, &c->batch, &writer);
-    c->seq_from = n->append_seq = n->own_seq;
+    c->seq_from = n->commits.seq_before = n->own_seq;
     c->seq_to = n->own_seq + c->batch.count;
     if (err == ERR_OK && c->batch.count > 0) {
         block_end(&writer, c->seq_to);
@@ -149,27 +128,24 @@ static enum err commit_take(struct node *n, struct commit *c)
     return err;
 }
 
-static void members_record(struct node *n, struct record *records, uint32_t *count)
+static void members_record(struct node *n, bool has_identity, struct record *records, uint32_t *count)
 {
     struct record all[IDENTITY_RECORDS_MAX];
     uint32_t all_count;
     records_identity(n, all, &all_count, false);
     for (uint32_t i = 0; i < all_count; i++) {
-        bool first_append = n->commits.appended == 1;
-        bool is_due = n->identity_changed && all[i].kind != RECORD_MEMBERS;
-        if (first_append || is_due || all[i].kind == RECORD_MEMBERS)
+        if (has_identity || all[i].kind == RECORD_MEMBERS)
             records[(*count)++] = all[i];
         else
             shared_drop(all[i].bytes);
     }
-    n->members_changed = n->identity_changed = false;
 }
 
 /* The own trail follows the identity, each of the first own blocks behind that, and then one now and then: what damage
  * leaves of a journal is to say which boots wrote it (salvage.h). */
 static void trail_record(struct node *n, const struct commit *c, bool is_first, struct record *records, uint32_t *count)
 {
-    uint64_t *bytes = &n->commits.traced_bytes;
+    uint64_t *bytes = &n->commit_queue->traced_bytes;
     if (is_first) *bytes = 0;
     const uint64_t before = *bytes;
     *bytes += c->blocks_count > 0 ? TRAIL_AGAIN_BYTES : c->frame ? c->frame->len : 0;
@@ -182,7 +158,7 @@ static void trail_record(struct node *n, const struct commit *c, bool is_first, 
 
 static void emit_append(struct node *n, struct commit *c, const struct record *receipts, uint32_t receipts_count)
 {
-    uint32_t held = n->commits.held_count;
+    uint32_t held = n->commit_queue->held_count;
     uint32_t others = held + receipts_count + c->blocks_count + c->incoming.count;
     struct record *records = mem_alloc((IDENTITY_RECORDS_MAX + 4 + others) * sizeof *records);
     struct action *a = records ? node_act(n, ACTION_APPEND) : NULL;
@@ -192,11 +168,12 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
         return;
     }
     uint32_t count = 0;
-    for (uint32_t i = 0; i < held; i++) records[count++] = n->commits.held[i];
-    n->commits.held_count = 0;
+    for (uint32_t i = 0; i < held; i++) records[count++] = n->commit_queue->held[i];
+    n->commit_queue->held_count = 0;
     if (n->tidy.floors_due) records[count++] = records_floors(n);
-    const bool has_identity = c->number == 1 || n->identity_changed;
-    if (has_identity || n->members_changed) members_record(n, records, &count);
+    const bool has_identity = staging_take_request(n, RECORD_IDENTITY) || c->number == 1;
+    const bool has_members = staging_take_request(n, RECORD_MEMBERS);
+    if (has_identity || has_members) members_record(n, has_identity, records, &count);
     for (uint32_t i = 0; i < receipts_count; i++)
         records[count++] = (struct record){ .kind = receipts[i].kind, .bytes = shared_hold(receipts[i].bytes) };
     if (c->frame)
@@ -209,7 +186,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
         records[count++] = (struct record){ .kind = RECORD_PEER, .bytes = shared_hold(c->incoming.items[i].bytes) };
     if (c->incoming.discards.len > 0) records[count++] = records_discards(n, buffer_view(&c->incoming.discards));
     /* Behind the entries that they are about: a boot that begins is loose (trail_extend). */
-    if (n->pledges_due) records[count++] = records_pledges(n, c->number);
+    if (staging_take_request(n, RECORD_PLEDGES)) records[count++] = records_pledges(n, c->number);
     a->as.append.number = c->number;
     a->as.append.records = records;
     a->as.append.count = count;
@@ -228,19 +205,18 @@ void commit_emit(struct node *n, struct commit *c)
     buffer_release(&list);
 }
 
+/* The first append records the new incarnation, which has to be on disk before it is given a sequence number. */
 static bool append_may_begin(const struct node *n)
 {
-    const struct commits *c = &n->commits;
-    if (!n->started || (c->appended > 0 && FORCE(COMMIT_WAITS)) ||
-        c->synced < (c->appended < c->gate ? c->appended : c->gate))
-        return false;
-    return n->durability_sync ? c->synced == c->appended : c->written == c->appended;
+    const struct commit_progress *c = &n->commits;
+    if (!n->started || (c->appended > 0 && (FORCE(COMMIT_WAITS) || c->synced == 0))) return false;
+    return n->config.durability_sync ? c->synced == c->appended : c->written == c->appended;
 }
 
 /* The next append begins with the record of a split. */
 enum err commit_hold_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce)
 {
-    struct commits *c = &n->commits;
+    struct commit_queue *c = n->commit_queue;
     struct record *grown = mem_resize(c->held, (c->held_count + 1) * sizeof *grown);
     if (!grown) return ERR_NOMEM;
     c->held = grown;
@@ -249,41 +225,44 @@ enum err commit_hold_split(struct node *n, uint32_t replica, uint64_t fork, uint
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-struct commit *commit_prepare(struct node *n)
+bool commit_holds_split(const struct node *n)
 {
-    struct commits *c = &n->commits;
-    if (n->failed || !append_may_begin(n)) return NULL;
-    bool is_due = c->appended == 0 || c->appended < c->drain || c->held_count > 0 || n->identity_changed;
-    bool has_more = n->members_changed || n->pledges_due || n->tidy.floors_due || n->incoming.count > 0 ||
-                    n->incoming.discards.len > 0 || keyspace_is_dirty(n->keyspace) || receipt_sync_needs_append(n);
-    if (n->commits_held || (!is_due && !has_more)) return NULL;
+    return n->commit_queue->held_count > 0;
+}
+
+struct commit *commit_prepare(struct node *n, enum commit_demand demand)
+{
+    struct commit_queue *c = n->commit_queue;
+    if (n->failed || !append_may_begin(n) || demand == COMMIT_PAUSED) return NULL;
+    const bool is_due = demand == COMMIT_NOW || c->held_count > 0 || !staging_is_empty(n) || n->tidy.floors_due ||
+                        keyspace_is_dirty(n->keyspace) || receipt_sync_needs_append(n);
+    if (!is_due) return NULL;
     if (c->count == c->cap && commits_grow(c) != ERR_OK) {
         n->failed = true;
         return NULL;
     }
     struct commit *next = commit_at(c, c->count);
-    *next = (struct commit){ .number = ++c->appended, .incoming = n->incoming };
+    *next = (struct commit){ .number = ++n->commits.appended, .incoming = staging_take_blocks(n) };
     c->count++;
-    c->began_ms = n->now_ms;
-    n->incoming = (struct incoming_list){ 0 };
+    n->commits.began_ms = n->now_ms;
     node_fail(n, commit_take(n, next));
     return next;
 }
 
 struct incoming_list *commit_next_written(struct node *n, uint64_t append)
 {
-    struct commits *c = &n->commits;
+    struct commit_progress *c = &n->commits;
     REQUIRE(append <= c->appended);
     if (c->written >= append) return NULL;
     c->written++;
-    return &commit_at(c, (uint32_t)(c->written - commit_at(c, 0)->number))->incoming;
+    return &commit_at(n->commit_queue, (uint32_t)(c->written - c->synced - 1))->incoming;
 }
 
 /* Its block may go to the peers as it is, unless it would keep a slow link busy for long. */
 static void commit_offer(struct node *n, struct commit *c)
 {
     if (n->links_count == 0 || !c->frame || c->frame->len > LINK_WINDOW_BYTES) return;
-    (void)fresh_add(&n->fresh, shared_hold(c->frame), c->seq_from, c->seq_to, false);
+    (void)fresh_add(n->fresh, shared_hold(c->frame), c->seq_from, c->seq_to, false);
 }
 
 /* Places save a sweep, and a sweep of few counters is cheap. So beyond RECENT_OWN_BASE they may take half as much
@@ -329,57 +308,19 @@ static void commit_publish(struct node *n, struct commit *c)
     }
 }
 
-/* Peers learn from the next digest what of theirs is on this disk. */
-static void mark_told(struct node *n)
-{
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->tell_due || l->stage != LINK_TALKING || !l->digest.told_whole) continue;
-        uint32_t replica = link_replica(n, l);
-        if (replica == REPLICA_NONE) continue;
-        const struct known *known = replicas_known(n->replicas, replica);
-        struct claim claim = digest_claim(&l->digest, replica);
-        if (known->durable > claim.told_durable) l->tell_due = true;
-    }
-}
-
-/* The walk of a snapshot begins when all from before its boundary is in the keyspace. */
-static void snapshot_begin(struct node *n)
-{
-    struct commits *c = &n->commits;
-    if (c->snapshot != SNAPSHOT_WAITING || commits_settled(c) < c->snapshot_after) return;
-    struct action *a = node_act(n, ACTION_SNAPSHOT);
-    struct record *records = mem_alloc(IDENTITY_RECORDS_MAX * sizeof *records);
-    if (!a || !records) {
-        mem_free(records);
-        n->failed = true;
-        return;
-    }
-    /* records_identity adds no action, so `a` stays where it is. */
-    a->as.append.segment = c->snapshot_segment;
-    a->as.append.records = records;
-    records_identity(n, records, &a->as.append.count, true);
-    c->snapshot = SNAPSHOT_RUNNING;
-}
-
 bool commit_next_synced(struct node *n, uint64_t append)
 {
-    struct commits *c = &n->commits;
+    struct commit_progress *c = &n->commits;
     REQUIRE(append <= c->written);
     if (c->synced >= append) return false;
-    struct commit *oldest = commit_at(c, 0);
+    struct commit_queue *queue = n->commit_queue;
+    struct commit *oldest = commit_at(queue, 0);
     commit_publish(n, oldest);
     c->synced = oldest->number;
     commit_release(oldest);
-    c->first = (c->first + 1) & (c->cap - 1);
-    c->count--;
+    queue->first = (queue->first + 1) & (queue->cap - 1);
+    queue->count--;
     return true;
-}
-
-void commit_finish_sync(struct node *n)
-{
-    mark_told(n);
-    snapshot_begin(n);
 }
 
 /* Whether clients' writes are taken, and if not, why: the gravest reason counts. */
@@ -387,88 +328,52 @@ void commit_judge_writes(struct node *n)
 {
     enum err reason = n->journal_full ? ERR_FULL : ERR_OK;
     if (n->fenced) reason = ERR_FENCED;
-    if (n->stopping || n->orders.leave != LEAVE_NONE) reason = ERR_CLOSED;
+    if (n->stopping || n->leave != LEAVE_NONE) reason = ERR_CLOSED;
     keyspace_refuse_writes(n->keyspace, reason);
 }
 
-/* A rotation uses up a segment, so the boundary of a snapshot that failed serves the next one as well: what was written
- * before it is in the keyspace still. */
-static void snapshot_seek(struct node *n)
+void commit_set_journal_full(struct node *n, bool full)
 {
-    struct commits *c = &n->commits;
-    uint64_t limit = n->snapshot_bytes;
-    if (c->snapshot != SNAPSHOT_NONE || n->stopping || n->splits_due || n->now_ms < c->snapshot_retry_ms) return;
-    if (c->held_count > 0) return; /* a split's record must precede a snapshot that shows its result */
-    if (limit < 2 * n->journal_snapshot_bytes) limit = 2 * n->journal_snapshot_bytes;
-    const bool is_due = n->journal_bytes >= limit || n->salvage.is_unrepaired || c->snapshot_segment != 0;
-    if (!is_due && !FORCE(SNAPSHOT_NOW)) return;
-    if (c->snapshot_segment != 0) {
-        c->snapshot = SNAPSHOT_WAITING;
-        snapshot_begin(n);
-    } else if (!n->journal_full && node_act(n, ACTION_ROTATE)) {
-        c->snapshot = SNAPSHOT_ROTATING;
-        c->snapshot_after = c->appended;
+    if (full == n->journal_full) return;
+    n->journal_full = full;
+    commit_judge_writes(n);
+    node_notice(n, full ? NOTICE_WRITES_REFUSED : NOTICE_WRITES_TAKEN, n->name, 0, err_text(ERR_FULL));
+    n->view_version++;
+}
+
+uint64_t commit_unwritten_bytes(const struct node *n)
+{
+    uint64_t bytes = staging_blocks(n)->bytes;
+    for (uint32_t i = 0; i < n->commit_queue->count; i++) bytes += commit_at(n->commit_queue, i)->incoming.bytes;
+    return bytes;
+}
+
+static const char *check_commits(const struct node *n)
+{
+    const struct commit_progress *c = &n->commits;
+    const struct commit_queue *queue = n->commit_queue;
+    const struct known *own = replicas_known(n->replicas, n->own);
+    if (c->synced > c->written || c->written > c->appended) return "node.h (2): synced <= written <= appended";
+    if (queue->count != c->appended - c->synced) return "node.h (2): each unsynced append has a commit";
+    if (c->appended - (n->config.durability_sync ? c->synced : c->written) > 1)
+        return "an append waits for the previous one";
+    if (own->known != own->durable) return "node.h (3): only synced entries of this node are claimed";
+    uint64_t seq = own->durable;
+    for (uint32_t i = 0; i < queue->count; i++) {
+        const struct commit *commit = commit_at(queue, i);
+        if (commit->number != c->synced + 1 + i) return "node.h (2): commits are numbered without a gap";
+        if (commit->seq_from != seq) return "node.h (3): unsynced entries follow the durable ones";
+        seq = commit->seq_to;
+        for (uint32_t k = 0; commit->number > c->written && k < commit->incoming.count; k++) {
+            if (commit->incoming.items[k].claims) return "node.h (4): a peer's block is merged after it is written";
+        }
+        const char *violation = incoming_check(n, &commit->incoming);
+        if (violation) return violation;
     }
+    if (seq != n->own_seq) return "each sequence number is durable or in a commit";
+    return incoming_check(n, staging_blocks(n));
 }
 
-void commit_journal(struct node *n, const struct event *event)
-{
-    bool full = event->as.journal.full;
-    n->journal_bytes = event->as.journal.bytes;
-    n->journal_snapshot_bytes = event->as.journal.snapshot_bytes;
-    if (full != n->journal_full) {
-        n->journal_full = full;
-        commit_judge_writes(n);
-        node_notice(n, full ? NOTICE_WRITES_REFUSED : NOTICE_WRITES_TAKEN, n->name, 0, err_text(ERR_FULL));
-        n->view_version++;
-    }
-    snapshot_seek(n);
-}
-
-void commit_tick(struct node *n)
-{
-    if (n->commits.snapshot_segment != 0) snapshot_seek(n);
-}
-
-void commit_rotated(struct node *n, uint64_t segment)
-{
-    REQUIRE(n->commits.snapshot == SNAPSHOT_ROTATING);
-    n->commits.snapshot = SNAPSHOT_WAITING;
-    n->commits.snapshot_segment = segment;
-    /* The new segment says whose it is too, should the snapshot ever be damaged just where it does. */
-    n->identity_changed = true;
-    snapshot_begin(n);
-}
-
-void commit_snapshot_ended(struct node *n, enum err result)
-{
-    REQUIRE(n->commits.snapshot != SNAPSHOT_NONE);
-    n->commits.snapshot = SNAPSHOT_NONE;
-    if (result == ERR_OK) {
-        n->commits.snapshot_segment = 0;
-        n->salvage.is_unrepaired = false;
-        stats_add(n->stats, STAT_snapshots, 1);
-        return;
-    }
-    n->commits.snapshot_retry_ms = n->now_ms + 10000;
-    stats_add(n->stats, STAT_snapshot_failures, 1);
-    node_notice(n, NOTICE_SNAPSHOT_FAILED, n->name, 0, err_text(result));
-}
-
-bool node_takes_bytes(const struct node *n)
-{
-    uint64_t waiting = n->incoming.bytes + n->merge_queue.bytes;
-    for (uint32_t i = 0; i < n->commits.count; i++) {
-        const struct commits *c = &n->commits;
-        waiting += c->items[(c->first + i) & (c->cap - 1)].incoming.bytes;
-    }
-    return waiting < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
-}
-
-/* If the disk stalls, reading resumes before a peer's silence could count against it. */
-enum intake node_intake(const struct node *n)
-{
-    if (!node_takes_bytes(n)) return INTAKE_NONE;
-    const bool is_stalled = n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
-    return n->incoming.bytes >= INCOMING_BYTES_GOAL && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
-}
+const struct node_part commit_queue_part = { .size = sizeof(struct commit_queue),
+                                             .release = commits_release,
+                                             .check = check_commits };

@@ -1,15 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* identity: which replica this node is and what it knew before it stopped, recovered from the journal.
- * docs/internals/FORMATS.md has the records byte by byte. */
+#include "node/identity.h"
+
 #include "base/alloc.h"
 #include "keyspace/replica.h"
+#include "node/context.h"
 #include "node/gc/discards.h"
-#include "node/internal.h"
 #include "node/journal.h"
+#include "node/peers/format.h"
 #include "node/records.h"
 #include "node/replication/apply.h"
 #include "node/replication/fork.h"
+#include "node/replication/salvage.h"
 #include "node/rotation.h"
+#include "node/snapshots.h"
+
+struct recovery {
+    bool has_identity, has_older_format; /* of the last identity record */
+    uint64_t own_to;                     /* the highest sequence number in a block of this node's entries */
+    uint64_t ahead_bytes, ahead_read;    /* the size of the snapshot, and how much of it has been read */
+};
 
 static enum err recover_identity(struct node *n, struct bytes record)
 {
@@ -23,14 +32,14 @@ static enum err recover_identity(struct node *n, struct bytes record)
     if (!bytes_equal(cluster, bytes_of_text(n->cluster))) return ERR_INVALID;
     /* Each boot says it again. Another identity is a new one: nothing was ever written or heard of it. */
     uint32_t met = replicas_find(n->replicas, &id);
-    bool is_own = n->identity_recovered && met == n->own;
-    if (met != REPLICA_NONE && !is_own && !n->salvage.is_damaged) return ERR_CORRUPT;
-    if (met == REPLICA_NONE) n->own_recovered = 0;
+    bool is_own = n->recovery->has_identity && met == n->own;
+    if (met != REPLICA_NONE && !is_own && !salvage_is_damaged(n)) return ERR_CORRUPT;
+    if (met == REPLICA_NONE) n->recovery->own_to = 0;
     enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
     keyspace_set_own(n->keyspace, n->own);
-    n->identity_recovered = true;
-    n->has_older_format = version < FORMAT_LATEST;
+    n->recovery->has_identity = true;
+    n->recovery->has_older_format = version < FORMAT_LATEST;
     return salvage_note_own(n, n->own);
 }
 
@@ -58,7 +67,7 @@ static enum err recover_members(struct node *n, struct bytes record)
         enum news news;
         struct standing said = { item.epoch, item.left };
         if (bytes_equal(item.node, bytes_of_text(n->name))) { /* also a peer's, if this node had another name before */
-            if (item.epoch > n->orders.epoch) n->orders.epoch = item.epoch;
+            if (item.epoch > n->epoch) n->epoch = item.epoch;
             continue;
         }
         err = membership_merge(&n->members, item.node, said, 0, &member, &news);
@@ -82,11 +91,11 @@ static enum err recover_vector(struct node *n, struct bytes record)
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         /* In a snapshot of 0.1.0 that was a fingerprint. */
         if (item.known == 0 || item.print <= item.known) replicas_raise_floor(n->replicas, replica, item.print);
-        if (item.known == 0) n->initial_sync.is_unfinished = item.firm != 0;
+        if (item.known == 0) initial_sync_recover(n, item.firm != 0);
         /* With a hole in the snapshot it may claim what is not there. */
-        if (!n->salvage.is_damaged) replicas_raise_known(n->replicas, replica, item.known, item.nonce);
+        if (!salvage_is_damaged(n)) replicas_raise_known(n->replicas, replica, item.known, item.nonce);
         checkpoint_recover(n, replica, &item);
-        if (item.known > 0) n->salvage.own_is_whole = false; /* whatever the snapshot's record of the boot said */
+        if (item.known > 0) salvage_note_vector(n);
     }
     return ERR_OK;
 }
@@ -97,10 +106,10 @@ static enum err recover_trail(struct node *n, const struct trail_item *item, str
     uint32_t replica;
     enum err err = replicas_intern(n->replicas, &item->replica, &replica);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
-    if (n->salvage.is_damaged) err = salvage_meet(n, replica);
+    if (salvage_is_damaged(n)) err = salvage_meet(n, replica);
     if (err != ERR_OK) return err;
     const bool is_more = item->known > known_reach(replicas_known(n->replicas, replica));
-    if (!is_more && !n->salvage.is_damaged && replicas_trail(n->replicas, replica)->count > 0) return ERR_OK;
+    if (!is_more && !salvage_is_damaged(n) && replicas_trail(n->replicas, replica)->count > 0) return ERR_OK;
     if (is_more) replicas_set_unclaimed(n->replicas, replica, item->known);
     trail_release(replicas_trail(n->replicas, replica));
     *replicas_trail(n->replicas, replica) = *trail;
@@ -135,7 +144,7 @@ static enum err recover_pledges(struct node *n, struct bytes record)
         if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
         trail_set_pledged(replicas_trail(n->replicas, replica), pledged);
         /* With a split in the hole it may be about another history, and could not be taken back. Peers say it anew. */
-        if (!n->salvage.is_damaged || (replica == n->own && n->salvage.own_is_whole)) fork_firm(n, replica, firm);
+        if (salvage_is_intact(n, replica)) history_finalize(n, replica, firm);
     }
     return ERR_OK;
 }
@@ -145,8 +154,8 @@ static enum err recover_pledges(struct node *n, struct bytes record)
 static bool is_split_possible(const struct node *n, uint32_t replica, uint64_t fork, bool is_own)
 {
     const struct known *known = replicas_known(n->replicas, replica);
-    if (n->salvage.is_damaged) return true;
-    if (is_own && (known->unclaimed > known->known || n->own_recovered > known->known)) return false;
+    if (salvage_is_damaged(n)) return true;
+    if (is_own && (known->unclaimed > known->known || n->recovery->own_to > known->known)) return false;
     return fork >= known_reach(known) || trail_boot_from(replicas_trail(n->replicas, replica), fork);
 }
 
@@ -173,7 +182,7 @@ static enum err recover_split(struct node *n, struct bytes record)
     if (err == ERR_OK && !is_split_possible(n, replica, fork, nonce != 0)) return ERR_CORRUPT;
     if (err == ERR_OK && nonce != 0) err = replace_idle_boot(n, replica, nonce);
     if (err == ERR_OK) err = fork_split(n, replica, fork, nonce);
-    if (n->own != own) n->own_recovered = 0; /* what went along is known of the new one */
+    if (n->own != own) n->recovery->own_to = 0; /* what went along is known of the new one */
     if (err == ERR_OK && nonce != 0) err = salvage_note_own(n, n->own);
     return err == ERR_OK || err == ERR_NOMEM ? err : ERR_CORRUPT;
 }
@@ -183,19 +192,19 @@ static enum err recover_block(struct node *n, uint8_t kind, struct bytes record)
     struct block_reader reader;
     struct incoming item = { 0 };
     enum err err = block_open(&reader, record);
-    bool is_first = !n->identity_recovered && !n->salvage.is_damaged; /* the identity comes before all else */
+    bool is_first = !n->recovery->has_identity && !salvage_is_damaged(n); /* the identity comes before all else */
     if (err == ERR_OK && is_first) err = ERR_CORRUPT;
     if (err == ERR_OK) err = replicas_intern(n->replicas, &reader.head.replica, &item.replica);
     if (err != ERR_OK) return err == ERR_NOMEM ? err : ERR_CORRUPT;
-    if (item.replica == n->own && reader.head.to > n->own_recovered) n->own_recovered = reader.head.to;
+    if (item.replica == n->own && reader.head.to > n->recovery->own_to) n->recovery->own_to = reader.head.to;
     item.head = reader.head;
     if (kind == RECORD_OWN) err = salvage_note_own(n, item.replica);
     item.bytes = err == ERR_OK ? shared_copy(record) : NULL;
     if (!item.bytes) return ERR_NOMEM;
-    err = n->salvage.is_damaged ? salvage_block(n, kind, &item) : apply_block(n, &item);
+    err = salvage_is_damaged(n) ? salvage_block(n, kind, &item) : apply_block(n, &item);
     shared_drop(item.bytes);
-    n->ahead_read += record.len;
-    keyspace_foresee(n->keyspace, n->ahead_read, n->ahead_bytes);
+    n->recovery->ahead_read += record.len;
+    keyspace_foresee(n->keyspace, n->recovery->ahead_read, n->recovery->ahead_bytes);
     return err;
 }
 
@@ -203,7 +212,7 @@ static enum err recover_ahead(struct node *n, struct bytes record)
 {
     struct reader r;
     reader_init(&r, record);
-    n->ahead_bytes = reader_u64(&r);
+    n->recovery->ahead_bytes = reader_u64(&r);
     return reader_end(&r);
 }
 
@@ -246,12 +255,10 @@ enum err node_recover(void *node, uint8_t kind, struct bytes record)
 
 static enum err take_identity(struct node *n)
 {
-    if (n->identity_recovered) return ERR_OK;
+    if (n->recovery->has_identity) return ERR_OK;
     /* A journal that holds entries but does not say whose it is was not written by this program. */
     if (replicas_count(n->replicas) > 1) return ERR_CORRUPT;
-    enum err err = replicas_intern(n->replicas, &n->replica_offered, &n->own);
-    if (err == ERR_OK) keyspace_set_own(n->keyspace, n->own);
-    return err;
+    return rotation_take_new_id(n);
 }
 
 /* Own entries come without a gap, or a seq would be given twice; and there is always a next one. */
@@ -259,7 +266,7 @@ static enum err check_own(const struct node *n)
 {
     const struct known *own = replicas_known(n->replicas, n->own);
     const struct trail *trail = replicas_trail(n->replicas, n->own);
-    if (n->own_recovered > own->known && !n->salvage.is_damaged) return ERR_CORRUPT;
+    if (n->recovery->own_to > own->known && !salvage_is_damaged(n)) return ERR_CORRUPT;
     if (own->unclaimed > own->known || own->known > OWN_SEQ_MAX) return ERR_CORRUPT;
     return trail->count > 0 && trail->boots[trail->count - 1].start > own->known ? ERR_CORRUPT : ERR_OK;
 }
@@ -278,35 +285,34 @@ static enum err settle_recovered(struct node *n)
         trail_keep(replicas_trail(n->replicas, i), replicas_trail(n->replicas, i)->firm,
                    replicas_trail(n->replicas, i)->pledged);
     }
-    n->own_seq = n->append_seq = replicas_known(n->replicas, n->own)->known;
+    n->own_seq = n->boot_start = replicas_known(n->replicas, n->own)->known;
     keyspace_set_own(n->keyspace, n->own); /* with what is known of it by now */
     keyspace_foresee(n->keyspace, 0, 0);   /* from now on nobody knows */
-    fork_own_trail(n);
+    history_start(n);
     fork_restored(n);
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq)
-{
-    n->restored = replicas_find(n->replicas, replica);
-    n->restored_to = seq;
-}
-
-void node_was_copied(struct node *n)
-{
-    n->is_copy = true;
-}
-
 enum err identity_finish_recovery(struct node *n)
 {
-    const bool may_be_outdated = n->is_copy || n->restored == n->own || n->salvage.is_damaged;
+    const bool may_be_outdated = rotation_is_copy(n) || salvage_is_damaged(n);
     if (may_be_outdated || n->outage.grace_ms == 0) outage_discard(n);
-    enum err err = salvage_finish(n);
-    if (err == ERR_OK) err = take_identity(n);
+    enum err err = salvage_is_damaged(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);
-    if (err == ERR_OK) checkpoint_finish_recovery(n);
-    n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->replica_offered);
+    if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_damaged(n));
     if (err == ERR_OK) err = rotation_start(n);
     if (err == ERR_OK) err = settle_recovered(n);
     return err;
 }
+
+void identity_announce(struct node *n)
+{
+    char id[33];
+    id128_hex(replicas_id(n->replicas, n->own), id);
+    node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
+    if (n->recovery->has_older_format) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_LATEST, "");
+    salvage_notice(n);
+    if (salvage_is_damaged(n)) snapshots_request_repair(n);
+}
+
+const struct node_part recovery_part = { .size = sizeof(struct recovery) };

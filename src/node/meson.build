@@ -9,6 +9,8 @@ node_sources = files(
   'records.c',
   'rotation.c',
   'routing.c',
+  'snapshots.c',
+  'staging.c',
   'stall.c',
   'view.c',
 )

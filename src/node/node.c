@@ -6,13 +6,22 @@
 #include "base/alloc.h"
 #include "base/invariant.h"
 #include "keyspace/replica.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/identity.h"
+#include "node/peers/orders.h"
+#include "node/peers/query.h"
 #include "node/peers/removal.h"
+#include "node/peers/roster.h"
+#include "node/peers/skew.h"
 #include "node/replication/finalize.h"
 #include "node/replication/fork.h"
-#include "node/replication/gossip.h"
+#include "node/replication/fresh.h"
+#include "node/replication/lock.h"
+#include "node/replication/merge_queue.h"
+#include "node/snapshots.h"
 
 #define TICK_MS 100u
+#define PAUSE_MS 1000u          /* a step this much later than a heartbeat shows that the process was paused */
 #define EXPIRIES_PER_STEP 4096u /* a few milliseconds; a million keys may expire in the same second */
 #define TIDY_TICK_MS 10u        /* while there is much to tidy: a node may forget as many counters as it makes */
 
@@ -34,25 +43,19 @@ static void take_options(struct node *n, const struct node_options *o)
 {
     memcpy(n->name, o->name, strlen(o->name));
     memcpy(n->cluster, o->cluster, strlen(o->cluster));
-    n->heartbeat_ms = o->heartbeat_ms;
-    n->barrier.timeout_ms = o->barrier_timeout_ms ? o->barrier_timeout_ms : BARRIER_TIMEOUT_MS_DEFAULT;
-    if (o->region) memcpy(n->readiness.own.region, o->region, strlen(o->region));
-    n->readiness.own.consistency = o->consistency;
-    n->readiness.own.has_consistency = true;
-    n->durability_sync = o->durability_sync;
-    n->is_diskless = o->is_diskless;
-    n->tidies = o->tidies;
+    const uint32_t barrier_timeout_ms = o->barrier_timeout_ms ? o->barrier_timeout_ms : BARRIER_TIMEOUT_MS_DEFAULT;
+    n->config = (struct node_config){ .heartbeat_ms = o->heartbeat_ms,
+                                      .barrier_timeout_ms = barrier_timeout_ms,
+                                      .barrier_period_ms = (barrier_timeout_ms + 4) / 5,
+                                      .durability_sync = o->durability_sync,
+                                      .is_diskless = o->is_diskless,
+                                      .tidies = o->tidies,
+                                      .relays = !o->no_relay };
     n->outage.grace_ms = o->grace_ms;
     n->retire.retention_ms = o->retention_ms;
-    n->initial_sync.serves_partial = o->serves_partial;
-    n->initial_sync.is_first_seed = o->seeds_count > 0 && strcmp(o->seeds[0], o->name) == 0;
-    n->keeps_id = o->keeps_id;
-    n->snapshot_bytes = o->snapshot_bytes ? o->snapshot_bytes : SNAPSHOT_BYTES_DEFAULT;
     n->nonce = o->nonce;
-    n->replica_offered = o->replica;
     n->stats = o->stats;
-    n->relay = (struct relay){ .wake_ms = UINT64_MAX, .options = o->no_relay ? 0 : OPTION_RELAY };
-    n->link_last = UINT64_MAX; /* the first is 1 */
+    n->wake.relay_ms = UINT64_MAX;
     random_init(&n->random, o->random_seed);
     uint32_t ask_wait_ms = o->heartbeat_ms < 500 ? o->heartbeat_ms : 500;
     n->members = (struct membership){ .peer_timeout_ms = o->peer_timeout_ms,
@@ -61,7 +64,17 @@ static void take_options(struct node *n, const struct node_options *o)
                                       .backoff_ms_max = o->backoff_ms_max,
                                       .forget_after_ms = o->forget_after_ms,
                                       .random = &n->random };
-    n->pause_ms_max = o->heartbeat_ms + 1000;
+}
+
+static enum err create_parts(struct node *n, const struct node_options *options)
+{
+#define X(name)                                                                                                        \
+    n->name = mem_alloc_zero(1, name##_part.size);                                                                     \
+    if (!n->name) return ERR_NOMEM;                                                                                    \
+    if (name##_part.init) name##_part.init(n, options);
+    NODE_PARTS(X)
+#undef X
+    return ERR_OK;
 }
 
 enum err node_new(const struct node_options *options, struct node **ret_node)
@@ -77,6 +90,7 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
                                          .replicas = n->replicas };
     if (err == ERR_OK) err = keyspace_new(&keyspace, &n->keyspace);
     if (err == ERR_OK) n->receipts = keyspace_receipts(n->keyspace);
+    if (err == ERR_OK) err = create_parts(n, options);
     for (uint32_t i = 0; err == ERR_OK && i < options->seeds_count; i++) {
         struct bytes seed = bytes_of_text(options->seeds[i]);
         if (!bytes_equal(seed, bytes_of_text(n->name))) err = membership_contact(&n->members, seed, CONTACT_SEED, 0);
@@ -92,25 +106,16 @@ enum err node_new(const struct node_options *options, struct node **ret_node)
 void node_free(struct node *n)
 {
     if (!n) return;
-    struct actions none = { 0 };
-    n->actions = &none;
-    for (uint32_t i = 0; i < n->links_count; i++) link_free(n->links[i]);
-    mem_free(n->links);
-    commits_release(n);
-    merge_queue_release(&n->merge_queue);
-    salvage_release(n);
+#define X(name)                                                                                                        \
+    if (n->name && name##_part.release) name##_part.release(n);                                                        \
+    mem_free(n->name);
+    NODE_PARTS(X)
+#undef X
     tidy_release(&n->tidy);
     retire_release(&n->retire);
-    incoming_release(&n->incoming);
-    mem_free(n->orders.items);
-    acks_release(&n->acks);
-    buffer_release(&n->scripts.waiters);
-    queries_release(&n->queries);
     buffer_release(&n->confirmations.waiters);
     sweeper_release(&n->sweeper);
-    fresh_clear(&n->fresh);
-    for (uint32_t i = 0; i < n->syncs_count; i++) recent_release(&n->syncs[i].recent);
-    mem_free(n->syncs);
+    sync_release_all(n);
     membership_release(&n->members);
     keyspace_free(n->keyspace);
     replicas_free(n->replicas);
@@ -127,9 +132,9 @@ const struct replicas *node_replicas(const struct node *n)
     return n->replicas;
 }
 
-static void begin_append(struct node *n)
+static void begin_append(struct node *n, enum commit_demand demand)
 {
-    struct commit *next = commit_prepare(n);
+    struct commit *next = commit_prepare(n, demand);
     if (!next) return;
     if (!n->failed) tidy_commit_taken(n, next);
     if (!n->failed) commit_emit(n, next);
@@ -145,21 +150,14 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
     keyspace_end_recovery(n->keyspace);
     n->view_version++; /* it may have become another replica */
     n->now_ms = n->started_ms = now_ms;
-    n->wall_ms = n->skew.judged_ms = wall_ms;
+    n->wall_ms = n->clock_ms = wall_ms;
     while (keyspace_end_due(n->keyspace, UINT32_MAX)) continue;
-    n->gossip_at_ms = now_ms + random_jitter(&n->random, GOSSIP_MS, GOSSIP_JITTER_PERCENT);
+    chase_plan_round(n);
     n->actions = actions;
     membership_forgive(&n->members, now_ms);
-    char id[33];
-    id128_hex(replicas_id(n->replicas, n->own), id);
-    node_notice(n, NOTICE_STARTED, n->name, keyspace_count(n->keyspace), id);
-    if (n->has_older_format) node_notice(n, NOTICE_FORMAT_UPGRADED, n->name, FORMAT_LATEST, "");
-    salvage_notice(n);
-    n->salvage.is_unrepaired = n->salvage.is_damaged;
+    identity_announce(n);
     corrector_start(n);
-    /* The boot is on disk before a seq is given under its nonce. */
-    n->commits.gate = 1;
-    begin_append(n);
+    begin_append(n, COMMIT_NOW);
     initial_sync_start(n);
     catch_up_start(n);
     keyspace_set_catching_up(n->keyspace, !membership_is_alone(&n->members));
@@ -173,41 +171,11 @@ enum err node_start(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct ac
 static void notice_pause(struct node *n, uint64_t now_ms)
 {
     uint64_t gap_ms = now_ms - n->now_ms;
-    if (gap_ms <= n->pause_ms_max) return;
-    n->started_ms += gap_ms;    /* nor has anybody turned up meanwhile (finalize.h) */
-    n->skew.jumped_ms = now_ms; /* and what lies in the sockets tells an old time */
-    membership_forgive(&n->members, now_ms);
-    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = now_ms;
+    if (gap_ms <= n->config.heartbeat_ms + PAUSE_MS) return;
+    n->started_ms += gap_ms; /* nor has anybody turned up meanwhile (finalize.h) */
+    skew_paused(n, now_ms);
+    roster_forgive(n, now_ms);
     node_notice(n, NOTICE_PAUSED, n->name, gap_ms, "");
-}
-
-static void take_seed(struct node *n, const char *address, bool from_discovery, bool from_dns)
-{
-    struct bytes seed = bytes_of_text(address);
-    if (!address_is_valid(seed) || bytes_equal(seed, bytes_of_text(n->name)) || n->stopping) return;
-    uint32_t member = membership_find(&n->members, seed);
-    /* Discovery repeats itself; who is known is dialled at the pace of the waits. */
-    if (from_discovery && member != MEMBER_NOBODY && n->members.members[member].met) return; /* met: since it left */
-    enum err err =
-        from_dns ? membership_resolved(&n->members, seed, n->now_ms) : membership_invite(&n->members, seed, n->now_ms);
-    if (err == ERR_NOMEM) n->failed = true;
-}
-
-static void take_link_event(struct node *n, const struct event *event)
-{
-    link_id id = event->as.link.link;
-    if (event->kind == EVENT_LINK_UP) {
-        link_up(n, id, event->as.link.address);
-        return;
-    }
-    struct peer_link *l = link_find(n, id);
-    if (!l) return;
-    if (event->kind == EVENT_LINK_BYTES) link_bytes(n, l, event->as.link.bytes);
-    if (event->kind == EVENT_LINK_DOWN) link_down(n, l, event->as.link.reason, event->as.link.failure);
-    if (event->kind == EVENT_LINK_SENT) {
-        REQUIRE(event->as.link.sent <= l->outstanding);
-        l->outstanding -= event->as.link.sent;
-    }
 }
 
 static void take_written(struct node *n, uint64_t append)
@@ -216,13 +184,19 @@ static void take_written(struct node *n, uint64_t append)
     merge_queue_step(n);
 }
 
+static void finish_sync(struct node *n)
+{
+    sync_confirm_durable(n);
+    snapshots_begin_if_settled(n);
+}
+
 static void resume_merging(struct node *n)
 {
     const uint64_t settled = commits_settled(&n->commits);
     merge_queue_step(n);
     if (commits_settled(&n->commits) == settled) return;
-    commit_finish_sync(n);
-    n->pump_at_ms = 0;
+    finish_sync(n);
+    n->wake.pump_ms = 0;
 }
 
 static void take_synced(struct node *n, uint64_t append)
@@ -230,9 +204,9 @@ static void take_synced(struct node *n, uint64_t append)
     take_written(n, append);
     while (commit_next_synced(n, append)) continue;
     merge_queue_step(n);
-    fork_pledged(n, append);
+    history_synced(n, append);
     tidy_synced(n);
-    commit_finish_sync(n);
+    finish_sync(n);
 }
 
 static void take_event(struct node *n, const struct event *event)
@@ -248,22 +222,23 @@ static void take_event(struct node *n, const struct event *event)
         take_synced(n, event->as.done.append);
         break;
     case EVENT_JOURNAL:
-        commit_journal(n, event);
+        commit_set_journal_full(n, event->as.journal.full);
+        snapshots_journal_size(n, event->as.journal.bytes, event->as.journal.snapshot_bytes);
         break;
     case EVENT_ROTATED:
-        commit_rotated(n, event->as.rotated.segment);
+        snapshots_rotated(n, event->as.rotated.segment);
         break;
     case EVENT_SNAPSHOT:
-        commit_snapshot_ended(n, event->as.snapshot.result);
+        snapshots_ended(n, event->as.snapshot.result);
         break;
     case EVENT_LINK_UP:
     case EVENT_LINK_BYTES:
     case EVENT_LINK_SENT:
     case EVENT_LINK_DOWN:
-        take_link_event(n, event);
+        peering_take(n, event);
         break;
     case EVENT_SEED:
-        take_seed(n, event->as.seed.address, event->as.seed.from_discovery, event->as.seed.from_dns);
+        roster_take_seed(n, event->as.seed.address, event->as.seed.from_discovery, event->as.seed.from_dns);
         break;
     case EVENT_ORDER:
         orders_take(n, event);
@@ -280,59 +255,6 @@ static void take_event(struct node *n, const struct event *event)
     }
 }
 
-/* Ready once it holds all that the peers it met had, or after ten seconds without any. */
-static void judge_readiness(struct node *n)
-{
-    bool alone = membership_is_alone(&n->members);
-    bool met = false;
-    for (uint32_t i = 0; i < n->links_count; i++) met |= n->links[i]->digest.heard_whole;
-    if (!n->caught_up && n->commits.synced >= 1 && met && !gossip_is_behind(n) && !resync_is_pending(n)) {
-        n->caught_up = true;
-        node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
-    }
-    bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS;
-    if (n->ready || n->commits.synced < 1 || !(alone || n->caught_up || waited)) return;
-    n->ready = true;
-    n->view_version++;
-}
-
-/* A peer that has heard a HELLO of this node is told last whether it comes back. */
-static void say_goodbye(struct node *n, struct peer_link *l)
-{
-    bool is_known = l->stage == LINK_TALKING || (l->stage == LINK_OPENING && l->dialled);
-    struct buffer body = { 0 };
-    if (n->orders.leave == LEAVE_AGREED) leave_write(&body, n->orders.epoch);
-    if (n->orders.leave == LEAVE_AGREED && is_known)
-        node_send_body(n, l, FRAME_LEAVE, &body);
-    else if (l->stage == LINK_TALKING)
-        node_send_body(n, l, FRAME_GOODBYE, &body);
-    buffer_release(&body);
-    link_close(n, l, "this node is stopping");
-}
-
-/* The peers have all that was written here, or have had a second for it; then goodbye. */
-static void judge_stop(struct node *n)
-{
-    if (!n->stopping || n->stopped) return;
-    bool durable = commits_settled(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
-    bool sent = true;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->stage == LINK_TALKING && (l->cursor < n->own_seq || l->outstanding > 0)) sent = false;
-    }
-    if (!durable || (!sent && n->now_ms < n->stop_by_ms)) return;
-    n->stopped = true;
-    n->acks.due = true;
-    acks_judge(n);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (link_is_tunnel(n->links[i])) say_goodbye(n, n->links[i]);
-    }
-    tunnels_flush(n); /* while their carriers are open */
-    for (uint32_t i = 0; i < n->links_count; i++) say_goodbye(n, n->links[i]);
-    orders_end(n);
-    node_act(n, ACTION_STOPPED);
-}
-
 static void pump_link(struct node *n, struct peer_link *l)
 {
     outage_send(n, l);
@@ -340,7 +262,7 @@ static void pump_link(struct node *n, struct peer_link *l)
     sharing_send(n, l);
     if (receipt_sync_send(n, l)) lanes_pump(n, l);
     uint64_t at_ms = lanes_wake_at_ms(n, l);
-    if (at_ms < n->pump_at_ms) n->pump_at_ms = at_ms;
+    if (at_ms < n->wake.pump_ms) n->wake.pump_ms = at_ms;
 }
 
 /* What came on one link makes work on that link alone, until the time for another has come: to look through hundreds
@@ -350,33 +272,33 @@ static void pump_links(struct node *n, const struct event *event)
     bool on_link = event->kind == EVENT_LINK_BYTES || event->kind == EVENT_LINK_SENT;
     /* What has only begun its way to the disk may not leave yet. */
     bool on_none = event->kind == EVENT_DIRTY || event->kind == EVENT_WRITTEN || event->kind == EVENT_JOURNAL;
-    if ((on_link || on_none) && n->now_ms < n->pump_at_ms) {
+    if ((on_link || on_none) && n->now_ms < n->wake.pump_ms) {
         struct peer_link *l = on_link ? link_find(n, event->as.link.link) : NULL;
         if (l) pump_link(n, l);
         return;
     }
-    n->pump_at_ms = UINT64_MAX;
+    n->wake.pump_ms = UINT64_MAX;
     uint64_t sent = UINT64_MAX;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         pump_link(n, l);
         if (l->stage == LINK_TALKING && l->cursor < sent) sent = l->cursor;
     }
-    fresh_trim(&n->fresh, sent);
+    fresh_trim(n->fresh, sent);
 }
 
 /* When time alone makes work again: the next heartbeat, or sooner while something is under way that may take too long.
  */
 static uint64_t next_tick_ms(const struct node *n)
 {
-    uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->heartbeat_ms;
+    uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->config.heartbeat_ms;
     if (n->tidy.hurries || n->retire.is_scanning) return n->now_ms + TIDY_TICK_MS;
-    if (n->scripts.waiters.len > 0 || n->queries.first || n->outage.is_hurried) return soon;
-    if (!n->ready || initial_sync_blocks(n) || n->stopping || n->orders.count > 0 || n->tidy.more) return soon;
+    if (sharing_deadline_ms(n) != UINT64_MAX || queries_are_open(n) || n->outage.is_hurried) return soon;
+    if (!n->ready || initial_sync_blocks(n) || n->stopping || orders_are_pending(n) || n->tidy.more) return soon;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (!link_is_present(n, l) || l->members_told != n->members.told_as) return soon;
-        if (l->ping_ms + n->heartbeat_ms < at) at = l->ping_ms + n->heartbeat_ms;
+        if (l->ping_ms + n->config.heartbeat_ms < at) at = l->ping_ms + n->config.heartbeat_ms;
     }
     return at > soon ? at : soon;
 }
@@ -386,44 +308,33 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) roster_tick(n);
     if (timed) removal_step(n);
     if (timed || !n->ready) skew_judge(n);
-    if (timed) commit_tick(n);
+    if (timed) snapshots_tick(n);
     if (timed) outage_step(n);
     if (timed) tidy_step(n);
     if (timed) retire_step(n);
-    if (n->now_ms >= n->gossip_at_ms) {
-        n->gossip_at_ms = n->now_ms + random_jitter(&n->random, GOSSIP_MS, GOSSIP_JITTER_PERCENT);
-        gossip_round(n);
-    }
-    if (timed || n->members.told_as != n->told_as_seen) {
-        n->told_as_seen = n->members.told_as;
-        for (uint32_t i = 0; i < n->links_count; i++) roster_tell_changes(n, n->links[i]);
-        n->tick_at_ms = next_tick_ms(n);
-    }
+    chase_step(n);
+    if (roster_tell_changes(n, timed)) n->wake.tick_ms = next_tick_ms(n);
     finalize_step(n);
-    fork_step(n);
+    const enum commit_demand demand = fork_step(n);
     if (n->resync.is_requested) reconcile_step(n);
     initial_sync_step(n, timed);
     corrector_step(n);
     sweeper_step(n);
-    begin_append(n);
-    if (n->orders.count > 0) orders_judge(n);
-    if (!n->caught_up || !n->ready) judge_readiness(n);
+    begin_append(n, demand);
+    orders_judge(n);
     readiness_step(n, timed);
-    n->acks.due |= timed;
+    n->wake.acks |= timed;
     acks_judge(n);
     sharing_step(n);
-    if (n->queries.first) queries_step(n);
-    barrier_step(n, timed);
+    queries_step(n);
+    barrier_step(n, timed, catch_up_state(n) == CATCH_UP_BLOCKING);
     confirmation_step(n);
     catch_up_step(n);
     lock_step(n);
     pump_links(n, event);
-    if (n->relay.tunnels > 0) tunnels_flush(n);
-    judge_stop(n);
-    if (timed || n->members.version != n->member_wake_version) {
-        n->member_wake_version = n->members.version;
-        n->member_wake_ms = membership_wake_at_ms(&n->members, n->now_ms);
-    }
+    tunnels_flush(n);
+    orders_finish_stop(n);
+    roster_plan_wake(n, timed);
 }
 
 enum err node_step(struct node *n, const struct event *event, struct actions *actions)
@@ -437,43 +348,39 @@ enum err node_step(struct node *n, const struct event *event, struct actions *ac
     n->now_us = event->now_us;
     readiness_detect_stall(n);
     catch_up_detect_stall(n);
-    if (n->merge_queue.unmerged) resume_merging(n);
+    if (n->commits.merged < n->commits.written) resume_merging(n);
     take_event(n, event);
-    const bool has_lost_tunnel = n->now_ms >= n->relay.wake_ms && peering_step(n);
+    const bool has_lost_tunnel = n->now_ms >= n->wake.relay_ms && peering_step(n);
     /* Members and links are looked after by time, not with each commit and each frame. */
     bool timed = event->kind == EVENT_TICK || event->kind == EVENT_LINK_DOWN || event->kind == EVENT_SEED ||
-                 event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->tick_at_ms ||
+                 event->kind == EVENT_ORDER || event->kind == EVENT_STOP || n->now_ms >= n->wake.tick_ms ||
                  has_lost_tunnel;
-    if (timed || n->has_due_keys) n->has_due_keys = keyspace_end_due(n->keyspace, EXPIRIES_PER_STEP);
+    if (timed || n->wake.has_due_keys) n->wake.has_due_keys = keyspace_end_due(n->keyspace, EXPIRIES_PER_STEP);
     if (!n->failed) follow_up(n, event, timed);
     if (!n->failed) CHECK_INVARIANTS(node_check(n));
     n->actions = NULL;
     return n->failed ? ERR_NOMEM : ERR_OK;
 }
 
-uint64_t node_wake_at_ms(const struct node *n)
+static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 {
-    const bool has_work = n->has_due_keys || n->resync.run.can_continue || n->merge_queue.merging_to > 0;
-    uint64_t wake = has_work ? n->now_ms : n->tick_at_ms;
-    /* A node that stops dials and judges nobody any more. */
-    if (n->member_wake_ms < wake && !n->stopping) wake = n->member_wake_ms;
-    if (n->gossip_at_ms < wake) wake = n->gossip_at_ms;
-    if (corrector_wake_at_ms(n) < wake) wake = corrector_wake_at_ms(n);
-    if (sweeper_wake_at_ms(n) < wake) wake = sweeper_wake_at_ms(n);
-    if (n->confirmations.polled > 0 && n->now_ms + FULL_POLL_RETRY_MS < wake) wake = n->now_ms + FULL_POLL_RETRY_MS;
-    if (n->pump_at_ms < wake) wake = n->pump_at_ms;
-    if (n->relay.wake_ms < wake) wake = n->relay.wake_ms;
-    if (n->acks.count > 0 && n->acks.wake_ms < wake) wake = n->acks.wake_ms;
-    if (barrier_wake_at_ms(&n->barrier, n->now_ms) < wake) wake = barrier_wake_at_ms(&n->barrier, n->now_ms);
-    if (n->scripts.waiters.len > 0 && sharing_deadline_ms(n) < wake) wake = sharing_deadline_ms(n);
-    if ((n->lock.is_timed || catch_up_is_timed(&n->catch_up)) && n->now_ms + barrier_period_ms(&n->barrier) < wake)
-        wake = n->now_ms + barrier_period_ms(&n->barrier);
-    return wake < n->now_ms ? n->now_ms : wake;
+    return a_ms < b_ms ? a_ms : b_ms;
 }
 
-bool node_awaits_snapshot(const struct node *n)
+uint64_t node_wake_at_ms(const struct node *n)
 {
-    return n->splits_due || n->salvage.is_unrepaired;
+    if (n->wake.has_due_keys || n->resync.run.can_continue || merge_queue_is_merging(n)) return n->now_ms;
+    uint64_t wake = earlier(n->wake.tick_ms, earlier(n->wake.pump_ms, n->wake.relay_ms));
+    if (!n->stopping) wake = earlier(wake, n->wake.members_ms); /* else it dials and judges nobody any more */
+    wake = earlier(wake, n->wake.gossip_ms);
+    wake = earlier(wake, corrector_wake_at_ms(n));
+    wake = earlier(wake, sweeper_wake_at_ms(n));
+    if (n->confirmations.polled > 0) wake = earlier(wake, n->now_ms + FULL_POLL_RETRY_MS);
+    wake = earlier(wake, acks_wake_at_ms(n));
+    wake = earlier(wake, barrier_wake_at_ms(n));
+    wake = earlier(wake, sharing_deadline_ms(n));
+    if (lock_is_timed(n) || catch_up_is_timed(n)) wake = earlier(wake, n->now_ms + n->config.barrier_period_ms);
+    return wake < n->now_ms ? n->now_ms : wake;
 }
 
 uint64_t node_view_version(const struct node *n)

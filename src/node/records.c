@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/records.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/journal.h"
+#include "node/peers/format.h"
 
 static void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record)
 {
@@ -20,7 +21,7 @@ static struct digest_item floor_item_of(const struct node *n, uint32_t replica)
                                  .nonce = known_is_partial(known),
                                  .durable = known->complete,
                                  .pledged = known->is_tracked ? COMPLETE_TRACKED : COMPLETE_UNTRACKED,
-                                 .firm = n->initial_sync.is_unfinished };
+                                 .firm = initial_sync_is_unfinished(n) };
 }
 
 struct record records_floors(struct node *n)
@@ -29,10 +30,9 @@ struct record records_floors(struct node *n)
     struct record record;
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct digest_item item = floor_item_of(n, i);
-        const bool carries_marker = n->initial_sync.marker_due && i != n->own; /* one item is enough */
+        const bool carries_marker = i != n->own && initial_sync_take_marker(n); /* one item is enough */
         if (item.print > 0 || item.durable > 0 || item.pledged == COMPLETE_TRACKED || carries_marker)
             digest_put(&out, &item);
-        if (carries_marker) n->initial_sync.marker_due = false;
     }
     n->tidy.floors_due = false;
     record_from(n, RECORD_VECTOR, &out, &record);
@@ -57,7 +57,7 @@ static void write_boot(const struct node *n, struct buffer *out)
 {
     buffer_id(out, replicas_id(n->replicas, n->own));
     buffer_u64(out, n->nonce);
-    buffer_u64(out, n->append_seq);
+    buffer_u64(out, n->commits.seq_before);
 }
 
 static void write_members(const struct node *n, struct buffer *out)
@@ -70,9 +70,8 @@ static void write_members(const struct node *n, struct buffer *out)
         member_put(out, &item);
     }
     /* Under its own name: as which it is a member. */
-    const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->orders.epoch,
-                                      false };
-    if (n->orders.epoch > 0) member_put(out, &self);
+    const struct member_item self = { bytes_of_text(n->name), *replicas_id(n->replicas, n->own), n->epoch, false };
+    if (n->epoch > 0) member_put(out, &self);
 }
 
 static void write_vector(const struct node *n, struct buffer *out)
@@ -102,13 +101,9 @@ static void write_trails(const struct node *n, struct buffer *out)
 struct record records_trail(struct node *n)
 {
     const struct trail_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
-    const struct replica_sync *sync = &n->syncs[n->own];
-    struct trail trail = *replicas_trail(n->replicas, n->own);
+    const struct trail trail = history_own_with_vote(n); /* or it would undo a vote earlier in the journal */
     struct buffer out = { 0 };
     struct record record;
-    /* It must not take back what stands before it in the journal, and is not synced yet. */
-    trail_set_pledged(&trail, sync->pledge_due);
-    trail_set_firm(&trail, sync->firm_due);
     trail_put(&out, &item, &trail);
     record_from(n, RECORD_TRAILS, &out, &record);
     return record;
@@ -119,15 +114,7 @@ struct record records_pledges(struct node *n, uint64_t append)
 {
     struct buffer out = { 0 };
     struct record record;
-    for (uint32_t i = 1; i < n->syncs_count; i++) {
-        struct replica_sync *sync = &n->syncs[i];
-        if ((sync->pledge_due == 0 && sync->firm_due == 0) || sync->pledge_append != 0) continue;
-        sync->pledge_append = append;
-        buffer_id(&out, replicas_id(n->replicas, i));
-        buffer_u64(&out, sync->pledge_due);
-        buffer_u64(&out, sync->firm_due);
-    }
-    n->pledges_due = false;
+    history_write_votes(n, append, &out);
     record_from(n, RECORD_PLEDGES, &out, &record);
     return record;
 }

@@ -4,10 +4,50 @@
 #include "base/force.h"
 #include "base/little_endian.h"
 #include "keyspace/replica.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+
+struct rotation {
+    struct id128 offered; /* random: the node's next ID is made from it */
+    struct restore_point restored;
+    bool keeps_id, is_copy;
+};
+
+static void init(struct node *n, const struct node_options *options)
+{
+    *n->rotation = (struct rotation){ .offered = options->replica, .keeps_id = options->keeps_id };
+}
+
+void node_was_restored(struct node *n, const struct id128 *replica, uint64_t seq)
+{
+    n->rotation->restored.replica = replicas_find(n->replicas, replica);
+    n->rotation->restored.seq = seq;
+}
+
+void node_was_copied(struct node *n)
+{
+    n->rotation->is_copy = true;
+}
+
+struct restore_point rotation_restore_point(const struct node *n)
+{
+    return n->rotation->restored;
+}
+
+bool rotation_is_copy(const struct node *n)
+{
+    return n->rotation->is_copy || n->rotation->restored.replica == n->own;
+}
+
+enum err rotation_take_new_id(struct node *n)
+{
+    if (replicas_find(n->replicas, &n->rotation->offered) != REPLICA_NONE) return ERR_INVALID;
+    const enum err err = replicas_intern(n->replicas, &n->rotation->offered, &n->own);
+    if (err == ERR_OK) keyspace_set_own(n->keyspace, n->own);
+    return err;
+}
 
 static uint64_t last_seq(const struct node *n, uint32_t replica)
 {
@@ -63,16 +103,16 @@ static bool is_due(const struct node *n)
 static bool is_lone_copy(const struct node *n)
 {
     if (n->outage.grace_ms == 0 || n->has_new_id || membership_has_members(&n->members)) return false;
-    return n->restored == n->own ? membership_is_alone(&n->members) : n->is_copy;
+    return n->rotation->restored.replica == n->own ? membership_is_alone(&n->members) : n->rotation->is_copy;
 }
 
 static enum err rotate(struct node *n)
 {
     const uint32_t former = n->own;
     /* A cluster member's backup must not drain its old counts: the original may have drained them since. */
-    const bool is_backup =
-        former == n->restored && last_seq(n, former) == n->restored_to && n->members.members_count > 0;
-    const struct id128 id = is_backup ? n->replica_offered : successor_id(n, former, n->replica_offered);
+    const bool is_backup = former == n->rotation->restored.replica &&
+                           last_seq(n, former) == n->rotation->restored.seq && n->members.members_count > 0;
+    const struct id128 id = is_backup ? n->rotation->offered : successor_id(n, former, n->rotation->offered);
     const enum err err = replicas_intern(n->replicas, &id, &n->own);
     if (err != ERR_OK) return err;
     trail_cut(replicas_trail(n->replicas, former), last_seq(n, former));
@@ -82,7 +122,8 @@ static enum err rotate(struct node *n)
 
 enum err rotation_start(struct node *n)
 {
-    const enum err err = !n->keeps_id && (is_due(n) || is_lone_copy(n)) ? rotate(n) : ERR_OK;
+    n->has_new_id = id128_equal(replicas_id(n->replicas, n->own), &n->rotation->offered);
+    const enum err err = !n->rotation->keeps_id && (is_due(n) || is_lone_copy(n)) ? rotate(n) : ERR_OK;
     keyspace_set_own(n->keyspace, n->own);
     for (uint32_t replica = n->own; replica != REPLICA_NONE;) replica = mark_predecessor(n, replica);
     return err;
@@ -91,7 +132,7 @@ enum err rotation_start(struct node *n)
 enum err rotation_switch(struct node *n)
 {
     const uint32_t former = n->own;
-    little_endian_store(n->replica_offered.bytes, random_u64(&n->random), sizeof(uint64_t));
+    little_endian_store(n->rotation->offered.bytes, random_u64(&n->random), sizeof(uint64_t));
     enum err err = rotate(n);
     /* No entry lies above that sequence number, so this only makes the keyspace treat them as another replica's. */
     if (err == ERR_OK) err = keyspace_split(n->keyspace, former, n->own_seq, n->own);
@@ -100,3 +141,5 @@ enum err rotation_switch(struct node *n)
     mark_predecessor(n, n->own);
     return ERR_OK;
 }
+
+const struct node_part rotation_part = { .size = sizeof(struct rotation), .init = init };

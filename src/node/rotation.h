@@ -19,7 +19,19 @@
 /* Provisional incarnations per replica id. With n of them, a peer catches up on (n+1)(n+2)/2 versions of a counter. */
 #define ROTATION_PROVISIONAL_MAX 8u
 
+/* The arguments of node_was_restored; REPLICA_NONE if the data directory is no backup. */
+struct restore_point {
+    uint32_t replica;
+    uint64_t seq;
+};
+
 struct node;
+
+struct restore_point rotation_restore_point(const struct node *n);
+/* Whether the data directory is known to be a copy or a backup, so that the original may have written more. */
+bool rotation_is_copy(const struct node *n);
+/* For a node without a usable ID. ERR_INVALID if the random ID is already in use; else as replicas_intern. */
+MUST_USE enum err rotation_take_new_id(struct node *n);
 
 /* Call after recovery, before the new incarnation begins. Changes n->own if a limit is reached, and marks the former
  * ids (replicas_former_to). Fails as replicas_intern does. */

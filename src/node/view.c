@@ -2,7 +2,8 @@
 #include "node/view.h"
 
 #include "base/alloc.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/skew.h"
 #include "node/rotation.h"
 #include "node/routing.h"
 
@@ -108,7 +109,7 @@ static void show_self(const struct node *n, struct view_member *shown)
     memcpy(shown->address, n->name, sizeof shown->address);
     shown->state = MEMBER_ALIVE;
     shown->is_self = shown->ever_heard = shown->has_report = true;
-    shown->status = n->readiness.own;
+    shown->status = n->status;
     shown->replica = *replicas_id(n->replicas, n->own);
 }
 
@@ -172,15 +173,13 @@ enum err node_view(const struct node *n, uint64_t now_ms, const struct view **re
     memcpy(v->node, n->name, sizeof v->node);
     memcpy(v->cluster, n->cluster, sizeof v->cluster);
     v->replica = *replicas_id(n->replicas, n->own);
-    v->ready = readiness_serves(n);
-    v->sync_state = n->initial_sync.state;
+    readiness_show(n, v);
+    v->sync_state = initial_sync_state(n);
     v->sync_percent = initial_sync_percent(n);
     v->stopping = n->stopping;
     v->forget_after_ms = n->members.forget_after_ms;
-    v->awaits_first_peer = n->readiness.awaits_first_peer;
-    v->is_refused = n->readiness.is_refused;
     v->clock_ahead_ms = skew_ahead_ms(n);
-    v->clock_is_off = n->skew.is_off;
+    v->clock_is_off = skew_status(n).is_off;
     show_self(n, &v->members[0]);
     for (uint32_t i = 0; i < n->members.members_count; i++)
         show_member(n, now_ms, &n->members.members[i], &v->members[i + 1]);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/gc/checkpoint.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/gc/horizon.h"
 
 #define TRANSFER_PAUSE_MS 3000u /* a transfer without a block for this long no longer counts as running */
 
@@ -134,7 +135,7 @@ void checkpoint_receive(struct node *n, struct peer_link *l, struct bytes body)
 void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32_t replica)
 {
     const struct known *known = replicas_known(n->replicas, replica);
-    if (!known->is_tracked && n->tidies) {
+    if (!known->is_tracked && n->config.tidies) {
         replicas_set_tracked(n->replicas, replica, true);
         n->tidy.floors_due = true;
     }
@@ -175,7 +176,7 @@ static bool is_untracked_and_agreed(const struct node *n, uint32_t replica)
 
 void checkpoint_round(struct node *n)
 {
-    if (!n->tidies || n->journal_full || n->stopping) return;
+    if (!n->config.tidies || n->journal_full || n->stopping) return;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         l->resync.is_checkpoint_due = true;
@@ -205,13 +206,13 @@ void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_it
     replicas_raise_complete(n->replicas, replica, item->durable);
 }
 
-void checkpoint_finish_recovery(struct node *n)
+void checkpoint_finish_recovery(struct node *n, bool is_damaged)
 {
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct known *known = replicas_known(n->replicas, i);
         /* Release 0.2.0 trusts a copy up to its horizon. */
         if (!n->resync.is_recorded && !known->is_tracked) replicas_raise_complete(n->replicas, i, known->floor);
-        if (n->salvage.is_damaged) replicas_reset_complete(n->replicas, i);
+        if (is_damaged) replicas_reset_complete(n->replicas, i);
         if (i == n->own) replicas_raise_complete(n->replicas, i, known->known);
         n->resync.is_unsaved |= !n->resync.is_recorded && known->complete > 0;
     }

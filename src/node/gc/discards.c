@@ -2,7 +2,7 @@
 #include "node/gc/discards.h"
 
 #include "crdt/name.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 void discards_put(const struct node *n, struct buffer *list, const struct counter_versions *counter)
 {
@@ -91,11 +91,4 @@ enum err discards_remove(struct node *n, struct bytes list)
         if (err != ERR_OK) return err;
     }
     return reader_end(&r);
-}
-
-void discards_apply(struct node *n, struct bytes list)
-{
-    buffer_bytes(&n->incoming.discards, list);
-    n->incoming.bytes += list.len;
-    node_fail(n, buffer_end(&n->incoming.discards));
 }

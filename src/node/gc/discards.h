@@ -18,8 +18,6 @@ void discards_put(const struct node *n, struct buffer *list, const struct counte
 bool discards_next(const struct node *n, struct reader *r, struct counter_versions *ret_counter);
 bool discards_are_valid(const struct node *n, struct bytes list);
 
-/* Journals a valid list with the next append; the versions are removed once that is written. */
-void discards_apply(struct node *n, struct bytes list);
 /* Removes the versions of a journaled list, and raises the GC horizons to them. Also used at recovery. */
 MUST_USE enum err discards_remove(struct node *n, struct bytes list);
 /* Reports the removals up to this append to the peers. */

@@ -3,7 +3,9 @@
 
 #include "base/alloc.h"
 #include "keyspace/gc/collect.h"
-#include "node/internal.h"
+#include "node/commit.h"
+#include "node/context.h"
+#include "node/snapshots.h"
 
 #define TIDY_MS 100u
 #define TIDY_CELLS 4096u    /* a few milliseconds */
@@ -149,7 +151,7 @@ static bool cut_note(struct node *n, uint64_t append)
     for (uint32_t i = 0; i < count; i++) cut->seen[i] = replicas_known(n->replicas, i)->known;
     cut->count = count;
     cut->append = append;
-    cut->at_ms = keyspace_oldest_clock_ms(n->keyspace, n->skew.judged_ms);
+    cut->at_ms = keyspace_oldest_clock_ms(n->keyspace, n->clock_ms);
     cut->is_due = false;
     return true;
 }
@@ -211,7 +213,8 @@ static void cut_begin(struct node *n)
     n->tidy.cut_at_ms = n->now_ms + (n->outage.is_hurried ? TIDY_MS : CUT_MS);
     own_spread(n);
     n->tidy.cut.is_due = true;
-    if (n->commits.count > 0 || keyspace_is_dirty(n->keyspace)) return; /* the next append makes it */
+    if (n->commits.synced < n->commits.appended || keyspace_is_dirty(n->keyspace))
+        return; /* the next append makes it */
     if (cut_note(n, 0)) cut_is_ready(n);
 }
 
@@ -248,12 +251,12 @@ void tidy_cut(struct node *n, struct peer_link *l, struct bytes body)
 
 void tidy_tell_options(struct node *n, struct peer_link *l)
 {
-    const uint64_t leaving = n->orders.leave != LEAVE_NONE ? OPTION_LEAVING : 0;
-    const uint64_t diskless = n->is_diskless ? OPTION_DISKLESS : 0;
-    const uint64_t scripts = n->scripts.cache ? OPTION_SCRIPTS : 0;
+    const uint64_t leaving = n->leave != LEAVE_NONE ? OPTION_LEAVING : 0;
+    const uint64_t diskless = n->config.is_diskless ? OPTION_DISKLESS : 0;
+    const uint64_t scripts = sharing_is_enabled(n) ? OPTION_SCRIPTS : 0;
     struct buffer options = { 0 };
-    options_put(&options,
-                OPTION_FORMAT_4 | n->relay.options | leaving | diskless | scripts | (n->tidies ? OPTION_TIDY : 0));
+    options_put(&options, OPTION_FORMAT_4 | (n->config.relays ? OPTION_RELAY : 0) | leaving | diskless | scripts |
+                              (n->config.tidies ? OPTION_TIDY : 0));
     node_send_body(n, l, FRAME_WANT, &options);
 }
 
@@ -301,7 +304,7 @@ bool tidy_find_spread(struct node *n, struct spread *spread)
 void tidy_step(struct node *n)
 {
     struct tidy *t = &n->tidy;
-    if (!n->tidies) return;
+    if (!n->config.tidies) return;
     cut_begin(n);
     if (n->now_ms < t->at_ms || n->splits_due || n->failed) return;
     if (!keyspace_is_untidy(n->keyspace) && t->excusal == n->outage.excusal) return;
@@ -314,9 +317,9 @@ void tidy_step(struct node *n)
     work.may_drop = tidy_find_spread(n, &work.spread) && n->commits.merged >= t->mended_append;
     /* A snapshot says up to where entries had gone when it began, and one that failed is tried again before the same
      * segment: what is in the journal before that must still be in the keyspace. */
-    if (n->commits.snapshot != SNAPSHOT_NONE || n->commits.snapshot_segment != 0) work.may_drop = false;
+    if (snapshots_has_boundary(n)) work.may_drop = false;
     /* Whatever may let more go; also that what resets saw was read again (fork.c). */
-    work.round = 31 * (2 * work.spread.settled + work.may_drop + 1) + n->steps_at_ms + work.spread.contact_ms;
+    work.round = 31 * (2 * work.spread.settled + work.may_drop + 1) + history_version(n) + work.spread.contact_ms;
     work.round = 31 * work.round + (work.spread.past_ms < t->until_ms ? work.spread.past_ms : t->until_ms);
     for (uint32_t i = 1; i < work.spread.count; i++)
         work.round = 31 * (31 * work.round + work.spread.stable[i]) + work.spread.floors[i];

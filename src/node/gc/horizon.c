@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/gc/horizon.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 
 static void horizon_put(const struct node *n, uint32_t replica, struct buffer *body)
 {
@@ -38,7 +38,7 @@ uint32_t horizon_note(struct node *n, struct peer_link *l, const struct id128 *i
     }
     enum err err = replicas_intern(n->replicas, id, &replica);
     if (err == ERR_OK) err = digest_note_floor(&l->digest, replica, floor);
-    n->acks.due = true; /* the peer may no longer be stale */
+    n->wake.acks = true; /* the peer may no longer be stale */
     if (err == ERR_NOMEM) n->failed = true;
     if (err != ERR_OK && err != ERR_NOMEM) link_broken(n, l, "GC horizon for an invalid replica");
     return err == ERR_OK && sync_of(n, replica) ? replica : REPLICA_NONE;

@@ -3,7 +3,11 @@
 
 #include "base/alloc.h"
 #include "base/little_endian.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/gc/horizon.h"
+#include "node/peers/format.h"
+#include "node/peers/heartbeat.h"
+#include "node/peers/skew.h"
 
 /* Covers the error in what heartbeats tell of the peers' clocks. */
 #define CONTACT_MARGIN_MS 2000u
@@ -45,10 +49,10 @@ static uint64_t latest_clock_ms(const struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (!l->tells_wall) continue;
-        const int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->skew.judged_ms;
+        const int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->clock_ms;
         if (ahead_ms > lead_ms && ahead_ms <= SKEW_MS_MAX) lead_ms = ahead_ms;
     }
-    return n->skew.judged_ms + (uint64_t)lead_ms + CONTACT_MARGIN_MS;
+    return n->clock_ms + (uint64_t)lead_ms + CONTACT_MARGIN_MS;
 }
 
 /* The limit undoes the effect of a clock that was far ahead. */
@@ -61,7 +65,7 @@ static void note_contact(struct absence *a, uint64_t clock_ms)
 static void end_absence(struct node *n, struct absence *a)
 {
     if (a->is_absent) {
-        n->members_changed = true;
+        staging_request(n, RECORD_MEMBERS);
         a->ended_append = n->commits.appended + 1;
     }
     n->outage.version += a->is_overdue;
@@ -94,10 +98,14 @@ static void track(struct node *n, struct member *m, uint64_t clock_ms)
     struct absence *a = &m->absence;
     if (!a->is_absent) note_contact(a, clock_ms);
     if (m->link != 0 && m->link != a->probation_link) return;
-    if (!a->is_absent) a->is_absent = n->members_changed = true;
+    if (!a->is_absent) staging_request(n, RECORD_MEMBERS);
+    a->is_absent = true;
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + remaining_grace_ms(n, a, clock_ms);
     const bool is_finalized = replicas_trail(n->replicas, n->own)->firm > n->boot_start;
-    if (!a->is_verified && (m->checked || is_finalized || n->has_new_id)) a->is_verified = n->members_changed = true;
+    if (!a->is_verified && (m->checked || is_finalized || n->has_new_id)) {
+        a->is_verified = true;
+        staging_request(n, RECORD_MEMBERS);
+    }
     if (a->is_overdue || n->now_ms < a->overdue_at_ms || !n->ready) return;
     a->is_overdue = true;
     n->outage.version++;
@@ -151,7 +159,7 @@ static void count_excusals(struct node *n)
 /* Leaves the member time to catch up before its clients stop waiting. */
 static uint64_t probation_ms(const struct node *n)
 {
-    const uint64_t ms = (uint64_t)(CATCH_UP_TIMEOUTS - 2) * n->barrier.timeout_ms;
+    const uint64_t ms = (uint64_t)(CATCH_UP_TIMEOUTS - 2) * n->config.barrier_timeout_ms;
     return ms < PROBATION_MS_MAX ? ms : PROBATION_MS_MAX;
 }
 
@@ -171,8 +179,8 @@ void outage_link_up(struct node *n, struct peer_link *l)
     if (n->outage.grace_ms == 0) return;
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + n->outage.grace_ms; /* it may replace a silent link */
     const bool has_crashed_early = a->brief_nonce != 0 && a->brief_nonce != l->nonce;
-    n->tick_at_ms = n->now_ms;
-    if (!has_crashed_early || n->now_ms < a->overdue_at_ms || !n->tidies) {
+    n->wake.tick_ms = n->now_ms;
+    if (!has_crashed_early || n->now_ms < a->overdue_at_ms || !n->config.tidies) {
         admit(n, l);
         return;
     }
@@ -201,7 +209,7 @@ static void track_progress(struct node *n, struct peer_link *l)
     n->outage.is_hurried |= n->now_ms < l->talking_ms + probation_ms(n);
     if (link->caught_up_ms == 0 && m->checked && m->confirmed >= link->awaited_seq && resync_peer_is_current(n, l))
         link->caught_up_ms = n->now_ms;
-    const uint64_t round_ms = n->heartbeat_ms > CUT_MS ? n->heartbeat_ms : CUT_MS;
+    const uint64_t round_ms = n->config.heartbeat_ms > CUT_MS ? n->config.heartbeat_ms : CUT_MS;
     if (link->caught_up_ms > 0 && l->heard_ms >= link->caught_up_ms + PROGRESS_ROUNDS * round_ms)
         m->absence.overdue_at_ms = 0;
 }
@@ -262,7 +270,7 @@ static void merge_report(struct node *n, struct member *m, uint64_t contact_ms)
     struct absence *a = &m->absence;
     if (contact_ms <= a->contact_ms) return;
     a->contact_ms = contact_ms;
-    n->members_changed |= a->is_absent;
+    if (a->is_absent) staging_request(n, RECORD_MEMBERS);
     n->outage.version += a->is_overdue;
 }
 

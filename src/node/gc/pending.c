@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The reconciliations that are pending, here or on a peer. reconcile.c carries them out. */
-#include "node/internal.h"
+#include "node/context.h"
 
 #define FUTILE_RESET_MS 32000u /* a difference after such a quiet time is a new one */
 

@@ -2,8 +2,8 @@
 #include "node/gc/reconcile.h"
 
 #include "base/force.h"
+#include "node/context.h"
 #include "node/gc/discards.h"
-#include "node/internal.h"
 #include "node/replication/fork.h"
 
 #define STEP_CELLS 4096u
@@ -75,9 +75,8 @@ static void run_end(struct node *n, struct peer_link *l)
 
 static void run_remove(struct node *n, struct bytes list)
 {
-    const uint64_t queued = n->incoming.bytes;
-    discards_apply(n, list);
-    if (n->incoming.bytes == queued) return;
+    if (list.len == 0) return;
+    staging_add_discards(n, list);
     n->resync.run.append = n->commits.appended + 1;
     for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->resync.is_peer_current = false;
 }
@@ -188,7 +187,7 @@ static bool names_own_entry(const struct node *n, struct bytes list)
 
 static void remove_retired(struct node *n, struct bytes retired)
 {
-    discards_apply(n, retired);
+    staging_add_discards(n, retired);
     n->resync.retiring_until_ms = n->now_ms + RETIRING_MS;
 }
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/gc/retire.h"
 
+#include "node/commit.h"
+#include "node/context.h"
 #include "node/gc/discards.h"
-#include "node/internal.h"
 #include "node/replication/finalize.h"
 
 #define SCAN_EVERY_MS 15000u
@@ -34,7 +35,7 @@ static bool update_owners(struct node *n)
     bool has_entries = false;
     for (uint32_t i = 1; i < count && !n->failed; i++) {
         const bool is_ownerless = i != n->own && !link_of_owner(n, i);
-        if (!is_ownerless || since_ms[i] == 0) since_ms[i] = is_ownerless ? n->skew.judged_ms : 0;
+        if (!is_ownerless || since_ms[i] == 0) since_ms[i] = is_ownerless ? n->clock_ms : 0;
         has_entries |= is_ownerless && replicas_known(n->replicas, i)->print != 0;
     }
     return has_entries;
@@ -44,7 +45,7 @@ static bool update_owners(struct node *n)
 static bool scan_begin(struct node *n)
 {
     struct retire *r = &n->retire;
-    const uint64_t wall_ms = n->skew.judged_ms;
+    const uint64_t wall_ms = n->clock_ms;
     struct spread spread;
     r->scan_at_ms = n->now_ms + random_jitter(&n->random, SCAN_EVERY_MS, GOSSIP_JITTER_PERCENT);
     if (!update_owners(n)) return false;
@@ -77,13 +78,13 @@ static bool is_backlogged(const struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->outstanding >= LINK_WINDOW_BYTES) return true;
     }
-    return n->commits.held_count > 0;
+    return commit_holds_split(n);
 }
 
 void retire_step(struct node *n)
 {
     struct retire *r = &n->retire;
-    if (r->retention_ms == 0 || !n->tidies || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
+    if (r->retention_ms == 0 || !n->config.tidies || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
     r->is_scanning = may_retire(n) && (r->is_scanning || scan_begin(n));
     if (!r->is_scanning || is_backlogged(n)) return;
     struct retired_batch batch = { .node = n };

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/ids/corrector.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/replication/salvage.h"
 
 #define ROUND_MS 250u
 #define ROUND_MS_PER_LINK 10u /* reports grow with the cluster */
@@ -17,7 +18,7 @@ void corrector_start(struct node *n)
     receipt_sync_locate(n);
     spinlock_take(&r->lock);
     /* Corruption may have destroyed the receipt of a correction, which must not be made again. */
-    if (n->salvage.is_damaged && r->logs_count > 0) receipts_raise_horizon(r, n->wall_ms);
+    if (salvage_is_damaged(n) && r->logs_count > 0) receipts_raise_horizon(r, n->wall_ms);
     spinlock_give(&r->lock);
 }
 

@@ -3,7 +3,7 @@
 
 #include "base/alloc.h"
 #include "keyspace/receipts/batch.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 #define UNJOURNALED_MAX 8192u /* fewer receipts of a peer wait for the append of their entries */
 

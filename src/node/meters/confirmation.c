@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/meters/confirmation.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/skew.h"
 
 #define TIMEOUT_MS 2000u
 #define NEW_NODE_MS 1900u
@@ -22,7 +23,7 @@ static void answer(struct node *n, uint64_t ticket, enum order_result result)
 static enum order_result judge_time(const struct node *n, uint64_t time_ms)
 {
     const int64_t own_ms = (int64_t)keyspace_clock_ms(n->keyspace);
-    if (keyspace_deadlines_refused(n->keyspace) && n->skew.until_ms == 0) return ORDER_RESULT_SKEWED;
+    if (keyspace_deadlines_refused(n->keyspace) && !skew_status(n).is_corrected) return ORDER_RESULT_SKEWED;
     int64_t earliest_ms = own_ms;
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/meters/full_poll.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 
 enum order_result full_poll_obstacle(const struct node *n)
 {

@@ -3,7 +3,8 @@
 
 #include "cluster/quorum.h"
 #include "keyspace/meter/sweep.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/skew.h"
 
 #define STEP_PAUSE_MS 4u
 #define FOLLOW_UP_MS 1000u
@@ -56,7 +57,7 @@ static struct meter_times choose_limits(const struct node *n)
 {
     struct meter_times retention = { 0 };
     bool knows_all = true;
-    lengthen(&retention, &n->readiness.own.usage);
+    lengthen(&retention, &n->status.usage);
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
         if (!member_counts(m)) continue;
@@ -73,7 +74,8 @@ static struct meter_times choose_limits(const struct node *n)
         if (l->wall_lead_ms + (int64_t)n->now_ms < clock_ms) clock_ms = l->wall_lead_ms + (int64_t)n->now_ms;
     }
     struct meter_times limits = floors_of_retention(&retention, clock_ms > 0 ? (uint64_t)clock_ms : 0);
-    const uint64_t steady_since_ms = n->skew.jumped_ms > n->started_ms ? n->skew.jumped_ms : n->started_ms;
+    const uint64_t jumped_ms = skew_status(n).jumped_ms;
+    const uint64_t steady_since_ms = jumped_ms > n->started_ms ? jumped_ms : n->started_ms;
     const bool trusts_clock = peers > 0 || n->now_ms >= steady_since_ms + STEADY_CLOCK_MS;
     if (!trusts_clock || !knows_all || !quorum_is_majority(&n->members, voters)) limits.ms[RESOLUTION_HOUR] = 0;
     if (!trusts_clock || full_poll_obstacle(n) != ORDER_RESULT_DONE || n->now_ms < n->sweeper.days_at_ms)
@@ -162,7 +164,7 @@ void sweeper_step(struct node *n)
     struct sweeper *s = &n->sweeper;
     if (n->now_ms < s->step_at_ms) return;
     s->step_at_ms = n->now_ms + (s->state == SWEEPER_SWEEPING ? STEP_PAUSE_MS : FULL_POLL_RETRY_MS);
-    if (n->stopping || !has_retention(&n->readiness.own.usage) || !keyspace_has_collections(n->keyspace)) return;
+    if (n->stopping || !has_retention(&n->status.usage) || !keyspace_has_collections(n->keyspace)) return;
     if (n->commits.synced < s->append) return;
     if (s->append > 0) {
         s->replica = n->own;

@@ -3,7 +3,8 @@
  * clock in it (message.h), so that nothing has to be agreed upon first. */
 #include "node/peers/heartbeat.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/skew.h"
 
 void heartbeat_send(struct node *n, struct peer_link *l)
 {
@@ -19,15 +20,8 @@ void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token)
         link_broken(n, l, "malformed heartbeat");
         return;
     }
-    if (beat_read(token, &beat) == ERR_OK && !skew_is_old(n, l)) {
-        const bool is_first = !l->tells_wall;
-        l->tells_wall = true;
-        l->wall_lead_ms = (int64_t)(beat.wall_s * 1000) - (int64_t)n->now_ms;
-        if (is_first) skew_judge(n); /* before the deadlines come that it knows of */
-    }
-    /* What came before it is to be confirmed as soon as it is on disk. */
-    uint32_t replica = link_replica(n, l);
-    if (replica != REPLICA_NONE && replica < n->syncs_count) l->confirm_to = n->syncs[replica].accepted;
+    if (beat_read(token, &beat) == ERR_OK) skew_peer_time(n, l, beat.wall_s * 1000);
+    sync_confirm_requested(n, l);
     if (node_may_answer(l)) node_send(n, l, frame_new(FRAME_PONG, token));
 }
 

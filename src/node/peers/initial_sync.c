@@ -1,36 +1,71 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/initial_sync.h"
 
-#include "node/internal.h"
-#include "node/replication/gossip.h"
+#include "node/context.h"
 
 #define CONNECT_WAIT_MS 750u  /* less than a client waits, so an unreachable peer causes no error */
 #define NO_PROGRESS_MS 60000u /* a peer scans its whole keyspace before it sends the first block */
 #define LOG_EVERY_MS 5000u
 
+struct initial_sync {
+    enum sync_state state;
+    atomic_bool is_loading; /* initial_sync_blocks, for other threads */
+    bool serves_partial;    /* the setting: clients never wait */
+    bool is_new;            /* it started without peers' data and has not met all peers yet: a sync may still begin */
+    bool needs_peer;        /* (6): it started empty, and has had no digest */
+    bool is_first_seed;     /* its list of peers starts with its own name */
+    bool is_unfinished;     /* the marker of (5) */
+    bool marker_due;        /* ... has changed and is not in the journal yet */
+    uint64_t connect_by_ms; /* first connection attempts are awaited until then */
+    uint64_t accepted;      /* sum over the incomplete replicas, to detect progress */
+    uint64_t began_ms, progress_ms, source_ms, logged_ms;
+};
+
 bool initial_sync_blocks(const struct node *n)
 {
-    const struct initial_sync *s = &n->initial_sync;
+    const struct initial_sync *s = n->initial_sync;
     return !s->serves_partial && (s->state == SYNC_CONNECTING || s->state == SYNC_LOADING);
 }
 
 const atomic_bool *node_loading_flag(const struct node *n)
 {
-    return &n->initial_sync.is_loading;
+    return &n->initial_sync->is_loading;
 }
 
 static void set_state(struct node *n, enum sync_state state)
 {
-    n->initial_sync.state = state;
-    atomic_store(&n->initial_sync.is_loading, initial_sync_blocks(n));
+    n->initial_sync->state = state;
+    atomic_store(&n->initial_sync->is_loading, initial_sync_blocks(n));
     n->view_version++;
 }
 
 static void set_marker(struct node *n, bool is_unfinished)
 {
-    struct initial_sync *s = &n->initial_sync;
+    struct initial_sync *s = n->initial_sync;
     if (s->is_unfinished != is_unfinished) s->marker_due = n->tidy.floors_due = true;
     s->is_unfinished = is_unfinished;
+}
+
+void initial_sync_recover(struct node *n, bool is_unfinished)
+{
+    n->initial_sync->is_unfinished = is_unfinished;
+}
+
+bool initial_sync_is_unfinished(const struct node *n)
+{
+    return n->initial_sync->is_unfinished;
+}
+
+bool initial_sync_take_marker(struct node *n)
+{
+    const bool was_due = n->initial_sync->marker_due;
+    n->initial_sync->marker_due = false;
+    return was_due;
+}
+
+enum sync_state initial_sync_state(const struct node *n)
+{
+    return n->initial_sync->state;
 }
 
 static uint64_t sequences_held(const struct node *n)
@@ -42,7 +77,7 @@ static uint64_t sequences_held(const struct node *n)
 
 void initial_sync_start(struct node *n)
 {
-    struct initial_sync *s = &n->initial_sync;
+    struct initial_sync *s = n->initial_sync;
     const uint64_t held = sequences_held(n);
     s->is_new = s->is_unfinished || held == replicas_known(n->replicas, n->own)->known;
     s->needs_peer = held == 0 && n->members.forget_after_ms > 0 && !s->serves_partial;
@@ -60,7 +95,7 @@ static bool is_wanted(const struct node *n, uint32_t replica)
 
 uint32_t initial_sync_percent(const struct node *n)
 {
-    if (n->initial_sync.state == SYNC_IDLE) return 100;
+    if (n->initial_sync->state == SYNC_IDLE) return 100;
     double held = 0, total = 0;
     for (uint32_t i = 1; i < n->syncs_count; i++) {
         if (!is_wanted(n, i)) continue;
@@ -74,7 +109,7 @@ uint32_t initial_sync_percent(const struct node *n)
 
 void initial_sync_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known)
 {
-    struct replica_sync *sync = n->initial_sync.is_new ? sync_of(n, replica) : NULL;
+    struct replica_sync *sync = n->initial_sync->is_new ? sync_of(n, replica) : NULL;
     if (!sync || sync->initial.is_final || known != sync->accepted) return;
     const bool is_owner = link_replica(n, l) == replica;
     if (!is_owner && (sync->initial.has_ended || sync->accepted < sync->initial.target || link_of_owner(n, replica)))
@@ -100,7 +135,7 @@ static struct missing find_missing(struct node *n)
         missing.below_target |= known < sync->initial.target;
         missing.accepted += sync->accepted;
         if (!missing.has_source)
-            missing.has_source = known < sync->accepted || link_of_owner(n, i) || gossip_has_source(n, i, known);
+            missing.has_source = known < sync->accepted || link_of_owner(n, i) || sync_best_source(n, i, known);
     }
     return missing;
 }
@@ -133,8 +168,8 @@ static bool awaits_digest(const struct node *n, bool untried_only)
 bool initial_sync_awaits_peer(const struct node *n)
 {
     const struct membership *m = &n->members;
-    if (!n->initial_sync.needs_peer || m->contacts_count == 0) return false;
-    const bool is_founder = n->initial_sync.is_first_seed || m->contacts[0].reached_self; /* seeds are added first */
+    if (!n->initial_sync->needs_peer || m->contacts_count == 0) return false;
+    const bool is_founder = n->initial_sync->is_first_seed || m->contacts[0].reached_self; /* seeds are added first */
     for (uint32_t i = 0; i < m->contacts_count; i++) {
         const struct contact *c = &m->contacts[i];
         /* The addresses of a DNS name have no order, so none of them is the first. */
@@ -147,7 +182,7 @@ bool initial_sync_awaits_peer(const struct node *n)
 
 static void begin_loading(struct node *n)
 {
-    struct initial_sync *s = &n->initial_sync;
+    struct initial_sync *s = n->initial_sync;
     if (!s->is_unfinished) s->began_ms = n->now_ms;
     s->progress_ms = s->source_ms = s->logged_ms = n->now_ms;
     s->connect_by_ms = n->now_ms + CONNECT_WAIT_MS; /* the peer may have named members that hold more */
@@ -158,7 +193,7 @@ static void begin_loading(struct node *n)
 
 static void finish(struct node *n)
 {
-    const struct initial_sync *s = &n->initial_sync;
+    const struct initial_sync *s = n->initial_sync;
     if (s->is_unfinished) node_notice(n, NOTICE_SYNC_DONE, n->name, n->now_ms - s->began_ms, "");
     set_marker(n, false);
     set_state(n, SYNC_IDLE);
@@ -166,14 +201,14 @@ static void finish(struct node *n)
 
 static void stall(struct node *n, const char *why)
 {
-    if (n->initial_sync.state == SYNC_STALLED) return;
+    if (n->initial_sync->state == SYNC_STALLED) return;
     set_state(n, SYNC_STALLED);
     node_notice(n, NOTICE_SYNC_STALLED, n->name, 0, why);
 }
 
 void initial_sync_peer_met(struct node *n, const struct peer_link *l)
 {
-    struct initial_sync *s = &n->initial_sync;
+    struct initial_sync *s = n->initial_sync;
     s->needs_peer = false;
     if (!s->is_new) return;
     uint64_t unseen = 0;
@@ -192,7 +227,7 @@ void initial_sync_peer_met(struct node *n, const struct peer_link *l)
 
 static void watch_transfer(struct node *n, const struct missing *missing)
 {
-    struct initial_sync *s = &n->initial_sync;
+    struct initial_sync *s = n->initial_sync;
     const bool has_moved = missing->accepted != s->accepted;
     s->accepted = missing->accepted;
     if (s->state == SYNC_STALLED) {
@@ -215,7 +250,7 @@ static void watch_transfer(struct node *n, const struct missing *missing)
 
 void initial_sync_step(struct node *n, bool timed)
 {
-    struct initial_sync *s = &n->initial_sync;
+    struct initial_sync *s = n->initial_sync;
     if (!s->is_new || n->stopping || (!timed && (s->state == SYNC_IDLE || s->state == SYNC_STALLED))) return;
     if (s->state == SYNC_IDLE) {
         /* Discovery may find the other new nodes before it finds the cluster. */
@@ -235,3 +270,11 @@ void initial_sync_step(struct node *n, bool timed)
             finish(n);
     }
 }
+
+static void init(struct node *n, const struct node_options *options)
+{
+    n->initial_sync->serves_partial = options->serves_partial;
+    n->initial_sync->is_first_seed = options->seeds_count > 0 && strcmp(options->seeds[0], options->name) == 0;
+}
+
+const struct node_part initial_sync_part = { .size = sizeof(struct initial_sync), .init = init };

@@ -17,18 +17,11 @@
 #include "cluster/message.h"
 #include "node/view.h"
 
-struct initial_sync {
-    enum sync_state state;
-    atomic_bool is_loading; /* initial_sync_blocks, for other threads */
-    bool serves_partial;    /* the setting: clients never wait */
-    bool is_new;            /* it started without peers' data and has not met all peers yet: a sync may still begin */
-    bool needs_peer;        /* (6): it started empty, and has had no digest */
-    bool is_first_seed;     /* its list of peers starts with its own name */
-    bool is_unfinished;     /* the marker of (5) */
-    bool marker_due;        /* ... has changed and is not in the journal yet */
-    uint64_t connect_by_ms; /* first connection attempts are awaited until then */
-    uint64_t accepted;      /* sum over the incomplete replicas, to detect progress */
-    uint64_t began_ms, progress_ms, source_ms, logged_ms;
+/* How much of a replica a new node needs before it serves. */
+struct sync_target {
+    uint64_t target;
+    bool has_ended; /* the sender has confirmed that nothing up to the target was skipped */
+    bool is_final;  /* ... and is the owner, so no other peer can have more */
 };
 
 struct node;
@@ -44,5 +37,11 @@ bool initial_sync_blocks(const struct node *n);
 bool initial_sync_awaits_peer(const struct node *n);
 /* By sequence numbers, so an estimate. 100 only if no sync is pending. */
 uint32_t initial_sync_percent(const struct node *n);
+enum sync_state initial_sync_state(const struct node *n);
+
+/* The marker of (5): restores it, reads it, and tells once after each change that it has to be journaled. */
+void initial_sync_recover(struct node *n, bool is_unfinished);
+bool initial_sync_is_unfinished(const struct node *n);
+bool initial_sync_take_marker(struct node *n);
 
 #endif

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/link_monitor.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/heartbeat.h"
+#include "node/peers/region.h"
+#include "node/peers/relay.h"
 
 /* A link is replaced if its round trip exceeds about three through a relay plus two pauses. */
 #define CHECK_ROUNDS 3u
@@ -23,8 +26,8 @@ static uint32_t index_of(const struct node *n, const struct member *m)
 
 uint32_t link_monitor_period_ms(const struct node *n)
 {
-    const uint32_t period_ms = barrier_period_ms(&n->barrier);
-    return period_ms < n->heartbeat_ms ? period_ms : n->heartbeat_ms;
+    const uint32_t period_ms = n->config.barrier_period_ms;
+    return period_ms < n->config.heartbeat_ms ? period_ms : n->config.heartbeat_ms;
 }
 
 /* --- Checks --- */
@@ -77,7 +80,7 @@ static void send_probes(struct node *n, struct member *m)
     if (c->unanswered == 0)
         end_as_unreachable(n, m);
     else
-        relay_wake_by(&n->relay, c->due_ms);
+        relay_wake_by(n, c->due_ms);
 }
 
 static void begin_round(struct node *n, struct member *m)
@@ -86,7 +89,7 @@ static void begin_round(struct node *n, struct member *m)
     c->state = LINK_CHECK_PROBING;
     c->round_us = n->now_us;
     c->retry_ms = c->rounds == 0 ? URGENT_RETRY_MS : 2 * link_monitor_period_ms(n);
-    if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = 2 * n->heartbeat_ms;
+    if (c->urgency == LINK_CHECK_ROUTINE) c->retry_ms = 2 * n->config.heartbeat_ms;
     send_probes(n, m);
     struct peer_link *l = region_link(n, m);
     if (l && c->state != LINK_CHECK_IDLE && node_may_answer(l)) heartbeat_send(n, l);
@@ -135,7 +138,7 @@ bool link_monitor_is_switching(const struct node *n, const struct member *m)
 {
     const struct link_health *h = &m->health;
     if (h->check.state != LINK_CHECK_IDLE && h->check.rounds > 0) return true;
-    return h->switched_ms > 0 && n->now_ms - h->switched_ms < n->barrier.timeout_ms;
+    return h->switched_ms > 0 && n->now_ms - h->switched_ms < n->config.barrier_timeout_ms;
 }
 
 static void switch_to(struct node *n, struct member *m, struct peer_link *carrier, const char *cause)
@@ -143,7 +146,7 @@ static void switch_to(struct node *n, struct member *m, struct peer_link *carrie
     m->health.switched_ms = n->now_ms;
     if (carrier->stage == LINK_STANDBY) {
         carrier->watch.is_chosen = true;
-        relay_wake_by(&n->relay, n->now_ms);
+        relay_wake_by(n, n->now_ms);
     } else if (relay_can_carry(carrier) && carrier->member != index_of(n, m)) {
         tunnel_open(n, carrier, index_of(n, m), cause);
     }
@@ -162,7 +165,7 @@ static bool is_moving_backlog(const struct node *n, const struct link_check *c, 
 static bool holds_up_the_lock(const struct node *n, const struct member *m)
 {
     const uint64_t awaited_ms = m->coordination.awaited_ms;
-    return awaited_ms > 0 && n->now_ms - awaited_ms >= n->barrier.timeout_ms && n->readiness.own.rank > 0 &&
+    return awaited_ms > 0 && n->now_ms - awaited_ms >= n->config.barrier_timeout_ms && n->status.rank > 0 &&
            m->status.rank > 0;
 }
 
@@ -180,7 +183,7 @@ static void end_round(struct node *n, struct member *m, struct peer_link *carrie
     if (c->rounds < CHECK_ROUNDS || awaits_dial) {
         c->state = LINK_CHECK_PAUSED;
         c->due_ms = n->now_ms + PAUSE_MS;
-        relay_wake_by(&n->relay, c->due_ms);
+        relay_wake_by(n, c->due_ms);
         return;
     }
     c->state = LINK_CHECK_IDLE;
@@ -213,34 +216,34 @@ static void score_standby(struct node *n, struct peer_link *l)
         l->watch.score--;
     const uint32_t failures = m->health.failures;
     l->watch.is_chosen |= l->watch.score >= (failures == 0 ? 1 : PROBATION_PROBES << (failures - 1));
-    if (l->watch.is_chosen) relay_wake_by(&n->relay, n->now_ms);
+    if (l->watch.is_chosen) relay_wake_by(n, n->now_ms);
 }
 
 /* --- Events --- */
 
 /* Rule (1). One slow heartbeat may be the peer's stall, so it takes two. After a check, the round trip has to double
  * before the next, or a link with jitter would be checked all the time. */
-static bool is_suspect(const struct node *n, struct peer_link *l)
+static bool is_suspect(const struct node *n, struct peer_link *l, bool is_lock_in_use)
 {
     struct link_watch *w = &l->watch;
     const uint64_t rtt_us = l->rtt_us < w->previous_rtt_us ? l->rtt_us : w->previous_rtt_us;
     w->previous_rtt_us = l->rtt_us;
-    if (n->lock.is_timed && n->now_ms >= w->accepted_until_ms) w->accepted_rtt_us = 0;
+    if (is_lock_in_use && n->now_ms >= w->accepted_until_ms) w->accepted_rtt_us = 0;
     if (rtt_us > 2 * w->accepted_rtt_us + SLOW_US) {
         w->suspect_rtt_us = rtt_us;
         return true;
     }
     const uint64_t answered_ms = l->answered_us > 0 ? l->answered_us / 1000 : l->talking_ms;
     const uint64_t usual_us = rtt_us > w->accepted_rtt_us ? rtt_us : w->accepted_rtt_us;
-    return n->now_ms > answered_ms + n->heartbeat_ms * 3 / 2 + 2 * usual_us / 1000;
+    return n->now_ms > answered_ms + n->config.heartbeat_ms * 3 / 2 + 2 * usual_us / 1000;
 }
 
-void link_monitor_tick(struct node *n, struct peer_link *l)
+void link_monitor_tick(struct node *n, struct peer_link *l, bool is_lock_in_use)
 {
     if (l->stage == LINK_STANDBY && l->dialled) probe_standby(n, l);
     uint32_t member = MEMBER_NOBODY;
-    if (l->stage == LINK_TALKING && is_suspect(n, l)) member = l->member;
-    if ((l->stage == LINK_DIALLING || l->stage == LINK_OPENING) && n->now_ms - l->opened_ms >= n->heartbeat_ms) {
+    if (l->stage == LINK_TALKING && is_suspect(n, l, is_lock_in_use)) member = l->member;
+    if ((l->stage == LINK_DIALLING || l->stage == LINK_OPENING) && n->now_ms - l->opened_ms >= n->config.heartbeat_ms) {
         const struct contact *contact = membership_contact_of(&n->members, l->id);
         if (contact && contact->member != MEMBER_NOBODY && n->members.members[contact->member].link == 0)
             member = contact->member;
@@ -320,9 +323,9 @@ void link_monitor_unlinked(struct node *n, const struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
     if (m->state != MEMBER_ALIVE || n->stopping) return;
-    m->health.reconnect_by_ms = n->now_ms + n->barrier.timeout_ms;
-    relay_wake_by(&n->relay, m->health.reconnect_by_ms);
-    const bool has_lasted = n->now_ms - l->talking_ms >= n->heartbeat_ms;
+    m->health.reconnect_by_ms = n->now_ms + n->config.barrier_timeout_ms;
+    relay_wake_by(n, m->health.reconnect_by_ms);
+    const bool has_lasted = n->now_ms - l->talking_ms >= n->config.heartbeat_ms;
     if (has_lasted) region_redial(n, m);
     if (has_lasted || !link_is_tunnel(l)) begin_check(n, m, LINK_CHECK_URGENT);
 }
@@ -356,10 +359,10 @@ static void step_check(struct node *n, struct member *m)
     struct link_check *c = &m->health.check;
     if (!is_running(n, m)) return;
     if (n->now_ms < c->due_ms) {
-        relay_wake_by(&n->relay, c->due_ms);
+        relay_wake_by(n, c->due_ms);
     } else if (c->state == LINK_CHECK_PAUSED) {
         begin_round(n, m);
-    } else if (c->retry_ms < n->heartbeat_ms) {
+    } else if (c->retry_ms < n->config.heartbeat_ms) {
         c->retry_ms *= 2;
         send_probes(n, m);
     } else {
@@ -369,12 +372,12 @@ static void step_check(struct node *n, struct member *m)
 
 void link_monitor_step(struct node *n)
 {
-    n->relay.wake_ms = UINT64_MAX;
+    n->wake.relay_ms = UINT64_MAX;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         step_check(n, m);
         if (m->health.reconnect_by_ms > n->now_ms) {
-            relay_wake_by(&n->relay, m->health.reconnect_by_ms);
+            relay_wake_by(n, m->health.reconnect_by_ms);
         } else if (m->health.reconnect_by_ms > 0) {
             m->health.reconnect_by_ms = 0;
             n->members.version++;

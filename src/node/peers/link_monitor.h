@@ -42,7 +42,7 @@ void link_monitor_suspect(struct node *n, struct member *m);
 bool link_monitor_is_switching(const struct node *n, const struct member *m);
 
 /* Call once per heartbeat interval for each link, before its heartbeat is sent. */
-void link_monitor_tick(struct node *n, struct peer_link *l);
+void link_monitor_tick(struct node *n, struct peer_link *l, bool is_lock_in_use);
 /* Takes RELAY_PROBE, RELAY_PROBE_REPLY and RELAY_UNREACHABLE. */
 void link_monitor_receive(struct node *n, struct peer_link *carrier, struct member *m,
                           const struct relay_message *message);
@@ -54,7 +54,7 @@ void link_monitor_unlinked(struct node *n, const struct peer_link *l);
 void link_monitor_dial_failed(struct node *n, struct member *m, enum link_failure failure);
 /* The node has one more link that can carry messages, so earlier checks are out of date. */
 void link_monitor_carrier_added(struct node *n);
-/* Call at relay.wake_ms, which it sets again. */
+/* Call at wake.relay_ms, which it sets again. */
 void link_monitor_step(struct node *n);
 
 #endif

@@ -1,13 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/merge_guard.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #define SAMPLE_HASHES_MAX 31u /* the field holds 255 bytes */
 #define SAMPLE_MEMBERS_MAX 12u
+#define MERGE_REFUSED_MAX 4u
+
+/* The name hashes of the nodes refused last. They go into this node's samples, so that two nodes that list each other
+ * merge even if the listed addresses are not their names. */
+struct merge_guard {
+    uint64_t refused[MERGE_REFUSED_MAX];
+    uint32_t next;
+};
 
 static uint64_t hash_name(const char *name)
 {
@@ -37,7 +45,7 @@ void merge_guard_sample(const struct node *n, const struct contact *to, struct b
         if (member_counts(&n->members.members[i])) hashes[count++] = hash_name(n->members.members[i].name);
     }
     for (uint32_t i = 0; i < MERGE_REFUSED_MAX; i++) {
-        if (n->merge_guard.refused[i] != 0) hashes[count++] = n->merge_guard.refused[i];
+        if (n->merge_guard->refused[i] != 0) hashes[count++] = n->merge_guard->refused[i];
     }
     /* Replica IDs identify a cluster whose nodes were all renamed, or have removed each other. */
     for (uint32_t i = 1; i < replicas_count(n->replicas) && count < SAMPLE_HASHES_MAX; i++) {
@@ -75,7 +83,9 @@ static bool is_related(const struct node *n, const struct hello *hello)
 bool merge_guard_refuses(struct node *n, const struct hello *hello)
 {
     if (hello->sample.len == 0 || !is_established(n) || is_related(n, hello)) return false;
-    struct merge_guard *guard = &n->merge_guard;
+    struct merge_guard *guard = n->merge_guard;
     guard->refused[guard->next++ % MERGE_REFUSED_MAX] = XXH3_64bits(hello->node.ptr, hello->node.len);
     return true;
 }
+
+const struct node_part merge_guard_part = { .size = sizeof(struct merge_guard) };

@@ -12,14 +12,6 @@
 
 #define MERGE_REFUSAL                                                                                                  \
     "it would merge two separate clusters; correct --peers, or run `quipu join` to merge them permanently"
-#define MERGE_REFUSED_MAX 4u
-
-/* The name hashes of the nodes refused last. They go into this node's samples, so that two nodes that list each other
- * merge even if the listed addresses are not their names. */
-struct merge_guard {
-    uint64_t refused[MERGE_REFUSED_MAX];
-    uint32_t next;
-};
 
 struct node;
 /* Appends the sample for a HELLO to this contact; nothing if the guard does not apply. */

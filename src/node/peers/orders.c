@@ -4,9 +4,30 @@
  *   forget   struck off here at once; answered when the journal has it on disk; told to the peers like any change
  *   leave    writes are refused; when peers have on their disks all that this node has, it stops, and its last word
  *            to each is LEAVE; when they have not within ten seconds it goes on as if nothing had been said */
-#include "node/internal.h"
+#include "node/peers/orders.h"
 
 #include "base/alloc.h"
+#include "node/commit.h"
+#include "node/context.h"
+#include "node/peers/heartbeat.h"
+#include "node/peers/query.h"
+#include "node/peers/roster.h"
+
+#define STOP_WITHIN_MS 1000u
+
+/* Waits for its answer. */
+struct order {
+    enum order_kind kind;
+    uint64_t ticket;
+    uint64_t append; /* FORGET: done when this one is synced */
+};
+
+struct orders {
+    struct order *items;
+    uint32_t count, cap;
+    uint64_t leave_by_ms, leave_us; /* until when it has time; since when peers are told of it */
+    uint64_t stop_by_ms;
+};
 
 const char *order_result_text(enum order_result result)
 {
@@ -20,46 +41,31 @@ const char *order_result_text(enum order_result result)
 void orders_stop(struct node *n)
 {
     if (n->stopping) return;
-    if (n->orders.leave == LEAVE_WANTED) n->orders.leave = LEAVE_NONE;
+    if (n->leave == LEAVE_WANTED) n->leave = LEAVE_NONE;
     n->stopping = true;
-    n->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
+    n->orders->stop_by_ms = n->now_ms + STOP_WITHIN_MS;
     commit_judge_writes(n);
     n->view_version++;
 }
 
-static void answer(struct node *n, uint64_t ticket, enum order_result result)
-{
-    struct action *a = node_act(n, ACTION_ORDERED);
-    if (!a) return;
-    a->as.ordered.ticket = ticket;
-    a->as.ordered.result = result;
-}
-
 static void wait_for_it(struct node *n, const struct order *order)
 {
-    struct orders *o = &n->orders;
-    if (o->count == o->cap) {
-        uint32_t cap = o->cap ? o->cap * 2 : 4;
-        struct order *items = mem_resize(o->items, cap * sizeof *items);
-        if (!items) {
-            n->failed = true;
-            return;
-        }
-        o->items = items;
-        o->cap = cap;
-    }
+    struct orders *o = n->orders;
+    struct order *items = node_grow(n, o->items, o->count, &o->cap, sizeof *items);
+    if (!items) return;
+    o->items = items;
     o->items[o->count++] = *order;
 }
 
 /* Answers those of this kind whose append is at most `append`. */
 static void answer_all(struct node *n, enum order_kind kind, uint64_t append, enum order_result result)
 {
-    struct orders *o = &n->orders;
+    struct orders *o = n->orders;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < o->count; i++) {
         const struct order *order = &o->items[i];
         if (order->kind == kind && order->append <= append)
-            answer(n, order->ticket, result);
+            node_answer_order(n, order->ticket, result);
         else
             o->items[kept++] = *order;
     }
@@ -108,11 +114,11 @@ static void forget(struct node *n, struct order *order, struct bytes name)
 {
     enum order_result objection = forget_objection(n, name);
     if (objection != ORDER_RESULT_DONE) {
-        answer(n, order->ticket, objection);
+        node_answer_order(n, order->ticket, objection);
         return;
     }
     roster_forget(n, membership_find(&n->members, name), "a local command");
-    order->append = n->commits.appended + n->members_changed;
+    order->append = n->commits.appended + staging_is_requested(n, RECORD_MEMBERS);
     wait_for_it(n, order);
 }
 
@@ -121,7 +127,7 @@ static void forget(struct node *n, struct order *order, struct bytes name)
 /* All are told that this node leaves, or that it does not. A heartbeat behind it comes back once a peer knows. */
 static void leave_tell(struct node *n)
 {
-    n->orders.leave_us = n->now_us;
+    n->orders->leave_us = n->now_us;
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->stage != LINK_TALKING) continue;
         tidy_tell_options(n, n->links[i]);
@@ -153,10 +159,10 @@ static bool is_held_elsewhere(const struct node *n, uint32_t replica, uint64_t s
     for (uint32_t i = 0; i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
         if (l->stage != LINK_TALKING || !l->digest.heard_whole) continue;
-        if (l->options & OPTION_LEAVING || l->answered_us < n->orders.leave_us) continue;
+        if (l->options & OPTION_LEAVING || l->answered_us < n->orders->leave_us) continue;
         struct claim claim = digest_claim(&l->digest, replica);
         if (has_its_own(n, l, replica)) return true;
-        if (l->options & OPTION_DISKLESS && !n->is_diskless) continue;
+        if (l->options & OPTION_DISKLESS && !n->config.is_diskless) continue;
         if (resync_peer_is_stale(n, l, replica)) continue;
         if (claim_fits(&claim) && claim.durable >= seq && is_alike(n, l, replica)) return true;
     }
@@ -180,9 +186,9 @@ static bool leave_is_safe(const struct node *n)
 
 static void leave_begin(struct node *n)
 {
-    if (n->orders.leave != LEAVE_NONE) return;
-    n->orders.leave = LEAVE_WANTED;
-    n->orders.leave_by_ms = n->now_ms + LEAVE_WITHIN_MS;
+    if (n->leave != LEAVE_NONE) return;
+    n->leave = LEAVE_WANTED;
+    n->orders->leave_by_ms = n->now_ms + LEAVE_WITHIN_MS;
     commit_judge_writes(n);
     leave_tell(n);
     node_notice(n, NOTICE_LEAVING, n->name, 0, "");
@@ -191,10 +197,10 @@ static void leave_begin(struct node *n)
 static void leave_judge(struct node *n)
 {
     if (leave_is_safe(n)) {
-        n->orders.leave = LEAVE_AGREED;
+        n->leave = LEAVE_AGREED;
         orders_stop(n);
-    } else if (n->now_ms >= n->orders.leave_by_ms) {
-        n->orders.leave = LEAVE_NONE;
+    } else if (n->now_ms >= n->orders->leave_by_ms) {
+        n->leave = LEAVE_NONE;
         commit_judge_writes(n);
         leave_tell(n);
         node_notice(n, NOTICE_LEAVE_FAILED, n->name, 0, order_result_text(ORDER_RESULT_UNSAFE));
@@ -208,7 +214,7 @@ void orders_take(struct node *n, const struct event *event)
 {
     struct order order = { .kind = event->as.order.kind, .ticket = event->as.order.ticket };
     if (n->stopping) {
-        answer(n, order.ticket, ORDER_RESULT_STOPPING);
+        node_answer_order(n, order.ticket, ORDER_RESULT_STOPPING);
     } else if (order.kind == ORDER_FORGET) {
         forget(n, &order, complete_name(n, event->as.order.name));
     } else if (order.kind == ORDER_QUERY) {
@@ -223,15 +229,68 @@ void orders_take(struct node *n, const struct event *event)
     }
 }
 
-void orders_judge(struct node *n)
+bool orders_are_pending(const struct node *n)
 {
-    answer_all(n, ORDER_FORGET, n->commits.synced, ORDER_RESULT_DONE);
-    if (n->orders.leave == LEAVE_WANTED) leave_judge(n);
+    return n->orders->count > 0;
 }
 
-void orders_end(struct node *n)
+void orders_judge(struct node *n)
 {
-    enum order_result left = n->orders.leave == LEAVE_AGREED ? ORDER_RESULT_DONE : ORDER_RESULT_STOPPING;
+    if (!orders_are_pending(n)) return;
+    answer_all(n, ORDER_FORGET, n->commits.synced, ORDER_RESULT_DONE);
+    if (n->leave == LEAVE_WANTED) leave_judge(n);
+}
+
+/* --- stop --- */
+
+/* The node stops: whoever waits still hears what has become of it. */
+static void orders_end(struct node *n)
+{
+    enum order_result left = n->leave == LEAVE_AGREED ? ORDER_RESULT_DONE : ORDER_RESULT_STOPPING;
     answer_all(n, ORDER_LEAVE, UINT64_MAX, left);
     answer_all(n, ORDER_FORGET, UINT64_MAX, ORDER_RESULT_STOPPING);
 }
+
+/* A peer that has heard a HELLO of this node is told last whether it comes back. */
+static void say_goodbye(struct node *n, struct peer_link *l)
+{
+    bool is_known = l->stage == LINK_TALKING || (l->stage == LINK_OPENING && l->dialled);
+    struct buffer body = { 0 };
+    if (n->leave == LEAVE_AGREED) leave_write(&body, n->epoch);
+    if (n->leave == LEAVE_AGREED && is_known)
+        node_send_body(n, l, FRAME_LEAVE, &body);
+    else if (l->stage == LINK_TALKING)
+        node_send_body(n, l, FRAME_GOODBYE, &body);
+    buffer_release(&body);
+    link_close(n, l, "this node is stopping");
+}
+
+/* The peers have all that was written here, or have had a second for it; then goodbye. */
+void orders_finish_stop(struct node *n)
+{
+    if (!n->stopping || n->stopped) return;
+    bool durable = commits_settled(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
+    bool sent = true;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        if (l->stage == LINK_TALKING && (l->cursor < n->own_seq || l->outstanding > 0)) sent = false;
+    }
+    if (!durable || (!sent && n->now_ms < n->orders->stop_by_ms)) return;
+    n->stopped = true;
+    n->wake.acks = true;
+    acks_judge(n);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (link_is_tunnel(n->links[i])) say_goodbye(n, n->links[i]);
+    }
+    tunnels_flush(n); /* while their carriers are open */
+    for (uint32_t i = 0; i < n->links_count; i++) say_goodbye(n, n->links[i]);
+    orders_end(n);
+    node_act(n, ACTION_STOPPED);
+}
+
+static void release(struct node *n)
+{
+    mem_free(n->orders->items);
+}
+
+const struct node_part orders_part = { .size = sizeof(struct orders), .release = release };

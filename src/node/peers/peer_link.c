@@ -2,7 +2,13 @@
 #include "node/peers/peer_link.h"
 
 #include "base/alloc.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/merge_guard.h"
+
+struct link_table {
+    uint32_t cap;   /* of n->links */
+    uint64_t dials; /* so far; outgoing links have the odd IDs */
+};
 
 struct peer_link *link_find(struct node *n, link_id id)
 {
@@ -40,16 +46,9 @@ const char *link_name(const struct node *n, const struct peer_link *l)
 
 struct peer_link *link_new(struct node *n, link_id id, const char *remote)
 {
-    if (n->links_count == n->links_cap) {
-        uint32_t cap = n->links_cap ? n->links_cap * 2 : 8;
-        struct peer_link **links = mem_resize(n->links, cap * sizeof *links);
-        if (!links) {
-            n->failed = true;
-            return NULL;
-        }
-        n->links = links;
-        n->links_cap = cap;
-    }
+    struct peer_link **links = node_grow(n, n->links, n->links_count, &n->link_table->cap, sizeof *links);
+    if (!links) return NULL;
+    n->links = links;
     struct peer_link *l = mem_alloc_zero(1, sizeof *l);
     if (!l) {
         n->failed = true;
@@ -58,43 +57,40 @@ struct peer_link *link_new(struct node *n, link_id id, const char *remote)
     l->id = id;
     l->member = MEMBER_NOBODY;
     l->opened_ms = l->heard_ms = n->now_ms;
-    size_t len = remote ? strlen(remote) : 0;
-    if (len >= sizeof l->remote) len = sizeof l->remote - 1;
-    if (len > 0) memcpy(l->remote, remote, len);
+    text_copy(l->remote, sizeof l->remote, remote);
     n->links[n->links_count++] = l;
     return l;
 }
 
-static void release_transfers(struct peer_link *l)
+static void link_free(struct peer_link *l)
 {
-    sweep_free(l->sweep);
-    mem_free(l->serving);
-    mem_free(l->sweep_wants);
-    l->sweep = NULL;
-    l->serving = NULL;
-    l->sweep_wants = NULL;
-    l->serving_count = l->serving_cap = l->wants_count = l->wants_cap = 0;
-}
-
-void link_free(struct peer_link *l)
-{
-    release_transfers(l);
+    lanes_link_release(&l->lanes);
     digest_release(&l->digest);
     receipt_link_release(&l->receipts);
-    buffer_release(&l->input);
+    peering_link_release(&l->peering);
     buffer_release(&l->tunnel.input);
     buffer_release(&l->tunnel.output);
     mem_free(l->outage.overdue);
     mem_free(l);
 }
 
+void link_remove(struct node *n, struct peer_link *l)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i] != l) continue;
+        n->links[i] = n->links[--n->links_count];
+        break;
+    }
+    link_free(l);
+}
+
 void link_dial(struct node *n, struct contact *c)
 {
-    link_id id = n->link_last + 2;
+    link_id id = 2 * n->link_table->dials + 1;
     struct peer_link *l = link_new(n, id, c->address);
     struct action *a = l ? node_act(n, ACTION_CONNECT) : NULL;
     if (!a) return;
-    n->link_last = id;
+    n->link_table->dials++;
     l->dialled = true;
     l->stage = LINK_DIALLING;
     a->as.link.link = id;
@@ -112,10 +108,8 @@ void link_close(struct node *n, struct peer_link *l, const char *why)
         a->as.link.link = l->id;
     }
     l->stage = LINK_CLOSING;
-    size_t len = strlen(why) < sizeof l->why ? strlen(why) : sizeof l->why - 1;
-    memcpy(l->why, why, len);
-    l->why[len] = '\0';
-    release_transfers(l);
+    text_copy(l->why, sizeof l->why, why);
+    lanes_link_release(&l->lanes);
 }
 
 void link_close_refused(struct node *n, struct peer_link *l, const char *peer, const char *why)
@@ -132,3 +126,11 @@ void link_broken(struct node *n, struct peer_link *l, const char *what)
     node_notice(n, NOTICE_LINK_BROKEN, link_name(n, l), 0, what);
     link_close(n, l, what);
 }
+
+static void release(struct node *n)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) link_free(n->links[i]);
+    mem_free(n->links);
+}
+
+const struct node_part link_table_part = { .size = sizeof(struct link_table), .release = release };

@@ -9,8 +9,18 @@
  * A tunnel (tunnel.h) replaces any link but one that has just come up, since its opener has found that link bad. A
  * direct link replaces a tunnel only after a time as a standby (link_monitor.h). The side that ends this time starts to
  * talk on it, and the other follows at the first such frame. */
+#include "node/peers/peering.h"
+
 #include "base/force.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/gc/horizon.h"
+#include "node/peers/format.h"
+#include "node/peers/heartbeat.h"
+#include "node/peers/merge_guard.h"
+#include "node/peers/query.h"
+#include "node/peers/region.h"
+#include "node/peers/relay.h"
+#include "node/peers/roster.h"
 #include "node/replication/fork.h"
 #include "node/replication/gossip.h"
 
@@ -35,7 +45,7 @@ static void send_hello(struct node *n, struct peer_link *l)
     node_send_body(n, l, FRAME_HELLO, &body);
 }
 
-void link_up(struct node *n, link_id id, const char *address)
+static void link_up(struct node *n, link_id id, const char *address)
 {
     struct peer_link *l = link_find(n, id);
     if (l) {
@@ -121,7 +131,7 @@ static bool objected(struct node *n, struct peer_link *l, const struct hello *he
         if (contact) contact->is_self = contact->kind != CONTACT_SEED;
         if (contact) contact->reached_self = true;
         if (!l->dialled) send_hello(n, l); /* so that the dialling end finds out too */
-        l->to_self = true;
+        l->peering.to_self = true;
         link_close(n, l, objection_text(objection));
         return true;
     }
@@ -136,7 +146,7 @@ static bool objected(struct node *n, struct peer_link *l, const struct hello *he
 
 static bool is_same_incarnation(const struct peer_link *a, const struct peer_link *b)
 {
-    return a->nonce == b->nonce && id128_equal(&a->hello_replica, &b->hello_replica);
+    return a->nonce == b->nonce && id128_equal(&a->peering.hello_replica, &b->peering.hello_replica);
 }
 
 /* Whether the link that talks to this member already is to stay rather than the new one. */
@@ -146,7 +156,7 @@ static bool old_link_stays(struct node *n, const struct peer_link *old, const st
     if (link_is_tunnel(new) && n->now_ms - old->talking_ms >= 2 * link_monitor_period_ms(n)) return false;
     if (link_is_tunnel(new) != link_is_tunnel(old)) return link_is_tunnel(new);
     if (old->dialled == new->dialled) return false;
-    if (n->now_ms - old->heard_ms > 3 * n->heartbeat_ms) return false;
+    if (n->now_ms - old->heard_ms > 3 * n->config.heartbeat_ms) return false;
     bool we_are_smaller = strcmp(n->name, n->members.members[old->member].name) < 0;
     return old->dialled == we_are_smaller;
 }
@@ -167,11 +177,11 @@ static void adopt(struct node *n, struct peer_link *l)
         if (other == old || (other->member == l->member && !is_same_incarnation(other, l)))
             link_close(n, other, "replaced by a newer link");
     }
-    roster_name_replica(n, l, &l->hello_replica);
+    roster_name_replica(n, l, &l->peering.hello_replica);
     l->stage = LINK_TALKING;
     l->talking_ms = l->heard_ms = n->now_ms;
     l->ping_ms = 0;
-    n->barrier.is_due = true;
+    n->wake.barrier = true;
     member->checked = false;
     member->pledged = 0;
     outage_link_up(n, l);
@@ -204,7 +214,7 @@ static void hello_taken(struct node *n, struct peer_link *l, const struct hello 
     if (contact) contact->member = member;
     l->member = member;
     l->nonce = hello->nonce;
-    l->hello_replica = hello->replica;
+    l->peering.hello_replica = hello->replica;
     const struct peer_link *old = region_link(n, &n->members.members[member]);
     /* A HELLO in reply would make the opener of a tunnel give up the link that stays. */
     if (!l->dialled && !(link_is_tunnel(l) && old_link_stays(n, old, l))) send_hello(n, l);
@@ -332,8 +342,8 @@ static void heard(struct node *n, struct peer_link *l)
  * a sign of life as well, but not byte by byte: a frame has an end, and who trickles must get there. */
 static void hear_part(struct node *n, struct peer_link *l)
 {
-    if (l->input.len - l->input_heard < LIFE_BYTES) return;
-    l->input_heard = l->input.len;
+    if (l->peering.input.len - l->peering.input_heard < LIFE_BYTES) return;
+    l->peering.input_heard = l->peering.input.len;
     heard(n, l);
 }
 
@@ -364,22 +374,22 @@ static size_t take_frames(struct node *n, struct peer_link *l, struct bytes inpu
     return input.len;
 }
 
-void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes)
+static void link_bytes(struct node *n, struct peer_link *l, struct bytes bytes)
 {
     if (l->stage == LINK_CLOSING || l->stage == LINK_DIALLING) return;
     if (!link_is_tunnel(l)) stats_add(n->stats, STAT_peer_bytes_in, bytes.len);
     l->watch.bytes_in += bytes.len;
     size_t taken = 0;
-    if (l->input.len > 0) {
-        buffer_bytes(&l->input, bytes);
-        if (buffer_end(&l->input) == ERR_OK) taken = take_frames(n, l, buffer_view(&l->input));
-        buffer_drop(&l->input, taken);
+    if (l->peering.input.len > 0) {
+        buffer_bytes(&l->peering.input, bytes);
+        if (buffer_end(&l->peering.input) == ERR_OK) taken = take_frames(n, l, buffer_view(&l->peering.input));
+        buffer_drop(&l->peering.input, taken);
     } else {
         taken = take_frames(n, l, bytes);
-        buffer_bytes(&l->input, bytes_of(bytes.ptr + taken, bytes.len - taken));
+        buffer_bytes(&l->peering.input, bytes_of(bytes.ptr + taken, bytes.len - taken));
     }
-    if (l->input.failed) n->failed = true;
-    if (taken > 0) l->input_heard = 0;
+    if (l->peering.input.failed) n->failed = true;
+    if (taken > 0) l->peering.input_heard = 0;
     if (l->stage == LINK_TALKING) hear_part(n, l);
 }
 
@@ -392,18 +402,16 @@ static void dial_ended(struct node *n, struct peer_link *l, const char *reason, 
         c->link = 0; /* the pair has another link: no failure */
         return;
     }
-    const size_t len = strlen(reason) < sizeof c->error ? strlen(reason) : sizeof c->error - 1;
-    memcpy(c->error, reason, len);
-    c->error[len] = '\0';
+    text_copy(c->error, sizeof c->error, reason);
     c->was_refused = l->was_refused || (failure == LINK_FAILURE_REJECTED && l->talking_ms == 0);
     if (member && l->talking_ms == 0 && strcmp(c->address, member->name) == 0)
         link_monitor_dial_failed(n, member, c->was_refused ? LINK_FAILURE_REJECTED : failure);
     uint64_t lived_ms = l->talking_ms > 0 ? n->now_ms - l->talking_ms : 0;
     uint64_t delay = membership_dial_ended(&n->members, c, lived_ms, n->now_ms);
-    if (delay > 0 && !n->stopping && !l->to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);
+    if (delay > 0 && !n->stopping && !l->peering.to_self) node_notice(n, NOTICE_RETRY, c->address, delay, reason);
 }
 
-void link_down(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure)
+static void link_down(struct node *n, struct peer_link *l, const char *reason, enum link_failure failure)
 {
     const char *why = l->why[0] ? l->why : reason ? reason : "connection closed";
     if (l->dialled) dial_ended(n, l, why, failure);
@@ -412,13 +420,25 @@ void link_down(struct node *n, struct peer_link *l, const char *reason, enum lin
         if (delay > 0 && !n->stopping) node_notice(n, NOTICE_RETRY, link_name(n, l), delay, why);
         link_monitor_unlinked(n, l);
     }
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i] != l) continue;
-        n->links[i] = n->links[--n->links_count];
-        break;
+    if (link_is_tunnel(l)) tunnel_removed(n);
+    link_remove(n, l);
+}
+
+void peering_take(struct node *n, const struct event *event)
+{
+    link_id id = event->as.link.link;
+    if (event->kind == EVENT_LINK_UP) {
+        link_up(n, id, event->as.link.address);
+        return;
     }
-    n->relay.tunnels -= link_is_tunnel(l);
-    link_free(l);
+    struct peer_link *l = link_find(n, id);
+    if (!l) return;
+    if (event->kind == EVENT_LINK_BYTES) link_bytes(n, l, event->as.link.bytes);
+    if (event->kind == EVENT_LINK_DOWN) link_down(n, l, event->as.link.reason, event->as.link.failure);
+    if (event->kind == EVENT_LINK_SENT) {
+        REQUIRE(event->as.link.sent <= l->outstanding);
+        l->outstanding -= event->as.link.sent;
+    }
 }
 
 static void read_tunnel(struct node *n, struct peer_link *l)
@@ -441,6 +461,6 @@ bool peering_step(struct node *n)
         link_down(n, l, l->tunnel.end, LINK_FAILURE_OTHER);
         has_ended = true;
     }
-    n->pump_at_ms = 0;
+    n->wake.pump_ms = 0;
     return has_ended;
 }

@@ -2,7 +2,7 @@
 #include "node/peers/query.h"
 
 #include "base/alloc.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 struct query {
     struct query *next;
@@ -12,10 +12,17 @@ struct query {
     link_id awaited[];
 };
 
+struct queries {
+    query_responder *respond; /* NULL: this node declines all questions */
+    void *context;
+    struct query *first; /* the oldest */
+    uint64_t last_id;
+};
+
 void node_answer_queries(struct node *n, query_responder *respond, void *context)
 {
-    n->queries.respond = respond;
-    n->queries.context = context;
+    n->queries->respond = respond;
+    n->queries->context = context;
 }
 
 static void query_free(struct query *q)
@@ -24,8 +31,9 @@ static void query_free(struct query *q)
     mem_free(q);
 }
 
-void queries_release(struct queries *queries)
+static void release(struct node *n)
 {
+    struct queries *queries = n->queries;
     while (queries->first) {
         struct query *q = queries->first;
         queries->first = q->next;
@@ -54,11 +62,11 @@ void query_order(struct node *n, const struct event *event)
         node_fail(n, ERR_NOMEM);
         return;
     }
-    q->id = ++n->queries.last_id;
+    q->id = ++n->queries->last_id;
     q->ticket = event->as.order.ticket;
     q->deadline_ms = n->now_ms + QUERY_TIMEOUT_MS;
     uint32_t open = 0;
-    struct query **end = &n->queries.first;
+    struct query **end = &n->queries->first;
     for (; *end; end = &(*end)->next) open++;
     *end = q;
     if (open < QUERIES_MAX && event->as.order.name.len <= QUERY_BYTES_MAX) ask_peers(n, q, event->as.order.name);
@@ -68,7 +76,7 @@ static void answer_question(struct node *n, struct peer_link *l, uint64_t id, st
 {
     if (!node_may_answer(l)) return;
     struct buffer answer = { 0 }, body = { 0 };
-    const bool has_answer = n->queries.respond && n->queries.respond(n->queries.context, question, &answer);
+    const bool has_answer = n->queries->respond && n->queries->respond(n->queries->context, question, &answer);
     REQUIRE(answer.len <= QUERY_BYTES_MAX);
     buffer_u8(&body, has_answer ? QUERY_ANSWER : QUERY_DECLINED);
     buffer_u64(&body, id);
@@ -103,7 +111,7 @@ void query_receive(struct node *n, struct peer_link *l, struct bytes body)
         answer_question(n, l, id, payload);
         return;
     }
-    struct query *q = n->queries.first;
+    struct query *q = n->queries->first;
     while (q && q->id != id) q = q->next;
     if (!q || !stop_awaiting(q, l->id) || message == QUERY_DECLINED) return;
     buffer_string(&q->answers, bytes_of_text(link_name(n, l)));
@@ -123,18 +131,15 @@ static bool is_done(struct node *n, const struct query *q)
 
 static void report(struct node *n, const struct query *q)
 {
-    struct action *a = node_act(n, ACTION_ORDERED);
-    if (!a) return;
-    a->as.ordered.ticket = q->ticket;
-    a->as.ordered.result = ORDER_RESULT_DONE;
-    if (q->answers.len == 0) return;
+    struct action *a = node_answer_order(n, q->ticket, ORDER_RESULT_DONE);
+    if (!a || q->answers.len == 0) return;
     a->as.ordered.answers = shared_copy(buffer_view(&q->answers));
     if (!a->as.ordered.answers) node_fail(n, ERR_NOMEM);
 }
 
 void queries_step(struct node *n)
 {
-    for (struct query **at = &n->queries.first; *at;) {
+    for (struct query **at = &n->queries->first; *at;) {
         struct query *q = *at;
         if (!is_done(n, q)) {
             at = &q->next;
@@ -145,3 +150,10 @@ void queries_step(struct node *n)
         query_free(q);
     }
 }
+
+bool queries_are_open(const struct node *n)
+{
+    return n->queries->first != NULL;
+}
+
+const struct node_part queries_part = { .size = sizeof(struct queries), .release = release };

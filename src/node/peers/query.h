@@ -16,14 +16,6 @@
 /* The first byte of a FRAME_QUERY. */
 enum query_message { QUERY_QUESTION, QUERY_ANSWER, QUERY_DECLINED };
 
-struct query;
-struct queries {
-    query_responder *respond; /* NULL: this node declines all questions */
-    void *context;
-    struct query *first; /* the oldest */
-    uint64_t last_id;
-};
-
 struct node;
 struct peer_link;
 
@@ -31,6 +23,6 @@ void query_order(struct node *n, const struct event *event);
 void query_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* Ends the queries that are done. */
 void queries_step(struct node *n);
-void queries_release(struct queries *queries);
+bool queries_are_open(const struct node *n);
 
 #endif

@@ -2,16 +2,27 @@
 #include "node/peers/readiness.h"
 
 #include "cluster/quorum.h"
-#include "node/internal.h"
-#include "node/replication/gossip.h"
+#include "node/context.h"
+#include "node/peers/region.h"
+#include "node/peers/skew.h"
 #include "node/routing.h"
 
 #define STALL_SLACK_MS 200u /* an idle node steps once per heartbeat, and up to this much later */
 
-bool readiness_serves(const struct node *n)
+struct readiness {
+    uint64_t step_ms;      /* of the last step */
+    uint64_t resumed_us;   /* the end of the last stall */
+    uint64_t view_version; /* for which status.primary was computed */
+    bool has_majority;
+    bool caught_up;                     /* with the peers, once since the start */
+    bool awaits_first_peer, is_refused; /* see membership.h */
+    bool has_changed;                   /* since the status was last sent */
+};
+
+static bool readiness_serves(const struct node *n)
 {
     return n->ready && !n->stopping && !n->fenced && !initial_sync_blocks(n) && !initial_sync_awaits_peer(n) &&
-           !n->readiness.is_refused;
+           !n->readiness->is_refused;
 }
 
 bool readiness_has_report(const struct member *m)
@@ -34,7 +45,7 @@ struct member_status readiness_of(const struct member *m)
 
 uint32_t readiness_differing_settings(const struct node *n, const struct member *m)
 {
-    return readiness_has_report(m) ? shared_settings_differing(&n->readiness.own.usage, &m->status.usage) : 0;
+    return readiness_has_report(m) ? shared_settings_differing(&n->status.usage, &m->status.usage) : 0;
 }
 
 void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
@@ -51,8 +62,8 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
     m->status_link = l->id;
     m->status_nonce = l->nonce;
-    m->coordination.is_foreign = strcmp(m->status.region, n->readiness.own.region) != 0;
-    if (has_adopted) n->readiness.has_changed = n->readiness.is_due = true;
+    m->coordination.is_foreign = strcmp(m->status.region, n->status.region) != 0;
+    if (has_adopted) n->readiness->has_changed = n->wake.readiness = true;
     if (!had_report || before.is_ready != m->status.is_ready || before.rank != m->status.rank ||
         before.is_outranked != m->status.is_outranked || before.primary != m->status.primary)
         n->view_version++;
@@ -60,10 +71,10 @@ void readiness_receive(struct node *n, struct peer_link *l, struct bytes body)
 
 void node_report_usage(struct node *n, const struct member_usage *usage)
 {
-    struct readiness *r = &n->readiness;
-    if (memcmp(&r->own.usage, usage, sizeof *usage) == 0) return;
-    r->own.usage = *usage;
-    r->has_changed = r->is_due = true;
+    struct readiness *r = n->readiness;
+    if (memcmp(&n->status.usage, usage, sizeof *usage) == 0) return;
+    n->status.usage = *usage;
+    r->has_changed = n->wake.readiness = true;
 }
 
 static void review_settings(struct node *n, struct member *m)
@@ -80,7 +91,7 @@ static void review_settings(struct node *n, struct member *m)
 
 static void review_members(struct node *n)
 {
-    struct readiness *r = &n->readiness;
+    struct readiness *r = n->readiness;
     r->has_changed |= quorum_find_successors(&n->members);
     uint32_t reachable = 0;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
@@ -108,16 +119,16 @@ static uint32_t next_rank(struct node *n)
         if (l->stage != LINK_TALKING) continue;
         const struct member *m = &n->members.members[l->member];
         if (!l->digest.heard_whole || m->status_link != l->id) return 0;
-        if (l->answered_us < n->readiness.resumed_us) return 0; /* its claims may predate the stall */
+        if (l->answered_us < n->readiness->resumed_us) return 0; /* its claims may predate the stall */
         if (m->status.rank > highest) highest = m->status.rank;
     }
-    return gossip_is_behind(n) || resync_is_pending(n) ? 0 : highest + (highest < UINT32_MAX);
+    return chase_is_behind(n) || resync_is_pending(n) ? 0 : highest + (highest < UINT32_MAX);
 }
 
 static void choose_primary(struct node *n)
 {
-    struct readiness *r = &n->readiness;
-    const struct member_status *best = &r->own;
+    struct readiness *r = n->readiness;
+    const struct member_status *best = &n->status;
     const char *name = n->name;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
@@ -126,9 +137,9 @@ static void choose_primary(struct node *n)
         name = m->name;
     }
     const uint64_t primary = best->is_ready ? member_name_hash(name) : 0;
-    r->has_changed |= primary != r->own.primary;
-    r->own.primary = primary;
-    r->own.is_outranked = best != &r->own;
+    r->has_changed |= primary != n->status.primary;
+    n->status.primary = primary;
+    n->status.is_outranked = best != &n->status;
     r->view_version = view_version_of(n);
 }
 
@@ -136,47 +147,93 @@ static void send_status(struct node *n)
 {
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
-        if (n->readiness.has_changed) l->has_status = false;
-        if (l->has_status || l->stage != LINK_TALKING || !node_may_answer(l)) continue;
+        if (n->readiness->has_changed) l->readiness.has_status = false;
+        if (l->readiness.has_status || l->stage != LINK_TALKING || !node_may_answer(l)) continue;
         struct buffer body = { 0 }, replacements = { 0 };
         if (n->members.forget_after_ms > 0) quorum_write(&n->members, &replacements);
         body.failed = replacements.failed;
-        member_status_write(&body, &n->readiness.own, buffer_view(&replacements));
+        member_status_write(&body, &n->status, buffer_view(&replacements));
         buffer_release(&replacements);
         node_send_body(n, l, FRAME_STATUS, &body);
-        l->has_status = true;
+        l->readiness.has_status = true;
     }
 }
 
 /* The peers may have replaced a stalled node, which need not notice: new links can arrive before the old ones end. */
 void readiness_detect_stall(struct node *n)
 {
-    struct readiness *r = &n->readiness;
+    struct readiness *r = n->readiness;
     const uint64_t gap_ms = r->step_ms > 0 ? n->now_ms - r->step_ms : 0;
     r->step_ms = n->now_ms;
-    if (gap_ms + n->heartbeat_ms <= n->members.peer_timeout_ms || gap_ms <= n->heartbeat_ms + STALL_SLACK_MS) return;
+    if (gap_ms + n->config.heartbeat_ms <= n->members.peer_timeout_ms ||
+        gap_ms <= n->config.heartbeat_ms + STALL_SLACK_MS)
+        return;
     r->resumed_us = n->now_us;
-    r->own.rank = 0;
+    n->status.rank = 0;
     r->has_changed = true;
+    n->view_version++;
+}
+
+/* Ready once it holds all that the peers it met had, or after ten seconds without any. */
+static void judge_readiness(struct node *n)
+{
+    bool alone = membership_is_alone(&n->members);
+    bool met = false;
+    for (uint32_t i = 0; i < n->links_count; i++) met |= n->links[i]->digest.heard_whole;
+    if (!n->readiness->caught_up && n->commits.synced >= 1 && met && !chase_is_behind(n) && !resync_is_pending(n)) {
+        n->readiness->caught_up = true;
+        node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
+    }
+    bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS;
+    if (n->ready || n->commits.synced < 1 || !(alone || n->readiness->caught_up || waited)) return;
+    n->ready = true;
     n->view_version++;
 }
 
 void readiness_step(struct node *n, bool timed)
 {
-    struct readiness *r = &n->readiness;
-    if (!timed && !r->is_due && r->own.rank > 0 && r->view_version == view_version_of(n)) return;
-    if (timed || r->is_due) review_members(n);
+    struct readiness *r = n->readiness;
+    if (!r->caught_up || !n->ready) judge_readiness(n);
+    if (!timed && !n->wake.readiness && n->status.rank > 0 && r->view_version == view_version_of(n)) return;
+    if (timed || n->wake.readiness) review_members(n);
     const bool is_ready = readiness_serves(n) && keyspace_writes_refused(n->keyspace) == ERR_OK;
     uint32_t rank = 0;
-    if (is_ready && r->has_majority && !n->skew.is_off) rank = r->own.rank > 0 ? r->own.rank : next_rank(n);
-    if (is_ready != r->own.is_ready || rank != r->own.rank) {
-        r->own.is_ready = is_ready;
-        r->own.rank = rank;
+    if (is_ready && r->has_majority && !skew_status(n).is_off)
+        rank = n->status.rank > 0 ? n->status.rank : next_rank(n);
+    if (is_ready != n->status.is_ready || rank != n->status.rank) {
+        n->status.is_ready = is_ready;
+        n->status.rank = rank;
         r->has_changed = true;
         n->view_version++;
     }
     if (timed || r->view_version != view_version_of(n)) choose_primary(n);
     keyspace_set_catching_up(n->keyspace, rank == 0 && !membership_is_alone(&n->members));
-    if (timed || r->is_due || r->has_changed) send_status(n);
-    r->is_due = r->has_changed = false;
+    if (timed || n->wake.readiness || r->has_changed) send_status(n);
+    n->wake.readiness = r->has_changed = false;
 }
+
+bool readiness_has_majority(const struct node *n)
+{
+    return n->readiness->has_majority;
+}
+
+bool readiness_awaits_first_peer(const struct node *n)
+{
+    return n->readiness->awaits_first_peer;
+}
+
+void readiness_show(const struct node *n, struct view *v)
+{
+    v->ready = readiness_serves(n);
+    v->awaits_first_peer = n->readiness->awaits_first_peer;
+    v->is_refused = n->readiness->is_refused;
+}
+
+static void init(struct node *n, const struct node_options *options)
+{
+    text_copy(n->status.region, sizeof n->status.region, options->region);
+    n->status.consistency = options->consistency;
+    n->status.has_consistency = true;
+}
+
+const struct node_part readiness_part = { .size = sizeof(struct readiness), .init = init };

@@ -12,23 +12,19 @@
 #define QUIPU_NODE_READINESS_H
 
 #include "cluster/membership.h"
+#include "node/view.h"
 
-struct readiness {
-    struct member_status own;
-    uint64_t step_ms;      /* of the last step */
-    uint64_t resumed_us;   /* the end of the last stall */
-    uint64_t view_version; /* for which own.primary was computed */
-    bool has_majority;
-    bool awaits_first_peer, is_refused; /* see membership.h */
-    bool is_due;                        /* a link or the usage is new */
-    bool has_changed;                   /* since `own` was last sent */
+struct readiness_link {
+    bool has_status; /* the peer was sent this node's current status */
 };
 
 struct node;
 struct peer_link;
 
-/* Whether the node answers reads: view.ready. */
-bool readiness_serves(const struct node *n);
+/* As of the last step; see cluster/quorum.h and cluster/membership.h. */
+bool readiness_has_majority(const struct node *n);
+bool readiness_awaits_first_peer(const struct node *n);
+void readiness_show(const struct node *n, struct view *v);
 /* Whether the member's last report still holds (4). */
 bool readiness_has_report(const struct member *m);
 /* A bit for each enum shared_setting in which that report differs from this node. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/region.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 
 #define RTT_SAMPLES_MIN 3u /* the first heartbeats of a link queue behind its initial transfer */
 
@@ -14,9 +14,9 @@ struct peer_link *region_link(struct node *n, const struct member *m)
 void region_redial(struct node *n, struct member *m)
 {
     if (member_has_direct_link(m) || n->now_ms < m->coordination.redial_ms) return;
-    m->coordination.redial_ms = n->now_ms + n->barrier.timeout_ms / 2;
+    m->coordination.redial_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
     membership_dial_extra(&n->members, m);
-    n->member_wake_ms = n->now_ms;
+    n->wake.members_ms = n->now_ms;
 }
 
 void region_check_distance(struct node *n, const struct peer_link *l)

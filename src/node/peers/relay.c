@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/relay.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/region.h"
+
+void relay_wake_by(struct node *n, uint64_t at_ms)
+{
+    if (at_ms < n->wake.relay_ms) n->wake.relay_ms = at_ms;
+}
 
 bool relay_can_carry(const struct peer_link *l)
 {

@@ -15,20 +15,11 @@
 
 #define RELAY_QUEUE_BYTES_MAX (8u << 20) /* above the largest frame, and below LINK_UNREAD_BYTES_MAX */
 
-struct relay {
-    uint64_t wake_ms; /* when a tunnel, a standby link or a check next needs a step */
-    uint64_t options; /* OPTION_RELAY, if the node takes part */
-    uint64_t tunnels_made;
-    uint32_t tunnels; /* among the node's links */
-};
-
 struct node;
 struct peer_link;
 
-static inline void relay_wake_by(struct relay *r, uint64_t at_ms)
-{
-    if (at_ms < r->wake_ms) r->wake_ms = at_ms;
-}
+/* Has peering_step called by then. */
+void relay_wake_by(struct node *n, uint64_t at_ms);
 
 /* Whether the link's peer can forward messages for this node. */
 bool relay_can_carry(const struct peer_link *l);

@@ -2,7 +2,8 @@
 #include "node/peers/removal.h"
 
 #include "cluster/quorum.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/roster.h"
 
 static void ask_peers(struct node *n, struct member *m)
 {
@@ -36,7 +37,7 @@ static void count_answers(struct node *n, uint32_t member)
 void removal_step(struct node *n)
 {
     if (n->members.forget_after_ms == 0) return;
-    const bool may_forget = n->readiness.has_majority && !n->stopping && !n->journal_full;
+    const bool may_forget = readiness_has_majority(n) && !n->stopping && !n->journal_full;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         if (!may_forget || m->state != MEMBER_DOWN)

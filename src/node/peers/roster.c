@@ -1,8 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* roster: the members as the node lives with them: whom to dial, heartbeats, who is asked about a silent one, and how
  * all hear of a new one. */
+#include "node/peers/roster.h"
+
 #include "base/force.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/heartbeat.h"
+#include "node/replication/lock.h"
+
+/* The versions of the member table that the last step acted on. */
+struct roster {
+    uint64_t told_as, version;
+};
 
 /* The member's links, and dials that nobody wants any more: the contact behind them has gone. */
 static void close_links(struct node *n, const struct member *m)
@@ -28,7 +37,7 @@ static void take_news(struct node *n, uint32_t index, enum news news, link_id to
         close_links(n, m);
     }
     m->told_by = told_by;
-    n->members_changed = true;
+    staging_request(n, RECORD_MEMBERS);
 }
 
 enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *hello, uint32_t *ret_member)
@@ -100,11 +109,19 @@ void roster_tell_members(struct node *n, struct peer_link *l)
 
 /* What changes later is told once, however often it changed meanwhile, and not back to where it came from. (The node
  * wakes at least every 100 ms, so nothing has to be armed for it.) */
-void roster_tell_changes(struct node *n, struct peer_link *l)
+static void tell_changes(struct node *n, struct peer_link *l)
 {
     if (l->stage != LINK_TALKING || l->members_told == n->members.told_as) return;
     if (n->now_ms - l->members_ms < MEMBERS_PACE_MS || !node_may_answer(l)) return;
     tell(n, l, l->members_told);
+}
+
+bool roster_tell_changes(struct node *n, bool timed)
+{
+    if (!timed && n->members.told_as == n->roster->told_as) return false;
+    n->roster->told_as = n->members.told_as;
+    for (uint32_t i = 0; i < n->links_count; i++) tell_changes(n, n->links[i]);
+    return true;
 }
 
 void roster_members(struct node *n, struct peer_link *l, struct bytes body)
@@ -121,9 +138,9 @@ void roster_members(struct node *n, struct peer_link *l, struct bytes body)
             return;
         }
         if (bytes_equal(item.node, bytes_of_text(n->name))) {
-            if (item.epoch > n->orders.epoch) {
-                n->orders.epoch = item.epoch;
-                n->members_changed = true;
+            if (item.epoch > n->epoch) {
+                n->epoch = item.epoch;
+                staging_request(n, RECORD_MEMBERS);
             }
             continue;
         }
@@ -147,7 +164,7 @@ void roster_ask(struct node *n, struct peer_link *l, struct bytes body)
     if (index != MEMBER_NOBODY) {
         const struct member *m = &n->members.members[index];
         /* Less than the timeout: a failed member's last messages to its peers are up to a heartbeat apart. */
-        heard = m->link != 0 && n->now_ms - m->heard_ms <= (n->members.peer_timeout_ms + n->heartbeat_ms) / 2;
+        heard = m->link != 0 && n->now_ms - m->heard_ms <= (n->members.peer_timeout_ms + n->config.heartbeat_ms) / 2;
     }
     struct buffer answer = { 0 };
     heard_write(&answer, body, heard);
@@ -231,20 +248,18 @@ static void tend_link(struct node *n, struct peer_link *l)
         link_close(n, l, "already connected");
     if (l->stage == LINK_STANDBY && n->now_ms - l->heard_ms > n->members.peer_timeout_ms)
         link_close(n, l, "no response");
-    if (n->now_ms - l->ping_ms < n->heartbeat_ms) return;
+    if (n->now_ms - l->ping_ms < n->config.heartbeat_ms) return;
     l->ping_ms = n->now_ms;
-    link_monitor_tick(n, l);
+    link_monitor_tick(n, l, lock_is_timed(n));
     if (l->stage != LINK_TALKING) return;
     /* Where nothing leaves any more, another heartbeat would only lie in the queue. */
     if (node_may_answer(l)) heartbeat_send(n, l);
 }
 
-/* What lies unread in the links' sockets may be signs of life. */
-static void forgive_unread(struct node *n)
+void roster_forgive(struct node *n, uint64_t now_ms)
 {
-    if (node_takes_bytes(n)) return;
-    membership_forgive(&n->members, n->now_ms);
-    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = n->now_ms;
+    membership_forgive(&n->members, now_ms);
+    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = now_ms;
 }
 
 /* Not at the first failure: the nodes of a cluster rarely start at the same moment. */
@@ -264,9 +279,30 @@ void roster_tick(struct node *n)
     const uint64_t own = replicas_known(n->replicas, n->own)->durable;
     for (uint32_t i = 0; i < n->members.members_count; i++) member_track_lag(&n->members.members[i], own, n->now_ms);
     report_unreached(n);
-    forgive_unread(n);
+    if (!node_takes_bytes(n)) roster_forgive(n, n->now_ms); /* heartbeats may lie unread in the sockets */
     for (uint32_t i = 0; i < n->links_count; i++) tend_link(n, n->links[i]);
     for (uint32_t i = 0; i < n->members.members_count; i++) judge(n, i);
     struct contact *due;
     while (!n->stopping && !n->failed && (due = membership_due(&n->members, n->now_ms)) != NULL) link_dial(n, due);
 }
+
+void roster_plan_wake(struct node *n, bool timed)
+{
+    if (!timed && n->members.version == n->roster->version) return;
+    n->roster->version = n->members.version;
+    n->wake.members_ms = membership_wake_at_ms(&n->members, n->now_ms);
+}
+
+void roster_take_seed(struct node *n, const char *address, bool from_discovery, bool from_dns)
+{
+    struct bytes seed = bytes_of_text(address);
+    if (!address_is_valid(seed) || bytes_equal(seed, bytes_of_text(n->name)) || n->stopping) return;
+    uint32_t member = membership_find(&n->members, seed);
+    /* Discovery repeats itself; who is known is dialled at the pace of the waits. */
+    if (from_discovery && member != MEMBER_NOBODY && n->members.members[member].met) return; /* met: since it left */
+    enum err err =
+        from_dns ? membership_resolved(&n->members, seed, n->now_ms) : membership_invite(&n->members, seed, n->now_ms);
+    if (err == ERR_NOMEM) n->failed = true;
+}
+
+const struct node_part roster_part = { .size = sizeof(struct roster) };

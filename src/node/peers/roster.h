@@ -12,7 +12,13 @@
 struct node;
 void roster_tick(struct node *n);
 void roster_tell_members(struct node *n, struct peer_link *l); /* all of them */
-void roster_tell_changes(struct node *n, struct peer_link *l);
+/* Sends changes of the member list to all peers. False if this step had no reason to look. */
+bool roster_tell_changes(struct node *n, bool timed);
+/* Call at the end of a step. */
+void roster_plan_wake(struct node *n, bool timed);
+/* Restarts the timeouts of all members and links: their silence was this node's fault. */
+void roster_forgive(struct node *n, uint64_t now_ms);
+void roster_take_seed(struct node *n, const char *address, bool from_discovery, bool from_dns);
 /* A node said hello on this link. ERR_TOO_LONG: too many members; ERR_RANGE: its name cannot come back; ERR_NOMEM. */
 MUST_USE enum err roster_admit(struct node *n, struct peer_link *l, const struct hello *hello, uint32_t *ret_member);
 /* Only for the link that is to talk: on another one a hello may come late, with an id that its node has given up. */

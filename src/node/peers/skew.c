@@ -12,13 +12,22 @@
 #include "node/peers/skew.h"
 
 #include "keyspace/change.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 #include <stdlib.h>
 
 #define SKEW_HEARTBEATS 3u
 #define SKEW_BIT_TOP 52 /* of the milliseconds looked through; more than a clock can be off */
 #define FOR_GOOD UINT64_MAX
+
+struct skew {
+    bool is_off;        /* deadlines are refused */
+    uint64_t since_ms;  /* that it has looked so; 0: it does not */
+    bool has_agreed;    /* with its peers, since the start and since it jumped */
+    int64_t right_ms;   /* this, plus the node's monotonic time, is the time of day, */
+    uint64_t until_ms;  /* ... and holds instead of the clock's until then. 0: it does not */
+    uint64_t jumped_ms; /* when the clock did, or this node stood still, last; 0: never */
+};
 
 static uint32_t telling(const struct node *n)
 {
@@ -44,7 +53,7 @@ static bool most_are(const struct node *n, int64_t sign, int64_t ms)
 
 int64_t skew_ahead_ms(const struct node *n)
 {
-    if (n->skew.until_ms > 0 && telling(n) == 0) return (int64_t)n->wall_ms - (int64_t)n->now_ms - n->skew.right_ms;
+    if (n->skew->until_ms > 0 && telling(n) == 0) return (int64_t)n->wall_ms - (int64_t)n->now_ms - n->skew->right_ms;
     int64_t sign = most_are(n, 1, 1) ? 1 : -1, ms = 0;
     int bits = 0; /* few, as a rule */
     while (bits <= SKEW_BIT_TOP && most_are(n, sign, (int64_t)1 << bits)) bits++;
@@ -59,27 +68,28 @@ int64_t skew_ahead_ms(const struct node *n)
 /* Who had heard somebody waits for what that says now; else it was set right, for all that is known. */
 static void jumped(struct node *n, uint64_t now_ms)
 {
-    struct skew *skew = &n->skew;
+    struct skew *skew = n->skew;
     const uint32_t heartbeats = telling(n) > 0 ? SKEW_HEARTBEATS : 0;
-    n->tick_at_ms = 0; /* it is judged in this step */
+    n->wake.tick_ms = 0; /* it is judged in this step */
     skew->jumped_ms = now_ms;
     skew->has_agreed = false;
     for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->tells_wall = false; /* until it tells anew */
     if (skew->until_ms > 0) return;
-    skew->right_ms = (int64_t)skew->judged_ms - (int64_t)n->now_ms;
-    skew->until_ms = now_ms + heartbeats * n->heartbeat_ms;
+    skew->right_ms = (int64_t)n->clock_ms - (int64_t)n->now_ms;
+    skew->until_ms = now_ms + heartbeats * n->config.heartbeat_ms;
 }
 
-/* Unless it was opened since, or has answered a heartbeat of since. */
-bool skew_is_old(const struct node *n, const struct peer_link *l)
+/* What comes on the link may have been sent before this node slept, unless the link was opened since then, or has
+ * answered a later heartbeat. */
+static bool skew_is_old(const struct node *n, const struct peer_link *l)
 {
-    const uint64_t jumped_ms = n->skew.jumped_ms;
+    const uint64_t jumped_ms = n->skew->jumped_ms;
     return jumped_ms > 0 && l->opened_ms <= jumped_ms && l->answered_us / 1000 <= jumped_ms;
 }
 
 static void time_holds(struct node *n, uint64_t now_ms)
 {
-    const struct skew *skew = &n->skew;
+    const struct skew *skew = n->skew;
     const int64_t right_ms = skew->right_ms + (int64_t)now_ms;
     const int64_t offset_us = skew->until_ms > 0 ? (right_ms - (int64_t)n->wall_ms) * 1000 : 0;
     keyspace_correct_clock(n->keyspace, offset_us, now_ms * 1000);
@@ -92,7 +102,7 @@ void skew_tell(struct node *n, uint64_t now_ms, uint64_t wall_ms)
     if (llabs(step_ms) > SKEW_MS_MAX) jumped(n, now_ms);
     n->wall_ms = wall_ms;
     time_holds(n, now_ms);
-    n->skew.judged_ms = keyspace_clock_ms(n->keyspace);
+    n->clock_ms = keyspace_clock_ms(n->keyspace);
 }
 
 /* --- The verdict --- */
@@ -107,12 +117,12 @@ static bool is_to_hear_time(struct node *n)
         const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
         is_about_to |= l->stage == LINK_TALKING || (contact && contact->backoff.failures == 0);
     }
-    return is_about_to && !n->ready && telling(n) == 0 && n->now_ms - n->started_ms < n->heartbeat_ms;
+    return is_about_to && !n->ready && telling(n) == 0 && n->now_ms - n->started_ms < n->config.heartbeat_ms;
 }
 
 void skew_judge(struct node *n)
 {
-    struct skew *skew = &n->skew;
+    struct skew *skew = n->skew;
     const uint32_t tell = telling(n);
     const int64_t ahead_ms = skew_ahead_ms(n);
     /* Who is left alone has nobody to disagree with. */
@@ -132,10 +142,31 @@ void skew_judge(struct node *n)
     keyspace_refuse_deadlines(n->keyspace, (seems_off && !is_sure) || is_to_hear_time(n));
     if (!seems_off) skew->since_ms = 0;
     if (seems_off && skew->since_ms == 0) skew->since_ms = n->now_ms;
-    bool is_off = seems_off && (skew->is_off || n->now_ms - skew->since_ms >= SKEW_HEARTBEATS * n->heartbeat_ms);
+    bool is_off = seems_off && (skew->is_off || n->now_ms - skew->since_ms >= SKEW_HEARTBEATS * n->config.heartbeat_ms);
     if (is_off == skew->is_off) return;
     skew->is_off = is_off;
     node_notice(n, is_off ? NOTICE_CLOCK_OFF : NOTICE_CLOCK_RIGHT, n->name,
                 (uint64_t)(ahead_ms < 0 ? -ahead_ms : ahead_ms) / 1000, ahead_ms < 0 ? "behind" : "ahead of");
     n->view_version++;
 }
+
+void skew_peer_time(struct node *n, struct peer_link *l, uint64_t wall_ms)
+{
+    if (skew_is_old(n, l)) return;
+    const bool is_first = !l->tells_wall;
+    l->tells_wall = true;
+    l->wall_lead_ms = (int64_t)wall_ms - (int64_t)n->now_ms;
+    if (is_first) skew_judge(n); /* before the deadlines come that it knows of */
+}
+
+void skew_paused(struct node *n, uint64_t now_ms)
+{
+    n->skew->jumped_ms = now_ms;
+}
+
+struct clock_status skew_status(const struct node *n)
+{
+    return (struct clock_status){ n->skew->is_off, n->skew->until_ms > 0, n->skew->jumped_ms };
+}
+
+const struct node_part skew_part = { .size = sizeof(struct skew) };

@@ -9,23 +9,23 @@
 
 #define SKEW_MS_MAX 60000
 
+struct clock_status {
+    bool is_off;        /* the wall clock disagrees with the peers' */
+    bool is_corrected;  /* keys expire by the peers' time instead */
+    uint64_t jumped_ms; /* the last clock jump or pause; 0: none */
+};
+
 struct node;
 struct peer_link;
 
-struct skew {
-    bool is_off;        /* deadlines are refused */
-    uint64_t since_ms;  /* that it has looked so; 0: it does not */
-    bool has_agreed;    /* with its peers, since the start and since it jumped */
-    int64_t right_ms;   /* this, plus the node's monotonic time, is the time of day, */
-    uint64_t until_ms;  /* ... and holds instead of the clock's until then. 0: it does not */
-    uint64_t jumped_ms; /* when the clock did, or this node stood still, last; 0: never */
-    uint64_t judged_ms; /* the time by which deadlines were judged when this step began */
-};
 /* At the beginning of a step, with n->now_ms and n->wall_ms still those of the last one. */
 void skew_tell(struct node *n, uint64_t now_ms, uint64_t wall_ms);
 void skew_judge(struct node *n);
-/* What comes on the link may have been sent before this node slept. */
-bool skew_is_old(const struct node *n, const struct peer_link *l);
+/* A heartbeat has told the peer's wall time. */
+void skew_peer_time(struct node *n, struct peer_link *l, uint64_t wall_ms);
+/* The process has been paused, so the heartbeats in its sockets tell an old time. */
+void skew_paused(struct node *n, uint64_t now_ms);
+struct clock_status skew_status(const struct node *n);
 /* How far this node's wall clock is ahead of what most peers say, or said last; 0 when they do not agree on that. */
 int64_t skew_ahead_ms(const struct node *n);
 

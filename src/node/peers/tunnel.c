@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/tunnel.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/relay.h"
+
+struct tunnels {
+    uint64_t made;
+    uint32_t count; /* among the node's links */
+};
 
 /* Keeps the ids of tunnels apart from those of sockets. */
 #define TUNNEL_LINK_BIT (UINT64_C(1) << 63)
@@ -19,13 +25,13 @@ static struct peer_link *tunnel_new(struct node *n, const struct peer_link *carr
         if (link_is_tunnel(l) && l->tunnel.peer == member && l->dialled == is_outgoing && l->stage != LINK_TALKING)
             link_close(n, l, "replaced by a newer link");
     }
-    const link_id id = TUNNEL_LINK_BIT | ++n->relay.tunnels_made << 1 | is_outgoing;
+    const link_id id = TUNNEL_LINK_BIT | ++n->tunnels->made << 1 | is_outgoing;
     struct peer_link *l = link_new(n, id, n->members.members[member].name);
     if (!l) return NULL;
     l->dialled = is_outgoing;
     l->stage = is_outgoing ? LINK_DIALLING : LINK_OPENING;
     l->tunnel = (struct tunnel){ .carrier = carrier->id, .peer = member, .relay = carrier->member };
-    n->relay.tunnels++;
+    n->tunnels->count++;
     return l;
 }
 
@@ -34,11 +40,11 @@ void tunnel_open(struct node *n, struct peer_link *carrier, uint32_t member, con
     REQUIRE(relay_can_carry(carrier) && carrier->member != member);
     struct peer_link *l = tunnel_new(n, carrier, member, true);
     if (!l) return;
-    l->tunnel.id = n->nonce + n->relay.tunnels_made; /* differs from those of the peer and of earlier processes */
+    l->tunnel.id = n->nonce + n->tunnels->made; /* differs from those of the peer and of earlier processes */
     l->tunnel.cause = cause;
     l->tunnel.replaces = n->members.members[member].link;
     send_message(n, carrier, &l->tunnel, RELAY_OPEN, 0);
-    relay_wake_by(&n->relay, n->now_ms);
+    relay_wake_by(n, n->now_ms);
 }
 
 static struct peer_link *tunnel_find(const struct node *n, link_id carrier, uint32_t member, uint64_t id)
@@ -69,7 +75,7 @@ void tunnel_receive(struct node *n, struct peer_link *carrier, uint32_t member, 
 {
     if (!relay_can_carry(carrier) || carrier->member == member) return;
     struct peer_link *l = tunnel_find(n, carrier->id, member, message->id);
-    relay_wake_by(&n->relay, n->now_ms);
+    relay_wake_by(n, n->now_ms);
     if (!l && message->type == RELAY_OPEN && !n->stopping) {
         l = tunnel_new(n, carrier, member, false);
         if (l) l->tunnel.id = message->id;
@@ -107,7 +113,7 @@ static void send_output(struct node *n, struct peer_link *carrier, struct peer_l
     buffer_drop(&t->output, total);
     if (t->output.len == 0 && t->output.cap > TUNNEL_WINDOW_BYTES) buffer_release(&t->output);
     /* A socket would report EVENT_LINK_SENT, after which the senders that had paused go on. */
-    if (l->outstanding >= LINK_WINDOW_BYTES || n->stopping) n->pump_at_ms = n->now_ms;
+    if (l->outstanding >= LINK_WINDOW_BYTES || n->stopping) n->wake.pump_ms = n->now_ms;
     l->outstanding = t->output.len;
 }
 
@@ -127,9 +133,21 @@ static void flush(struct node *n, struct peer_link *l)
 
 void tunnels_flush(struct node *n)
 {
-    for (uint32_t i = 0; n->relay.tunnels > 0 && i < n->links_count; i++) {
+    for (uint32_t i = 0; n->tunnels->count > 0 && i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         if (link_is_tunnel(l) && !l->tunnel.end) flush(n, l);
-        if (l->tunnel.end) relay_wake_by(&n->relay, n->now_ms);
+        if (l->tunnel.end) relay_wake_by(n, n->now_ms);
     }
 }
+
+void tunnel_removed(struct node *n)
+{
+    n->tunnels->count--;
+}
+
+uint64_t tunnels_made(const struct node *n)
+{
+    return n->tunnels->made;
+}
+
+const struct node_part tunnels_part = { .size = sizeof(struct tunnels) };

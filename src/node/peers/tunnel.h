@@ -36,5 +36,8 @@ void tunnel_open(struct node *n, struct peer_link *carrier, uint32_t member, con
 void tunnel_receive(struct node *n, struct peer_link *carrier, uint32_t member, const struct relay_message *message);
 /* Sends the output of all tunnels as far as their windows allow, and ends those that were closed. */
 void tunnels_flush(struct node *n);
+/* Call when a tunnel leaves the link table. */
+void tunnel_removed(struct node *n);
+uint64_t tunnels_made(const struct node *n); /* since the start */
 
 #endif

@@ -7,34 +7,61 @@
 #include "node/replication/acks.h"
 
 #include "base/alloc.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/heartbeat.h"
 
 #define CLOSING_MS 1000u /* that a node which takes no more writes has left for those that wait */
 #define POLL_MS 20u
 
-void acks_release(struct acks *acks)
+struct ack_waiting {
+    struct ack_wanted wanted;
+    uint64_t ticket, until_ms; /* UINT64_MAX: for ever */
+    uint64_t shown;            /* the last commit that the client may have been shown something of, when it asked */
+    struct buffer originals;   /* struct ack_mark: the entries that replays had relied on by then */
+};
+
+/* What a commit goes to. A fork may have left that with this node's former replica id. */
+struct ack_mark {
+    uint32_t replica;
+    uint64_t seq;
+};
+
+struct acks {
+    struct ack_waiting *items;
+    uint32_t count, cap;
+    uint64_t wake_ms;                 /* when the first has waited for long enough */
+    uint64_t poll_at_ms;              /* when peers may next be asked about the originals of replays */
+    uint64_t wanted_to;               /* the highest own seq that somebody waits for; 0: nobody does */
+    struct ack_mark marks[ACK_MARKS]; /* by the number of a commit on disk */
+    struct ack_mark former;           /* where this node's former replica id ended, ... */
+    uint64_t former_commit;           /* ... with this commit */
+};
+
+static void release(struct node *n)
 {
+    struct acks *acks = n->acks;
     for (uint32_t i = 0; i < acks->count; i++) buffer_release(&acks->items[i].originals);
     mem_free(acks->items);
 }
 
 void acks_synced(struct node *n, uint64_t commit, uint64_t seq)
 {
-    n->acks.marks[commit % ACK_MARKS] = (struct ack_mark){ n->own, seq };
-    n->acks.due = true;
+    n->acks->marks[commit % ACK_MARKS] = (struct ack_mark){ n->own, seq };
+    n->wake.acks = true;
 }
 
 /* A block leaves out what was written anew beyond its end. So who has a seq on disk need not have the entry that it was
  * given to, nor the later one: but it has when it was sent all there was at that time. */
 void acks_sent_all(struct node *n, struct peer_link *l)
 {
-    const uint32_t last = l->wholes_count > 0 ? l->wholes_count - 1 : 0;
-    if (l->cursor <= l->whole || (l->wholes_count > 0 && l->wholes[last] == l->cursor)) return;
-    if (l->wholes_count == sizeof l->wholes / sizeof *l->wholes) { /* every other one will do, but the first stays */
-        l->wholes_count /= 2;
-        for (uint32_t i = 0; i < l->wholes_count; i++) l->wholes[i] = l->wholes[2 * i];
+    const uint32_t last = l->acks.wholes_count > 0 ? l->acks.wholes_count - 1 : 0;
+    if (l->cursor <= l->acks.whole || (l->acks.wholes_count > 0 && l->acks.wholes[last] == l->cursor)) return;
+    if (l->acks.wholes_count ==
+        sizeof l->acks.wholes / sizeof *l->acks.wholes) { /* every other one will do, but the first stays */
+        l->acks.wholes_count /= 2;
+        for (uint32_t i = 0; i < l->acks.wholes_count; i++) l->acks.wholes[i] = l->acks.wholes[2 * i];
     }
-    l->wholes[l->wholes_count++] = l->cursor;
+    l->acks.wholes[l->acks.wholes_count++] = l->cursor;
     acks_confirmed(n, l);
 }
 
@@ -42,18 +69,35 @@ void acks_confirmed(struct node *n, struct peer_link *l)
 {
     const uint64_t confirmed = n->members.members[l->member].confirmed;
     uint32_t reached = 0;
-    while (reached < l->wholes_count && l->wholes[reached] <= confirmed) l->whole = l->wholes[reached++];
-    l->wholes_count -= reached;
-    memmove(l->wholes, l->wholes + reached, l->wholes_count * sizeof *l->wholes);
-    n->acks.due |= reached > 0;
+    while (reached < l->acks.wholes_count && l->acks.wholes[reached] <= confirmed)
+        l->acks.whole = l->acks.wholes[reached++];
+    l->acks.wholes_count -= reached;
+    memmove(l->acks.wholes, l->acks.wholes + reached, l->acks.wholes_count * sizeof *l->acks.wholes);
+    n->wake.acks |= reached > 0;
+}
+
+/* A client waits until peers have its writes on disk: behind them goes a heartbeat, which asks for that. */
+void acks_ask_to_confirm(struct node *n, struct peer_link *l)
+{
+    const uint64_t to = n->acks->wanted_to,
+                   sent = l->acks.wholes_count > 0 ? l->acks.wholes[l->acks.wholes_count - 1] : l->acks.whole;
+    if (l->acks.asked_to >= to || l->acks.whole >= to || sent < to) return;
+    l->acks.asked_to = sent;
+    heartbeat_send(n, l);
+}
+
+void acks_link_rewound(struct peer_link *l)
+{
+    l->acks.asked_to = 0;
+    l->acks.wholes_count = 0;
 }
 
 void acks_moved(struct node *n, uint32_t from, uint64_t fork)
 {
-    n->acks.former = (struct ack_mark){ from, fork };
-    n->acks.former_commit = n->commits.synced;
+    n->acks->former = (struct ack_mark){ from, fork };
+    n->acks->former_commit = n->commits.synced;
     for (uint32_t i = 0; i < ACK_MARKS; i++) {
-        struct ack_mark *mark = &n->acks.marks[i];
+        struct ack_mark *mark = &n->acks->marks[i];
         if (mark->replica != from) continue;
         if (mark->seq > n->boot_start)
             mark->replica = n->own;
@@ -69,15 +113,15 @@ static struct ack_mark mark_of(const struct node *n, uint64_t commit)
     if (commit == 0) return (struct ack_mark){ n->own, n->boot_start }; /* a read shows what was there at the start */
     uint64_t synced = n->commits.synced;
     uint64_t oldest = synced >= ACK_MARKS ? synced - ACK_MARKS + 1 : 1;
-    if (commit < oldest && commit <= n->acks.former_commit) return n->acks.former;
-    return n->acks.marks[(commit > oldest ? commit : oldest) % ACK_MARKS];
+    if (commit < oldest && commit <= n->acks->former_commit) return n->acks->former;
+    return n->acks->marks[(commit > oldest ? commit : oldest) % ACK_MARKS];
 }
 
 static bool has_on_disk(const struct node *n, const struct peer_link *l, struct ack_mark mark)
 {
     const struct member *m = &n->members.members[l->member];
     if (resync_peer_is_stale(n, l, mark.replica)) return false;
-    if (mark.replica == n->own) return m->checked && l->whole >= mark.seq;
+    if (mark.replica == n->own) return m->checked && l->acks.whole >= mark.seq;
     const struct claim claim = digest_claim(&l->digest, mark.replica);
     return claim_fits(&claim) && claim.durable >= mark.seq;
 }
@@ -116,11 +160,11 @@ static void note_originals(struct node *n, struct ack_waiting *w)
 /* Peers confirm entries promptly only to their owner. */
 static void poll_for_originals(struct node *n)
 {
-    if (n->now_ms >= n->acks.poll_at_ms) {
+    if (n->now_ms >= n->acks->poll_at_ms) {
         (void)barrier_poll_start(n);
-        n->acks.poll_at_ms = n->now_ms + POLL_MS;
+        n->acks->poll_at_ms = n->now_ms + POLL_MS;
     }
-    if (n->acks.poll_at_ms < n->acks.wake_ms) n->acks.wake_ms = n->acks.poll_at_ms;
+    if (n->acks->poll_at_ms < n->acks->wake_ms) n->acks->wake_ms = n->acks->poll_at_ms;
 }
 
 static uint32_t peers_with(const struct node *n, const struct ack_marks *marks)
@@ -144,17 +188,10 @@ static void answer(struct node *n, uint64_t ticket, const struct acked *acked)
 
 void acks_take(struct node *n, const struct event *event)
 {
-    struct acks *acks = &n->acks;
-    if (acks->count == acks->cap) {
-        uint32_t cap = acks->cap ? acks->cap * 2 : 16;
-        struct ack_waiting *items = mem_resize(acks->items, cap * sizeof *items);
-        if (!items) {
-            n->failed = true;
-            return;
-        }
-        acks->items = items;
-        acks->cap = cap;
-    }
+    struct acks *acks = n->acks;
+    struct ack_waiting *items = node_grow(n, acks->items, acks->count, &acks->cap, sizeof *items);
+    if (!items) return;
+    acks->items = items;
     const struct ack_wanted *wanted = &event->as.ack.wanted;
     uint64_t left_ms = UINT64_MAX - n->now_ms;
     bool is_bounded = wanted->timeout_ms > 0 && wanted->timeout_ms < left_ms;
@@ -165,15 +202,15 @@ void acks_take(struct node *n, const struct event *event)
                               .shown = n->commits.synced };
     if (wanted->commit == ACK_ALL) acks->items[acks->count - 1].wanted.commit = n->commits.appended;
     if (wanted->has_replay) note_originals(n, &acks->items[acks->count - 1]);
-    acks->due = true;
+    n->wake.acks = true;
 }
 
 void acks_cancel(struct node *n, uint64_t ticket)
 {
-    for (uint32_t i = 0; i < n->acks.count; i++) {
-        if (n->acks.items[i].ticket == ticket) n->acks.items[i].until_ms = 0;
+    for (uint32_t i = 0; i < n->acks->count; i++) {
+        if (n->acks->items[i].ticket == ticket) n->acks->items[i].until_ms = 0;
     }
-    n->acks.due = true;
+    n->wake.acks = true;
 }
 
 static struct ack_marks marks_of(const struct node *n, const struct ack_waiting *w)
@@ -201,13 +238,13 @@ static bool marks_equal(const struct ack_marks *a, const struct ack_marks *b)
 
 static void acks_ask_for(struct node *n, struct ack_mark mark)
 {
-    if (mark.replica == n->own && mark.seq > n->acks.wanted_to) n->acks.wanted_to = mark.seq;
+    if (mark.replica == n->own && mark.seq > n->acks->wanted_to) n->acks->wanted_to = mark.seq;
 }
 
 void acks_judge(struct node *n)
 {
-    struct acks *acks = &n->acks;
-    if (acks->count == 0 || (!acks->due && n->now_ms < acks->wake_ms)) return;
+    struct acks *acks = n->acks;
+    if (acks->count == 0 || (!n->wake.acks && n->now_ms < acks->wake_ms)) return;
     /* Who is about to stop lets nobody wait for long, and at the end for nothing. */
     bool is_closing = n->stopping || keyspace_writes_refused(n->keyspace) == ERR_CLOSED;
     uint64_t latest_ms = n->stopped ? 0 : is_closing ? n->now_ms + CLOSING_MS : UINT64_MAX;
@@ -237,5 +274,17 @@ void acks_judge(struct node *n)
         acks->items[kept++] = w;
     }
     acks->count = kept;
-    acks->due = false;
+    n->wake.acks = false;
 }
+
+uint64_t acks_wake_at_ms(const struct node *n)
+{
+    return n->acks->count > 0 ? n->acks->wake_ms : UINT64_MAX;
+}
+
+uint64_t acks_wanted_to(const struct node *n)
+{
+    return n->acks->wanted_to;
+}
+
+const struct node_part acks_part = { .size = sizeof(struct acks), .release = release };

@@ -2,33 +2,7 @@
 #include "node/replication/apply.h"
 
 #include "keyspace/replica.h"
-#include "node/internal.h"
-#include "node/replication/fork.h"
-
-/* Which boot wrote an accepted block. Up to `noted`, and as far as anything is held, the trail stays as it is: one of
- * the two may not know who wrote that, and a boot that is put in there would seem to have written all the rest too.
- * Beyond that it may name boots of blocks that were accepted and then lost, with the power or in a split: those may
- * have been another history's. */
-enum err apply_history(struct node *n, const struct incoming *item, uint64_t noted)
-{
-    const struct block_head *head = &item->head;
-    struct trail *trail = replicas_trail(n->replicas, item->replica);
-    const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
-    if (noted < reach) noted = reach;
-    if (head->to <= noted) return ERR_OK;
-    const uint64_t from = head->from > noted ? head->from : noted;
-    if (trail_names_other(trail, from, head->to, head->nonce)) {
-        trail_cut(trail, from);
-        n->trails_changed = true;
-    }
-    if (trail->count > 0 && trail_nonce_at(trail, from + 1) == head->nonce) return ERR_OK;
-    if (trail->count > 0 && trail->boots[trail->count - 1].start > from) return ERR_OK;
-    n->trails_changed = true;
-    const bool goes_on = trail->count > 0 && from > 0 && trail_nonce_at(trail, from) == head->nonce;
-    if (!goes_on) return trail_extend(trail, from, head->nonce);
-    trail_cut(trail, from); /* the last one began on a copy of that boot's disk, and wrote nothing */
-    return ERR_OK;
-}
+#include "node/context.h"
 
 /* Of the boots that wrote what is in the block or before it: the next may have begun here already. */
 static uint64_t said_of(const struct block_head *head, uint64_t below)
@@ -40,7 +14,7 @@ static uint64_t said_of(const struct block_head *head, uint64_t below)
 static void note_settled(struct node *n, const struct incoming *item)
 {
     trail_set_pledged(replicas_trail(n->replicas, item->replica), said_of(&item->head, item->head.pledged));
-    fork_firm(n, item->replica, said_of(&item->head, item->head.firm));
+    history_finalize(n, item->replica, said_of(&item->head, item->head.firm));
 }
 
 void apply_synced(struct node *n, const struct incoming *item)
@@ -90,7 +64,8 @@ static enum err ahead_join(struct ahead *a, uint32_t which, struct node *n, uint
     const bool has_older = which + 1 == a->count && reader->older_count > 0;
     enum err err = has_older ? block_older(reader, n->replicas, older, &older_count) : ERR_OK;
     if (err != ERR_OK) return err;
-    /* Whoever sent them may not have known yet that a boot is firm. At recovery not all are known here (fork_firm). */
+    /* Whoever sent them may not have known yet that a boot is firm. At recovery not all are known here
+     * (history_finalize). */
     uint32_t kept = older_count;
     if (n->started && has_older)
         kept = older_select(older, older_count, entry->seq, replicas_trail(n->replicas, replica));
@@ -143,7 +118,7 @@ enum err apply_block(struct node *n, struct incoming *item)
     enum err err = block_open(&reader, bytes_of(item->bytes->ptr, item->bytes->len));
     REQUIRE(err == ERR_OK || !n->started); /* it was checked when it came in */
     if (err != ERR_OK) return err;
-    if (claims) err = apply_history(n, item, 0);
+    if (claims) err = history_note_block(n, item, 0);
     if (err != ERR_OK) return err;
     err = join_all(n, item->replica, &reader, claims && !is_late ? recent : NULL);
     if (err != ERR_OK) return err;
@@ -163,7 +138,7 @@ enum err apply_salvaged(struct node *n, struct incoming *item)
 {
     const struct known *known = replicas_known(n->replicas, item->replica);
     if (item->head.from <= known->known) return apply_block(n, item);
-    enum err err = apply_history(n, item, 0);
+    enum err err = history_note_block(n, item, 0);
     if (item->head.to > known->unclaimed) replicas_set_unclaimed(n->replicas, item->replica, item->head.to);
     if (err == ERR_OK) err = apply_block(n, item);
     if (err == ERR_OK) note_settled(n, item);

@@ -4,12 +4,10 @@
 #ifndef QUIPU_NODE_APPLY_H
 #define QUIPU_NODE_APPLY_H
 
-#include "node/commit.h"
+#include "node/staging.h"
 
 struct node;
 
-/* Records which incarnation wrote the block's entries above `noted`. ERR_NOMEM. */
-MUST_USE enum err apply_history(struct node *n, const struct incoming *item, uint64_t noted);
 /* The block is in the journal's file: its entries become visible and its claim holds. */
 MUST_USE enum err apply_block(struct node *n, struct incoming *item);
 /* The same at recovery, for a delta that may stand behind a hole: then it stays unclaimed. */

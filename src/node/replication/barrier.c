@@ -2,18 +2,27 @@
 #include "node/replication/barrier.h"
 
 #include "keyspace/replica.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/region.h"
 
 #define TIMESTAMP_MAX (UINT64_MAX / 2) /* so that the Lamport clock cannot overflow */
 
+struct barrier {
+    struct barrier_rounds rounds;
+    uint64_t deadline_ms; /* of the running round; 0: none is running */
+    uint64_t polls, urgent_append;
+    bool is_suspended;     /* rule (6), during barrier_step */
+    bool has_lock_request; /* a peer has sent one since the start */
+};
+
 struct barrier_rounds *node_barrier_rounds(struct node *n)
 {
-    return &n->barrier.rounds;
+    return &n->barrier->rounds;
 }
 
 uint64_t node_urgent_append(const struct node *n)
 {
-    return n->barrier.urgent_append;
+    return n->barrier->urgent_append;
 }
 
 static void send_message(struct node *n, struct peer_link *l, enum barrier_message message, enum barrier_kind kind,
@@ -35,25 +44,25 @@ static void take_request(struct node *n, struct peer_link *l, enum barrier_kind 
     struct barrier_incoming *in = &l->barrier.in[kind];
     *in = (struct barrier_incoming){ .round = round, .seq = n->own_seq };
     if (kind == BARRIER_POLL)
-        in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || n->incoming.count > 0);
+        in->append = n->commits.appended + (keyspace_is_dirty(n->keyspace) || staging_blocks(n)->count > 0);
     else if (replicas_known(n->replicas, n->own)->durable < in->seq)
-        n->barrier.urgent_append = n->commits.appended;
+        n->barrier->urgent_append = n->commits.appended;
 }
 
 void barrier_grant_lock(struct node *n, struct peer_link *l)
 {
     struct barrier_incoming *in = &l->barrier.in[BARRIER_LOCK];
     take_request(n, l, BARRIER_LOCK, l->barrier.lock.deferred);
-    if (keyspace_is_dirty(n->keyspace)) in->append = n->barrier.urgent_append = n->commits.appended + 1;
+    if (keyspace_is_dirty(n->keyspace)) in->append = n->barrier->urgent_append = n->commits.appended + 1;
     l->barrier.lock.deferred = 0;
     l->barrier.out[BARRIER_LOCK] = (struct barrier_outgoing){ 0 };
-    n->pump_at_ms = 0;
+    n->wake.pump_ms = 0;
 }
 
 void barrier_send_busy(struct node *n, struct peer_link *l)
 {
     struct barrier_lock_link *lock = &l->barrier.lock;
-    if (n->now_ms - lock->busy_ms < barrier_period_ms(&n->barrier) || !node_may_answer(l)) return;
+    if (n->now_ms - lock->busy_ms < n->config.barrier_period_ms || !node_may_answer(l)) return;
     lock->busy_ms = n->now_ms;
     send_message(n, l, BARRIER_BUSY, BARRIER_LOCK, lock->deferred);
 }
@@ -76,7 +85,7 @@ static void take_reply(struct node *n, struct peer_link *l, struct barrier_outgo
     const struct replica_sync *sync = replica == REPLICA_NONE ? NULL : sync_of(n, replica);
     out->reply = (sync ? sync->accepted : 0) >= seq ? BARRIER_REPLY_IN_ORDER : BARRIER_REPLY_AFTER_GAP;
     out->seq = seq;
-    n->barrier.is_due = true;
+    n->wake.barrier = true;
 }
 
 /* value: the timestamp of a request, or the sequence number of a reply. */
@@ -88,7 +97,7 @@ static void take_lock_message(struct node *n, struct peer_link *l, enum barrier_
         if (lock->deferred == 0) lock->busy_ms = n->now_ms;
         lock->deferred = round;
         lock->peer_timestamp = value;
-        lock->has_new_request = n->barrier.has_lock_request = true;
+        lock->has_new_request = n->barrier->has_lock_request = true;
     } else if (message == BARRIER_BUSY) {
         lock->is_busy = true;
     } else if (round == l->barrier.out[BARRIER_LOCK].requested) { /* a grant has voided any other */
@@ -146,7 +155,7 @@ bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind 
     const uint32_t replica = link_replica(n, l);
     const uint64_t merged = replica == REPLICA_NONE ? 0 : replicas_known(n->replicas, replica)->known;
     if (merged < out->seq) {
-        n->barrier.is_due = true;
+        n->wake.barrier = true;
         return false;
     }
     const bool had_gap = out->reply == BARRIER_REPLY_AFTER_GAP;
@@ -162,27 +171,27 @@ bool barrier_count_reply(struct node *n, struct peer_link *l, enum barrier_kind 
 
 bool barrier_awaits_merge(const struct node *n, const struct peer_link *l, enum barrier_kind kind)
 {
-    return l->barrier.out[kind].reply != BARRIER_REPLY_NONE && n->merge_queue.unmerged;
+    return l->barrier.out[kind].reply != BARRIER_REPLY_NONE && n->commits.merged < n->commits.written;
 }
 
 /* Returns whether the running round has to wait for this peer. */
 static bool step_link(struct node *n, struct peer_link *l)
 {
-    struct barrier *b = &n->barrier;
+    struct barrier *b = n->barrier;
     struct barrier_link *link = &l->barrier;
     struct barrier_outgoing *read = &link->out[BARRIER_READ], *poll = &link->out[BARRIER_POLL];
     if (!can_ask(l)) return false;
     (void)barrier_count_reply(n, l, BARRIER_POLL);
     if (poll->answered < b->polls) ask(n, l, BARRIER_POLL, b->polls);
     if (!region_includes(&n->members.members[l->member])) return false;
-    if (barrier_count_reply(n, l, BARRIER_READ) && n->now_ms - read->requested_ms < b->timeout_ms)
+    if (barrier_count_reply(n, l, BARRIER_READ) && n->now_ms - read->requested_ms < n->config.barrier_timeout_ms)
         link->is_lagging = false;
     const uint64_t round = atomic_load(&b->rounds.started);
     const bool is_needed = b->deadline_ms > 0 && read->answered < round;
     if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging && barrier_awaits_merge(n, l, BARRIER_READ))
-        b->deadline_ms = n->now_ms + barrier_period_ms(b);
+        b->deadline_ms = n->now_ms + n->config.barrier_period_ms;
     if (is_needed && n->now_ms >= b->deadline_ms && !link->is_lagging) {
-        if (n->catch_up.state == CATCH_UP_BLOCKING) return false; /* the delay was this node's */
+        if (b->is_suspended) return false; /* the delay was this node's */
         link->is_lagging = true;
         stats_add(n->stats, STAT_barrier_timeouts, 1);
     }
@@ -190,16 +199,16 @@ static bool step_link(struct node *n, struct peer_link *l)
     if (is_needed) region_check_distance(n, l);
     if (!is_needed || link->is_lagging) return false;
     struct member *m = &n->members.members[l->member];
-    if (n->now_ms - read->requested_ms >= barrier_period_ms(b)) link_monitor_suspect(n, m);
+    if (n->now_ms - read->requested_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
     return m->state == MEMBER_ALIVE;
 }
 
 static bool step_links(struct node *n)
 {
     bool waits = false;
-    n->barrier.is_due = false;
+    n->wake.barrier = false;
     for (uint32_t i = 0; i < n->links_count; i++) waits |= step_link(n, n->links[i]);
-    for (uint32_t i = 0; !waits && n->now_ms < n->barrier.deadline_ms && i < n->members.members_count; i++) {
+    for (uint32_t i = 0; !waits && n->now_ms < n->barrier->deadline_ms && i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
         waits = m->health.reconnect_by_ms > 0 && member_is_connected(m) && region_includes(m);
     }
@@ -250,44 +259,58 @@ static bool round_is_complete(const struct node *n, uint64_t round)
 
 static void end_round(struct node *n)
 {
-    struct barrier_rounds *rounds = &n->barrier.rounds;
+    struct barrier_rounds *rounds = &n->barrier->rounds;
     const uint64_t round = atomic_load(&rounds->started);
     if (round_is_complete(n, round)) atomic_store(&rounds->completed, round);
     atomic_store(&rounds->ended, round);
-    n->barrier.deadline_ms = 0;
+    n->barrier->deadline_ms = 0;
 }
 
 static bool start_round(struct node *n)
 {
-    struct barrier *b = &n->barrier;
+    struct barrier *b = n->barrier;
     if (b->deadline_ms > 0 || atomic_load(&b->rounds.wanted) <= atomic_load(&b->rounds.started)) return false;
-    if (n->catch_up.state == CATCH_UP_BLOCKING) return false;
+    if (b->is_suspended) return false;
     atomic_fetch_add(&b->rounds.started, 1);
-    b->deadline_ms = n->now_ms + b->timeout_ms;
+    b->deadline_ms = n->now_ms + n->config.barrier_timeout_ms;
     stats_add(n->stats, STAT_barrier_rounds, 1);
     return true;
 }
 
-void barrier_step(struct node *n, bool timed)
+void barrier_step(struct node *n, bool timed, bool is_suspended)
 {
-    struct barrier *b = &n->barrier;
+    struct barrier *b = n->barrier;
+    b->is_suspended = is_suspended;
     if (timed || n->links_count > 0) {
         const bool is_alone = n->links_count == 0 && membership_is_alone(&n->members);
         if (is_alone != atomic_load(&b->rounds.is_alone)) atomic_store(&b->rounds.is_alone, is_alone);
     }
-    if (b->deadline_ms > 0 || b->is_due || timed) {
+    if (b->deadline_ms > 0 || n->wake.barrier || timed) {
         if (!step_links(n) && b->deadline_ms > 0) end_round(n);
     }
     if (start_round(n) && !step_links(n)) end_round(n);
 }
 
+uint64_t barrier_wake_at_ms(const struct node *n)
+{
+    const uint64_t deadline_ms = n->barrier->deadline_ms;
+    if (deadline_ms == 0) return UINT64_MAX;
+    const uint64_t suspect_ms = deadline_ms - n->config.barrier_timeout_ms + n->config.barrier_period_ms;
+    return n->now_ms < suspect_ms ? suspect_ms : deadline_ms;
+}
+
+bool barrier_has_lock_request(const struct node *n)
+{
+    return n->barrier->has_lock_request;
+}
+
 struct barrier_poll barrier_poll_start(struct node *n)
 {
-    n->barrier.polls++;
+    n->barrier->polls++;
     for (uint32_t i = 0; i < n->links_count; i++) {
-        if (can_ask(n->links[i])) ask(n, n->links[i], BARRIER_POLL, n->barrier.polls);
+        if (can_ask(n->links[i])) ask(n, n->links[i], BARRIER_POLL, n->barrier->polls);
     }
-    return (struct barrier_poll){ n->barrier.polls, n->members.told_as };
+    return (struct barrier_poll){ n->barrier->polls, n->members.told_as };
 }
 
 enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll poll)
@@ -299,3 +322,5 @@ enum poll_state barrier_poll_state(const struct node *n, struct barrier_poll pol
     }
     return POLL_COMPLETE;
 }
+
+const struct node_part barrier_part = { .size = sizeof(struct barrier) };

@@ -61,34 +61,16 @@ struct barrier_link {
     bool is_lagging;
 };
 
-struct barrier {
-    struct barrier_rounds rounds;
-    uint32_t timeout_ms;
-    uint64_t deadline_ms; /* of the running round; 0: none is running */
-    uint64_t polls, urgent_append;
-    bool is_due;           /* barrier_step has to look at the links */
-    bool has_lock_request; /* a peer has sent one since the start */
-};
-
-/* How often a node that waits, or makes a peer wait, is stepped. */
-static inline uint32_t barrier_period_ms(const struct barrier *b)
-{
-    return (b->timeout_ms + 4) / 5;
-}
-
-/* During a round: when it may be time to suspect a link, or to give up. */
-static inline uint64_t barrier_wake_at_ms(const struct barrier *b, uint64_t now_ms)
-{
-    if (b->deadline_ms == 0) return UINT64_MAX;
-    const uint64_t suspect_ms = b->deadline_ms - b->timeout_ms + barrier_period_ms(b);
-    return now_ms < suspect_ms ? suspect_ms : b->deadline_ms;
-}
-
 struct node;
 struct peer_link;
 
 void barrier_receive(struct node *n, struct peer_link *l, struct bytes body);
-void barrier_step(struct node *n, bool timed);
+/* is_suspended: rule (6). */
+void barrier_step(struct node *n, bool timed, bool is_suspended);
+/* During a round: when it may be time to suspect a link, or to give up. */
+uint64_t barrier_wake_at_ms(const struct node *n);
+/* Whether any peer has asked for the region lock since the start. */
+bool barrier_has_lock_request(const struct node *n);
 /* Sends the replies that are due. Call when the peer has been sent all of this node's entries. */
 void barrier_reply(struct node *n, struct peer_link *l);
 

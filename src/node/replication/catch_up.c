@@ -1,16 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/catch_up.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/region.h"
+
+struct catch_up {
+    struct catch_up_status status;
+    enum catch_up_state state;
+    uint64_t began_ms, poll;
+    uint64_t tick_at_ms;    /* the node's, as last published */
+    bool is_alone;          /* likewise */
+    uint64_t round_ends_ms; /* at the latest; 0: no client waits */
+};
 
 static uint32_t limit_ms_of(const struct node *n)
 {
-    return CATCH_UP_TIMEOUTS * n->barrier.timeout_ms;
+    return CATCH_UP_TIMEOUTS * n->config.barrier_timeout_ms;
 }
 
 void catch_up_begin(struct node *n)
 {
-    struct catch_up *c = &n->catch_up;
+    struct catch_up *c = n->catch_up;
     atomic_store(&c->status.current_until_ms, 0);
     atomic_store(&c->status.stall.held_until_ms, UINT64_MAX);
     c->state = CATCH_UP_BLOCKING;
@@ -23,13 +33,13 @@ void catch_up_start(struct node *n)
 {
     if (!membership_has_members(&n->members)) return;
     for (uint32_t i = 0; i < n->members.members_count; i++) /* the first dial is under way */
-        n->members.members[i].coordination.redial_ms = n->now_ms + n->barrier.timeout_ms / 2;
+        n->members.members[i].coordination.redial_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
     catch_up_begin(n);
 }
 
 void catch_up_detect_stall(struct node *n)
 {
-    struct catch_up *c = &n->catch_up;
+    struct catch_up *c = n->catch_up;
     if (!stall_is_unnoticed(&c->status.stall, n->now_ms)) return;
     atomic_store(&c->status.stall.began_ms, atomic_load(&c->status.stall.stepped_ms));
     atomic_store(&c->status.stall.resumed_ms, n->now_ms);
@@ -42,7 +52,7 @@ bool catch_up_has_backlog(struct node *n, struct peer_link *l)
 {
     const uint32_t replica = link_replica(n, l);
     if (replica == REPLICA_NONE || replica >= n->syncs_count || n->journal_full) return false;
-    return n->now_ms - l->heard_ms < n->barrier.timeout_ms && barrier_has_more(n, l, replica) &&
+    return n->now_ms - l->heard_ms < n->config.barrier_timeout_ms && barrier_has_more(n, l, replica) &&
            digest_claim(&l->digest, replica).known > n->syncs[replica].accepted;
 }
 
@@ -58,7 +68,8 @@ static struct peer_link *find_relay(const struct node *n, uint32_t replica, cons
 
 static bool is_unresponsive(const struct node *n, const struct peer_link *l)
 {
-    return n->members.members[l->member].coordination.is_silent && n->now_ms - l->heard_ms >= n->barrier.timeout_ms / 2;
+    return n->members.members[l->member].coordination.is_silent &&
+           n->now_ms - l->heard_ms >= n->config.barrier_timeout_ms / 2;
 }
 
 static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
@@ -71,12 +82,12 @@ static bool awaits_relay_of(struct node *n, uint32_t replica, uint32_t limit_ms)
     if (!relay) return false;
     /* While the owner is linked, its entries are not accepted from others (gossip.c). */
     if (owner) link_close(n, owner, "it does not answer, and another peer has more of its writes");
-    if (known >= sync->relay_to) {
-        sync->relay_to = digest_claim(&relay->digest, replica).known;
-        sync->relay_ms = n->now_ms;
+    if (known >= sync->relay.to) {
+        sync->relay.to = digest_claim(&relay->digest, replica).known;
+        sync->relay.since_ms = n->now_ms;
     }
-    if (n->now_ms - sync->relay_ms >= limit_ms) return false;
-    if (sync->accepted < sync->relay_to) sync_request_missing(n, relay, replica);
+    if (n->now_ms - sync->relay.since_ms >= limit_ms) return false;
+    if (sync->accepted < sync->relay.to) sync_request_missing(n, relay, replica);
     return true;
 }
 
@@ -92,8 +103,8 @@ bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms)
 /* Rule (2). */
 static bool awaits_member(struct node *n, struct member *m)
 {
-    const struct catch_up *c = &n->catch_up;
-    const uint32_t timeout_ms = n->barrier.timeout_ms;
+    const struct catch_up *c = n->catch_up;
+    const uint32_t timeout_ms = n->config.barrier_timeout_ms;
     if (!member_counts(m)) return false;
     struct peer_link *l = region_link(n, m);
     const bool is_early =
@@ -105,7 +116,7 @@ static bool awaits_member(struct node *n, struct member *m)
     }
     const struct barrier_outgoing *poll = &l->barrier.out[BARRIER_POLL];
     if (poll->answered >= c->poll) return false;
-    if (is_early && n->now_ms - poll->requested_ms >= barrier_period_ms(&n->barrier)) link_monitor_suspect(n, m);
+    if (is_early && n->now_ms - poll->requested_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
     const bool is_merging = poll->reply == BARRIER_REPLY_IN_ORDER && !n->journal_full;
     if (c->state == CATCH_UP_BLOCKING && (is_merging || n->now_ms < l->talking_ms + timeout_ms)) return true;
     return is_early || n->now_ms < l->entries_ms + timeout_ms || catch_up_has_backlog(n, l);
@@ -113,11 +124,11 @@ static bool awaits_member(struct node *n, struct member *m)
 
 static void advance(struct node *n)
 {
-    struct catch_up *c = &n->catch_up;
+    struct catch_up *c = n->catch_up;
     bool waits = false;
     for (uint32_t i = 0; i < n->members.members_count; i++) waits |= awaits_member(n, &n->members.members[i]);
     if (!waits && c->state == CATCH_UP_BLOCKING) waits = catch_up_awaits_relay(n, limit_ms_of(n));
-    n->barrier.is_due |= waits; /* so that a new link is polled at once */
+    n->wake.barrier |= waits; /* so that a new link is polled at once */
     if (!waits) {
         c->state = CATCH_UP_DONE;
     } else if (c->state == CATCH_UP_BLOCKING && n->now_ms >= c->began_ms + limit_ms_of(n)) {
@@ -128,11 +139,11 @@ static void advance(struct node *n)
 
 static void publish(struct node *n)
 {
-    struct catch_up *c = &n->catch_up;
+    struct catch_up *c = n->catch_up;
     struct catch_up_status *s = &c->status;
-    const uint64_t stall_at_ms = n->tick_at_ms + STALL_MS;
-    c->is_alone = atomic_load(&n->barrier.rounds.is_alone);
-    c->tick_at_ms = n->tick_at_ms;
+    const uint64_t stall_at_ms = n->wake.tick_ms + STALL_MS;
+    c->is_alone = atomic_load(&node_barrier_rounds(n)->is_alone);
+    c->tick_at_ms = n->wake.tick_ms;
     atomic_store(&s->stall.stall_at_ms, stall_at_ms);
     atomic_store(&s->stall.stepped_ms, n->now_ms > 0 ? n->now_ms : 1);
     if (c->state == CATCH_UP_BLOCKING) return;
@@ -147,7 +158,7 @@ static void publish(struct node *n)
 
 static void end_round(struct node *n)
 {
-    struct catch_up *c = &n->catch_up;
+    struct catch_up *c = n->catch_up;
     struct barrier_rounds *rounds = &c->status.rounds;
     if (c->round_ends_ms == 0) c->round_ends_ms = n->now_ms + limit_ms_of(n);
     if (c->state == CATCH_UP_BLOCKING || (n->fenced && n->now_ms < c->round_ends_ms)) return;
@@ -159,10 +170,27 @@ static void end_round(struct node *n)
 
 void catch_up_step(struct node *n)
 {
-    struct catch_up *c = &n->catch_up;
+    struct catch_up *c = n->catch_up;
     const bool is_running = c->state != CATCH_UP_DONE;
     if (is_running) advance(n);
-    const bool has_first_peer = c->is_alone && !atomic_load(&n->barrier.rounds.is_alone);
-    if (is_running || has_first_peer || c->tick_at_ms != n->tick_at_ms) publish(n);
+    const bool has_first_peer = c->is_alone && !atomic_load(&node_barrier_rounds(n)->is_alone);
+    if (is_running || has_first_peer || c->tick_at_ms != n->wake.tick_ms) publish(n);
     if (!barrier_has_ended(&c->status.rounds, atomic_load(&c->status.rounds.wanted))) end_round(n);
 }
+
+bool catch_up_is_timed(const struct node *n)
+{
+    return n->catch_up->state != CATCH_UP_DONE || n->catch_up->round_ends_ms > 0;
+}
+
+enum catch_up_state catch_up_state(const struct node *n)
+{
+    return n->catch_up->state;
+}
+
+struct catch_up_status *catch_up_status(struct node *n)
+{
+    return &n->catch_up->status;
+}
+
+const struct node_part catch_up_part = { .size = sizeof(struct catch_up) };

@@ -22,13 +22,9 @@ enum catch_up_state {
     CATCH_UP_OVERDUE, /* entries still arrive, but clients no longer wait */
 };
 
-struct catch_up {
-    struct catch_up_status status;
-    enum catch_up_state state;
-    uint64_t began_ms, poll;
-    uint64_t tick_at_ms;    /* the node's, as last published */
-    bool is_alone;          /* likewise */
-    uint64_t round_ends_ms; /* at the latest; 0: no client waits */
+/* Per replica, for rule (3): what clients wait for a peer other than the owner to send, and since when. */
+struct relay_wait {
+    uint64_t to, since_ms;
 };
 
 struct node;
@@ -49,9 +45,8 @@ bool catch_up_has_backlog(struct node *n, struct peer_link *l);
 bool catch_up_awaits_relay(struct node *n, uint32_t limit_ms);
 
 /* Whether the node has to be stepped every barrier_period_ms. */
-static inline bool catch_up_is_timed(const struct catch_up *c)
-{
-    return c->state != CATCH_UP_DONE || c->round_ends_ms > 0;
-}
+bool catch_up_is_timed(const struct node *n);
+enum catch_up_state catch_up_state(const struct node *n);
+struct catch_up_status *catch_up_status(struct node *n);
 
 #endif

@@ -4,8 +4,9 @@
 #include "base/force.h"
 #include "keyspace/gc/collect.h"
 #include "keyspace/replica.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/replication/fork.h"
+#include "node/rotation.h"
 
 /* Within this time all that can reach each other have met after a start: members that nobody here knew among them. */
 static uint64_t meeting_ms(const struct node *n)
@@ -48,17 +49,18 @@ static void finalize_own(struct node *n, uint64_t vote)
         have_all_voted &= m->pledged >= vote;
     }
     if (replicas_trail(n->replicas, n->own)->pledged < vote)
-        fork_pledge(n, n->own, vote, 0);
-    else if (have_all_voted || (is_running && n->unpledged_to <= n->boot_start))
-        fork_pledge(n, n->own, vote, vote);
+        history_vote(n, n->own, vote, 0);
+    else if (have_all_voted || (is_running && !history_wrote_before_vote(n)))
+        history_vote(n, n->own, vote, vote);
 }
 
 /* What a restored backup wrote under its old id has to be reassigned when a member appears (fork_restored). */
 static bool may_vote_alone(const struct node *n, uint32_t replica)
 {
+    const struct restore_point restored = rotation_restore_point(n);
     if (n->outage.grace_ms == 0) return false;
-    if (replica != n->restored) return true;
-    return replica != n->own && replicas_known(n->replicas, replica)->known == n->restored_to;
+    if (replica != restored.replica) return true;
+    return replica != n->own && replicas_known(n->replicas, replica)->known == restored.seq;
 }
 
 static bool is_vote_open(const struct node *n)
@@ -83,9 +85,9 @@ void finalize_step(struct node *n)
  * member can prevent both. Under a new id, the node reads its former entries as the peers do. */
 static bool may_have_missed_finalization(const struct node *n)
 {
-    const bool has_rejoined = n->orders.epoch > 0;
+    const bool has_rejoined = n->epoch > 0;
     if (!has_rejoined || !n->ready || !keyspace_ignores_baselines(n->keyspace)) return false;
-    if (n->trails_changed || n->syncs[n->own].firm_due > 0) return false; /* the baselines will be read again */
+    if (history_is_changing(n)) return false; /* the baselines will be read again */
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         if (member_counts(&n->members.members[i]) && n->members.members[i].link == 0) return true;
     }
@@ -97,7 +99,7 @@ static bool needs_new_id(const struct node *n)
 {
     if (n->stopping || n->journal_full) return false;
     if (may_have_missed_finalization(n)) return true;
-    if (!n->tidies || !keyspace_is_untidy(n->keyspace)) return false;
+    if (!n->config.tidies || !keyspace_is_untidy(n->keyspace)) return false;
     for (uint32_t i = 0; i < n->members.members_count && !n->has_new_id; i++) {
         const struct absence *a = &n->members.members[i].absence;
         if (a->is_excused && !a->is_verified) return is_busy(n) || FORCE(NEW_REPLICA_ID);
@@ -134,7 +136,7 @@ static void finalize_ownerless(struct node *n, uint32_t replica)
         if (claim.gone || claim.known != end || claim.nonce != known->nonce) return;
         have_all_voted &= claim.pledged >= vote;
     }
-    fork_pledge(n, replica, vote, have_all_voted ? vote : 0);
+    history_vote(n, replica, vote, have_all_voted ? vote : 0);
 }
 
 bool finalize_knows_all_owners(const struct node *n)

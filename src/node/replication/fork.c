@@ -22,15 +22,21 @@
 #include "node/replication/fork.h"
 #include "base/alloc.h"
 #include "keyspace/replica.h"
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/replication/fresh.h"
 #include "node/rotation.h"
+#include "node/snapshots.h"
 
 #define FENCE_MS 100u /* for work that has begun */
 #define FENCE_AGAIN_MS 2000u
 #define FORK_ROTATION UINT64_MAX /* in place of a fork point, so that a real fork takes precedence */
 
 #define TRAIL_AGAIN_MS 1000u
-#define STEPS_AGAIN_MS 1000u /* that looks at all counters, and who joins hears of many boots */
+
+struct forks {
+    uint64_t fence_ms; /* the end of the current fence, or of the pause between two */
+    uint64_t drain;    /* the append after which no client write is pending; 0: none is planned */
+};
 
 /* How much of a replica this node has to show. */
 static uint64_t held(const struct node *n, uint32_t replica)
@@ -119,7 +125,7 @@ static void take_firm(struct node *n, const struct digest_item *item)
 {
     uint64_t firm = item->firm < item->known ? item->firm : item->known;
     if (firm > n->boot_start) firm = n->boot_start + 1;
-    fork_pledge(n, n->own, 0, firm);
+    history_vote(n, n->own, 0, firm);
 }
 
 bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_item *item, uint32_t replica)
@@ -135,7 +141,7 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
     l->digest.claims[replica].gone = gone;
     if (!fits) tell_trail(n, l, replica, gone ? item->nonce : 0);
     if (fits && replica != n->own && item->known <= reach(n, replica))
-        fork_pledge(n, replica, item->pledged, item->firm);
+        history_vote(n, replica, item->pledged, item->firm);
     if (fits && replica == n->own) take_firm(n, item);
     return fits;
 }
@@ -293,99 +299,24 @@ void fork_copy_met(struct node *n, struct peer_link *l)
 /* The incarnations since the restore give way, also if the node has moved on to a new id before it met a member. */
 void fork_restored(struct node *n)
 {
-    if (n->restored == REPLICA_NONE || n->members.members_count == 0) return;
-    const struct trail *trail = replicas_trail(n->replicas, n->restored);
-    const bool is_own = n->restored == n->own;
+    const struct restore_point restored = rotation_restore_point(n);
+    if (restored.replica == REPLICA_NONE || n->members.members_count == 0) return;
+    const struct trail *trail = replicas_trail(n->replicas, restored.replica);
+    const bool is_own = restored.replica == n->own;
     uint64_t fork = is_own ? n->boot_start : UINT64_MAX;
-    for (uint32_t i = trail->count; i-- > 0 && trail->boots[i].start >= n->restored_to;) {
+    for (uint32_t i = trail->count; i-- > 0 && trail->boots[i].start >= restored.seq;) {
         if (trail->boots[i].start >= trail->firm) fork = trail->boots[i].start;
     }
-    if (is_own || fork < replicas_former_to(n->replicas, n->restored)) give_way(n, n->restored, fork);
-}
-
-void fork_own_trail(struct node *n)
-{
-    struct trail *trail = replicas_trail(n->replicas, n->own);
-    n->boot_start = n->own_seq;
-    n->trails_changed = true;
-    if (trail_extend(trail, n->own_seq, n->nonce) != ERR_OK) n->failed = true;
-}
-
-void fork_pledge(struct node *n, uint32_t replica, uint64_t pledged, uint64_t firm)
-{
-    const struct trail *trail = replicas_trail(n->replicas, replica);
-    struct replica_sync *sync = sync_of(n, replica);
-    if (!sync || sync->split_due) return;
-    if (pledged <= trail->pledged && firm <= trail->firm) return;
-    if (pledged <= sync->pledge_due && firm <= sync->firm_due) return;
-    if (pledged > sync->pledge_due) sync->pledge_due = pledged;
-    if (firm > sync->firm_due) sync->firm_due = firm;
-    sync->pledge_append = 0;
-    n->pledges_due = true;
-}
-
-/* All are asked to pledge by the owner, and each answers to the owner alone: a cluster that starts as a whole would
- * else send n^3 digests. Whoever has no link with the owner hears of it in a round of gossip. */
-static void tell_pledge(struct node *n, uint32_t replica)
-{
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !l->digest.told_whole) continue;
-        if (replica == n->own) sync_send_digest(n, l, replica);
-        if (replica == link_replica(n, l)) l->tell_due = true;
-    }
-}
-
-void fork_firm(struct node *n, uint32_t replica, uint64_t firm)
-{
-    struct trail *trail = replicas_trail(n->replicas, replica);
-    if (firm <= trail->firm) return;
-    trail_set_firm(trail, firm);
-    /* At recovery a snapshot's entries are newer than the trails so far, and a split may yet need what is before them:
-     * what is of no use goes once all has been read (identity.c). */
-    if (n->started) keyspace_prune(n->keyspace, replica);
-    n->trails_changed = true;
-}
-
-void fork_pledged(struct node *n, uint64_t append)
-{
-    for (uint32_t i = 1; i < n->syncs_count; i++) {
-        struct replica_sync *sync = &n->syncs[i];
-        if (sync->pledge_append == 0 || sync->pledge_append > append) continue;
-        struct trail *trail = replicas_trail(n->replicas, i);
-        if (i == n->own && trail->pledged <= n->boot_start) n->unpledged_to = n->own_seq;
-        trail_set_pledged(trail, sync->pledge_due);
-        fork_firm(n, i, sync->firm_due);
-        trail_keep(trail, sync->firm_due, sync->pledge_due);
-        sync->pledge_append = sync->pledge_due = sync->firm_due = 0;
-        if (i == n->own) fresh_clear(&n->fresh); /* their heads were written before */
-        tell_pledge(n, i);
-    }
+    if (is_own || fork < replicas_former_to(n->replicas, restored.replica)) give_way(n, restored.replica, fork);
 }
 
 /* --- Carrying it out --- */
-
-static void forget_incoming(struct node *n, uint32_t replica)
-{
-    struct incoming_list *list = &n->incoming;
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < list->count; i++) {
-        struct incoming *item = &list->items[i];
-        if (item->replica != replica) {
-            list->items[kept++] = *item;
-            continue;
-        }
-        list->bytes -= item->bytes->len;
-        shared_drop(item->bytes);
-    }
-    list->count = kept;
-}
 
 static void sync_reset(struct node *n, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
-    forget_incoming(n, replica);
+    staging_drop_blocks(n, replica);
     recent_release(&sync->recent);
     sync_init(n, replica, sync);
 }
@@ -410,7 +341,7 @@ static enum err split_last(struct node *n, uint32_t replica, struct boot last)
 /* Also at recovery. own_nonce names the id under which this node goes on; 0 if the replica is not its own. */
 enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t own_nonce)
 {
-    REQUIRE(!n->merge_queue.first);
+    REQUIRE(commits_settled(&n->commits) == n->commits.written);
     enum err err = own_nonce != 0 ? split_id(n, replica, own_nonce, &n->own) : ERR_OK; /* sync_reset goes by it */
     const struct trail *trail = replicas_trail(n->replicas, replica);
     while (err == ERR_OK && trail->count > 0 && trail->boots[trail->count - 1].start >= fork) {
@@ -429,13 +360,10 @@ enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t ow
 static void own_moved(struct node *n)
 {
     n->own_seq = replicas_known(n->replicas, n->own)->known;
-    n->boot_start = n->unpledged_to = 0;
-    n->trails_changed = true;
-    n->steps_at_ms = 0;
-    struct trail *trail = replicas_trail(n->replicas, n->own);
-    if (trail->count == 0 && trail_extend(trail, 0, n->nonce) != ERR_OK) n->failed = true;
-    n->identity_changed = true;
-    fresh_clear(&n->fresh);
+    n->boot_start = 0;
+    history_restart(n);
+    staging_request(n, RECORD_IDENTITY);
+    fresh_clear(n->fresh);
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         n->members.members[i].confirmed = 0;
         n->members.members[i].checked = false;
@@ -506,7 +434,7 @@ static void carry_out(struct node *n, uint32_t replica)
     if (is_own) acks_moved(n, replica, fork);
     if (is_own) own_moved(n);
     const bool was_own = is_own || fork < replicas_former_to(n->replicas, replica);
-    const enum notice_kind cause = replica == n->restored ? NOTICE_RESTORED : NOTICE_ROLLBACK;
+    const enum notice_kind cause = replica == rotation_restore_point(n).replica ? NOTICE_RESTORED : NOTICE_ROLLBACK;
     tell_split(n, replica, fork, nonce, was_own ? cause : NOTICE_SPLIT);
     /* A clone may have the same former ids, and two nodes must not drain the same entries. */
     for (uint32_t i = 1; was_own && i < replicas_count(n->replicas); i++) replicas_set_former_to(n->replicas, i, 0);
@@ -529,11 +457,6 @@ static void close_links(struct node *n)
 static void judge_resets(struct node *n)
 {
     uint64_t fork;
-    if (n->trails_changed && n->now_ms >= n->steps_at_ms) {
-        node_fail(n, keyspace_read_steps(n->keyspace));
-        n->trails_changed = false;
-        n->steps_at_ms = n->now_ms + STEPS_AGAIN_MS;
-    }
     for (uint32_t i; (i = replicas_take_fork(n->replicas, &fork)) != REPLICA_NONE;) {
         const struct trail *trail = replicas_trail(n->replicas, i);
         if (trail_boot_from(trail, fork) && fork >= trail->firm) give_way(n, i, fork);
@@ -544,41 +467,45 @@ static void judge_resets(struct node *n)
  * put off for that, but for a moment now and then, as with short work there would always be some. */
 static bool fence(struct node *n)
 {
-    const bool has_waited = n->now_ms >= n->fence_ms;
+    const bool has_waited = n->now_ms >= n->forks->fence_ms;
     if (!n->fenced && !has_waited) return false;
     if (!n->fenced) {
         n->fenced = true;
-        n->fence_ms = n->now_ms + FENCE_MS;
+        n->forks->fence_ms = n->now_ms + FENCE_MS;
         commit_judge_writes(n);
     }
-    if (n->commits.drain > 0 || !keyspace_has_work(n->keyspace)) return true;
-    if (n->now_ms < n->fence_ms) return false;
+    if (n->forks->drain > 0 || !keyspace_has_work(n->keyspace)) return true;
+    if (n->now_ms < n->forks->fence_ms) return false;
     n->fenced = false;
-    n->fence_ms = n->now_ms + FENCE_AGAIN_MS;
+    n->forks->fence_ms = n->now_ms + FENCE_AGAIN_MS;
     commit_judge_writes(n);
     return false;
 }
 
 /* (6): first nothing new begins, then nothing is under way. The own replica also has clients, who are put off for that
  * long, except that what one has begun to write is written whole. */
-void fork_step(struct node *n)
+enum commit_demand fork_step(struct node *n)
 {
-    struct commits *c = &n->commits;
+    struct forks *f = n->forks;
+    const struct commit_progress *c = &n->commits;
+    history_step(n);
     judge_resets(n);
     fork_restored(n);
-    n->commits_held = false;
-    if (!n->splits_due || c->snapshot != SNAPSHOT_NONE || c->synced < 1) return;
-    if (n->syncs[n->own].split_due && !fence(n)) return;
-    if (n->fenced && c->drain == 0) c->drain = c->appended + 1; /* after this one nothing of a client's is pending */
-    n->commits_held = c->appended >= c->drain;
-    if (!n->commits_held || commits_settled(c) < c->appended) return;
+    if (!n->splits_due || snapshots_is_running(n) || c->synced < 1) return COMMIT_IF_NEEDED;
+    if (n->syncs[n->own].split_due && !fence(n)) return COMMIT_IF_NEEDED;
+    if (n->fenced && f->drain == 0) f->drain = c->appended + 1;
+    if (c->appended < f->drain) return COMMIT_NOW;
+    if (commits_settled(c) < c->appended) return COMMIT_PAUSED;
     if (n->syncs[n->own].split_due && n->syncs[n->own].fork == FORK_ROTATION) carry_out_rotation(n);
     for (uint32_t i = 1; i < n->syncs_count && !n->failed; i++) {
         if (n->syncs[i].split_due) carry_out(n, i);
     }
-    n->splits_due = n->commits_held = n->fenced = false;
-    c->drain = n->fence_ms = 0;
-    c->snapshot_segment = 0; /* of one that failed: it lies before the split */
+    n->splits_due = n->fenced = false;
+    *f = (struct forks){ 0 };
+    snapshots_drop_boundary(n); /* of one that failed: it lies before the split */
     commit_judge_writes(n);
     close_links(n);
+    return COMMIT_IF_NEEDED;
 }
+
+const struct node_part forks_part = { .size = sizeof(struct forks) };

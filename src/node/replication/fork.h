@@ -20,13 +20,9 @@ void fork_ask(struct node *n, struct peer_link *l, uint32_t replica);
 void fork_copy_met(struct node *n, struct peer_link *l); /* another process runs under the own replica's id */
 /* Continues under a new replica id (node/rotation.h). Writes are refused for a moment, and all links restart. */
 void fork_rotate(struct node *n);
-void fork_own_trail(struct node *n);
 void fork_restored(struct node *n); /* see node_was_restored */
-void fork_pledge(struct node *n, uint32_t replica, uint64_t pledged, uint64_t firm);
-void fork_pledged(struct node *n, uint64_t append); /* up to this one appends are on disk */
-/* Boots that begin below are not to be split off: what was kept for that goes. */
-void fork_firm(struct node *n, uint32_t replica, uint64_t firm);
-void fork_step(struct node *n);
+/* Returns what the reassignment under way needs of the commit in this step. */
+enum commit_demand fork_step(struct node *n);
 MUST_USE enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t own_nonce);
 
 #endif

@@ -23,12 +23,7 @@ struct fresh_frame {
     bool is_merged;
 };
 
-/* Zero-initialised is empty. */
-struct fresh {
-    struct fresh_frame frames[FRESH_FRAMES_MAX]; /* a ring, oldest first */
-    uint32_t first, count;
-    size_t bytes; /* without the compressed ones, which are less */
-};
+struct fresh;
 
 void fresh_clear(struct fresh *f);
 /* Takes over one hold on the frame. What is returned is good until the next call that is not fresh_find. */
@@ -37,5 +32,7 @@ struct fresh_frame *fresh_add(struct fresh *f, struct shared *frame, uint64_t fr
 struct fresh_frame *fresh_find(struct fresh *f, uint64_t from);
 /* Every peer was sent all up to this seq. */
 void fresh_trim(struct fresh *f, uint64_t sent);
+/* Whether merging them would save a good part of their size. */
+bool fresh_frames_are_small(const struct fresh *f);
 
 #endif

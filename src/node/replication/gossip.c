@@ -8,9 +8,16 @@
  * accepted counts blocks that wait for the journal or a script, so that the next one is not taken for a gap. */
 #include "node/replication/gossip.h"
 #include "crdt/bases.h"
-#include "node/internal.h"
-#include "node/replication/apply.h"
+#include "node/context.h"
+#include "node/gc/horizon.h"
+#include "node/peers/format.h"
+#include "node/peers/relay.h"
 #include "node/replication/fork.h"
+#include "node/replication/merge_queue.h"
+#include "node/rotation.h"
+
+_Static_assert((ROTATION_PROVISIONAL_MAX + 3) * TEXT_BYTES_MAX <= PEER_ENTRY_BYTES_MAX,
+               "an entry travels with a version from each provisional incarnation, and each may hold text");
 
 /* Reads the block through, so that nothing can fail once it is in the journal: every replica that it names is in the
  * table afterwards. ERR_TOO_LONG: that is full. */
@@ -53,7 +60,7 @@ static bool block_is_taken(struct node *n, struct peer_link *l, const struct inc
     if (item->replica == n->own) return false; /* nobody else writes this node's entries */
     if (n->journal_full) return false;         /* it is asked for again when there is room */
     if (n->stopping) return false;             /* or there would be no end to what is to be written */
-    if (merge_queue_refuses(&n->merge_queue)) return false;
+    if (merge_queue_refuses(n)) return false;
     if (n->syncs[item->replica].split_due || n->syncs[item->replica].is_elsewhere) return false;
     if (is_owners_to_send(n, l, item->replica)) {
         chase_withdraw(n, l, item->replica);
@@ -98,12 +105,9 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
     if (!block_is_taken(n, l, &item, sync->accepted)) return;
     if (item.head.to <= known_collected(replicas_known(n->replicas, item.replica))) return;
     item.bytes = horizon_trim_block(n, &item, body);
-    if (!item.bytes || apply_history(n, &item, sync->accepted) != ERR_OK ||
-        incoming_add(&n->incoming, &item) != ERR_OK) {
-        shared_drop(item.bytes);
-        n->failed = true;
-        return;
-    }
+    n->failed |= history_note_block(n, &item, sync->accepted) != ERR_OK;
+    staging_add_block(n, &item);
+    if (n->failed) return;
     checkpoint_block_accepted(n, l, item.replica);
     if (item.replica == link_replica(n, l)) l->entries_ms = n->now_ms;
     if (item.head.from < sync->accepted) n->tidy.mended_append = n->commits.appended + 1;
@@ -169,10 +173,10 @@ static void take_options(struct node *n, struct peer_link *l, uint64_t options)
         return;
     }
     const bool could_carry = relay_can_carry(l);
-    l->options = n->tidies ? options : options & ~(uint64_t)OPTION_TIDY;
-    l->options &= n->relay.options | ~(uint64_t)OPTION_RELAY;
+    l->options = n->config.tidies ? options : options & ~(uint64_t)OPTION_TIDY;
+    if (!n->config.relays) l->options &= ~(uint64_t)OPTION_RELAY;
     l->digest.knows_bare = l->options & OPTION_TIDY;
-    n->readiness.is_due = true;
+    n->wake.readiness = true;
     if (!could_carry && relay_can_carry(l)) link_monitor_carrier_added(n);
     if (l->options & OPTION_TIDY) horizons_send(n, l); /* before the digest confirms entries */
     greet(n, l);
@@ -192,15 +196,14 @@ void gossip_digest(struct node *n, struct peer_link *l, struct bytes body)
     if (first) initial_sync_peer_met(n, l);
     if (first) checkpoint_send(n, l, REPLICA_NONE);
     if (!fits) {
-        l->cursor =
-            UINT64_MAX; /* it gets nothing of this node's own until that is settled: by a split and a new link */
+        lanes_suspend(l); /* until a split and a new link have settled that */
         return;
     }
     struct claim mine = digest_claim(&l->digest, n->own);
     member->confirmed = mine.durable;
     acks_confirmed(n, l);
     forget_confirmed(n);
-    n->acks.due = true;
+    n->wake.acks = true;
     member_track_lag(member, replicas_known(n->replicas, n->own)->durable, n->now_ms);
     if (!first) return;
     member->checked = true;

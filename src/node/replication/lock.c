@@ -1,9 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/lock.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/region.h"
 
 #define CONGESTED_TIMEOUTS 3u
+
+struct lock {
+    struct region_lock shared;
+    bool is_active;        /* a client or a peer has asked for it since the start */
+    bool is_timed;         /* the node has to be stepped every barrier_period_ms */
+    bool is_bypass_logged; /* in this episode of rule (8) */
+    uint64_t clock;
+    uint64_t timestamp; /* of the waiters; 0: there are none */
+    uint64_t step_ms, resumed_ms, used_ms;
+    uint64_t withdrawn_ms;          /* since when clients have waited under rule (8); 0: they have not */
+    uint64_t synced, sync_began_ms; /* the last append seen synced, and since when a later one waits; 0: none does */
+};
 
 /* What one step has found. */
 struct lock_state {
@@ -16,12 +29,12 @@ struct lock_state {
 
 struct admission node_admission(struct node *n)
 {
-    return (struct admission){ &n->barrier.rounds, &n->catch_up.status, &n->lock.shared };
+    return (struct admission){ node_barrier_rounds(n), catch_up_status(n), &n->lock->shared };
 }
 
 static uint32_t lease_ms(const struct node *n)
 {
-    return n->barrier.timeout_ms - n->barrier.timeout_ms / 4;
+    return n->config.barrier_timeout_ms - n->config.barrier_timeout_ms / 4;
 }
 
 static uint64_t permission_until_ms(const struct peer_link *l)
@@ -40,8 +53,8 @@ static void restart_timeout(struct coordination *c)
 /* Rule (6). An idle node also has gaps between its steps, but then no timeout runs and no peer is silent. */
 static void detect_stall(struct node *n)
 {
-    struct lock *k = &n->lock;
-    const bool has_stalled = k->step_ms == 0 || n->now_ms - k->step_ms >= n->barrier.timeout_ms / 2;
+    struct lock *k = n->lock;
+    const bool has_stalled = k->step_ms == 0 || n->now_ms - k->step_ms >= n->config.barrier_timeout_ms / 2;
     k->step_ms = n->now_ms;
     if (!has_stalled) return;
     k->resumed_ms = n->now_ms;
@@ -51,18 +64,18 @@ static void detect_stall(struct node *n)
 
 static bool is_disk_stuck(struct node *n)
 {
-    struct lock *k = &n->lock;
-    const struct commits *c = &n->commits;
+    struct lock *k = n->lock;
+    const struct commit_progress *c = &n->commits;
     if (k->sync_began_ms == 0 || k->synced != c->synced) k->sync_began_ms = c->synced < c->appended ? n->now_ms : 0;
     k->synced = c->synced;
-    return k->sync_began_ms > 0 && n->now_ms - k->sync_began_ms >= n->barrier.timeout_ms / 2;
+    return k->sync_began_ms > 0 && n->now_ms - k->sync_began_ms >= n->config.barrier_timeout_ms / 2;
 }
 
 static bool is_in_use(struct node *n)
 {
-    struct lock *k = &n->lock;
+    struct lock *k = n->lock;
     if (atomic_load(&k->shared.was_used) && atomic_exchange(&k->shared.was_used, false)) k->used_ms = n->now_ms;
-    return atomic_load(&k->shared.is_open) && n->now_ms - k->used_ms < n->barrier.timeout_ms;
+    return atomic_load(&k->shared.is_open) && n->now_ms - k->used_ms < n->config.barrier_timeout_ms;
 }
 
 /* --- Collecting permissions --- */
@@ -71,7 +84,7 @@ static void take_messages(struct node *n, struct peer_link *l)
 {
     struct coordination *c = &n->members.members[l->member].coordination;
     struct barrier_lock_link *link = &l->barrier.lock;
-    if (link->peer_timestamp > n->lock.clock) n->lock.clock = link->peer_timestamp;
+    if (link->peer_timestamp > n->lock->clock) n->lock->clock = link->peer_timestamp;
     if (link->is_busy || (link->has_new_request && c->is_silent)) restart_timeout(c);
     link->is_busy = link->has_new_request = false;
     if (barrier_awaits_merge(n, l, BARRIER_LOCK)) restart_timeout(c);
@@ -86,7 +99,7 @@ static void take_messages(struct node *n, struct peer_link *l)
 
 static void ask(struct node *n, struct peer_link *l)
 {
-    struct lock *k = &n->lock;
+    struct lock *k = n->lock;
     if (!l->is_greeted || l->barrier.out[BARRIER_LOCK].requested > 0) return;
     barrier_request_lock(n, l, k->timestamp > 0 ? k->timestamp : ++k->clock);
     region_check_distance(n, l);
@@ -95,7 +108,7 @@ static void ask(struct node *n, struct peer_link *l)
 /* The reply may be queued behind arriving entries, or need a new link. Not for ever: it may never come. */
 static bool is_overdue(const struct node *n, const struct member *m, const struct peer_link *l)
 {
-    const uint32_t timeout_ms = n->barrier.timeout_ms;
+    const uint32_t timeout_ms = n->config.barrier_timeout_ms;
     const bool is_heard = (l && n->now_ms < l->entries_ms + timeout_ms / 2) || link_monitor_is_switching(n, m);
     return n->now_ms - m->coordination.awaited_ms >= (is_heard ? CONGESTED_TIMEOUTS : 1) * timeout_ms;
 }
@@ -116,19 +129,18 @@ static bool pursue(struct node *n, struct member *m, const struct lock_state *s)
 {
     struct coordination *c = &m->coordination;
     struct peer_link *l = region_link(n, m);
-    if (!l && region_has_stopped(m, n->lock.resumed_ms)) {
+    if (!l && region_has_stopped(m, n->lock->resumed_ms)) {
         restart_timeout(c);
         return false;
     }
-    const bool is_due =
-        s->is_wanted && permission_until_ms(l) + barrier_period_ms(&n->barrier) <= n->now_ms + lease_ms(n);
+    const bool is_due = s->is_wanted && permission_until_ms(l) + n->config.barrier_period_ms <= n->now_ms + lease_ms(n);
     if (l && !s->is_withdrawn && (is_due || c->is_silent)) ask(n, l);
     if (!is_due || c->is_silent) {
         c->awaited_ms = 0;
         return !c->is_silent;
     }
     if (c->awaited_ms == 0) c->awaited_ms = n->now_ms;
-    if (!l || n->now_ms - c->awaited_ms >= barrier_period_ms(&n->barrier)) link_monitor_suspect(n, m);
+    if (!l || n->now_ms - c->awaited_ms >= n->config.barrier_period_ms) link_monitor_suspect(n, m);
     if (is_overdue(n, m, l)) time_out(n, m, l);
     return !c->is_silent;
 }
@@ -137,7 +149,7 @@ static const char *skip_cause(const struct node *n, const struct member *m, cons
 {
     if (!m->coordination.is_silent) return m->has_shut_down ? "it has shut down" : "its port is closed";
     if (!l && m->health.is_refused) return "the link to it was refused";
-    const bool is_heard = l && n->now_ms - l->heard_ms < n->barrier.timeout_ms;
+    const bool is_heard = l && n->now_ms - l->heard_ms < n->config.barrier_timeout_ms;
     return is_heard ? "it is reachable, but gave no permission in time"
                     : "it answers neither directly nor through another member";
 }
@@ -157,8 +169,8 @@ static void log_skipped(struct node *n)
 /* Rules (1) and (7). */
 static void collect(struct node *n, struct lock_state *s)
 {
-    s->valid_until_ms = n->now_ms + n->barrier.timeout_ms / 2; /* silent members have no lease, so see rule (6) */
-    s->is_partial = n->readiness.awaits_first_peer;
+    s->valid_until_ms = n->now_ms + n->config.barrier_timeout_ms / 2; /* rule (6): silent members have no lease */
+    s->is_partial = readiness_awaits_first_peer(n);
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         if (!region_includes(m)) continue;
@@ -169,29 +181,29 @@ static void collect(struct node *n, struct lock_state *s)
         const uint64_t until_ms = permission_until_ms(region_link(n, m));
         if (is_needed && until_ms < s->valid_until_ms) s->valid_until_ms = until_ms;
     }
-    const bool was_held = n->now_ms < atomic_load(&n->lock.shared.valid_until_ms);
+    const bool was_held = n->now_ms < atomic_load(&n->lock->shared.valid_until_ms);
     if (s->is_withdrawn || s->valid_until_ms <= n->now_ms ||
-        (!was_held && catch_up_awaits_relay(n, n->barrier.timeout_ms)))
+        (!was_held && catch_up_awaits_relay(n, n->config.barrier_timeout_ms)))
         s->valid_until_ms = 0;
 }
 
 /* Rule (8). Returns whether clients run without the lock. */
 static bool gives_up(struct node *n, const struct lock_state *s)
 {
-    struct lock *k = &n->lock;
+    struct lock *k = n->lock;
     if (!s->is_withdrawn) {
         if (s->valid_until_ms > 0 || k->timestamp == 0) k->withdrawn_ms = 0;
         return false;
     }
     if (n->journal_full || n->stopping) return true;
     if (k->withdrawn_ms == 0 && k->timestamp > 0) k->withdrawn_ms = n->now_ms;
-    return k->withdrawn_ms > 0 && n->now_ms - k->withdrawn_ms >= CATCH_UP_TIMEOUTS * n->barrier.timeout_ms;
+    return k->withdrawn_ms > 0 && n->now_ms - k->withdrawn_ms >= CATCH_UP_TIMEOUTS * n->config.barrier_timeout_ms;
 }
 
 static void log_bypass(struct node *n, const struct lock_state *s)
 {
-    if (n->lock.is_bypass_logged || n->stopping) return;
-    n->lock.is_bypass_logged = true;
+    if (n->lock->is_bypass_logged || n->stopping) return;
+    n->lock->is_bypass_logged = true;
     const char *disk = n->journal_full ? "this node's disk is full" : "this node's disk is stuck";
     node_notice(n, NOTICE_LOCK_BYPASSED, n->name, 0,
                 n->journal_full || s->is_disk_stuck ? disk : "this node is still catching up");
@@ -207,7 +219,7 @@ static bool has_request(const struct peer_link *l)
 /* Whether this node's waiters come before the peer's request. */
 static bool precedes(const struct node *n, const struct peer_link *l)
 {
-    const uint64_t own = n->lock.timestamp, peer = l->barrier.lock.peer_timestamp;
+    const uint64_t own = n->lock->timestamp, peer = l->barrier.lock.peer_timestamp;
     return own > 0 && (own != peer ? own < peer : strcmp(n->name, link_name(n, l)) < 0);
 }
 
@@ -224,8 +236,8 @@ static void begin_turn(struct lock *k)
 /* Returns whether a peer is waiting. */
 static bool admit(struct node *n, const struct lock_state *s)
 {
-    struct region_lock *shared = &n->lock.shared;
-    bool is_requested = false, is_next = n->lock.timestamp > 0;
+    struct region_lock *shared = &n->lock->shared;
+    bool is_requested = false, is_next = n->lock->timestamp > 0;
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (!has_request(n->links[i])) continue;
         is_requested = true;
@@ -234,14 +246,14 @@ static bool admit(struct node *n, const struct lock_state *s)
     atomic_store(&shared->is_partial, s->is_partial);
     atomic_store(&shared->is_open, s->valid_until_ms > 0 && !is_requested);
     atomic_store(&shared->valid_until_ms, s->valid_until_ms);
-    if (s->valid_until_ms > 0 && is_next) begin_turn(&n->lock);
+    if (s->valid_until_ms > 0 && is_next) begin_turn(n->lock);
     return is_requested;
 }
 
 /* Rules (2), (3) and (5). */
 static void answer(struct node *n, struct peer_link *l, struct lock_state *s)
 {
-    struct lock *k = &n->lock;
+    struct lock *k = n->lock;
     struct member *m = &n->members.members[l->member];
     if (atomic_load(&k->shared.holders) > 0 || (!s->is_withdrawn && precedes(n, l))) {
         if (!s->is_disk_stuck) barrier_send_busy(n, l);
@@ -257,9 +269,9 @@ static void answer(struct node *n, struct peer_link *l, struct lock_state *s)
 
 void lock_step(struct node *n)
 {
-    struct lock *k = &n->lock;
+    struct lock *k = n->lock;
     const bool has_waiters = atomic_load(&k->shared.waiters) > 0;
-    k->is_active |= has_waiters || n->barrier.has_lock_request;
+    k->is_active |= has_waiters || barrier_has_lock_request(n);
     if (!k->is_active) return;
     detect_stall(n);
     for (uint32_t i = 0; i < n->links_count; i++) {
@@ -268,7 +280,7 @@ void lock_step(struct node *n)
     if (!has_waiters) k->timestamp = 0;
     if (has_waiters && k->timestamp == 0) k->timestamp = ++k->clock;
     struct lock_state s = { .is_disk_stuck = is_disk_stuck(n) };
-    s.is_withdrawn = s.is_disk_stuck || n->catch_up.state != CATCH_UP_DONE || initial_sync_blocks(n) ||
+    s.is_withdrawn = s.is_disk_stuck || catch_up_state(n) != CATCH_UP_DONE || initial_sync_blocks(n) ||
                      n->journal_full || n->stopping;
     s.is_wanted = (is_in_use(n) || has_waiters) && !s.is_withdrawn;
     collect(n, &s);
@@ -276,7 +288,7 @@ void lock_step(struct node *n)
     k->is_bypass_logged &= s.is_withdrawn;
     if (gives_up(n, &s)) {
         if (has_waiters || is_in_use(n)) log_bypass(n, &s);
-        s.valid_until_ms = n->now_ms + n->barrier.timeout_ms / 2;
+        s.valid_until_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
         s.is_partial = true;
     }
     k->is_timed = has_waiters || s.is_wanted || s.skips_member || k->withdrawn_ms > 0;
@@ -285,3 +297,10 @@ void lock_step(struct node *n)
         if (has_request(n->links[i])) answer(n, n->links[i], &s);
     }
 }
+
+bool lock_is_timed(const struct node *n)
+{
+    return n->lock->is_timed;
+}
+
+const struct node_part lock_part = { .size = sizeof(struct lock) };

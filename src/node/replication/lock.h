@@ -22,21 +22,11 @@
 
 #include "node/admission.h"
 
-struct lock {
-    struct region_lock shared;
-    bool is_active;        /* a client or a peer has asked for it since the start */
-    bool is_timed;         /* the node has to be stepped every barrier_period_ms */
-    bool is_bypass_logged; /* in this episode of rule (8) */
-    uint64_t clock;
-    uint64_t timestamp; /* of the waiters; 0: there are none */
-    uint64_t step_ms, resumed_ms, used_ms;
-    uint64_t withdrawn_ms;          /* since when clients have waited under rule (8); 0: they have not */
-    uint64_t synced, sync_began_ms; /* the last append seen synced, and since when a later one waits; 0: none does */
-};
-
 struct node;
 
 /* Call after catch_up_step. */
 void lock_step(struct node *n);
+/* Whether the lock is in use or contended, so that the node has to be stepped every barrier_period_ms. */
+bool lock_is_timed(const struct node *n);
 
 #endif

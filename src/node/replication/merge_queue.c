@@ -3,15 +3,33 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
+#include "node/commit.h"
+#include "node/context.h"
 #include "node/gc/discards.h"
-#include "node/internal.h"
 #include "node/replication/apply.h"
 
+#define INCOMING_BYTES_GOAL (128u << 10) /* for one commit or step: about 10 ms of merging */
+#define INCOMING_BYTES_MAX (16u << 20)   /* more than this unwritten from peers: links are not read */
 #define UNMERGED_BYTES_MAX (INCOMING_BYTES_MAX / 4)
+
+/* The peer blocks of one append. */
+struct queued_blocks {
+    struct queued_blocks *next;
+    uint64_t append;
+    struct incoming_list blocks;
+};
+
+struct merge_queue {
+    struct queued_blocks *first, *last;
+    struct queued_blocks *unmerged; /* the first of those; NULL: all are merged */
+    uint64_t bytes, unmerged_bytes;
+    uint64_t merging_to; /* rule (4): the last append to merge before the gate opens; 0: no merge is under way */
+    bool has_dropped;    /* rule (3) */
+};
 
 void merge_queue_add(struct node *n, struct incoming_list *blocks)
 {
-    struct merge_queue *q = &n->merge_queue;
+    struct merge_queue *q = n->merge_queue;
     if (blocks->bytes == 0) return;
     struct queued_blocks *item = mem_alloc(sizeof *item);
     if (!item) {
@@ -36,13 +54,14 @@ static void remove_first(struct merge_queue *q)
     mem_free(item);
 }
 
-void merge_queue_release(struct merge_queue *q)
+static void release(struct node *n)
 {
-    while (q->first) remove_first(q);
+    while (n->merge_queue->first) remove_first(n->merge_queue);
 }
 
-bool merge_queue_refuses(struct merge_queue *q)
+bool merge_queue_refuses(struct node *n)
 {
+    struct merge_queue *q = n->merge_queue;
     const bool is_full = q->unmerged && (q->unmerged_bytes >= UNMERGED_BYTES_MAX || FORCE(INCOMING_FULL));
     q->has_dropped |= is_full;
     return is_full;
@@ -50,7 +69,7 @@ bool merge_queue_refuses(struct merge_queue *q)
 
 static void request_dropped(struct node *n)
 {
-    n->merge_queue.has_dropped = false;
+    n->merge_queue->has_dropped = false;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         const uint32_t replica = l->stage == LINK_TALKING ? link_replica(n, l) : REPLICA_NONE;
@@ -60,7 +79,7 @@ static void request_dropped(struct node *n)
 
 static void merge_next(struct node *n)
 {
-    struct merge_queue *q = &n->merge_queue;
+    struct merge_queue *q = n->merge_queue;
     struct incoming_list *blocks = &q->unmerged->blocks;
     n->commits.merged = q->unmerged->append;
     for (uint32_t i = 0; i < blocks->count; i++) node_fail(n, apply_block(n, &blocks->items[i]));
@@ -72,7 +91,7 @@ static void merge_next(struct node *n)
 /* Whatever is left afterwards has either the gate or a request for it, so another step will follow. */
 static void merge_slice(struct node *n)
 {
-    struct merge_queue *q = &n->merge_queue;
+    struct merge_queue *q = n->merge_queue;
     struct merge_gate *gate = keyspace_merge_gate(n->keyspace);
     const uint64_t before = q->unmerged_bytes;
     while (q->unmerged && merge_gate_close(gate)) {
@@ -100,7 +119,7 @@ static void mark_durable(struct node *n, const struct queued_blocks *queued)
 
 void merge_queue_step(struct node *n)
 {
-    struct merge_queue *q = &n->merge_queue;
+    struct merge_queue *q = n->merge_queue;
     merge_slice(n);
     n->commits.merged = q->unmerged ? q->unmerged->append - 1 : n->commits.written;
     while (q->first != q->unmerged && q->first->append <= n->commits.synced) {
@@ -108,3 +127,36 @@ void merge_queue_step(struct node *n)
         remove_first(q);
     }
 }
+
+bool merge_queue_is_merging(const struct node *n)
+{
+    return n->merge_queue->merging_to > 0;
+}
+
+bool node_takes_bytes(const struct node *n)
+{
+    return commit_unwritten_bytes(n) + n->merge_queue->bytes < INCOMING_BYTES_MAX && !FORCE(INCOMING_FULL);
+}
+
+/* If the disk stalls, reading resumes before a peer's silence could count against it. */
+enum intake node_intake(const struct node *n)
+{
+    if (!node_takes_bytes(n)) return INTAKE_NONE;
+    const bool is_stalled = n->now_ms - n->commits.began_ms >= n->members.peer_timeout_ms / 4;
+    return staging_blocks(n)->bytes >= INCOMING_BYTES_GOAL && !is_stalled ? INTAKE_ONE_READ : INTAKE_ALL;
+}
+
+static const char *check_merge_queue(const struct node *n)
+{
+    const struct merge_queue *q = n->merge_queue;
+    const uint64_t merged = n->commits.merged;
+    if (merged != (q->unmerged ? q->unmerged->append - 1 : n->commits.written))
+        return "merge_queue.h (1): blocks are merged in journal order";
+    if (q->first && q->first->append <= commits_settled(&n->commits))
+        return "merge_queue.h (2): a block that is merged and synced is durable";
+    return q->merging_to > 0 && q->merging_to <= merged ? "merge_queue.h (4): the gate opens after a merge" : NULL;
+}
+
+const struct node_part merge_queue_part = { .size = sizeof(struct merge_queue),
+                                            .release = release,
+                                            .check = check_merge_queue };

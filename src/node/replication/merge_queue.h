@@ -12,29 +12,15 @@
 #ifndef QUIPU_NODE_MERGE_QUEUE_H
 #define QUIPU_NODE_MERGE_QUEUE_H
 
-#include "node/commit.h"
-
-/* The peer blocks of one append. */
-struct queued_blocks {
-    struct queued_blocks *next;
-    uint64_t append;
-    struct incoming_list blocks;
-};
-
-struct merge_queue {
-    struct queued_blocks *first, *last;
-    struct queued_blocks *unmerged; /* the first of those; NULL: all are merged */
-    uint64_t bytes, unmerged_bytes;
-    uint64_t merging_to; /* rule (4): the last append to merge before the gate opens; 0: no merge is under way */
-    bool has_dropped;    /* rule (3) */
-};
+#include "node/staging.h"
 
 /* Takes over the blocks of the append that has just been written. */
 void merge_queue_add(struct node *n, struct incoming_list *blocks);
 /* Merges what it may, and marks what is merged and synced as durable. */
 void merge_queue_step(struct node *n);
 /* Rule (3). If it returns true, the caller drops the block. */
-bool merge_queue_refuses(struct merge_queue *q);
-void merge_queue_release(struct merge_queue *q);
+bool merge_queue_refuses(struct node *n);
+/* Rule (4): the next step is due at once. */
+bool merge_queue_is_merging(const struct node *n);
 
 #endif

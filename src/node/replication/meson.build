@@ -9,6 +9,7 @@ node_sources += files(
   'fork.c',
   'fresh.c',
   'gossip.c',
+  'history.c',
   'lanes.c',
   'lock.c',
   'merge_queue.c',

@@ -3,7 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/force.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 #define WANT_AGAIN_MS 250u
 
@@ -31,11 +31,36 @@ struct replica_sync *sync_of(struct node *n, uint32_t replica)
     return &n->syncs[replica];
 }
 
+void sync_release_all(struct node *n)
+{
+    for (uint32_t i = 0; i < n->syncs_count; i++) recent_release(&n->syncs[i].recent);
+    mem_free(n->syncs);
+}
+
+struct peer_link *sync_best_source(struct node *n, uint32_t replica, uint64_t above)
+{
+    struct replica_sync *sync = sync_of(n, replica);
+    if (!sync || sync->claimed <= above) return NULL;
+    struct peer_link *best = NULL;
+    uint64_t best_known = above;
+    uint32_t start = n->links_count ? (uint32_t)random_below(&n->random, n->links_count) : 0;
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[(start + i) % n->links_count];
+        if (l->stage != LINK_TALKING) continue;
+        struct claim claim = digest_claim(&l->digest, replica);
+        if (claim.gone || claim.known <= best_known) continue;
+        best = l;
+        best_known = claim.known;
+    }
+    sync->claimed = best_known;
+    return best;
+}
+
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
 {
     struct buffer body = { 0 };
     uint32_t count;
-    l->tell_due = false;
+    l->confirm.is_due = false;
     if (!l->is_greeted) return;
     bool whole = !l->digest.told_whole;
     enum err err = digest_tell(&l->digest, n->replicas, only, &body, &count);
@@ -44,7 +69,7 @@ void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
     else
         buffer_release(&body);
     node_fail(n, err);
-    l->told_ms = n->now_ms;
+    l->confirm.sent_ms = n->now_ms;
 }
 
 void sync_send_want(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from, uint64_t nonce)
@@ -58,12 +83,59 @@ void sync_request_missing(struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync) return;
-    const struct peer_link *asked = link_find(n, sync->want_link);
+    const struct peer_link *asked = link_find(n, sync->want.link);
     const bool is_lost = !asked || asked->stage != LINK_TALKING;
-    bool again = is_lost || n->now_ms - sync->want_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
-    if (sync->want_accepted == sync->accepted && sync->want_ms > 0 && !again) return;
+    bool again = is_lost || n->now_ms - sync->want.at_ms >= WANT_AGAIN_MS || FORCE(WANT_AGAIN);
+    if (sync->want.accepted == sync->accepted && sync->want.at_ms > 0 && !again) return;
     sync_send_want(n, l, replica, sync->accepted, trail_nonce_at(replicas_trail(n->replicas, replica), sync->accepted));
-    sync->want_ms = n->now_ms;
-    sync->want_link = l->id;
-    sync->want_accepted = sync->accepted;
+    sync->want.at_ms = n->now_ms;
+    sync->want.link = l->id;
+    sync->want.accepted = sync->accepted;
+}
+
+void sync_send_end(struct node *n, struct peer_link *l, uint32_t replica)
+{
+    const bool was_due = l->confirm.is_due;
+    if (replica < l->digest.count) l->digest.claims[replica].told_known = 0;
+    sync_send_digest(n, l, replica);
+    l->confirm.is_due = was_due;
+}
+
+/* --- Confirmations --- */
+
+void sync_confirm_soon(struct peer_link *l)
+{
+    l->confirm.is_due = true;
+}
+
+void sync_confirm_durable(struct node *n)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        if (l->confirm.is_due || l->stage != LINK_TALKING || !l->digest.told_whole) continue;
+        uint32_t replica = link_replica(n, l);
+        if (replica == REPLICA_NONE) continue;
+        const struct known *known = replicas_known(n->replicas, replica);
+        struct claim claim = digest_claim(&l->digest, replica);
+        if (known->durable > claim.told_durable) l->confirm.is_due = true;
+    }
+}
+
+void sync_confirm_requested(struct node *n, struct peer_link *l)
+{
+    const uint32_t replica = link_replica(n, l);
+    if (replica != REPLICA_NONE && replica < n->syncs_count) l->confirm.wanted_to = n->syncs[replica].accepted;
+}
+
+void sync_confirm_step(struct node *n, struct peer_link *l)
+{
+    if (!l->confirm.is_due) return;
+    uint32_t replica = l->confirm.wanted_to > 0 ? link_replica(n, l) : REPLICA_NONE;
+    bool is_asked = replica != REPLICA_NONE && digest_claim(&l->digest, replica).told_durable < l->confirm.wanted_to;
+    if (is_asked || n->now_ms - l->confirm.sent_ms >= CONFIRM_MS) sync_send_digest(n, l, link_replica(n, l));
+}
+
+uint64_t sync_confirm_at_ms(const struct peer_link *l)
+{
+    return l->confirm.is_due ? l->confirm.sent_ms + CONFIRM_MS : UINT64_MAX;
 }

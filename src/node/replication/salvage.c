@@ -1,21 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/salvage.h"
+
 #include "base/alloc.h"
 #include "keyspace/gc/discard.h"
 #include "keyspace/replica.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/replication/apply.h"
 #include "node/replication/fork.h"
+#include "node/rotation.h"
 
-void salvage_release(struct node *n)
+/* What a hole in the journal leaves to do, while the node recovers. */
+struct salvage {
+    bool is_damaged;
+    uint64_t holes;    /* told of */
+    uint32_t guessed;  /* replicas, by (6) */
+    char where[104];   /* the first hole */
+    bool own_is_whole; /* nothing of the last own replica can be missing */
+    uint32_t replica_before;
+    uint32_t *former; /* replicas that were this node's own */
+    uint32_t former_count, former_cap;
+};
+
+bool salvage_is_damaged(const struct node *n)
 {
-    mem_free(n->salvage.former);
-    n->salvage.former = NULL;
-    n->salvage.former_count = n->salvage.former_cap = 0;
+    return n->salvage->is_damaged;
+}
+
+bool salvage_is_intact(const struct node *n, uint32_t replica)
+{
+    return !n->salvage->is_damaged || (replica == n->own && n->salvage->own_is_whole);
+}
+
+void salvage_note_vector(struct node *n)
+{
+    n->salvage->own_is_whole = false;
 }
 
 void salvage_hole(struct node *n, struct bytes where)
 {
-    struct salvage *s = &n->salvage;
+    struct salvage *s = n->salvage;
     if (where.len > 0 && s->holes++ == 0) {
         size_t len = where.len < sizeof s->where ? where.len : sizeof s->where - 1;
         memcpy(s->where, where.ptr, len);
@@ -27,23 +50,19 @@ void salvage_hole(struct node *n, struct bytes where)
 
 static bool was_own(const struct node *n, uint32_t replica)
 {
-    for (uint32_t i = 0; i < n->salvage.former_count; i++) {
-        if (n->salvage.former[i] == replica) return true;
+    for (uint32_t i = 0; i < n->salvage->former_count; i++) {
+        if (n->salvage->former[i] == replica) return true;
     }
     return false;
 }
 
 enum err salvage_note_own(struct node *n, uint32_t replica)
 {
-    struct salvage *s = &n->salvage;
+    struct salvage *s = n->salvage;
     if (was_own(n, replica)) return ERR_OK;
-    if (s->former_count == s->former_cap) {
-        const uint32_t cap = s->former_cap ? 2 * s->former_cap : 4;
-        uint32_t *grown = mem_resize(s->former, cap * sizeof *grown);
-        if (!grown) return ERR_NOMEM;
-        s->former = grown;
-        s->former_cap = cap;
-    }
+    uint32_t *former = node_grow(n, s->former, s->former_count, &s->former_cap, sizeof *former);
+    if (!former) return ERR_NOMEM;
+    s->former = former;
     s->former[s->former_count++] = replica;
     return ERR_OK;
 }
@@ -51,7 +70,7 @@ enum err salvage_note_own(struct node *n, uint32_t replica)
 void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq)
 {
     if (n->own == REPLICA_NONE || !id128_equal(replica, replicas_id(n->replicas, n->own))) return;
-    if (seq <= replicas_known(n->replicas, n->own)->known) n->salvage.own_is_whole = true;
+    if (seq <= replicas_known(n->replicas, n->own)->known) n->salvage->own_is_whole = true;
 }
 
 /* --- While the journal is read --- */
@@ -63,7 +82,7 @@ enum err salvage_meet(struct node *n, uint32_t replica)
     if (known_reach(replicas_known(n->replicas, replica)) > 0) return ERR_OK;
     const uint32_t whole = fork_whole_of(n, replica, &boot);
     if (whole == REPLICA_NONE) return ERR_OK;
-    if (whole == n->own) n->salvage.own_is_whole = false;
+    if (whole == n->own) n->salvage->own_is_whole = false;
     const enum err err = fork_split(n, whole, boot->start, 0);
     return err == ERR_OK || err == ERR_NOMEM ? err : ERR_CORRUPT;
 }
@@ -120,7 +139,7 @@ static bool stays(void *context, uint32_t replica, uint64_t seq)
 {
     struct node *n = context;
     if (seq <= known_reach(replicas_known(n->replicas, replica))) return true;
-    const bool may_be_lost = n->salvage.holes > 1 || !membership_has_members(&n->members);
+    const bool may_be_lost = n->salvage->holes > 1 || !membership_has_members(&n->members);
     const bool is_untraced = may_be_lost && replicas_trail(n->replicas, replica)->count == 0;
     if (!was_own(n, replica) && (!is_untraced || is_another_members(n, replica))) return false;
     replicas_set_unclaimed(n->replicas, replica, seq);
@@ -134,7 +153,7 @@ static enum err trail_settle(struct node *n, uint32_t replica)
     const bool is_missing = trail->count == 0 && replicas_known(n->replicas, replica)->unclaimed > 0;
     const enum err err = is_missing ? trail_guess(trail, 0) : ERR_OK;
     if (err != ERR_OK || !trail->is_guessed) return err;
-    n->salvage.guessed++;
+    n->salvage->guessed++;
     for (uint32_t i = 0; i < trail->count; i++) {
         const bool is_unsure = trail->boots[i].nonce == 0 || (i > 0 && trail->boots[i - 1].nonce == 0);
         if (is_unsure) trail_set_firm(trail, trail->boots[i].start + 1);
@@ -146,19 +165,14 @@ static enum err trail_settle(struct node *n, uint32_t replica)
 static enum err choose_own(struct node *n)
 {
     const struct known *known = n->own != REPLICA_NONE ? replicas_known(n->replicas, n->own) : NULL;
-    n->salvage.replica_before = n->own;
-    n->identity_recovered = true;
-    if (known && n->salvage.own_is_whole && known->unclaimed <= known->known) return ERR_OK;
-    /* An id that was met before is nobody's to take. */
-    if (replicas_find(n->replicas, &n->replica_offered) != REPLICA_NONE) return ERR_INVALID;
-    const enum err err = replicas_intern(n->replicas, &n->replica_offered, &n->own);
-    if (err == ERR_OK) keyspace_set_own(n->keyspace, n->own);
-    return err;
+    n->salvage->replica_before = n->own;
+    if (known && n->salvage->own_is_whole && known->unclaimed <= known->known) return ERR_OK;
+    return rotation_take_new_id(n);
 }
 
 enum err salvage_finish(struct node *n)
 {
-    if (!n->salvage.is_damaged) return ERR_OK;
+    REQUIRE(n->salvage->is_damaged);
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (!is_another_members(n, i)) continue;
         replicas_set_unclaimed(n->replicas, i, 0);
@@ -171,7 +185,7 @@ enum err salvage_finish(struct node *n)
 
 void salvage_notice(struct node *n)
 {
-    const struct salvage *s = &n->salvage;
+    const struct salvage *s = n->salvage;
     if (!s->is_damaged) return;
     char before[33] = "lost", now[33];
     if (s->replica_before != REPLICA_NONE) id128_hex(replicas_id(n->replicas, s->replica_before), before);
@@ -209,8 +223,16 @@ void salvage_claim(struct node *n, uint32_t replica)
         struct block_writer block;
         block_begin(&block, &out, &item.head);
         block_end(&block, item.head.to);
-        node_fail(n, incoming_add_written(&n->incoming, &item, &out));
+        item.bytes = buffer_end(&out) == ERR_OK ? shared_copy(buffer_view(&out)) : NULL;
+        staging_add_block(n, &item);
         buffer_release(&out);
         sync->accepted = item.head.to;
     }
 }
+
+static void release(struct node *n)
+{
+    mem_free(n->salvage->former);
+}
+
+const struct node_part salvage_part = { .size = sizeof(struct salvage), .release = release };

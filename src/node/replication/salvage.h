@@ -21,38 +21,29 @@
 #ifndef QUIPU_NODE_SALVAGE_H
 #define QUIPU_NODE_SALVAGE_H
 
-#include "node/commit.h"
+#include "node/staging.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What a hole in the journal leaves to do, while the node recovers. */
-struct salvage {
-    bool is_damaged;
-    uint64_t holes;     /* told of */
-    uint32_t guessed;   /* replicas, by (6) */
-    char where[104];    /* the first hole */
-    bool own_is_whole;  /* nothing of the last own replica can be missing */
-    bool is_unrepaired; /* until a snapshot has replaced what is damaged */
-    uint32_t replica_before;
-    uint32_t *former; /* replicas that were this node's own */
-    uint32_t former_count, former_cap;
-};
-
 struct node;
 
 void salvage_hole(struct node *n, struct bytes where);
+bool salvage_is_damaged(const struct node *n); /* recovery has found a hole */
+/* Whether no record of the replica can be missing so far. */
+bool salvage_is_intact(const struct node *n, uint32_t replica);
+/* A snapshot claims entries, so its incarnation record does not prove that none are missing. */
+void salvage_note_vector(struct node *n);
 MUST_USE enum err salvage_note_own(struct node *n, uint32_t replica);
 void salvage_note_boot(struct node *n, const struct id128 *replica, uint64_t seq);
 /* Behind a hole, before anything of the replica is taken in. */
 MUST_USE enum err salvage_meet(struct node *n, uint32_t replica);
 /* Behind a hole, in the place of apply_block. */
 MUST_USE enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item);
-/* At the start, before anything is made of what was recovered. */
+/* After a hole, at the start: before anything is made of what was recovered. */
 MUST_USE enum err salvage_finish(struct node *n);
 void salvage_notice(struct node *n);
 /* (4): what is unclaimed of the replica is claimed with the next append. */
 void salvage_claim(struct node *n, uint32_t replica);
-void salvage_release(struct node *n);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/scripts/sharing.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/scripts/cache.h"
 
 #define STARTUP_MS 3000u /* for this long, orders also wait for peers that have not connected yet */
@@ -10,15 +10,26 @@ struct waiter {
     uint64_t ticket, round, deadline_ms;
 };
 
+struct sharing {
+    struct script_cache *cache; /* NULL: this node takes no part */
+    uint64_t round;
+    struct buffer waiters; /* orders, oldest first */
+};
+
 void node_share_scripts(struct node *n, struct script_cache *cache)
 {
-    n->scripts.cache = cache;
-    n->scripts.round = 1;
+    n->sharing->cache = cache;
+    n->sharing->round = 1;
+}
+
+bool sharing_is_enabled(const struct node *n)
+{
+    return n->sharing->cache != NULL;
 }
 
 static bool shares(const struct node *n, const struct peer_link *l)
 {
-    return n->scripts.cache && l->stage == LINK_TALKING && l->options & OPTION_SCRIPTS;
+    return n->sharing->cache && l->stage == LINK_TALKING && l->options & OPTION_SCRIPTS;
 }
 
 static void send_round(struct node *n, struct peer_link *l, enum script_message message, uint64_t round)
@@ -35,7 +46,7 @@ static bool send_sources(struct node *n, struct peer_link *l)
     while (l->outstanding < LINK_WINDOW_BYTES) {
         struct buffer body = { 0 };
         buffer_u8(&body, SCRIPTS_SOURCE);
-        if (!script_cache_next(n->scripts.cache, &l->scripts.cursor, &body)) {
+        if (!script_cache_next(n->sharing->cache, &l->scripts.cursor, &body)) {
             buffer_release(&body);
             return true;
         }
@@ -47,11 +58,11 @@ static bool send_sources(struct node *n, struct peer_link *l)
 void sharing_send(struct node *n, struct peer_link *l)
 {
     struct script_link *link = &l->scripts;
-    const bool is_request_due = link->requested < n->scripts.round;
+    const bool is_request_due = link->requested < n->sharing->round;
     if (!(is_request_due || link->reply_due) || !shares(n, l) || !send_sources(n, l)) return;
-    if (is_request_due) send_round(n, l, SCRIPTS_REQUEST, n->scripts.round);
+    if (is_request_due) send_round(n, l, SCRIPTS_REQUEST, n->sharing->round);
     if (link->reply_due) send_round(n, l, SCRIPTS_REPLY, link->reply_due);
-    link->requested = n->scripts.round;
+    link->requested = n->sharing->round;
     link->reply_due = 0;
 }
 
@@ -61,7 +72,7 @@ static bool receive_source(struct node *n, struct reader *r)
 {
     const struct script_id *id = (const struct script_id *)reader_take(r, sizeof *id);
     if (!id || reader_left(r) > SCRIPT_BYTES_MAX) return false;
-    const enum err err = script_cache_put(n->scripts.cache, id, reader_bytes(r, reader_left(r)), true);
+    const enum err err = script_cache_put(n->sharing->cache, id, reader_bytes(r, reader_left(r)), true);
     if (err != ERR_EXISTS) node_fail(n, err);
     return true;
 }
@@ -81,7 +92,7 @@ static bool receive(struct node *n, struct script_link *link, struct reader *r)
         link->is_late = false;
         return true;
     case SCRIPTS_FLUSH:
-        script_cache_flush(n->scripts.cache);
+        script_cache_flush(n->sharing->cache);
         return true;
     default:
         return false;
@@ -92,14 +103,15 @@ void sharing_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
     struct reader r;
     reader_init(&r, body);
-    if (!n->scripts.cache || !receive(n, &l->scripts, &r)) link_broken(n, l, "malformed script message");
+    if (!n->sharing->cache || !receive(n, &l->scripts, &r)) link_broken(n, l, "malformed script message");
 }
 
 void sharing_order(struct node *n, const struct event *event)
 {
-    const struct waiter waiter = { event->as.order.ticket, ++n->scripts.round, n->now_ms + n->barrier.timeout_ms };
-    buffer_bytes(&n->scripts.waiters, bytes_of(&waiter, sizeof waiter));
-    node_fail(n, buffer_end(&n->scripts.waiters));
+    const struct waiter waiter = { event->as.order.ticket, ++n->sharing->round,
+                                   n->now_ms + n->config.barrier_timeout_ms };
+    buffer_bytes(&n->sharing->waiters, bytes_of(&waiter, sizeof waiter));
+    node_fail(n, buffer_end(&n->sharing->waiters));
     if (event->as.order.kind != ORDER_FLUSH_SCRIPTS) return;
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (shares(n, n->links[i])) send_round(n, n->links[i], SCRIPTS_FLUSH, waiter.round);
@@ -123,14 +135,11 @@ static bool has_ended(struct node *n, const struct waiter *waiter)
 
 void sharing_step(struct node *n)
 {
-    struct buffer *waiters = &n->scripts.waiters;
+    struct buffer *waiters = &n->sharing->waiters;
     size_t done = 0;
     for (struct waiter waiter; done < waiters->len; done += sizeof waiter) {
         memcpy(&waiter, waiters->ptr + done, sizeof waiter);
-        struct action *a = has_ended(n, &waiter) ? node_act(n, ACTION_ORDERED) : NULL;
-        if (!a) break;
-        a->as.ordered.ticket = waiter.ticket;
-        a->as.ordered.result = ORDER_RESULT_DONE;
+        if (!has_ended(n, &waiter) || !node_answer_order(n, waiter.ticket, ORDER_RESULT_DONE)) break;
     }
     if (done > 0) buffer_drop(waiters, done);
 }
@@ -138,7 +147,14 @@ void sharing_step(struct node *n)
 uint64_t sharing_deadline_ms(const struct node *n)
 {
     struct waiter oldest;
-    REQUIRE(n->scripts.waiters.len > 0);
-    memcpy(&oldest, n->scripts.waiters.ptr, sizeof oldest);
+    if (n->sharing->waiters.len == 0) return UINT64_MAX;
+    memcpy(&oldest, n->sharing->waiters.ptr, sizeof oldest);
     return oldest.deadline_ms;
 }
+
+static void release(struct node *n)
+{
+    buffer_release(&n->sharing->waiters);
+}
+
+const struct node_part sharing_part = { .size = sizeof(struct sharing), .release = release };

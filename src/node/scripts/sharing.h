@@ -20,21 +20,16 @@ struct script_link {
     bool is_late;
 };
 
-struct script_sharing {
-    struct script_cache *cache; /* NULL: this node takes no part */
-    uint64_t round;
-    struct buffer waiters; /* orders, oldest first */
-};
-
 struct node;
 struct peer_link;
 
+bool sharing_is_enabled(const struct node *n);
 void sharing_order(struct node *n, const struct event *event);
 void sharing_receive(struct node *n, struct peer_link *l, struct bytes body);
 void sharing_send(struct node *n, struct peer_link *l);
 /* Answers the orders that are done. */
 void sharing_step(struct node *n);
-/* When the oldest order times out. There must be one. */
+/* When the oldest order times out. UINT64_MAX: there is none. */
 uint64_t sharing_deadline_ms(const struct node *n);
 
 #endif

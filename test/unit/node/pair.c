@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "test/unit/node/pair.h"
-#include "node/internal.h"
+#include "node/context.h"
 
 #include <inttypes.h>
 #include <stdio.h>

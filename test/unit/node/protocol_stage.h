@@ -5,7 +5,7 @@
 
 #include "test/unit/testing.h"
 
-#include "node/internal.h"
+#include "node/context.h"
 #include "test/unit/node/lone_peer.h"
 
 struct stage {

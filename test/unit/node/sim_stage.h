@@ -6,7 +6,7 @@
 #include "test/unit/testing.h"
 
 #include "keyspace/change.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "sim/sim.h"
 #include "sim/world/bulk.h"
 #include "sim/world/world.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What heartbeats tell of the others' wall clocks, and what a node does whose own is off. */
+#include "node/peers/skew.h"
 #include "test/unit/node/protocol_stage.h"
 
 #define WALL_S 1700000000u /* of the node, and the time since it started */

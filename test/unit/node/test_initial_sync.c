@@ -48,7 +48,7 @@ static void expect_loads_all(struct sim *s, uint32_t node, bool under_writes)
         sim_run_ms(s, 1);
     }
     assert_int_equal(counters(s, node), COUNTERS + 1);
-    assert_int_equal(sim_node(s, node)->initial_sync.state, SYNC_IDLE);
+    assert_int_equal(initial_sync_state(sim_node(s, node)), SYNC_IDLE);
 }
 
 static void start_and_load_part(struct sim *s, uint32_t node)

@@ -3,7 +3,8 @@
  * good, back with what nobody had seen, leaving in good order; and what it costs to tell of them. */
 #include "test/unit/testing.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/orders.h"
 #include "sim/sim.h"
 #include "sim/world/disk.h"
 

@@ -2,6 +2,12 @@
 /* node_check accepts a healthy node and names the invariant that a corrupt field violates. */
 #include "test/unit/node/protocol_stage.h"
 
+/* For their private state. */
+#include "node/commit.c"            /* NOLINT(bugprone-suspicious-include) */
+#include "node/replication/fresh.c" /* NOLINT(bugprone-suspicious-include) */
+#include "node/snapshots.c"         /* NOLINT(bugprone-suspicious-include) */
+#include "node/staging.c"           /* NOLINT(bugprone-suspicious-include) */
+
 static void expect_violation(const struct node *n, const char *expected)
 {
     const char *violation = node_check(n);
@@ -38,7 +44,7 @@ static int setup(void **state)
     assert_ok(lone_step(&s->w, event));
     shared_drop(frame);
     buffer_release(&block);
-    assert_int_equal(n->commits.count, 1);
+    assert_int_equal(n->commit_queue->count, 1);
     assert_null(node_check(n));
     *state = s;
     return 0;
@@ -58,19 +64,19 @@ static struct node *node_of(void **state)
 static void test_corrupt_commits_are_caught(void **state)
 {
     struct node *n = node_of(state);
-    struct commits *c = &n->commits;
-    struct commit *pending = &c->items[c->first];
+    struct commit_progress *c = &n->commits;
+    struct commit *pending = commit_at(n->commit_queue, 0);
     EXPECT_CAUGHT(n, c->synced, c->appended, "synced <= written");
     EXPECT_CAUGHT(n, c->written, c->appended + 1, "written <= appended");
-    EXPECT_CAUGHT(n, c->count, 0, "has a commit");
+    EXPECT_CAUGHT(n, n->commit_queue->count, 0, "has a commit");
     EXPECT_CAUGHT(n, pending->number, c->appended + 1, "without a gap");
     EXPECT_CAUGHT(n, pending->seq_from, 0, "follow the durable ones");
     EXPECT_CAUGHT(n, n->own_seq, 9, "durable or in a commit");
     EXPECT_CAUGHT(n, pending->incoming.items[0].claims, true, "merged after it is written");
     EXPECT_CAUGHT(n, pending->incoming.items[0].replica, n->own, "never hold this node's");
-    EXPECT_CAUGHT(n, n->incoming.bytes, 1, "right size");
-    c->snapshot_after = c->appended;
-    EXPECT_CAUGHT(n, c->snapshot, SNAPSHOT_RUNNING, "snapshot");
+    EXPECT_CAUGHT(n, n->staging->blocks.bytes, 1, "right size");
+    n->snapshots->after = c->appended;
+    EXPECT_CAUGHT(n, n->snapshots->stage, SNAPSHOT_RUNNING, "snapshot");
 }
 
 static void test_corrupt_replicas_are_caught(void **state)
@@ -81,7 +87,7 @@ static void test_corrupt_replicas_are_caught(void **state)
     EXPECT_CAUGHT(n, peer->accepted, 0, "only accepted blocks");
     EXPECT_CAUGHT(n, peer->recent.top, 2, "backlog");
     EXPECT_CAUGHT(n, peer->split_due, true, "split");
-    EXPECT_CAUGHT(n, peer->pledge_append, 1, "vote");
+    EXPECT_CAUGHT(n, peer->vote.append, 1, "vote");
     replicas_raise_known(n->replicas, n->own, n->own_seq + 1, n->nonce);
     expect_violation(n, "only synced entries of this node");
     replicas_set_unclaimed(n->replicas, n->own, 9);
@@ -93,10 +99,10 @@ static void test_corrupt_frame_cache_is_caught(void **state)
     struct node *n = node_of(state);
     struct shared *frame = frame_new(FRAME_BLOCK, bytes_of_text("entries"));
     assert_non_null(frame);
-    struct fresh_frame *cached = fresh_add(&n->fresh, frame, 0, n->own_seq, false);
+    struct fresh_frame *cached = fresh_add(n->fresh, frame, 0, n->own_seq, false);
     EXPECT_CAUGHT(n, cached->to, n->own_seq + 1, "cached frames");
-    EXPECT_CAUGHT(n, n->fresh.count, FRESH_FRAMES_MAX + 1, "bounded");
-    EXPECT_CAUGHT(n, n->fresh.bytes, 0, "right size");
+    EXPECT_CAUGHT(n, n->fresh->count, FRESH_FRAMES_MAX + 1, "bounded");
+    EXPECT_CAUGHT(n, n->fresh->bytes, 0, "right size");
 }
 
 static void test_corrupt_links_are_caught(void **state)
@@ -106,9 +112,9 @@ static void test_corrupt_links_are_caught(void **state)
     EXPECT_CAUGHT(n, l->dialled, true, "odd ids");
     EXPECT_CAUGHT(n, l->member, MEMBER_NOBODY, "has a member");
     EXPECT_CAUGHT(n, n->members.members[l->member].link, 0, "one established link");
-    EXPECT_CAUGHT(n, l->sweep_own_to, n->own_seq + 1, "full sync");
+    EXPECT_CAUGHT(n, l->lanes.sweep_own_to, n->own_seq + 1, "full sync");
     l->stage = LINK_CLOSING;
-    EXPECT_CAUGHT(n, l->serving_count, 1, "only established links");
+    EXPECT_CAUGHT(n, l->lanes.serving_count, 1, "only established links");
 }
 
 static void test_stale_client_state_is_caught(void **state)
@@ -117,7 +123,7 @@ static void test_stale_client_state_is_caught(void **state)
     EXPECT_CAUGHT(n, n->journal_full, true, "refuses writes");
     EXPECT_CAUGHT(n, n->fenced, true, "refuses writes");
     EXPECT_CAUGHT(n, n->stopping, true, "refuses writes");
-    atomic_store(&n->initial_sync.is_loading, !initial_sync_blocks(n));
+    atomic_store((atomic_bool *)node_loading_flag(n), !initial_sync_blocks(n));
     expect_violation(n, "initial sync");
 }
 

@@ -6,6 +6,8 @@
 #include "journal/journal.h"
 #include "keyspace/change.h"
 #include "node/records.h"
+#include "node/replication/gossip.h"
+#include "node/snapshots.h"
 
 static void test_options_that_make_no_sense_are_refused(void **state)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Forget and leave, and lists of members, with peers that say what the test wants them to say. */
+#include "node/peers/orders.h"
 #include "test/unit/node/protocol_stage.h"
 
 /* The peer answers the heartbeats that it has heard. */
@@ -254,7 +255,7 @@ static void test_a_handshake_under_way_hears_of_the_leaving_too(void **state)
     say_name(s, s->good, "slow:1", 0, false);
     pass_ms(s, 200);
     assert_string_equal(s->w.dialled, "slow:1");
-    struct lone_link *slow = lone_link(&s->w, s->w.node->link_last);
+    struct lone_link *slow = lone_link(&s->w, s->w.node->links[s->w.node->links_count - 1]->id);
     assert_non_null(slow);
     assert_ok(lone_event(&s->w, (struct event){ .kind = EVENT_LINK_UP, .as.link = { .link = slow->id } }));
     struct frame frame;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One real node among peers that are hostile, old or broken: whatever one of them says ends at most its own link, costs
  * bounded memory, and the node goes on counting and serving the others. */
+#include "node/peers/format.h"
 #include "test/unit/node/protocol_stage.h"
 
 static uint64_t known_of(struct stage *s, uint8_t number)

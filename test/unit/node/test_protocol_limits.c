@@ -5,7 +5,7 @@
 static uint64_t input_bytes(const struct node *n)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < n->links_count; i++) bytes += n->links[i]->input.cap;
+    for (uint32_t i = 0; i < n->links_count; i++) bytes += n->links[i]->peering.input.cap;
     return bytes;
 }
 

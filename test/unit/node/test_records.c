@@ -5,7 +5,7 @@
 #include "base/random.h"
 #include "cluster/message.h"
 #include "crdt/replicas.h"
-#include "node/internal.h"
+#include "node/context.h"
 #include "node/records.h"
 #include "node/replication/fork.h"
 
@@ -141,7 +141,7 @@ static void test_the_examples_of_the_formats_page(void **state)
     struct record record = records_split(n, n->own, 40, n->nonce);
     check_record(&record, RECORD_SPLIT, split, sizeof split);
     shared_drop(record.bytes);
-    fork_pledge(n, n->own, 41, 40);
+    history_vote(n, n->own, 41, 40);
     record = records_pledges(n, 2);
     check_record(&record, RECORD_PLEDGES, pledges, sizeof pledges);
     shared_drop(record.bytes);

@@ -2,7 +2,8 @@
 /* What a node forwards and which tunnels it accepts, with scripted peers. SIM-42 has whole clusters. */
 #include "test/unit/testing.h"
 
-#include "node/internal.h"
+#include "node/context.h"
+#include "node/peers/relay.h"
 #include "test/unit/node/lone_peer.h"
 
 #define TUNNEL 77u
@@ -144,7 +145,7 @@ static void test_a_tunnel_replaces_the_direct_link(void **state)
 static void expect_no_tunnel(void)
 {
     assert_true(member_has_direct_link(member_b()));
-    assert_int_equal(w.node->relay.tunnels, 0);
+    for (uint32_t i = 0; i < w.node->links_count; i++) assert_false(link_is_tunnel(w.node->links[i]));
     assert_int_equal(w.node->members.members_count, 2);
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node whose clock is hours off, in a cluster whose counters have a time to live. */
+#include "node/peers/skew.h"
 #include "test/unit/node/sim_stage.h"
 
 #define AN_HOUR_MS 3600000
@@ -15,7 +16,7 @@ static enum err expire(struct sim *s, uint32_t node, const char *counter, uint64
 
 static bool is_off(struct sim *s, uint32_t node)
 {
-    return sim_node(s, node)->skew.is_off;
+    return skew_status(sim_node(s, node)).is_off;
 }
 
 /* 200 that node 1 has counted and 1 of node 0, which gives them an hour to live. */

@@ -5,6 +5,9 @@
 
 #include "keyspace/feed.h"
 
+/* For its private state. */
+#include "node/replication/fresh.c" /* NOLINT(bugprone-suspicious-include) */
+
 #define NAMES 300u /* of a commit that is worth its heads */
 
 static void commit_names(struct lone *w, uint32_t first, uint32_t count)
@@ -56,7 +59,7 @@ static void test_commits_of_different_counters_go_to_all_as_they_are(void **stat
         assert_int_equal(head_of(one.body).count, NAMES);
         assert_true(bytes_equal(one.body, two.body));
     }
-    assert_int_equal(s->w.node->fresh.count, 0); /* nothing is kept that all have */
+    assert_int_equal(s->w.node->fresh->count, 0); /* nothing is kept that all have */
     stage_free(s);
 }
 
@@ -131,7 +134,7 @@ static void test_a_peer_that_stops_reading_costs_a_bounded_amount_and_misses_not
     for (uint32_t i = 0; i < commits; i++) {
         commit_names(&s->w, i * 2 * NAMES, 2 * NAMES);
         assert_ok(lone_run_ms(&s->w, 1));
-        assert_true(s->w.node->fresh.bytes <= FRESH_BYTES_MAX);
+        assert_true(s->w.node->fresh->bytes <= FRESH_BYTES_MAX);
     }
     other->deaf = false;
     assert_ok(lone_run_ms(&s->w, 10 * PACE_MS));
@@ -152,7 +155,7 @@ static void test_under_async_each_sync_is_followed_by_its_burst_at_once(void **s
     struct frame frame;
     commit_names(&s->w, 0, NAMES);
     assert_false(lone_hears(other, FRAME_BLOCK, &frame));
-    s->w.node->durability_sync = false;
+    s->w.node->config.durability_sync = false;
     commit_names(&s->w, NAMES, NAMES);
     assert_true(lone_hears(other, FRAME_BLOCK, &frame));
     stage_free(s);

@@ -3,6 +3,9 @@
  * is among what comes later. So whoever knows all up to some seq need not have what was written there. */
 #include "test/unit/node/sim_stage.h"
 
+/* For its private state. */
+#include "node/replication/acks.c" /* NOLINT(bugprone-suspicious-include) */
+
 #define MUCH 1000000
 
 static void expect_both(struct sim *s, int64_t value)
@@ -166,7 +169,7 @@ static void test_what_an_owner_forgot_comes_from_who_has_it(void **state)
 
 static bool is_waiting(struct sim *s, uint64_t ticket)
 {
-    const struct acks *acks = &sim_node(s, 1)->acks;
+    const struct acks *acks = sim_node(s, 1)->acks;
     for (uint32_t i = 0; i < acks->count; i++) {
         if (acks->items[i].ticket == ticket) return true;
     }

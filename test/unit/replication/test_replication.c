@@ -3,6 +3,7 @@
 
 #include "keyspace/change.h"
 #include "node/records.h"
+#include "node/snapshots.h"
 
 #define DEAD 9u
 #define NONCE 0x909u
@@ -157,11 +158,11 @@ static void test_a_pledge_that_was_told_outlives_a_snapshot(void **state)
     struct kept kept = { 0 };
     struct event event = { .kind = EVENT_JOURNAL };
     const struct item first[] = { { "a", 5, 1 } }, second[] = { { "b", 12, 1 } };
-    w->node->durability_sync = false;
+    w->node->config.durability_sync = false;
     assert_ok(say_items(s, s->good, 0, 10, 0, first, 1));
     event.as.journal.bytes = UINT32_MAX;
     step_by_hand(w, event, &kept); /* asks for a rotation */
-    assert_int_equal(w->node->commits.snapshot, SNAPSHOT_ROTATING);
+    assert_true(snapshots_is_running(w->node));
     /* A block comes whose writer has pledged the boot; it is written, and not synced yet. */
     struct buffer body = { 0 };
     struct block_writer writer;

@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* context: what the parts of a node share. Private to src/node; docs/internals/ARCHITECTURE.md lists the parts.
+ *
+ * Each part defines its state in its own source file, so other parts can only call its functions. The few values that
+ * many parts read are fields of struct node, and each names its writers. tools/node_state.py checks both rules.
+ *
+ * A failed allocation anywhere sets `failed`, and the step ends with ERR_NOMEM. Unfinished work does not matter then:
+ * the process exits, and has acknowledged nothing that is not in the journal. */
+#ifndef QUIPU_NODE_CONTEXT_H
+#define QUIPU_NODE_CONTEXT_H
+
+#include "base/random.h"
+#include "cluster/frame.h"
+#include "cluster/membership.h"
+#include "crdt/replicas.h"
+#include "node/gc/retire.h"
+#include "node/ids/corrector.h"
+#include "node/meters/confirmation.h"
+#include "node/meters/sweeper.h"
+#include "node/node.h"
+#include "node/peers/peer_link.h"
+
+#define OWN_SEQ_MAX (UINT64_MAX / 2) /* a million a second for 290,000 years */
+#define GOSSIP_JITTER_PERCENT 20u
+#define READY_AFTER_MS 10000u
+
+/* For each name, one source file defines `struct NAME` and `NAME_part`. */
+/* clang-format off */
+#define NODE_PARTS(X) \
+    X(commit_queue) X(staging) X(snapshots) X(recovery) X(rotation) X(salvage) /* the journal */ \
+    X(link_table) X(tunnels) X(roster) X(merge_guard) X(orders) X(queries) X(skew) X(readiness) /* peers */ \
+    X(fresh) X(chase) X(initial_sync) X(merge_queue) X(history) X(forks) /* replication */ \
+    X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */
+/* clang-format on */
+
+/* How node.c manages a part. The state starts as zero bytes, and each function may be NULL. */
+struct node_part {
+    size_t size;
+    void (*init)(struct node *n, const struct node_options *options);
+    void (*release)(struct node *n);            /* frees what the state points to */
+    const char *(*check)(const struct node *n); /* as node_check */
+};
+
+#define X(name) extern const struct node_part name##_part;
+NODE_PARTS(X)
+#undef X
+
+/* The options that several parts need. */
+struct node_config {
+    uint32_t heartbeat_ms, barrier_timeout_ms;
+    uint32_t barrier_period_ms; /* between the steps of a node that waits for a peer, or makes one wait */
+    bool durability_sync, is_diskless, tidies, relays;
+};
+
+/* The latest append at each stage (commit.c). */
+struct commit_progress {
+    uint64_t appended, written, synced;
+    uint64_t merged;               /* at most `written`: its peer blocks are in the keyspace (merge_queue.h) */
+    uint64_t began_ms, seq_before; /* of the latest append: when it began, and own_seq at that time */
+};
+
+/* When work is due. Any part may bring a time forward or set a flag; the part that does the work resets it. */
+struct wake_times {
+    uint64_t tick_ms;              /* periodic work */
+    uint64_t pump_ms;              /* a link has something to send */
+    uint64_t members_ms;           /* a member is to be dialled or timed out */
+    uint64_t relay_ms;             /* a tunnel, a standby link or a link check needs a step */
+    uint64_t gossip_ms;            /* the next round of anti-entropy */
+    bool has_due_keys;             /* now, to expire more keys */
+    bool acks, barrier, readiness; /* something has changed that this part has to look at */
+};
+
+enum leave_stage {
+    LEAVE_NONE,
+    LEAVE_WANTED, /* writes are refused until the peers have all of this node's data */
+    LEAVE_AGREED, /* they have it; the node announces that it leaves, and stops */
+};
+
+struct node {
+    /* Written by node.c. */
+    char name[ADDRESS_BYTES_MAX], cluster[CLUSTER_BYTES_MAX + 1];
+    struct node_config config;
+    struct stats *stats;
+    struct replicas *replicas;
+    struct keyspace *keyspace;
+    struct receipts *receipts;
+    struct actions *actions;             /* the output of the current step */
+    uint64_t now_ms, now_us, started_ms; /* monotonic */
+    bool started;
+
+    /* Written by node.c, skew.c. */
+    uint64_t wall_ms;
+    uint64_t clock_ms; /* the corrected wall time at the start of the step, by which keys expire */
+
+    /* Written by any part. */
+    struct random random;
+    struct membership members;
+    struct wake_times wake;
+    uint64_t view_version; /* raised by each change that shows in the view */
+    bool failed;
+
+    /* The replica that this node writes as. Written by identity.c, rotation.c, fork.c, commit.c, node.c. */
+    uint32_t own;
+    uint64_t own_seq;           /* the last sequence number assigned */
+    uint64_t nonce, boot_start; /* of the running incarnation, which began after that sequence number */
+    bool has_new_id;            /* this process chose the replica ID */
+
+    /* Written by identity.c, roster.c. */
+    uint32_t epoch; /* of this node's membership: how often it has rejoined */
+
+    /* Written by commit.c, merge_queue.c. */
+    struct commit_progress commits;
+    bool journal_full;
+
+    /* Written by fork.c. */
+    bool splits_due, fenced; /* a reassignment is pending; client writes are refused for it */
+
+    /* Written by orders.c. */
+    enum leave_stage leave;
+    bool stopping, stopped;
+
+    /* Written by readiness.c. */
+    struct member_status status; /* as reported to peers */
+    bool ready;
+
+    /* Written by peer_link.c, replica_sync.c. */
+    struct peer_link **links;
+    struct replica_sync *syncs; /* by replica index */
+    uint32_t links_count, syncs_count;
+
+    /* Written by any part. */
+    struct outage outage;
+    struct tidy tidy;
+    struct resync resync;
+    struct retire retire;
+    struct corrector corrector;
+    struct confirmations confirmations;
+    struct sweeper sweeper;
+
+#define X(name) struct name *name;
+    NODE_PARTS(X)
+#undef X
+};
+
+/* The append up to which the peer blocks are both merged and synced. */
+static inline uint64_t commits_settled(const struct commit_progress *c)
+{
+    return c->merged < c->synced ? c->merged : c->synced;
+}
+
+static inline uint64_t view_version_of(const struct node *n)
+{
+    return n->view_version + n->members.version;
+}
+
+/* actions.c */
+struct action *node_act(struct node *n, enum action_kind kind); /* NULL: no memory, `failed` is set */
+void node_notice(struct node *n, enum notice_kind kind, const char *node, uint64_t number, const char *detail);
+void node_send(struct node *n, struct peer_link *l, struct shared *frame); /* takes over one hold; NULL: no memory */
+void node_send_body(struct node *n, struct peer_link *l, enum frame_kind kind, struct buffer *body); /* empties it */
+/* False for a peer that asks and does not read: more answers would only pile up here. */
+bool node_may_answer(const struct peer_link *l);
+void node_fail(struct node *n, enum err err); /* ERR_OK is fine; ERR_NOMEM is remembered; else broken logic */
+/* Answers an EVENT_ORDER. Returns as node_act does. */
+struct action *node_answer_order(struct node *n, uint64_t ticket, enum order_result result);
+/* Returns the array with room for one more item. NULL: no memory, `failed` is set and the array is unchanged. */
+MUST_USE void *node_grow(struct node *n, void *items, uint32_t count, uint32_t *cap, size_t item_size);
+/* Copies as much as fits, and terminates it. NULL counts as empty. */
+void text_copy(char *into, size_t cap, const char *text);
+
+/* check.c: NULL, or the first violated invariant. Call between steps of a node that has started and not failed. */
+const char *node_check(const struct node *n);
+
+#endif

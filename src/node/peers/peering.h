@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* peering: the handshake, and the dispatch of incoming frames. Private to src/node. */
+#ifndef QUIPU_NODE_PEERING_H
+#define QUIPU_NODE_PEERING_H
+
+#include "node/event.h"
+
+#define HANDSHAKES_MAX 128u
+#define HANDSHAKE_BYTES_MAX 4096u /* of a frame from somebody who has not said who it is */
+
+struct peering_link {
+    bool to_self;
+    struct id128 hello_replica; /* that the peer named in its HELLO */
+    struct buffer input;        /* the front part of a frame whose rest has not come */
+    size_t input_heard;         /* so much of it was taken for signs of life */
+};
+
+static inline void peering_link_release(struct peering_link *link)
+{
+    buffer_release(&link->input);
+}
+
+struct node;
+
+/* Takes the EVENT_LINK_* events. */
+void peering_take(struct node *n, const struct event *event);
+/* Gives tunnels the events that sockets get from outside, and adopts chosen standby links. True if a link has ended. */
+bool peering_step(struct node *n);
+
+#endif

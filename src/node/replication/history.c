@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/replication/history.h"
+
+#include "keyspace/replica.h"
+#include "node/context.h"
+#include "node/replication/fresh.h"
+
+#define STEPS_AGAIN_MS 1000u /* that looks at all counters, and who joins hears of many boots */
+
+struct history {
+    bool has_changed;      /* an incarnation began or was finalized, so baselines may read differently */
+    uint64_t steps_at_ms;  /* the earliest time to evaluate them again */
+    uint64_t unpledged_to; /* this node's entries up to here may have been sent before its vote */
+};
+
+/* Which boot wrote an accepted block. Up to `noted`, and as far as anything is held, the trail stays as it is: one of
+ * the two may not know who wrote that, and a boot that is put in there would seem to have written all the rest too.
+ * Beyond that it may name boots of blocks that were accepted and then lost, with the power or in a split: those may
+ * have been another history's. */
+enum err history_note_block(struct node *n, const struct incoming *item, uint64_t noted)
+{
+    const struct block_head *head = &item->head;
+    struct trail *trail = replicas_trail(n->replicas, item->replica);
+    const uint64_t reach = known_reach(replicas_known(n->replicas, item->replica));
+    if (noted < reach) noted = reach;
+    if (head->to <= noted) return ERR_OK;
+    const uint64_t from = head->from > noted ? head->from : noted;
+    if (trail_names_other(trail, from, head->to, head->nonce)) {
+        trail_cut(trail, from);
+        n->history->has_changed = true;
+    }
+    if (trail->count > 0 && trail_nonce_at(trail, from + 1) == head->nonce) return ERR_OK;
+    if (trail->count > 0 && trail->boots[trail->count - 1].start > from) return ERR_OK;
+    n->history->has_changed = true;
+    const bool goes_on = trail->count > 0 && from > 0 && trail_nonce_at(trail, from) == head->nonce;
+    if (!goes_on) return trail_extend(trail, from, head->nonce);
+    trail_cut(trail, from); /* the last one began on a copy of that boot's disk, and wrote nothing */
+    return ERR_OK;
+}
+
+void history_start(struct node *n)
+{
+    n->history->has_changed = true;
+    n->failed |= trail_extend(replicas_trail(n->replicas, n->own), n->own_seq, n->nonce) != ERR_OK;
+}
+
+void history_restart(struct node *n)
+{
+    struct trail *trail = replicas_trail(n->replicas, n->own);
+    *n->history = (struct history){ .has_changed = true };
+    if (trail->count == 0 && trail_extend(trail, 0, n->nonce) != ERR_OK) n->failed = true;
+}
+
+void history_finalize(struct node *n, uint32_t replica, uint64_t firm)
+{
+    struct trail *trail = replicas_trail(n->replicas, replica);
+    if (firm <= trail->firm) return;
+    trail_set_firm(trail, firm);
+    /* At recovery a snapshot's entries are newer than the trails so far, and a split may yet need what is before them:
+     * what is of no use goes once all has been read (identity.c). */
+    if (n->started) keyspace_prune(n->keyspace, replica);
+    n->history->has_changed = true;
+}
+
+void history_step(struct node *n)
+{
+    if (!n->history->has_changed || n->now_ms < n->history->steps_at_ms) return;
+    node_fail(n, keyspace_read_steps(n->keyspace));
+    n->history->has_changed = false;
+    n->history->steps_at_ms = n->now_ms + STEPS_AGAIN_MS;
+}
+
+uint64_t history_version(const struct node *n)
+{
+    return n->history->steps_at_ms;
+}
+
+bool history_is_changing(const struct node *n)
+{
+    return n->history->has_changed || n->syncs[n->own].vote.firm > 0;
+}
+
+/* --- Votes --- */
+
+void history_vote(struct node *n, uint32_t replica, uint64_t pledged, uint64_t firm)
+{
+    const struct trail *trail = replicas_trail(n->replicas, replica);
+    struct replica_sync *sync = sync_of(n, replica);
+    if (!sync || sync->split_due) return;
+    if (pledged <= trail->pledged && firm <= trail->firm) return;
+    if (pledged <= sync->vote.pledged && firm <= sync->vote.firm) return;
+    if (pledged > sync->vote.pledged) sync->vote.pledged = pledged;
+    if (firm > sync->vote.firm) sync->vote.firm = firm;
+    sync->vote.append = 0;
+    staging_request(n, RECORD_PLEDGES);
+}
+
+void history_write_votes(struct node *n, uint64_t append, struct buffer *out)
+{
+    for (uint32_t i = 1; i < n->syncs_count; i++) {
+        struct replica_sync *sync = &n->syncs[i];
+        if ((sync->vote.pledged == 0 && sync->vote.firm == 0) || sync->vote.append != 0) continue;
+        sync->vote.append = append;
+        buffer_id(out, replicas_id(n->replicas, i));
+        buffer_u64(out, sync->vote.pledged);
+        buffer_u64(out, sync->vote.firm);
+    }
+}
+
+/* All are asked to pledge by the owner, and each answers to the owner alone: a cluster that starts as a whole would
+ * else send n^3 digests. Whoever has no link with the owner hears of it in a round of gossip. */
+static void tell_pledge(struct node *n, uint32_t replica)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        struct peer_link *l = n->links[i];
+        if (l->stage != LINK_TALKING || !l->digest.told_whole) continue;
+        if (replica == n->own) sync_send_digest(n, l, replica);
+        if (replica == link_replica(n, l)) sync_confirm_soon(l);
+    }
+}
+
+void history_synced(struct node *n, uint64_t append)
+{
+    for (uint32_t i = 1; i < n->syncs_count; i++) {
+        struct replica_sync *sync = &n->syncs[i];
+        if (sync->vote.append == 0 || sync->vote.append > append) continue;
+        struct trail *trail = replicas_trail(n->replicas, i);
+        if (i == n->own && trail->pledged <= n->boot_start) n->history->unpledged_to = n->own_seq;
+        trail_set_pledged(trail, sync->vote.pledged);
+        history_finalize(n, i, sync->vote.firm);
+        trail_keep(trail, sync->vote.firm, sync->vote.pledged);
+        sync->vote.append = sync->vote.pledged = sync->vote.firm = 0;
+        if (i == n->own) fresh_clear(n->fresh); /* their heads were written before */
+        tell_pledge(n, i);
+    }
+}
+
+struct trail history_own_with_vote(const struct node *n)
+{
+    struct trail trail = *replicas_trail(n->replicas, n->own);
+    trail_set_pledged(&trail, n->syncs[n->own].vote.pledged);
+    trail_set_firm(&trail, n->syncs[n->own].vote.firm);
+    return trail;
+}
+
+bool history_wrote_before_vote(const struct node *n)
+{
+    return n->history->unpledged_to > n->boot_start;
+}
+
+const struct node_part history_part = { .size = sizeof(struct history) };

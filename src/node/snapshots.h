@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* snapshots: decides when the journal is compacted. The node rotates the journal, waits until all before that boundary
+ * is synced and merged, and then has the snapshot written (flush.h). Private to src/node. */
+#ifndef QUIPU_NODE_SNAPSHOTS_H
+#define QUIPU_NODE_SNAPSHOTS_H
+
+#include "node/event.h"
+
+#define SNAPSHOT_BYTES_DEFAULT (16u << 20)
+
+struct node;
+
+/* EVENT_JOURNAL, EVENT_ROTATED and EVENT_SNAPSHOT. */
+void snapshots_journal_size(struct node *n, uint64_t bytes, uint64_t snapshot_bytes);
+void snapshots_rotated(struct node *n, uint64_t segment);
+void snapshots_ended(struct node *n, enum err result);
+/* Call after a sync or a deferred merge. */
+void snapshots_begin_if_settled(struct node *n);
+/* Retries a failed snapshot, even if nothing is written any more. */
+void snapshots_tick(struct node *n);
+void snapshots_request_repair(struct node *n);
+bool snapshots_is_running(const struct node *n);
+/* A snapshot is running, or has failed and will be retried at the same boundary. */
+bool snapshots_has_boundary(const struct node *n);
+/* The retry has to rotate the journal again. */
+void snapshots_drop_boundary(struct node *n);
+
+#endif
