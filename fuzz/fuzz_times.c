@@ -47,12 +47,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     words.to = take_line(&zone_file);
     words.step = take_line(&zone_file);
     if (words.step.len == 0) words.step.ptr = NULL;
+    const char *const units[] = { NULL, "minute", "hour" }; /* by the size, which keeps the form of the corpus */
+    if (units[size % 3]) words.round = bytes_of_text(units[size % 3]);
     if (zone_file.len > 0) words.zone = zone_file;
     check_round_trips(words.from);
     if (usage_range_init(&range, &words, 0, read_zone, detail) != ERR_OK) return 0;
     REQUIRE(range.count > 0 && range.count <= USAGE_PERIODS_MAX);
     for (uint32_t i = 0; i < range.count; i++)
-        REQUIRE(range.bounds_ms[i] < range.bounds_ms[i + 1] && range.bounds_ms[i] % MINUTE_MS == 0);
+        REQUIRE((range.bounds_ms[i] < range.bounds_ms[i + 1] || (words.round.ptr && range.count == 1)) &&
+                range.bounds_ms[i] % MINUTE_MS == 0);
     usage_range_release(&range);
     return 0;
 }

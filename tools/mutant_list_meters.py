@@ -14,7 +14,7 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
     ("meter_ignores_duplicates", "a waiting duplicate makes an answer incomplete", USAGE,
      "if (err == ERR_OK && q->checks_duplicates)", "if (err != ERR_OK && q->checks_duplicates)"),
     ("meter_ignores_repairs", "a bucket that differs from its leaves makes an answer incomplete", USAGE,
-     "usage->needs_repair = difference != 0;", "usage->needs_repair = difference == 1;"),
+     "needs_repair = usage->difference != 0;", "needs_repair = usage->difference == 1;"),
     ("meter_confirms_without_poll", "a complete answer waits for the members", "src/node/meters/full_poll.c",
      "if (state == POLL_PENDING || n->commits.synced < p->append) return false;",
      "if (state == POLL_PENDING) return true;"),

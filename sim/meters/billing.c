@@ -123,14 +123,15 @@ bool billing_check(struct billing *b, uint32_t node, uint64_t requested_ms)
 
 static bool periods_agree(const struct open_key *o, enum resolution finer)
 {
-    struct buffer periods = { 0 };
+    const uint64_t floor_ms = meter_floors(o).ms[finer];
+    struct key_member m;
+    struct bucket b;
     bool agree = true;
-    REQUIRE(periods_collect(o, finer, meter_floors(o).ms[finer], (struct settled_seqs){ 0 }, &periods) == ERR_OK);
-    for (size_t i = 0; i < periods.len / sizeof(struct period); i++) {
-        const struct period *p = (const struct period *)(void *)periods.ptr + i;
-        agree &= p->stored == p->finer;
+    for (uint32_t cursor = 0; agree && meter_next(o, &cursor, &m, &b);) {
+        if ((b.resolution != finer && b.resolution != finer + 1) || bucket_start_ms(b) < floor_ms) continue;
+        const struct period p = period_read(o, bucket_at(finer + 1, bucket_start_ms(b)), (struct settled_seqs){ 0 });
+        agree = p.stored == p.finer;
     }
-    buffer_release(&periods);
     return agree;
 }
 

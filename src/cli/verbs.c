@@ -70,7 +70,8 @@ static const struct subcommand verbs[] = {
       "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n",
       RECORD_OPTIONS },
     { "usage", "[GLOB]", verb_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
-      "TIME is a date, or a whole minute in RFC 3339 or Unix milliseconds. With --complete, --last ends with the last "
+      "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "
+      "--last ends with the last "
       "whole hour, or day under --by day.",
       "  quipu usage usage:acme --last 24h --by hour\n"
       "  quipu usage 'usage:*' --month 2026-12 --complete --format csv\n",

@@ -233,10 +233,15 @@ static void audit(const struct http_session *s)
     command_audit(&s->context, AUDIT_ADMIN_COMMAND, words, r->body.len > 0 ? 2 : 1);
 }
 
+static bool reads_in_slices(const struct http_session *s, const struct exchange *x)
+{
+    return listing_has_more(&s->listing) || (x->finish && s->task.state);
+}
+
 static void session_conclude(struct http_session *s, const struct exchange *x, struct feeding *f)
 {
     s->finish = x->finish;
-    if (x->finish && !listing_has_more(&s->listing)) command_release_keys(&s->context);
+    if (x->finish && !reads_in_slices(s, x)) command_release_keys(&s->context);
     if (x->finish)
         s->phase = PHASE_WAIT;
     else
@@ -331,7 +336,7 @@ static void session_handle(struct http_session *s, struct exchange *x, handler *
     if (x->is_admin) audit(s);
     if (x->needs_data && !exchange_is_current(x)) return;
     if (key_is_free(x) && has_memory(x)) handle(x);
-    if (s->context.jobs || listing_has_more(&s->listing)) hold_key(x);
+    if (s->context.jobs || reads_in_slices(s, x)) hold_key(x);
     if (s->answer.is_fenced) x->is_deferred = command_await_unfenced(&s->context);
 }
 

@@ -111,7 +111,7 @@ ARGUMENTS = {
     "quipu.pfload": "key bytes",
     "quipu.record": "key amount [AT time] [ID id]",
     "quipu.setbucket": "key minute|hour|day:start amount [DRYRUN]",
-    "quipu.usage": "key from to [STEP step] [TZ zone]",
+    "quipu.usage": "key from to [STEP step] [TZ zone] [ROUND unit]",
 }
 
 

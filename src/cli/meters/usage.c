@@ -22,12 +22,13 @@
 struct usage_command {
     const struct options *o;
     struct output *out;
-    const char *pattern, *from, *to, *month, *last, *by, *zone, *format, *complete, *timeout; /* as given, or NULL */
+    const char *pattern, *from, *to, *month, *last, *by, *zone, *round, *format, *complete,
+        *timeout; /* as given, or NULL */
     char from_text[32], to_text[32];
     int64_t timeout_ms;
     int64_t last_days_ms; /* the length of --last, if it is in days of the time zone; otherwise 0 */
     struct report report;
-    int64_t to_ms;                       /* as the node has read it */
+    int64_t from_ms, to_ms;              /* as the node has read them */
     char incomplete[METER_DETAIL_BYTES]; /* the reason; empty if the report is complete */
 };
 
@@ -115,14 +116,22 @@ static bool read_layout(struct usage_command *u)
 static bool read_arguments(struct usage_command *u)
 {
     const struct own_option options[] = {
-        { "--from", &u->from, false },       { "--to", &u->to, false },
-        { "--month", &u->month, false },     { "--last", &u->last, false },
-        { "--by", &u->by, false },           { "--tz", &u->zone, false },
-        { "--format", &u->format, false },   { "--complete", &u->complete, true },
-        { "--timeout", &u->timeout, false }, { 0 },
+        { "--from", &u->from, false },
+        { "--to", &u->to, false },
+        { "--month", &u->month, false },
+        { "--last", &u->last, false },
+        { "--by", &u->by, false },
+        { "--tz", &u->zone, false },
+        { "--format", &u->format, false },
+        { "--complete", &u->complete, true },
+        { "--timeout", &u->timeout, false },
+        { "--round", &u->round, false },
+        { 0 },
     };
     if (!arguments_parse(u->o, u->out, options, &u->pattern, 1) || !read_range(u) || !read_layout(u)) return false;
     if (u->pattern[0] == '\0') return arguments_refuse(u->out, "GLOB", "", "a name or a pattern such as 'usage:*'");
+    if (u->round && strcmp(u->round, "hour") != 0 && strcmp(u->round, "minute") != 0)
+        return arguments_refuse(u->out, "--round", u->round, "hour, minute");
     if (u->timeout && spelling_duration(bytes_of_text(u->timeout), &u->timeout_ms) != ERR_OK)
         return arguments_refuse(u->out, "--timeout", u->timeout, "a duration such as 30s or 5m");
     return true;
@@ -147,6 +156,7 @@ static json_t *ask_page(const struct usage_command *u, const char *cursor)
     add_parameter(&path, "to", u->to);
     add_parameter(&path, "step", u->by);
     add_parameter(&path, "tz", u->zone);
+    add_parameter(&path, "round", u->round);
     add_parameter(&path, "cursor", cursor);
     buffer_u8(&path, '\0');
     const struct question q = {
@@ -159,21 +169,29 @@ static json_t *ask_page(const struct usage_command *u, const char *cursor)
     return page;
 }
 
-/* Fixes the end of the range, which may default to the present. False after a message. */
+/* The end defaults to the present, and must be the same for every page. A rounded end may precede --from, so this takes
+ * the last time that is rounded to it. */
+static void fix_end(struct usage_command *u)
+{
+    const uint64_t unit_ms = !u->round ? 1 : strcmp(u->round, "hour") == 0 ? HOUR_MS : MINUTE_MS;
+    snprintf(u->to_text, sizeof u->to_text, "%" PRIu64, (uint64_t)u->to_ms + unit_ms - 1);
+    u->to = u->to_text;
+}
+
+/* False after a message. */
 static bool take_page(struct usage_command *u, const json_t *page, const char *cursor)
 {
     const char *next = ask_text(page, "cursor"), *detail = ask_text(page, "detail");
     const bool is_complete = json_is_true(json_object_get(page, "complete"));
     const bool repeats = next && cursor && strcmp(next, cursor) == 0;
-    const enum err err = repeats || !ask_integer(page, "to", &u->to_ms) || u->to_ms < 0
-                             ? ERR_INVALID
-                             : report_add(&u->report, json_object_get(page, "meters"));
+    const bool has_range = ask_integer(page, "from", &u->from_ms) && ask_integer(page, "to", &u->to_ms) &&
+                           (uint64_t)u->from_ms <= METER_TIME_MAX && (uint64_t)u->to_ms <= METER_TIME_MAX;
+    const enum err err = repeats || !has_range ? ERR_INVALID : report_add(&u->report, json_object_get(page, "meters"));
     if (err == ERR_NOMEM) output_complain(u->out, "%s", err_text(err));
     if (err == ERR_INVALID) (void)ask_misfit(u->out, &u->o->node);
     if (!is_complete)
         snprintf(u->incomplete, sizeof u->incomplete, "%s", detail && detail[0] ? detail : "the node gives no reason");
-    snprintf(u->to_text, sizeof u->to_text, "%" PRId64, u->to_ms);
-    u->to = u->to_text;
+    if (err == ERR_OK && !u->to) fix_end(u);
     return err == ERR_OK;
 }
 
@@ -194,6 +212,11 @@ static bool read_report(struct usage_command *u)
     return is_read;
 }
 
+static struct time_text local_time(const struct usage_command *u, int64_t ms)
+{
+    return calendar_format(ms, time_zone_offset_s(u->report.zone, ms));
+}
+
 /* False after a message. It does not wait for a range that ends after the timeout. */
 static bool await_report(struct usage_command *u)
 {
@@ -203,7 +226,12 @@ static bool await_report(struct usage_command *u)
                       ends_in_ms = u->to_ms - (int64_t)(clock_wall_us() / 1000);
         output_progress(NULL);
         if (!u->incomplete[0]) return true;
-        if (!u->complete && ends_in_ms > 0) return true;
+        if (!u->complete && ends_in_ms > 0) {
+            if (!u->last) /* which asks for the present */
+                output_complain(u->out, "warning: the range has not ended, so its sums can grow until %s",
+                                local_time(u, u->to_ms).text);
+            return true;
+        }
         if (!u->complete || left_ms <= 0 || ends_in_ms > left_ms) {
             output_complain(u->out, "not complete: %s", u->incomplete);
             return !u->complete;
@@ -256,6 +284,8 @@ int verb_usage(const struct options *o, struct output *out)
     if (!has_zone) zone = (struct time_zone){ 0 };
     const bool is_done =
         settle_range(&u, has_zone) && await_report(&u) && report_print(&u.report, !u.incomplete[0], out);
+    if (is_done && u.round)
+        output_complain(out, "range used: %s to %s", local_time(&u, u.from_ms).text, local_time(&u, u.to_ms).text);
     if (is_done && !has_zone && u.by)
         output_complain(out,
                         "warning: this machine lacks the time zone %s, so the starts of its periods are shown in UTC; "

@@ -13,6 +13,7 @@
     "  --last DURATION  such as 24h, widened to whole hours or days\n"                                                 \
     "  --by PERIOD  one row for each minute, hour, day or month\n"                                                     \
     "  --tz ZONE  of dates and periods, such as Europe/Berlin or +02:00 (default: UTC)\n"                              \
+    "  --round UNIT  move all bounds down to an hour or minute of UTC, and print the range used\n"                     \
     "  --format FORMAT  table, csv or json\n"                                                                          \
     "  --complete  wait until the sums are final, or exit with 1\n"                                                    \
     "  --timeout DURATION  how long --complete waits (default: 60s)\n"

@@ -223,41 +223,50 @@ enum err command_read_range(const struct command_context *c, const struct range_
 
 static void describe_refusal(const struct usage *usage, char ret_detail[METER_DETAIL_BYTES])
 {
-    const uint64_t ms = usage->refused_ms, *available = usage->available.ms;
-    const char *needs = ms < available[RESOLUTION_DAY] ? "is beyond the retention"
-                        : ms % HOUR_MS != 0            ? "is not a whole hour in UTC, and needs minutes"
-                                                       : "is not midnight in UTC, and needs hours";
+    const uint64_t ms = usage->refused_ms, *available = usage->scan.available.ms;
+    const char *needs = "is not a whole hour in UTC, and needs minutes";
+    const char *remedy = "round the range to hours (" ROUND_SPELLINGS("hour") "), or raise --meter-minute-retention";
+    if (ms < available[RESOLUTION_DAY]) {
+        needs = "is beyond the retention";
+        remedy = "start the range later, or raise --meter-day-retention";
+    } else if (ms < available[RESOLUTION_HOUR] && ms % HOUR_MS == 0) {
+        needs = "is not midnight in UTC, and needs hours";
+        remedy = "use whole days in UTC, or raise --meter-hour-retention";
+    } else if (ms < available[RESOLUTION_HOUR]) {
+        remedy = "--round hour would need hours that are gone too, so use whole days in UTC, or raise "
+                 "--meter-minute-retention";
+    }
     snprintf(ret_detail, METER_DETAIL_BYTES,
-             "a period that starts or ends at %s %s; available: minutes from %s, hours from %s, days from %s",
+             "a period that starts or ends at %s %s; available: minutes from %s, hours from %s, days from %s; %s for "
+             "future periods",
              shown(ms).text, needs, shown(available[RESOLUTION_MINUTE]).text, shown(available[RESOLUTION_HOUR]).text,
-             shown(available[RESOLUTION_DAY]).text);
+             shown(available[RESOLUTION_DAY]).text, remedy);
 }
 
-enum err command_usage(struct command_context *c, struct key key, const struct usage_range *range,
-                       enum completeness *completeness, struct usage *ret_usage, char ret_detail[METER_DETAIL_BYTES])
+enum err command_usage(struct command_context *c, struct key key, struct meter_query *q)
 {
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     const struct key_ref ref = command_key_ref(c, key);
     const struct meter_times retention = retention_of(c);
-    const struct usage_query query = { range->bounds_ms, range->sums, range->count, *completeness == COMPLETE };
-    err = keyspace_meter_usage(c->service->keyspace, &ref, &retention, &query, ret_usage);
-    command_record_read(c, &(struct seen){ .commit = ret_usage->commit });
-    command_record_lookup(c, ret_usage->exists);
-    if (err == ERR_STALE) describe_refusal(ret_usage, ret_detail);
-    if (*completeness == COMPLETE && ret_usage->has_duplicates) *completeness = INCOMPLETE_DUPLICATES_WAITING;
-    if (*completeness == COMPLETE && ret_usage->needs_repair) *completeness = INCOMPLETE_REPAIR_PENDING;
+    const struct usage_query query = { q->range.bounds_ms, q->range.sums, q->range.count, q->completeness == COMPLETE };
+    err = keyspace_meter_usage_step(c->service->keyspace, &ref, &retention, &query, &q->usage);
+    if (err == ERR_PARTIAL) return err;
+    command_record_read(c, &(struct seen){ .commit = q->usage.scan.commit });
+    command_record_lookup(c, q->usage.scan.exists);
+    if (err == ERR_STALE) describe_refusal(&q->usage, q->detail);
+    if (q->completeness == COMPLETE && q->usage.has_duplicates) q->completeness = INCOMPLETE_DUPLICATES_WAITING;
+    if (q->completeness == COMPLETE && q->usage.needs_repair) q->completeness = INCOMPLETE_REPAIR_PENDING;
     return err;
 }
 
-enum err command_list_buckets(struct command_context *c, struct key key, struct buffer *leaves)
+enum err command_list_buckets(struct command_context *c, struct key key, struct meter_scan *scan, struct buffer *leaves)
 {
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     const struct key_ref ref = command_key_ref(c, key);
     const struct meter_times retention = retention_of(c);
-    struct seen seen = { 0 };
-    err = keyspace_meter_leaves(c->service->keyspace, &ref, &retention, leaves, &seen.commit);
-    command_record_read(c, &seen);
+    err = keyspace_meter_leaves_step(c->service->keyspace, &ref, &retention, scan, leaves);
+    if (err != ERR_PARTIAL) command_record_read(c, &(struct seen){ .commit = scan->commit });
     return err;
 }

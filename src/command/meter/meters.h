@@ -24,7 +24,9 @@ uint64_t command_meter_reserve_bytes(const struct service *service);
 /* *ret_is_set is false if the bucket is past the retention, or has been freed. A dry run changes nothing. */
 MUST_USE enum err command_set_bucket(struct command_context *c, struct key key, struct bucket_amount bucket,
                                      bool is_dry_run, bool *ret_is_set, char ret_detail[METER_DETAIL_BYTES]);
-MUST_USE enum err command_list_buckets(struct command_context *c, struct key key, struct buffer *leaves);
+/* One slice, as keyspace_meter_leaves_step. */
+MUST_USE enum err command_list_buckets(struct command_context *c, struct key key, struct meter_scan *scan,
+                                       struct buffer *leaves);
 
 /* Why the answer to a query may still change. */
 #define INCOMPLETENESS_LIST(X)                                                                                         \
@@ -49,10 +51,16 @@ MUST_USE enum err command_read_range(const struct command_context *c, const stru
  * it wakes. One confirmation serves all the requests that had arrived by then. ERR_NOMEM. */
 MUST_USE enum err command_confirm_range(struct command_context *c, const struct usage_range *range,
                                         enum completeness *ret_completeness);
-/* Sets range->sums, and *completeness if that is COMPLETE and this meter is not. */
-MUST_USE enum err command_usage(struct command_context *c, struct key key, const struct usage_range *range,
-                                enum completeness *completeness, struct usage *ret_usage,
-                                char ret_detail[METER_DETAIL_BYTES]);
+
+struct meter_query {
+    struct usage_range range;
+    enum completeness completeness; /* from command_confirm_range */
+    struct usage usage;             /* zero it before each meter */
+    char detail[METER_DETAIL_BYTES];
+};
+/* One slice; ERR_PARTIAL if there are more. Sets range.sums and the usage, and the completeness if that is COMPLETE and
+ * this meter is not. */
+MUST_USE enum err command_usage(struct command_context *c, struct key key, struct meter_query *q);
 
 struct sum_text {
     char text[INT128_TEXT_BYTES + DECIMAL_PLACES + 2];

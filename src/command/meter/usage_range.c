@@ -78,14 +78,24 @@ static int64_t next_start_ms(const struct time_zone *zone, enum usage_step step,
     return first_ms > ms ? first_ms : ms + days * day_ms - local_ms;
 }
 
-/* The end need not be aligned: a month so far is shown by days, since its first minutes have been freed. */
+/* The end need not be aligned: a month so far is shown by days, since its first minutes have been freed. A step that
+ * would give too many periods is not chosen. */
 static enum usage_step coarsest_step(const struct time_zone *zone, int64_t from_ms, int64_t to_ms)
 {
     enum usage_step step = STEP_DAY;
     while (step > STEP_MINUTE &&
            (next_start_ms(zone, step, from_ms - 1) != from_ms || next_start_ms(zone, step, from_ms) > to_ms))
         step--;
+    while (step < STEP_DAY &&
+           (uint64_t)(to_ms - from_ms) > USAGE_PERIODS_MAX * (step == STEP_HOUR ? HOUR_MS : MINUTE_MS))
+        step++;
     return step;
+}
+
+static int64_t round_bound(const struct usage_range *range, int64_t ms)
+{
+    if (range->round == STEP_NONE) return ms;
+    return round_down(ms, (int64_t)(range->round == STEP_HOUR ? HOUR_MS : MINUTE_MS));
 }
 
 static enum err list_bounds(struct usage_range *range, const struct time_zone *zone, int64_t from_ms, int64_t to_ms,
@@ -93,7 +103,13 @@ static enum err list_bounds(struct usage_range *range, const struct time_zone *z
 {
     struct buffer bounds = { 0 };
     enum err err = ERR_OK;
-    for (int64_t ms = from_ms; ms < to_ms && err == ERR_OK; ms = next_start_ms(zone, range->step, ms)) {
+    const int64_t end_ms = round_bound(range, to_ms);
+    int64_t last_ms = -1;
+    for (int64_t start_ms = from_ms; start_ms < to_ms && err == ERR_OK;
+         start_ms = next_start_ms(zone, range->step, start_ms)) {
+        const int64_t ms = round_bound(range, start_ms);
+        if (range->count > 0 && (ms == last_ms || ms == end_ms)) continue; /* rounding has left nothing of a period */
+        last_ms = ms;
         buffer_bytes(&bounds, bytes_of(&ms, sizeof ms));
         if (ms % (int64_t)MINUTE_MS != 0)
             err = refuse(ret_detail, "the time zone's offset is not a whole number of minutes at %s",
@@ -102,7 +118,7 @@ static enum err list_bounds(struct usage_range *range, const struct time_zone *z
             err = refuse(ret_detail, "the range has more than %u %ss; shorten it, or use a coarser step or none",
                          USAGE_PERIODS_MAX, step_names[range->step]);
     }
-    buffer_bytes(&bounds, bytes_of(&to_ms, sizeof to_ms));
+    buffer_bytes(&bounds, bytes_of(&end_ms, sizeof end_ms));
     range->bounds_ms = (void *)bounds.ptr;
     if (err == ERR_OK) err = buffer_end(&bounds);
     if (err == ERR_OK) range->sums = mem_alloc(range->count * sizeof *range->sums);
@@ -111,16 +127,18 @@ static enum err list_bounds(struct usage_range *range, const struct time_zone *z
 
 /* Words */
 
-static enum err read_end(const char *what, struct bytes word, const struct time_zone *zone, int64_t *ret_ms,
-                         char ret_detail[METER_DETAIL_BYTES])
+static enum err read_end(const char *what, struct bytes word, const struct time_zone *zone, bool rounds,
+                         int64_t *ret_ms, char ret_detail[METER_DETAIL_BYTES])
 {
     struct parsed_time time;
     if (!calendar_parse(word, &time)) return refuse_word(ret_detail, what, word, TIME_ALLOWED);
     *ret_ms = time.is_local ? time_zone_to_utc_ms(zone, time.ms) : time.ms;
     if (*ret_ms < 0) return refuse(ret_detail, "%s is before 1970", what);
-    if (*ret_ms % (int64_t)MINUTE_MS == 0) return ERR_OK;
-    return refuse(ret_detail, "%s is %s, but usage is only available by whole minutes", what,
-                  calendar_format(*ret_ms, 0).text);
+    if (rounds || *ret_ms % (int64_t)MINUTE_MS == 0) return ERR_OK;
+    return refuse(
+        ret_detail,
+        "%s is %s, but usage is only available by whole minutes; round the range (" ROUND_SPELLINGS("minute") ")", what,
+        calendar_format(*ret_ms, 0).text);
 }
 
 static enum err read_step(struct bytes word, enum usage_step *ret_step, char ret_detail[METER_DETAIL_BYTES])
@@ -131,18 +149,31 @@ static enum err read_step(struct bytes word, enum usage_step *ret_step, char ret
     return refuse_word(ret_detail, "step", word, "minute, hour, day, month, none");
 }
 
+static enum err read_round(struct bytes word, enum usage_step *ret_round, char ret_detail[METER_DETAIL_BYTES])
+{
+    *ret_round = !word.ptr ? STEP_NONE : bytes_equal_folded(word, "hour") ? STEP_HOUR : STEP_MINUTE;
+    if (!word.ptr || bytes_equal_folded(word, step_names[*ret_round])) return ERR_OK;
+    return refuse_word(ret_detail, "round", word, "hour, minute");
+}
+
 static enum err read_range(struct usage_range *range, const struct range_words *words, const struct time_zone *zone,
                            uint64_t now_ms, char ret_detail[METER_DETAIL_BYTES])
 {
     int64_t from_ms = 0, to_ms = (int64_t)bucket_end_ms(bucket_at(RESOLUTION_MINUTE, now_ms));
-    enum err err = read_end("from", words->from, zone, &from_ms, ret_detail);
-    if (err == ERR_OK && words->to.ptr) err = read_end("to", words->to, zone, &to_ms, ret_detail);
+    enum err err = read_round(words->round, &range->round, ret_detail);
+    const bool rounds = range->round != STEP_NONE;
+    if (err == ERR_OK) err = read_end("from", words->from, zone, rounds, &from_ms, ret_detail);
+    if (err == ERR_OK && words->to.ptr) err = read_end("to", words->to, zone, rounds, &to_ms, ret_detail);
     if (err == ERR_OK && words->step.ptr) err = read_step(words->step, &range->step, ret_detail);
     if (err != ERR_OK) return err;
     if (from_ms >= to_ms)
         return refuse(ret_detail, "from (%s) must be before to (%s), which is exclusive",
                       calendar_format(from_ms, 0).text, calendar_format(to_ms, 0).text);
     if (!words->step.ptr) range->step = words->prefers_total ? STEP_NONE : coarsest_step(zone, from_ms, to_ms);
+    if (range->step == STEP_MINUTE && range->round == STEP_HOUR) {
+        if (words->step.ptr) return refuse(ret_detail, "a range that is rounded to hours cannot be shown by minute");
+        range->step = STEP_HOUR;
+    }
     return list_bounds(range, zone, from_ms, to_ms, ret_detail);
 }
 

@@ -7,8 +7,9 @@
 #include "node/meters.h"
 
 #define USAGE_PERIODS_MAX 11000u
-#define METER_DETAIL_BYTES 400u
+#define METER_DETAIL_BYTES 512u
 #define TIME_ALLOWED "Unix milliseconds, an RFC 3339 time such as 2026-12-01T09:30:00Z, or a date"
+#define ROUND_SPELLINGS(unit) "--round " unit ", ROUND " unit " or round=" unit
 
 enum usage_step { STEP_MINUTE, STEP_HOUR, STEP_DAY, STEP_MONTH, STEP_NONE, USAGE_STEPS };
 const char *usage_step_name(enum usage_step step);
@@ -22,13 +23,17 @@ MUST_USE enum err time_zone_load(struct bytes name, zone_reader *read, struct bu
 
 /* All but `from` are optional: their `ptr` is NULL if they were not given. */
 struct range_words {
-    struct bytes from, to, step, zone;
+    struct bytes from, to, step, zone, round;
     bool prefers_total; /* the default step is STEP_NONE, and otherwise the coarsest whose first period is whole */
 };
 
-/* The first and the last may be parts of their hours, days or months. With STEP_NONE there is one period. */
+/* The first and the last may be parts of their hours, days or months. With STEP_NONE there is one period.
+ *
+ * Rounding moves every bound down to a minute or hour of UTC. A time is thus moved alike in every range that it starts
+ * or ends, and consecutive ranges stay consecutive. It may leave a single period, of no length. */
 struct usage_range {
     enum usage_step step;
+    enum usage_step round; /* STEP_MINUTE, STEP_HOUR or STEP_NONE */
     uint32_t count;
     uint64_t *bounds_ms; /* count + 1 */
     decimal *sums;       /* room for the result of a query */

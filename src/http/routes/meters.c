@@ -2,6 +2,7 @@
 /* meters: the usage of one meter, or of all that match a pattern. */
 #include "http/routes/meters.h"
 
+#include "base/alloc.h"
 #include "command/glob.h"
 #include "command/meter/meters.h"
 #include "command/scan.h"
@@ -23,11 +24,36 @@ void route_meter_delete(struct exchange *x)
 
 /* Queries */
 
-struct query {
-    struct usage_range range;
-    enum completeness completeness;
-    char detail[METER_DETAIL_BYTES];
+/* The exchange's task, because a large meter is read in slices. */
+struct reading {
+    struct meter_query query;
+    struct name name; /* of the meter that is being read */
+
+    /* Of a listing: */
+    struct key_scan scan;
+    int64_t limit, count;
+    bool has_more;
 };
+
+static void reading_free(void *state)
+{
+    struct reading *r = state;
+    usage_range_release(&r->query.range);
+    mem_free(r);
+}
+
+/* NULL: the exchange was answered. */
+static struct reading *reading_new(struct exchange *x)
+{
+    task_end(x->task); /* of an attempt that was deferred */
+    *x->task = (struct task){ mem_alloc_zero(1, sizeof(struct reading)), reading_free };
+    return exchange_succeeded(x, x->task->state ? ERR_OK : ERR_NOMEM) ? x->task->state : NULL;
+}
+
+static enum err read_slice(struct exchange *x, struct reading *r)
+{
+    return command_usage(x->context, command_lock_key(x->context, bytes_of(r->name.ptr, r->name.len)), &r->query);
+}
 
 /* The functions that return bool have answered or deferred the exchange if that is false. */
 
@@ -42,23 +68,24 @@ static bool read_parameter(struct exchange *x, const char *name, struct name *ro
     return true;
 }
 
-static bool query_succeeded(struct exchange *x, enum err err, const struct query *q)
+static bool query_succeeded(struct exchange *x, enum err err, const struct meter_query *q)
 {
     if (err != ERR_STALE && err != ERR_INVALID) return exchange_succeeded(x, err);
     answer_fail(x->answer, FAULT_INVALID, q->detail);
     return false;
 }
 
-/* A listing may have no range; its count is then 0. The caller releases the range in any case. */
-static bool query_begin(struct exchange *x, bool is_listing, struct query *q)
+/* A listing may have no range; its count is then 0. */
+static bool query_begin(struct exchange *x, bool is_listing, struct meter_query *q)
 {
-    struct name from, to, step, zone;
+    struct name from, to, step, zone, round;
     struct range_words words = { .prefers_total = is_listing };
-    q->range = (struct usage_range){ 0 };
     if (!read_parameter(x, "from", &from, &words.from) || !read_parameter(x, "to", &to, &words.to) ||
-        !read_parameter(x, "step", &step, &words.step) || !read_parameter(x, "tz", &zone, &words.zone))
+        !read_parameter(x, "step", &step, &words.step) || !read_parameter(x, "tz", &zone, &words.zone) ||
+        !read_parameter(x, "round", &round, &words.round))
         return false;
-    if (is_listing && !words.from.ptr && !words.to.ptr && !words.step.ptr && !words.zone.ptr) return true;
+    if (is_listing && !words.from.ptr && !words.to.ptr && !words.step.ptr && !words.zone.ptr && !words.round.ptr)
+        return true;
     if (!words.from.ptr) {
         answer_fail(x->answer, FAULT_INVALID, "from is missing; allowed: " TIME_ALLOWED);
         return false;
@@ -95,6 +122,7 @@ static void write_range(struct buffer *out, const struct usage_range *range)
     write_number(out, ",\"from\":", range->bounds_ms[0]);
     write_number(out, ",\"to\":", usage_range_end_ms(range));
     buffer_printf(out, ",\"step\":\"%s\"", usage_step_name(range->step));
+    if (range->round != STEP_NONE) buffer_printf(out, ",\"round\":\"%s\"", usage_step_name(range->round));
 }
 
 static void write_buckets(struct buffer *out, const struct usage_range *range)
@@ -108,7 +136,7 @@ static void write_buckets(struct buffer *out, const struct usage_range *range)
     buffer_u8(out, ']');
 }
 
-static void write_completeness(struct exchange *x, struct query *q)
+static void write_completeness(struct exchange *x, struct meter_query *q)
 {
     struct buffer *out = &x->answer->body;
     buffer_text(out, q->completeness == COMPLETE ? ",\"complete\":true" : ",\"complete\":false");
@@ -118,78 +146,81 @@ static void write_completeness(struct exchange *x, struct query *q)
     json_write_text(out, bytes_of_text(q->detail));
 }
 
-static void answer_usage(struct exchange *x, struct bytes name, struct query *q)
+static void answer_usage(struct exchange *x)
 {
     struct buffer *out = &x->answer->body;
-    struct usage usage;
-    const struct key key = command_lock_key(x->context, name);
-    if (!query_succeeded(x, command_usage(x->context, key, &q->range, &q->completeness, &usage, q->detail), q)) return;
+    struct reading *r = x->task->state;
+    struct meter_query *q = &r->query;
+    const enum err err = read_slice(x, r);
+    if (err == ERR_PARTIAL) exchange_block(x, blocked_yield(&x->context->blocked, x->service), answer_usage);
+    if (err == ERR_PARTIAL || !query_succeeded(x, err, q)) return;
+    const struct meter_scan *scan = &q->usage.scan;
     buffer_u8(out, '{');
-    json_write_name(out, name);
-    buffer_text(out, usage.exists ? ",\"exists\":true" : ",\"exists\":false");
+    json_write_name(out, bytes_of(r->name.ptr, r->name.len));
+    buffer_text(out, scan->exists ? ",\"exists\":true" : ",\"exists\":false");
     write_range(out, &q->range);
-    write_sum(out, ",\"total", usage.total);
+    write_sum(out, ",\"total", q->usage.total);
     write_buckets(out, &q->range);
     write_completeness(x, q);
-    write_number(out, ",\"available\":{\"minute\":", usage.available.ms[RESOLUTION_MINUTE]);
-    write_number(out, ",\"hour\":", usage.available.ms[RESOLUTION_HOUR]);
-    write_number(out, ",\"day\":", usage.available.ms[RESOLUTION_DAY]);
+    write_number(out, ",\"available\":{\"minute\":", scan->available.ms[RESOLUTION_MINUTE]);
+    write_number(out, ",\"hour\":", scan->available.ms[RESOLUTION_HOUR]);
+    write_number(out, ",\"day\":", scan->available.ms[RESOLUTION_DAY]);
     buffer_text(out, "}}");
 }
 
 void route_meter_get(struct exchange *x)
 {
-    struct name name;
-    struct query q;
-    if (!exchange_counter(x, x->segment, false, &name)) return;
-    if (query_begin(x, false, &q)) answer_usage(x, bytes_of(name.ptr, name.len), &q);
-    usage_range_release(&q.range);
+    struct reading *r = reading_new(x);
+    if (r && exchange_counter(x, x->segment, false, &r->name) && query_begin(x, false, &r->query)) answer_usage(x);
 }
 
-/* Listings */
+/* Listings. A page ends with the first meter that takes several slices. */
 
 struct meter_page {
     struct exchange *x;
-    struct query query;
     struct bytes pattern;
-    int64_t limit, count;
     uint64_t work;
     enum err err;
 };
 
-static bool add_usage(struct meter_page *page, struct bytes name)
+/* One slice. After the last, it completes the meter's item. */
+static enum err add_usage(struct exchange *x, struct reading *r)
 {
-    struct command_context *c = page->x->context;
-    struct buffer *out = &page->x->answer->body;
-    struct query *q = &page->query;
-    struct usage usage;
-    page->err = command_usage(c, command_lock_key(c, name), &q->range, &q->completeness, &usage, q->detail);
-    if (page->err == ERR_STALE) {
+    struct buffer *out = &x->answer->body;
+    struct meter_query *q = &r->query;
+    const enum err err = read_slice(x, r);
+    if (err == ERR_STALE) {
         const size_t len = strlen(q->detail);
-        snprintf(q->detail + len, sizeof q->detail - len, " (meter %.*s)", name.len < 100 ? (int)name.len : 100,
-                 (const char *)name.ptr);
+        snprintf(q->detail + len, sizeof q->detail - len, " (meter %.*s)", r->name.len < 100 ? (int)r->name.len : 100,
+                 (const char *)r->name.ptr);
     }
-    if (page->err != ERR_OK) return false;
-    write_sum(out, ",\"total", usage.total);
+    if (err != ERR_OK) return err;
+    write_sum(out, ",\"total", q->usage.total);
     if (q->range.step != STEP_NONE) write_buckets(out, &q->range);
-    return true;
+    buffer_u8(out, '}');
+    return ERR_OK;
 }
 
 static bool add_meter(void *context, struct bytes name, const struct seen *seen)
 {
     struct meter_page *page = context;
+    struct reading *r = page->x->task->state;
     struct buffer *out = &page->x->answer->body;
+    if (page->err != ERR_OK) return false;
     if (seen->type != KEY_METER) return true;
-    if (page->count == page->limit || out->len >= PAGE_BYTES_MAX || page->work >= PAGE_WORK_MAX) return false;
+    if (r->count == r->limit || out->len >= PAGE_BYTES_MAX || page->work >= PAGE_WORK_MAX) return false;
     if (page->pattern.ptr && !glob_match_measured(page->pattern, name, &page->work)) return true;
-    buffer_text(out, page->count++ > 0 ? ",{" : "{");
+    buffer_text(out, r->count++ > 0 ? ",{" : "{");
     json_write_name(out, name);
     command_depend_on(page->x->context, seen->commit);
-    if (page->query.range.count > 0) {
-        page->work += (uint64_t)seen->value;
-        if (!add_usage(page, name)) return false;
+    if (r->query.range.count == 0) {
+        buffer_u8(out, '}');
+        return true;
     }
-    buffer_u8(out, '}');
+    page->work += (uint64_t)seen->value;
+    r->query.usage = (struct usage){ 0 };
+    page->err = name_set(&r->name, name);
+    if (page->err == ERR_OK) page->err = add_usage(page->x, r);
     return true;
 }
 
@@ -198,29 +229,42 @@ static void finish_page(struct exchange *x)
     (void)x; /* it was written before the other clients had their turn */
 }
 
-static void answer_page(struct meter_page *page, struct key_scan *scan)
+static void continue_page(struct exchange *x);
+
+/* `err` is the result of the latest slice. */
+static void end_page(struct exchange *x, enum err err)
 {
-    struct exchange *x = page->x;
+    struct reading *r = x->task->state;
     struct buffer *out = &x->answer->body;
-    buffer_text(out, "{\"meters\":[");
-    const bool has_more = command_scan(x->context, scan, add_meter, page);
-    if (!query_succeeded(x, page->err, &page->query)) return;
+    if (err == ERR_PARTIAL) exchange_block(x, blocked_yield(&x->context->blocked, x->service), continue_page);
+    if (err == ERR_PARTIAL || !query_succeeded(x, err, &r->query)) return;
     buffer_u8(out, ']');
-    if (page->query.range.count > 0) {
-        write_range(out, &page->query.range);
-        write_completeness(x, &page->query);
+    if (r->query.range.count > 0) {
+        write_range(out, &r->query.range);
+        write_completeness(x, &r->query);
     }
-    if (has_more) paging_write_cursor(x, scan->cursor);
+    if (r->has_more) paging_write_cursor(x, r->scan.cursor);
     buffer_u8(out, '}');
     exchange_block(x, blocked_yield(&x->context->blocked, x->service), finish_page);
+}
+
+static void continue_page(struct exchange *x)
+{
+    end_page(x, add_usage(x, x->task->state));
 }
 
 void route_list_meters(struct exchange *x)
 {
     struct name pattern;
-    struct meter_page page = { .x = x, .limit = 100 };
-    struct key_scan scan = { .cursor = WALK_FIRST_COLLECTION, .cells_left = PAGE_KEYS_MAX };
-    if (!read_parameter(x, "match", &pattern, &page.pattern) || !paging_read(x, &page.limit, &scan.cursor)) return;
-    if (query_begin(x, true, &page.query)) answer_page(&page, &scan);
-    usage_range_release(&page.query.range);
+    struct meter_page page = { .x = x };
+    struct reading *r = reading_new(x);
+    if (!r) return;
+    r->limit = 100;
+    r->scan = (struct key_scan){ .cursor = WALK_FIRST_COLLECTION, .cells_left = PAGE_KEYS_MAX };
+    if (!read_parameter(x, "match", &pattern, &page.pattern) || !paging_read(x, &r->limit, &r->scan.cursor) ||
+        !query_begin(x, true, &r->query))
+        return;
+    buffer_text(&x->answer->body, "{\"meters\":[");
+    r->has_more = command_scan(x->context, &r->scan, add_meter, &page);
+    end_page(x, page.err);
 }

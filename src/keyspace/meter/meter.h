@@ -5,8 +5,8 @@
  *  (2) The finest bucket of a period, its leaf, holds the truth. Queries read only leaves, so resolutions always agree.
  *  (3) The receipt of an event belongs to its leaf, but is found by the meter and the id.
  *
- * Each call is atomic on this node, and fails with ERR_WRONG_TYPE if the key has another type. `retention` is this
- * node's setting. The commit in a result is always set, and covers an error too. */
+ * Each call, or slice, is atomic on this node, and fails with ERR_WRONG_TYPE if the key has another type. `retention`
+ * is this node's setting. The commit in a result is always set, and covers an error too. */
 #ifndef QUIPU_METER_METER_H
 #define QUIPU_METER_METER_H
 
@@ -56,17 +56,39 @@ struct usage_query {
     bool checks_duplicates;
 };
 
-struct usage {
-    decimal total;
+#define SCAN_PERIODS_MAX 4096u /* more than the hours in 100 days, or the days in the hours' retention */
+
+/* A pass over a meter's members. A large meter takes several slices, each under one hold of the lock. Every event is in
+ * one leaf, so it counts at most once. The pass starts again if the leaves may have changed, as when a floor rises. */
+struct meter_scan {
     struct meter_times available; /* from when each resolution can be read */
-    uint64_t refused_ms;          /* after ERR_STALE, the bound that needs freed buckets */
     uint64_t commit;
     bool exists;
+
+    /* Private: */
+    struct meter_times floors, retained; /* the latter also by this node's retention */
+    struct meter_times unfloored;        /* the end of the last period that was freed without its floor */
+    uint64_t examined[RESOLUTION_DAY][SCAN_PERIODS_MAX / 64]; /* for that; by their distance from `retained` */
+    uint32_t cursor;
+    bool has_deleted; /* it has read a deleted bucket that is available */
+    bool is_repeated; /* with `available` raised to `unfloored` */
+};
+
+struct usage {
+    struct meter_scan scan;
+    decimal total;
+    uint128 difference;  /* private */
+    uint64_t refused_ms; /* after ERR_STALE, the bound that needs freed buckets */
     bool has_duplicates; /* in the range, that await correction */
     bool needs_repair;   /* a bucket in the range differs from its leaves, which are past this node's retention */
 };
 
-/* A meter that does not exist has only zeroes. ERR_STALE, ERR_NOMEM. */
+/* One slice: zero *usage first, and call again while it returns ERR_PARTIAL. A meter that does not exist has only
+ * zeroes. ERR_STALE. */
+MUST_USE enum err keyspace_meter_usage_step(struct keyspace *k, const struct key_ref *key,
+                                            const struct meter_times *retention, const struct usage_query *query,
+                                            struct usage *usage);
+/* All slices. */
 MUST_USE enum err keyspace_meter_usage(struct keyspace *k, const struct key_ref *key,
                                        const struct meter_times *retention, const struct usage_query *query,
                                        struct usage *ret_usage);
@@ -75,9 +97,10 @@ struct bucket_amount {
     decimal amount;
     struct bucket bucket;
 };
-/* Fills the empty buffer with a struct bucket_amount for each bucket that queries read, oldest first. ERR_NOMEM. */
-MUST_USE enum err keyspace_meter_leaves(struct keyspace *k, const struct key_ref *key,
-                                        const struct meter_times *retention, struct buffer *leaves,
-                                        uint64_t *ret_commit);
+/* One slice, like the above. In the end the buffer has a struct bucket_amount for each bucket that queries read, oldest
+ * first. ERR_NOMEM. */
+MUST_USE enum err keyspace_meter_leaves_step(struct keyspace *k, const struct key_ref *key,
+                                             const struct meter_times *retention, struct meter_scan *scan,
+                                             struct buffer *leaves);
 
 #endif

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/meter/periods.h"
 
-#include <stdlib.h>
-
 #define FILLING_MS (10 * MINUTE_MS)
 
 static bool is_recent(const struct assignment *a, uint64_t now_ms)
@@ -20,12 +18,6 @@ void period_examine(struct period *p, const struct open_key *o, uint32_t cell, s
         p->is_settled &= share->replica < settled.count && share->entry.seq <= settled.seqs[share->replica];
         p->is_being_filled |= share->entry.extras && is_recent(&share->entry.extras->assigned, view_ms(o->by));
     }
-}
-
-static int by_number(const void *a, const void *b)
-{
-    const uint32_t x = ((const struct period *)a)->bucket.number, y = ((const struct period *)b)->bucket.number;
-    return (x > y) - (x < y);
 }
 
 /* What one of its buckets shows of a period. */
@@ -69,34 +61,4 @@ struct period period_read(const struct open_key *o, struct bucket bucket, struct
     struct bucket finer = bucket_at(bucket.resolution - 1, bucket_start_ms(bucket));
     for (; bucket_start_ms(finer) < bucket_end_ms(bucket); finer.number++) add_bucket(&p, o, finer, settled);
     return p;
-}
-
-static void merge_neighbours(struct buffer *periods)
-{
-    struct period *first = (void *)periods->ptr, *last = first;
-    for (const struct period *p = first + 1; p < first + periods->len / sizeof *p; p++) {
-        if (p->bucket.number != last->bucket.number)
-            *++last = *p;
-        else
-            period_add(last, p);
-    }
-    periods->len = (size_t)(last + 1 - first) * sizeof *last;
-}
-
-enum err periods_collect(const struct open_key *o, enum resolution finer, uint64_t from_ms, struct settled_seqs settled,
-                         struct buffer *periods)
-{
-    REQUIRE(finer < RESOLUTION_DAY);
-    struct key_member m;
-    struct bucket b;
-    for (uint32_t cursor = 0; meter_next(o, &cursor, &m, &b);) {
-        const bool is_finer = b.resolution == finer;
-        if ((!is_finer && b.resolution != finer + 1) || bucket_start_ms(b) < from_ms) continue;
-        const struct period p = period_part(o, bucket_at(finer + 1, bucket_start_ms(b)), &m, is_finer, settled);
-        buffer_bytes(periods, bytes_of(&p, sizeof p));
-    }
-    if (periods->failed || periods->len == 0) return buffer_end(periods);
-    qsort(periods->ptr, periods->len / sizeof(struct period), sizeof(struct period), by_number);
-    merge_neighbours(periods);
-    return ERR_OK;
 }

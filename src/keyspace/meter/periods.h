@@ -19,9 +19,6 @@ struct period {
     bool is_being_filled; /* one was assigned a moment ago, so an import or a copy may be under way */
 };
 
-/* Fills the empty buffer with the periods from from_ms on, oldest first. `finer` is not RESOLUTION_DAY. ERR_NOMEM. */
-MUST_USE enum err periods_collect(const struct open_key *o, enum resolution finer, uint64_t from_ms,
-                                  struct settled_seqs settled, struct buffer *periods);
 /* One period, an hour or a day, found by the names of its buckets. */
 struct period period_read(const struct open_key *o, struct bucket bucket, struct settled_seqs settled);
 /* Sets is_settled and is_being_filled from one member's entries. */

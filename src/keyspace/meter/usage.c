@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* usage: reading a meter. Each read is one pass over its members, whose number the retention limits. */
+/* usage: reading a meter. Each read is a pass over its members, in slices. */
 #include "keyspace/meter/meter.h"
 
 #include "keyspace/meter/periods.h"
@@ -7,61 +7,89 @@
 
 #include <stdlib.h>
 
+#define SLICE_WORK 16384u /* in members looked at: a millisecond or two, and more than a meter has by default */
+#define PERIOD_WORK 120u
+
+/* One slice of a scan. */
 struct reading {
     struct open_key key;
-    struct meter_times floors;
-    struct meter_times available; /* the floors, or this node's retention if that is shorter */
-    uint64_t commit;
-    bool has_deleted; /* the last pass met a deleted bucket that is available */
+    struct meter_scan *scan;
+    uint32_t work;
 };
 
-static enum err reading_begin(struct reading *r, const struct meter_times *retention, bool *ret_exists)
+/* The scan is at its start, also again, if its cursor is 0. */
+static enum err reading_begin(struct reading *r, const struct meter_times *retention)
 {
+    struct meter_scan *scan = r->scan;
     struct seen seen;
     const enum err err = meter_see(&r->key, &seen);
-    *ret_exists = seen.exists;
-    r->commit = seen.commit;
-    r->floors = meter_floors(&r->key);
-    r->available = floors_of_retention(retention, view_ms(r->key.by));
+    const struct meter_times floors = meter_floors(&r->key);
+    struct meter_times retained = floors_of_retention(retention, view_ms(r->key.by));
     for (enum resolution at = 0; at < RESOLUTIONS; at++) {
-        if (r->floors.ms[at] > r->available.ms[at]) r->available.ms[at] = r->floors.ms[at];
+        if (floors.ms[at] > retained.ms[at]) retained.ms[at] = floors.ms[at];
     }
+    if (seen.exists != scan->exists || memcmp(&floors, &scan->floors, sizeof floors) != 0 ||
+        memcmp(&retained, &scan->retained, sizeof retained) != 0)
+        *scan = (struct meter_scan){ retained, scan->commit, seen.exists, .floors = floors, .retained = retained };
+    if (seen.commit > scan->commit) scan->commit = seen.commit;
     return err;
+}
+
+/* Deletions can arrive before the floor that allowed them. */
+static void examine_deleted(struct reading *r, struct bucket deleted)
+{
+    struct meter_scan *scan = r->scan;
+    const enum resolution finer = deleted.resolution;
+    if (scan->is_repeated || finer == RESOLUTION_DAY || bucket_start_ms(deleted) < scan->retained.ms[finer]) return;
+    const struct bucket period = bucket_at(finer + 1, bucket_start_ms(deleted));
+    const uint32_t index = period.number - bucket_at(finer + 1, scan->retained.ms[finer]).number;
+    if (bucket_end_ms(period) <= scan->unfloored.ms[finer]) return;
+    if (index < SCAN_PERIODS_MAX) {
+        if (scan->examined[finer][index / 64] >> index % 64 & 1) return;
+        scan->examined[finer][index / 64] |= UINT64_C(1) << index % 64;
+    }
+    r->work += PERIOD_WORK;
+    const struct period p = period_read(&r->key, period, (struct settled_seqs){ 0 });
+    if (period_lacks_floor(&p, view_ms(r->key.by))) scan->unfloored.ms[finer] = bucket_end_ms(period);
+}
+
+/* False at the end of the slice. */
+static bool reading_next(struct reading *r, struct key_member *ret_member, struct bucket *ret_bucket)
+{
+    if (r->work++ >= SLICE_WORK || !meter_next(&r->key, &r->scan->cursor, ret_member, ret_bucket)) return false;
+    if (!cell_exists(shard_cell(r->key.s, ret_member->cell))) examine_deleted(r, *ret_bucket);
+    return true;
 }
 
 static decimal read_bucket(struct reading *r, const struct key_member *m, struct bucket b, bool *ret_exists)
 {
-    const decimal amount = meter_amount(&r->key, m, ret_exists, &r->commit);
-    r->has_deleted |= !*ret_exists && bucket_start_ms(b) >= r->available.ms[b.resolution];
+    const decimal amount = meter_amount(&r->key, m, ret_exists, &r->scan->commit);
+    r->scan->has_deleted |= !*ret_exists && bucket_start_ms(b) >= r->scan->available.ms[b.resolution];
     return amount;
 }
 
-/* Deletions can arrive before the floor that allowed them. Sets *ret_has_changed if that makes less available. */
-static enum err allow_for_missing_floors(struct reading *r, bool *ret_has_changed)
+/* ERR_PARTIAL if the pass has more slices, or has to be repeated because less is available than the floors say. */
+static enum err reading_end(struct reading *r)
 {
-    enum err err = ERR_OK;
-    *ret_has_changed = false;
-    for (enum resolution at = 0; r->has_deleted && at < RESOLUTION_DAY && err == ERR_OK; at++) {
-        struct buffer periods = { 0 };
-        err = periods_collect(&r->key, at, r->available.ms[at], (struct settled_seqs){ 0 }, &periods);
-        for (size_t i = 0; err == ERR_OK && i < periods.len / sizeof(struct period); i++) {
-            const struct period *p = (const struct period *)(void *)periods.ptr + i;
-            if (!period_lacks_floor(p, view_ms(r->key.by))) continue;
-            r->available.ms[at] = bucket_end_ms(p->bucket);
-            *ret_has_changed = true;
-        }
-        buffer_release(&periods);
+    struct meter_scan *scan = r->scan;
+    if (scan->cursor > 0) return ERR_PARTIAL;
+    if (!scan->has_deleted || scan->is_repeated) return ERR_OK;
+    for (enum resolution at = 0; at < RESOLUTION_DAY; at++) {
+        if (scan->unfloored.ms[at] <= scan->available.ms[at]) continue;
+        scan->available.ms[at] = scan->unfloored.ms[at];
+        scan->is_repeated = true;
     }
-    r->available = floors_nest(r->available);
-    return err;
+    scan->available = floors_nest(scan->available);
+    return scan->is_repeated ? ERR_PARTIAL : ERR_OK;
 }
 
 /* Queries */
 
-static enum err check_bounds(const struct reading *r, const struct usage_query *q, struct usage *usage)
+static enum err check_bounds(const struct usage_query *q, struct usage *usage)
 {
-    for (uint32_t i = 0; i <= q->count && q->bounds_ms[i] < r->available.ms[RESOLUTION_MINUTE]; i++) {
-        const enum resolution finest = floors_finest(&r->available, q->bounds_ms[i]);
+    const struct meter_times *available = &usage->scan.available;
+    for (uint32_t i = 0; i <= q->count && q->bounds_ms[i] < available->ms[RESOLUTION_MINUTE]; i++) {
+        const enum resolution finest = floors_finest(available, q->bounds_ms[i]);
         if (finest < RESOLUTIONS && q->bounds_ms[i] % resolution_ms(finest) == 0) continue;
         usage->refused_ms = q->bounds_ms[i];
         return ERR_STALE;
@@ -84,16 +112,13 @@ static uint32_t period_index(const struct usage_query *q, uint64_t ms)
 static void sum_buckets(struct reading *r, const struct usage_query *q, struct usage *usage)
 {
     const uint64_t from_ms = q->bounds_ms[0], to_ms = q->bounds_ms[q->count];
-    uint128 difference = 0;
     struct key_member m;
     struct bucket b;
-    memset(q->sums, 0, q->count * sizeof *q->sums);
-    usage->total = 0;
-    for (uint32_t cursor = 0; meter_next(&r->key, &cursor, &m, &b);) {
+    while (reading_next(r, &m, &b)) {
         const uint64_t start_ms = bucket_start_ms(b);
         if (start_ms < from_ms || start_ms >= to_ms) continue;
-        const enum resolution shown = floors_finest(&r->available, start_ms),
-                              leaf = floors_finest(&r->floors, start_ms);
+        const enum resolution shown = floors_finest(&r->scan->available, start_ms),
+                              leaf = floors_finest(&r->scan->floors, start_ms);
         bool exists;
         if (b.resolution < leaf) continue;
         const decimal amount = read_bucket(r, &m, b, &exists);
@@ -102,35 +127,42 @@ static void sum_buckets(struct reading *r, const struct usage_query *q, struct u
             usage->total += amount;
         }
         if (shown != leaf && (b.resolution == shown || b.resolution == leaf))
-            difference += amount_checksum(bucket_at(shown, start_ms), b.resolution == leaf ? amount : -amount);
+            usage->difference += amount_checksum(bucket_at(shown, start_ms), b.resolution == leaf ? amount : -amount);
     }
-    usage->needs_repair = difference != 0;
+    usage->needs_repair = usage->difference != 0;
 }
 
-static enum err answer(struct reading *r, const struct usage_query *q, struct usage *usage)
+static enum err begin_sums(const struct usage_query *q, struct usage *usage)
 {
-    bool has_changed = false;
-    enum err err = check_bounds(r, q, usage);
-    if (err == ERR_OK) sum_buckets(r, q, usage);
-    if (err == ERR_OK) err = allow_for_missing_floors(r, &has_changed);
-    if (err == ERR_OK && has_changed) err = check_bounds(r, q, usage);
-    if (err == ERR_OK && has_changed) sum_buckets(r, q, usage);
+    memset(q->sums, 0, q->count * sizeof *q->sums);
+    usage->total = 0;
+    usage->difference = 0;
+    usage->has_duplicates = false;
+    return check_bounds(q, usage);
+}
+
+enum err keyspace_meter_usage_step(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
+                                   const struct usage_query *q, struct usage *usage)
+{
+    REQUIRE(q->count > 0);
+    struct reading r = { .key = key_lock(k, key), .scan = &usage->scan };
+    enum err err = reading_begin(&r, retention);
+    if (err == ERR_OK && usage->scan.cursor == 0) err = begin_sums(q, usage);
+    if (err == ERR_OK) sum_buckets(&r, q, usage);
+    /* In every slice, because a duplicate that this one has counted may be corrected before the next. */
     if (err == ERR_OK && q->checks_duplicates)
-        usage->has_duplicates = meter_has_duplicates(&r->key, q->bounds_ms[0], q->bounds_ms[q->count]);
+        usage->has_duplicates |= meter_has_duplicates(&r.key, q->bounds_ms[0], q->bounds_ms[q->count]);
+    if (err == ERR_OK) err = reading_end(&r);
+    key_unlock(&r.key);
     return err;
 }
 
 enum err keyspace_meter_usage(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
                               const struct usage_query *query, struct usage *ret_usage)
 {
-    REQUIRE(query->count > 0);
-    struct reading r = { .key = key_lock(k, key) };
+    enum err err = ERR_PARTIAL;
     *ret_usage = (struct usage){ 0 };
-    enum err err = reading_begin(&r, retention, &ret_usage->exists);
-    if (err == ERR_OK) err = answer(&r, query, ret_usage);
-    key_unlock(&r.key);
-    ret_usage->available = r.available;
-    ret_usage->commit = r.commit;
+    while (err == ERR_PARTIAL) err = keyspace_meter_usage_step(k, key, retention, query, ret_usage);
     return err;
 }
 
@@ -140,9 +172,9 @@ static void list_leaves(struct reading *r, struct buffer *leaves)
 {
     struct key_member m;
     struct bucket b;
-    buffer_clear(leaves);
-    for (uint32_t cursor = 0; meter_next(&r->key, &cursor, &m, &b);) {
-        if (b.resolution != floors_finest(&r->available, bucket_start_ms(b))) continue;
+    if (r->scan->cursor == 0) buffer_clear(leaves);
+    while (reading_next(r, &m, &b)) {
+        if (b.resolution != floors_finest(&r->scan->available, bucket_start_ms(b))) continue;
         bool exists;
         const struct bucket_amount leaf = { read_bucket(r, &m, b, &exists), b };
         if (exists) buffer_bytes(leaves, bytes_of(&leaf, sizeof leaf));
@@ -156,17 +188,14 @@ static int by_start(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-enum err keyspace_meter_leaves(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
-                               struct buffer *leaves, uint64_t *ret_commit)
+enum err keyspace_meter_leaves_step(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
+                                    struct meter_scan *scan, struct buffer *leaves)
 {
-    struct reading r = { .key = key_lock(k, key) };
-    bool exists, has_changed = false;
-    enum err err = reading_begin(&r, retention, &exists);
+    struct reading r = { .key = key_lock(k, key), .scan = scan };
+    enum err err = reading_begin(&r, retention);
     if (err == ERR_OK) list_leaves(&r, leaves);
-    if (err == ERR_OK) err = allow_for_missing_floors(&r, &has_changed);
-    if (err == ERR_OK && has_changed) list_leaves(&r, leaves);
+    if (err == ERR_OK) err = reading_end(&r);
     key_unlock(&r.key);
-    *ret_commit = r.commit;
     if (err == ERR_OK) err = buffer_end(leaves);
     const size_t count = leaves->len / sizeof(struct bucket_amount);
     if (err == ERR_OK && count > 0) qsort(leaves->ptr, count, sizeof(struct bucket_amount), by_start);

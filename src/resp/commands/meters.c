@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/commands/meters.h"
 
+#include "base/alloc.h"
+#include "base/buffer_move.h"
 #include "command/bucket_text.h"
 #include "command/meter/meters.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
+
+#define BUCKETS_PER_SLICE 2048u
 
 /* These three reply with the error, and then return false. */
 static bool meter_succeeded(struct resp_session *s, enum err err, const char *detail)
@@ -21,12 +25,19 @@ static bool read_decimal_amount(struct resp_session *s, struct bytes text, decim
     return false;
 }
 
-/* Two options with a value each, from this argument on. An absent one keeps a NULL `ptr`. */
-static bool read_options(struct resp_session *s, const struct request *q, uint32_t first, const char *name_a,
-                         struct bytes *a, const char *name_b, struct bytes *b)
+struct valued_option {
+    const char *name;
+    struct bytes *value; /* keeps a NULL `ptr` if the option is absent */
+};
+
+/* From this argument on. The options end with one without a name. */
+static bool read_options(struct resp_session *s, const struct request *q, uint32_t first,
+                         const struct valued_option *options)
 {
     for (uint32_t i = first; i < q->argc; i += 2) {
-        struct bytes *value = arg_is(request_arg(q, i), name_a) ? a : arg_is(request_arg(q, i), name_b) ? b : NULL;
+        const struct valued_option *option = options;
+        while (option->name && !arg_is(request_arg(q, i), option->name)) option++;
+        struct bytes *value = option->value;
         if (!value || value->ptr || i + 1 == q->argc) {
             reply_syntax_error(s);
             return false;
@@ -41,8 +52,8 @@ void quipu_record(struct resp_session *s, const struct request *q)
 {
     struct meter_event event = { .at_ms = METER_NOW };
     struct bytes at = { 0 }, id = { 0 };
-    if (!read_decimal_amount(s, request_arg(q, 2), &event.amount) || !read_options(s, q, 3, "at", &at, "id", &id))
-        return;
+    const struct valued_option options[] = { { "at", &at }, { "id", &id }, { 0 } };
+    if (!read_decimal_amount(s, request_arg(q, 2), &event.amount) || !read_options(s, q, 3, options)) return;
     const char *wrong = NULL;
     if (at.ptr && !meter_time_parse(at, &event.at_ms)) wrong = "ERR AT must be " TIME_ALLOWED;
     if (id.ptr && !id_is_valid(id)) wrong = "ERR an id has 1 to 255 bytes";
@@ -92,12 +103,13 @@ static void put_usage(struct resp_session *s, struct bytes name, const struct us
 {
     struct reply *r = &s->reply;
     const uint32_t count = range->step == STEP_NONE ? 0 : range->count;
-    reply_map(r, completeness == COMPLETE ? 8 : 10);
+    reply_map(r, (completeness == COMPLETE ? 8u : 10u) + (range->round != STEP_NONE));
     reply_bulk_text(r, "name");
     reply_bulk(r, name);
     put_integer(r, "from", range->bounds_ms[0]);
     put_integer(r, "to", usage_range_end_ms(range));
     put_text(r, "step", usage_step_name(range->step));
+    if (range->round != STEP_NONE) put_text(r, "round", usage_step_name(range->round));
     put_sum(r, "total", "total_string", total);
     reply_bulk_text(r, "buckets");
     reply_array(r, count);
@@ -114,50 +126,122 @@ static void put_usage(struct resp_session *s, struct bytes name, const struct us
     put_text(r, "detail", detail);
 }
 
-/* QUIPU.USAGE name from to [STEP step] [TZ zone] */
+/* Reading. A large meter takes several slices; the chore's listing keeps its name. */
+
+static struct key read_key(const struct resp_session *s)
+{
+    return (struct key){ buffer_view(&s->chore.listing.name), s->chore.listing.hash };
+}
+
+/* `state` is NULL if it could not be allocated. */
+static void begin_reading(struct resp_session *s, const struct request *q, chore_slice *slice, void *state,
+                          void (*free_state)(void *state))
+{
+    struct listing *l = &s->chore.listing;
+    l->hash = request_key(q).hash;
+    buffer_bytes(&l->name, request_arg(q, 1));
+    if (succeeded(s, state ? buffer_end(&l->name) : ERR_NOMEM)) {
+        chore_run(s, slice, state, free_state);
+        return;
+    }
+    listing_release(l);
+    if (state) free_state(state);
+}
+
+static void query_free(void *state)
+{
+    struct meter_query *query = state;
+    usage_range_release(&query->range);
+    mem_free(query);
+}
+
+static bool usage_slice(struct resp_session *s)
+{
+    struct meter_query *query = s->chore.state;
+    const enum err err = command_usage(&s->context, read_key(s), query);
+    if (err == ERR_PARTIAL) return false;
+    if (meter_succeeded(s, err, query->detail))
+        put_usage(s, read_key(s).name, &query->range, query->usage.total, query->completeness);
+    return true;
+}
+
+/* QUIPU.USAGE name from to [STEP step] [TZ zone] [ROUND unit] */
 void quipu_usage(struct resp_session *s, const struct request *q)
 {
     struct range_words words = { .from = request_arg(q, 2), .to = request_arg(q, 3) };
-    struct usage_range range;
-    struct usage usage;
-    enum completeness completeness;
-    char detail[METER_DETAIL_BYTES];
-    if (!read_options(s, q, 4, "step", &words.step, "tz", &words.zone)) return;
-    enum err err = command_read_range(&s->context, &words, &range, detail);
-    if (!meter_succeeded(s, err == ERR_INVALID ? ERR_STALE : err, detail)) return;
-    err = command_confirm_range(&s->context, &range, &completeness);
-    if (err == ERR_OK) err = command_usage(&s->context, request_key(q), &range, &completeness, &usage, detail);
-    if (err == ERR_PARTIAL)
+    const struct valued_option options[] = {
+        { "step", &words.step }, { "tz", &words.zone }, { "round", &words.round }, { 0 }
+    };
+    if (!read_options(s, q, 4, options)) return;
+    struct meter_query *query = mem_alloc_zero(1, sizeof *query);
+    if (!query) {
+        reply_refused(s, ERR_NOMEM);
+        return;
+    }
+    enum err err = command_read_range(&s->context, &words, &query->range, query->detail);
+    if (err == ERR_OK) err = command_confirm_range(&s->context, &query->range, &query->completeness);
+    if (err == ERR_PARTIAL) {
         consistency_repeat_later(s);
-    else if (meter_succeeded(s, err, detail))
-        put_usage(s, request_arg(q, 1), &range, usage.total, completeness);
-    usage_range_release(&range);
+    } else if (meter_succeeded(s, err == ERR_INVALID ? ERR_STALE : err, query->detail)) {
+        begin_reading(s, q, usage_slice, query, query_free);
+        return;
+    }
+    query_free(query);
+}
+
+struct bucket_list {
+    struct meter_scan scan;
+    struct buffer leaves;
+    size_t written; /* into the chore's reply; 0 while the meter is being read */
+};
+
+static void bucket_list_free(void *state)
+{
+    struct bucket_list *list = state;
+    buffer_release(&list->leaves);
+    mem_free(list);
+}
+
+/* ERR_PARTIAL if there are more. */
+static enum err put_buckets(struct reply *r, struct bucket_list *list)
+{
+    const struct bucket_amount *leaves = (void *)list->leaves.ptr;
+    const size_t count = list->leaves.len / sizeof *leaves, end = list->written + BUCKETS_PER_SLICE;
+    if (list->written == 0) {
+        reply_array(r, 2);
+        reply_bulk_text(r, "0");
+        reply_array(r, 2 * count);
+    }
+    for (; list->written < count && list->written < end; list->written++) {
+        struct sum_text room;
+        reply_bulk_text(r, bucket_text_of(leaves[list->written].bucket).text);
+        reply_bulk(r, sum_format(leaves[list->written].amount, &room));
+    }
+    return list->written < count ? ERR_PARTIAL : buffer_end(r->out);
+}
+
+static bool buckets_slice(struct resp_session *s)
+{
+    struct bucket_list *list = s->chore.state;
+    enum err err =
+        list->written > 0 ? ERR_OK : command_list_buckets(&s->context, read_key(s), &list->scan, &list->leaves);
+    if (err == ERR_OK) err = put_buckets(&(struct reply){ .out = &s->chore.reply, .version = s->reply.version }, list);
+    if (err == ERR_PARTIAL) return false;
+    if (succeeded(s, err)) buffer_move(s->reply.out, &s->chore.reply);
+    return true;
 }
 
 /* QUIPU.BUCKETS name cursor [COUNT count]. It has the form of HSCAN, but the first page holds everything. */
 void quipu_buckets(struct resp_session *s, const struct request *q)
 {
     struct bytes count = { 0 };
+    const struct valued_option options[] = { { "count", &count }, { 0 } };
     int64_t number;
-    if (!read_options(s, q, 3, "count", &count, "count", &count) || (count.ptr && !read_integer(s, count, &number)))
-        return;
-    if (!bytes_equal(request_arg(q, 2), bytes_of_text("0"))) {
+    if (!read_options(s, q, 3, options) || (count.ptr && !read_integer(s, count, &number))) return;
+    if (bytes_equal(request_arg(q, 2), bytes_of_text("0")))
+        begin_reading(s, q, buckets_slice, mem_alloc_zero(1, sizeof(struct bucket_list)), bucket_list_free);
+    else
         reply_error(&s->reply, "ERR invalid cursor");
-        return;
-    }
-    struct buffer leaves = { 0 };
-    if (succeeded(s, command_list_buckets(&s->context, request_key(q), &leaves))) {
-        const struct bucket_amount *leaf = (void *)leaves.ptr;
-        reply_array(&s->reply, 2);
-        reply_bulk_text(&s->reply, "0");
-        reply_array(&s->reply, 2 * (leaves.len / sizeof *leaf));
-        for (size_t i = 0; i < leaves.len / sizeof *leaf; i++) {
-            struct sum_text room;
-            reply_bulk_text(&s->reply, bucket_text_of(leaf[i].bucket).text);
-            reply_bulk(&s->reply, sum_format(leaf[i].amount, &room));
-        }
-    }
-    buffer_release(&leaves);
 }
 
 /* QUIPU.SETBUCKET name bucket amount [DRYRUN] */

@@ -274,6 +274,31 @@ static void backfill_is_swept_in_slices_and_freed_in_two_passes(void **state)
     fixture_release(&f);
 }
 
+static void large_query_takes_slices_and_survives_a_sweep_between_them(void **state)
+{
+    (void)state;
+    const struct meter_times long_retention = { { 100 * DAY_MS, 100 * DAY_MS, 100 * DAY_MS } };
+    const uint64_t bounds_ms[] = { TODAY_MS - 25 * DAY_MS, TODAY_MS };
+    struct fixture f;
+    decimal sum, recorded = 0;
+    assert_ok(begin(&f));
+    for (uint64_t at_ms = bounds_ms[0]; at_ms < TODAY_MS; at_ms += MINUTE_MS, recorded++) {
+        assert_ok(record(&f, at_ms, 1, 0));
+        if (at_ms % DAY_MS == 0) commit_all(&f);
+    }
+    const struct key_ref key = key_of(&f, "m");
+    const struct usage_query q = { bounds_ms, &sum, 1, true };
+    for (uint32_t sweeps = 0; sweeps <= 2; sweeps += 2) {
+        struct usage usage = { 0 };
+        enum err err = keyspace_meter_usage_step(f.keyspace, &key, &long_retention, &q, &usage);
+        assert_true(err == ERR_PARTIAL && usage.total < recorded / 2);
+        for (uint32_t pass = 0; pass < sweeps; pass++) sweep(&f, (struct meter_times){ { TODAY_MS - DAY_MS } }, false);
+        while (err == ERR_PARTIAL) err = keyspace_meter_usage_step(f.keyspace, &key, &long_retention, &q, &usage);
+        assert_true(err == ERR_OK && usage.total == recorded && sum == recorded && !usage.needs_repair);
+    }
+    fixture_release(&f);
+}
+
 /* The hours share their places in a period_set, and the late one lacks its minute. */
 static void sparse_years_are_repaired_and_freed(void **state)
 {
@@ -367,6 +392,7 @@ int main(void)
         cmocka_unit_test(meter_that_does_not_add_up_is_not_copied),
         cmocka_unit_test(meter_without_buckets_ceases_to_exist),
         cmocka_unit_test(backfill_is_swept_in_slices_and_freed_in_two_passes),
+        cmocka_unit_test(large_query_takes_slices_and_survives_a_sweep_between_them),
         cmocka_unit_test(sparse_years_are_repaired_and_freed),
         cmocka_unit_test(ids_past_the_window_count_against_the_memory_of_keys),
         cmocka_unit_test(failed_allocation_records_nothing),
