@@ -4,6 +4,6 @@
 #define QUIPU_NODE_METERS_H
 
 #include "keyspace/meter/meter.h"
-#include "keyspace/meter/reserve.h"
+#include "keyspace/meter_reserve.h"
 
 #endif

@@ -5,7 +5,7 @@
 #include "keyspace/receipts/effect.h"
 
 #include "keyspace/meter/bucket.h"
-#include "keyspace/meter/reserve.h"
+#include "keyspace/meter_reserve.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
 

@@ -17,6 +17,7 @@ keyspace_sources += files(
   'increment.c',
   'key_index.c',
   'memory_usage.c',
+  'meter_reserve.c',
   'pending_pool.c',
   'placement.c',
   'position.c',
