@@ -228,11 +228,11 @@ static void read_scores(const struct target *t, struct typed_view *view)
     t->sim->tally->checks[CHECK_SCORE_ORDER]++;
 }
 
-static void read_string(const struct target *t, struct bytes name, struct typed_view *view)
+static void read_string(const struct target *t, struct typed_view *view)
 {
     struct buffer text = { 0 };
     struct seen seen;
-    REQUIRE(keyspace_read(t->k, t->ref.hash, name, &seen, &text) == ERR_OK);
+    REQUIRE(keyspace_read(t->k, &t->ref, &seen, &text) == ERR_OK);
     take_value(append_member(t, view, bytes_of_text("")), seen.form, seen.value, bytes_of(text.ptr, text.len));
     buffer_release(&text);
 }
@@ -247,7 +247,7 @@ void typed_read(struct client *c, struct request *request, const struct client_k
     c->sim->tally->reads++;
     request_wait_for(request, seen.commit);
     *ret_view = (struct typed_view){ .exists = seen.exists, .type = seen.type, .expires_ms = seen.expires_ms };
-    if (seen.exists && seen.type == KEY_COUNTER) read_string(&t, name, ret_view);
+    if (seen.exists && seen.type == KEY_COUNTER) read_string(&t, ret_view);
     if (!seen.exists || seen.type == KEY_COUNTER || seen.type == KEY_HYPERLOGLOG) return;
     (seen.type == KEY_SORTED_SET ? read_scores : read_members)(&t, ret_view);
     expect(&t, seen.value == ret_view->count, "EXISTS", "its length is not the number of its members");

@@ -16,10 +16,9 @@ bool command_would_grow(const struct command_context *c, struct bytes name, size
 {
     if (text_len == 0 || command_check_key(c, RIGHT_READ, name) != ERR_OK) return command_would_create(c, name);
     const struct key_ref key = command_key_ref(c, command_key(c, name));
-    struct name_buffer room;
     struct buffer text = { 0 };
     struct seen seen;
-    const enum err err = keyspace_read(c->service->keyspace, key.hash, key_stored_name(&key, &room), &seen, &text);
+    const enum err err = keyspace_read(c->service->keyspace, &key, &seen, &text);
     const bool grows = err != ERR_OK || seen.form != VALUE_TEXT || text_len > text.len;
     buffer_release(&text);
     return grows;

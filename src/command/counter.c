@@ -19,9 +19,8 @@ void command_get_encoded(const struct command_context *c, struct bytes name, uin
 
 enum err command_read_text(struct command_context *c, struct key key, struct seen *ret_seen, struct buffer *text)
 {
-    struct name_buffer room;
-    key = stored_key(c, key, &room);
-    const enum err err = keyspace_read(c->service->keyspace, key.hash, key.name, ret_seen, text);
+    const struct key_ref ref = command_key_ref(c, key);
+    const enum err err = keyspace_read(c->service->keyspace, &ref, ret_seen, text);
     command_depend_on(c, ret_seen->commit);
     return err;
 }
@@ -130,9 +129,8 @@ enum err command_explain(struct command_context *c, struct key key, struct expla
 {
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
-    struct name_buffer room;
-    key = stored_key(c, key, &room);
-    err = keyspace_explain(c->service->keyspace, key.hash, key.name, ret_explanation);
+    const struct key_ref ref = command_key_ref(c, key);
+    err = keyspace_explain(c->service->keyspace, &ref, ret_explanation);
     if (err == ERR_OK) command_depend_on(c, ret_explanation->seen.commit);
     return err;
 }

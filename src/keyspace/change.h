@@ -104,7 +104,7 @@ MUST_USE enum err keyspace_add_once(struct keyspace *k, uint64_t hash, struct by
 
 /* keyspace_get, which also replaces the contents of *text by the bytes of a decimal or of text. A HyperLogLog is shown
  * as text in the format of Redis, here and with `text_before`. ERR_NOMEM. */
-MUST_USE enum err keyspace_read(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen,
+MUST_USE enum err keyspace_read(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen,
                                 struct buffer *text);
 /* The bytes of the value that was read; empty if there is none. */
 struct bytes seen_bytes(const struct seen *seen, const struct buffer *text, struct decimal_text *room);

@@ -286,10 +286,9 @@ static enum err change_locked(struct keyspace *k, uint64_t hash, struct bytes na
     return err;
 }
 
-enum err keyspace_read(struct keyspace *k, uint64_t hash, struct bytes name, struct seen *ret_seen, struct buffer *text)
+enum err keyspace_read(struct keyspace *k, const struct key_ref *key, struct seen *ret_seen, struct buffer *text)
 {
-    const struct key_ref key = key_of_counter(hash, name);
-    const struct open_key o = key_lock(k, &key);
+    const struct open_key o = key_lock(k, key);
     key_read(&o, ret_seen);
     buffer_clear(text);
     const enum err err = copy_text(&o, ret_seen, text);

@@ -84,12 +84,10 @@ static uint64_t collection_bytes(const struct open_key *o)
     return bytes + sizeof *h + h->key_len + (h->head > 0 ? shard_counter_bytes(o->s, h->head) : 0);
 }
 
-enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name, struct explanation *ret_explanation)
+enum err keyspace_explain(struct keyspace *k, const struct key_ref *key, struct explanation *ret_explanation)
 {
-    if (!name_is_of_key(name)) return ERR_INVALID;
     struct explanation e = { 0 };
-    const struct key_ref key = key_of_counter(hash, name);
-    const struct open_key o = key_lock(k, &key);
+    const struct open_key o = key_lock(k, key);
     enum err err = ERR_OK;
     key_read(&o, &e.seen);
     if (e.seen.exists && e.seen.type == KEY_COUNTER) err = explain_counter(&o, &e);

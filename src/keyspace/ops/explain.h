@@ -49,8 +49,7 @@ static inline bool explanation_is_of_number(const struct explanation *e)
 }
 
 /* Only a number has parts. ERR_NOMEM. */
-MUST_USE enum err keyspace_explain(struct keyspace *k, uint64_t hash, struct bytes name,
-                                   struct explanation *ret_explanation);
+MUST_USE enum err keyspace_explain(struct keyspace *k, const struct key_ref *key, struct explanation *ret_explanation);
 void explanation_release(struct explanation *e);
 
 #endif

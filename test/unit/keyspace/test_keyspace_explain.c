@@ -20,12 +20,13 @@ static void test_parts_and_assignment_sum_up_to_the_value(void **state)
     assert_ok(fixture_new(4, &f));
     struct explanation e;
     const struct bytes name = bytes_of_text("a");
-    assert_ok(keyspace_explain(f.keyspace, hash_of(&f, name), name, &e));
+    const struct key_ref key = key_in_db(name, hash_of(&f, name), 0);
+    assert_ok(keyspace_explain(f.keyspace, &key, &e));
     assert_false(e.seen.exists);
     assert_int_equal(e.count, 0);
     add(&f, "a", 5);
     commit_all(&f);
-    assert_ok(keyspace_explain(f.keyspace, hash_of(&f, name), name, &e));
+    assert_ok(keyspace_explain(f.keyspace, &key, &e));
     assert_int_equal(e.count, 1);
     assert_int_equal(e.parts[0].seq, 1);
     assert_true(e.parts[0].net.whole == 5 && e.parts[0].base == 0 && e.parts[0].counts.whole == 5);
@@ -34,7 +35,7 @@ static void test_parts_and_assignment_sum_up_to_the_value(void **state)
     change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 100 });
     add(&f, "a", 1);
     join(&f, 2, "a", 6, 32);
-    assert_ok(keyspace_explain(f.keyspace, hash_of(&f, name), name, &e));
+    assert_ok(keyspace_explain(f.keyspace, &key, &e));
     assert_true(e.is_assigned);
     int128 sum = e.assigned.whole;
     for (uint32_t i = 0; i < e.count; i++) {
