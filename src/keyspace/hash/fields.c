@@ -10,12 +10,6 @@ static void depend_on(uint64_t *commit, const struct seen *seen)
     if (seen->commit > *commit) *commit = seen->commit;
 }
 
-static enum err see_hash(const struct open_key *o, struct seen *ret_hash)
-{
-    key_read(o, ret_hash);
-    return ret_hash->exists && ret_hash->type != KEY_HASH ? ERR_WRONG_TYPE : ERR_OK;
-}
-
 static struct key_member see_field(const struct open_key *o, struct bytes name, struct seen *ret_seen)
 {
     const struct key_member m = key_member_find(o, KEY_HASH, name);
@@ -39,7 +33,7 @@ enum err keyspace_fields_read(struct keyspace *k, const struct key_ref *key, str
 {
     const struct open_key o = key_lock(k, key);
     size_t at = text ? text->len : 0;
-    enum err err = see_hash(&o, ret_hash);
+    enum err err = key_read_as(&o, KEY_HASH, ret_hash);
     for (uint32_t i = 0; i < count && err == ERR_OK; i++) {
         struct seen seen;
         const struct key_member m = see_field(&o, fields[i].name, &seen);
@@ -80,7 +74,7 @@ static struct planned_write plan_field(const void *context, const void *items, u
 /* Everything that refuses a write as a whole. Call writing_end also after an error. */
 static enum err writing_begin(struct writing *w, const struct member_value *fields, uint32_t count)
 {
-    enum err err = see_hash(&w->key, w->hash);
+    enum err err = key_read_as(&w->key, KEY_HASH, w->hash);
     w->sets_ttl = w->write->ttl_ms > 0 && !(w->write->keeps_ttl && w->hash->expires_ms > 0);
     w->commit = w->hash->commit;
     if (err == ERR_OK) err = keyspace_may_write(w->key.k);

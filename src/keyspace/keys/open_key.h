@@ -55,6 +55,11 @@ static inline bool key_is_large(const struct open_key *o)
 
 /* What the key shows, whatever its type. */
 void key_read(const struct open_key *o, struct seen *ret_seen);
+MUST_USE static inline enum err key_read_as(const struct open_key *o, enum key_type type, struct seen *ret_seen)
+{
+    key_read(o, ret_seen);
+    return ret_seen->exists && ret_seen->type != type ? ERR_WRONG_TYPE : ERR_OK;
+}
 /* The value of the plain counter that key_read has just found. Text is valid until the counter changes. */
 struct value key_value(const struct open_key *o, const struct seen *seen);
 /* Sets or removes the TTL of a key that exists, in constant time. */

@@ -3,8 +3,7 @@
 
 enum err meter_see(const struct open_key *o, struct seen *ret_seen)
 {
-    key_read(o, ret_seen);
-    return ret_seen->exists && ret_seen->type != KEY_METER ? ERR_WRONG_TYPE : ERR_OK;
+    return key_read_as(o, KEY_METER, ret_seen);
 }
 
 /* Buckets */

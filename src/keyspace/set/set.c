@@ -4,12 +4,6 @@
 #include "keyspace/change.h"
 #include "keyspace/keys/admission.h"
 
-static enum err see_set(const struct open_key *o, struct seen *ret_set)
-{
-    key_read(o, ret_set);
-    return ret_set->exists && ret_set->type != KEY_SET ? ERR_WRONG_TYPE : ERR_OK;
-}
-
 static struct key_member look_up(const struct open_key *o, struct member_value *member, uint64_t *commit)
 {
     struct key_member m = { .type = KEY_SET };
@@ -25,7 +19,7 @@ enum err keyspace_set_contains(struct keyspace *k, const struct key_ref *key, st
                                uint32_t count, struct seen *ret_set)
 {
     const struct open_key o = key_lock(k, key);
-    const enum err err = see_set(&o, ret_set);
+    const enum err err = key_read_as(&o, KEY_SET, ret_set);
     for (uint32_t i = 0; i < count && err == ERR_OK; i++) (void)look_up(&o, &members[i], &ret_set->commit);
     key_unlock(&o);
     return err;
@@ -61,7 +55,7 @@ enum err keyspace_set_write(struct keyspace *k, const struct key_ref *key, const
                             struct member_value *members, uint32_t count, struct seen *ret_set)
 {
     struct open_key o = key_lock(k, key);
-    enum err err = see_set(&o, ret_set);
+    enum err err = key_read_as(&o, KEY_SET, ret_set);
     const bool adds = write->kind == SET_ADD && count > 0;
     const bool sets_ttl = adds && write->ttl_ms > 0 && !(write->keeps_ttl && ret_set->expires_ms > 0);
     uint64_t commit = ret_set->commit;
@@ -79,8 +73,8 @@ enum err keyspace_set_write(struct keyspace *k, const struct key_ref *key, const
 static enum err see_sets(const struct key_pair *pair, uint64_t *commit)
 {
     struct seen from, to = { 0 };
-    enum err err = see_set(&pair->from, &from);
-    if (err == ERR_OK && from.exists) err = see_set(&pair->to, &to);
+    enum err err = key_read_as(&pair->from, KEY_SET, &from);
+    if (err == ERR_OK && from.exists) err = key_read_as(&pair->to, KEY_SET, &to);
     if (from.commit > *commit) *commit = from.commit;
     if (to.commit > *commit) *commit = to.commit;
     return err;

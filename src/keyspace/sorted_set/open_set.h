@@ -7,12 +7,6 @@
 #include "keyspace/sorted_set/score_index.h"
 #include "keyspace/sorted_set/sorted_set.h"
 
-MUST_USE static inline enum err sorted_set_see(const struct open_key *o, struct seen *ret_set)
-{
-    key_read(o, ret_set);
-    return ret_set->exists && ret_set->type != KEY_SORTED_SET ? ERR_WRONG_TYPE : ERR_OK;
-}
-
 MUST_USE static inline enum err sorted_set_assign(struct open_key *o, struct key_member *m, enum assign_kind kind,
                                                   double score)
 {

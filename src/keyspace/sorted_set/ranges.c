@@ -27,7 +27,7 @@ bool keyspace_sort_step(struct keyspace *k, const struct key_ref *key)
 static enum err see_in_order(struct open_key *o, bool defers, struct seen *ret_set)
 {
     for (;; key_yield(o)) {
-        enum err err = sorted_set_see(o, ret_set);
+        enum err err = key_read_as(o, KEY_SORTED_SET, ret_set);
         if (err == ERR_OK && ret_set->exists) err = sort_step(o);
         if (err != ERR_PARTIAL || defers) return err;
     }

@@ -18,7 +18,7 @@ enum err keyspace_scores_get(struct keyspace *k, const struct key_ref *key, stru
                              uint32_t count, struct seen *ret_set)
 {
     const struct open_key o = key_lock(k, key);
-    const enum err err = sorted_set_see(&o, ret_set);
+    const enum err err = key_read_as(&o, KEY_SORTED_SET, ret_set);
     for (uint32_t i = 0; i < count && err == ERR_OK; i++)
         (void)see_member(&o, &members[i], &members[i].score, &ret_set->commit);
     key_unlock(&o);
@@ -81,7 +81,7 @@ enum err keyspace_scores_write(struct keyspace *k, const struct key_ref *key, co
                                struct scored_member *members, uint32_t count, struct seen *ret_set)
 {
     struct open_key o = key_lock(k, key);
-    enum err err = sorted_set_see(&o, ret_set);
+    enum err err = key_read_as(&o, KEY_SORTED_SET, ret_set);
     const bool sets_ttl = write->ttl_ms > 0 && !(write->keeps_ttl && ret_set->expires_ms > 0);
     uint64_t commit = ret_set->commit;
     bool has_written = false;
