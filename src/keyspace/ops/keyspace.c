@@ -21,40 +21,25 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     REQUIRE(options->shards > 0 && options->shards <= SHARDS_MAX);
     REQUIRE((options->shards & (options->shards - 1)) == 0);
     struct keyspace *k = mem_alloc_zero(1, sizeof *k);
-    void *memory = mem_alloc_zero(options->shards + 1, sizeof(struct shard)); /* one more, to align the others */
-    struct older *olders = mem_alloc_zero(options->shards, sizeof *olders);
-    struct ends *ends = mem_alloc_zero(options->shards, sizeof *ends);
-    struct untidy_cells *untidy = mem_alloc_zero(options->shards, sizeof *untidy);
-    struct key_index *indexes = mem_alloc_zero(options->shards, sizeof *indexes);
-    struct held *held = held_new(options);
-    struct feed *feed = mem_alloc_zero(1, sizeof *feed);
-    _Atomic(uint64_t) *marks = mem_alloc_zero(marks_words(options->shards), sizeof *marks);
-    uint32_t *drained = mem_alloc(options->shards * sizeof *drained);
-    if (!k || !memory || !olders || !ends || !untidy || !held || !feed || !marks || !drained || !indexes) {
-        mem_free(indexes);
-        mem_free(drained);
-        mem_free(marks);
-        mem_free(feed);
-        mem_free(held);
-        mem_free(untidy);
-        mem_free(ends);
-        mem_free(olders);
-        mem_free(memory);
-        mem_free(k);
+    if (!k) return ERR_NOMEM;
+    k->memory = mem_alloc_zero(options->shards + 1, sizeof(struct shard)); /* one more, to align the others */
+    k->olders = mem_alloc_zero(options->shards, sizeof *k->olders);
+    k->ends = mem_alloc_zero(options->shards, sizeof *k->ends);
+    k->untidy = mem_alloc_zero(options->shards, sizeof *k->untidy);
+    k->indexes = mem_alloc_zero(options->shards, sizeof *k->indexes);
+    k->held = held_new(options);
+    k->feed = mem_alloc_zero(1, sizeof *k->feed);
+    k->marks = mem_alloc_zero(marks_words(options->shards), sizeof *k->marks);
+    k->drained.shards = mem_alloc(options->shards * sizeof *k->drained.shards);
+    k->receipts = receipts_new(options->hash_seed);
+    if (!k->memory || !k->olders || !k->ends || !k->untidy || !k->indexes || !k->held || !k->feed || !k->marks ||
+        !k->drained.shards || !k->receipts) {
+        keyspace_free(k); /* it has no shards yet */
         return ERR_NOMEM;
     }
     uintptr_t align = _Alignof(struct shard);
-    k->shards = (struct shard *)(((uintptr_t)memory + align - 1) / align * align);
-    k->memory = memory;
-    k->olders = olders;
-    k->ends = ends;
-    k->indexes = indexes;
-    k->held = held;
-    k->feed = feed;
-    k->marks = marks;
-    k->drained.shards = drained;
+    k->shards = (struct shard *)(((uintptr_t)k->memory + align - 1) / align * align);
     atomic_init(&k->next, 1);
-    k->untidy = untidy;
     k->replicas = options->replicas;
     k->hash_seed = options->hash_seed;
     k->count = options->shards;
@@ -63,11 +48,6 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
         k->shards[i].number = 1;
         k->shards[i].keyspace = k;
         table_init(&k->shards[i]);
-    }
-    k->receipts = receipts_new(options->hash_seed);
-    if (!k->receipts) {
-        keyspace_free(k);
-        return ERR_NOMEM;
     }
     *ret_keyspace = k;
     return ERR_OK;
@@ -80,7 +60,7 @@ void keyspace_free(struct keyspace *k)
     for (uint32_t i = 0; i < k->count; i++) shard_release(k, &k->shards[i]);
     mem_free(k->drained.shards);
     receipts_free(k->receipts);
-    feed_release(k->feed);
+    if (k->feed) feed_release(k->feed);
     mem_free(k->feed);
     mem_free(k->marks);
     mem_free(k->held);
