@@ -107,7 +107,7 @@ static inline const struct key_type_row *member_row(const struct cell *member)
     return &key_types[key_type_of_member(cell_name_kind(member))];
 }
 
-/* Every path of the store that can change a member's value or existence ends with this call. It accepts any cell. */
+/* The store calls this after a write or merge that can change a member's value or existence. It accepts any cell. */
 static inline void derived_index_update(struct shard *s, const struct cell *c, uint32_t number, struct reader_view by)
 {
     const struct derived_index *index = cell_is_member(c) ? member_row(c)->index : NULL;

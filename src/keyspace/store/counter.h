@@ -58,8 +58,8 @@ int128 cell_exact_value(const struct cell *c);
 
 /* --- Local writes --- */
 
-/* keyspace_add under the lock, for a plain counter or a member. `number` is from table_find. Only if that is 0 are the
- * hash, the name and ret_retired (as in shard_create) used. */
+/* keyspace_add under the lock, for a plain counter or a member without a derived index. `number` is from table_find.
+ * Only if that is 0 are the hash, the name and ret_retired (as in shard_create) used. */
 MUST_USE enum err shard_add_at(struct keyspace *k, struct shard *s, uint32_t number, uint64_t hash, struct bytes name,
                                int64_t delta, struct reader_view by, struct seen *ret_seen, void **ret_retired);
 /* These two are for a write that its caller has admitted: neither the memory limit nor a refusal of writes stops it.
