@@ -175,7 +175,7 @@ static inline uint32_t cell_collection(const struct cell *c)
 /* The generations that a member holds. */
 struct cell_generation {
     enum { HOLDS_NOTHING, HOLDS_ONE, HOLDS_SEVERAL } kind;
-    uint32_t overlap;   /* with several, their id (keys/groups.h) */
+    uint32_t overlap;   /* with several, their id (groups.h) */
     generation_id only; /* or the one */
 };
 

@@ -9,7 +9,7 @@
  *      That one is all that leaves the node.
  *  (3) shown, exists and expires_ms are what a read shows from since_ms until the clock is at until_ms. They are
  *      worked out by full_refresh; the functions that change shares leave that to the caller. A member's are
- *      what it would show if nothing had expired (keys/collection.h). */
+ *      what it would show if nothing had expired (collection.h). */
 #ifndef QUIPU_COUNT_KEYSPACE_FULL_H
 #define QUIPU_COUNT_KEYSPACE_FULL_H
 
