@@ -243,6 +243,7 @@ def test_users_see_only_their_meters(cluster):
     node.login = tuple(tokens["acme"].split(".", 1))
     http = node.new_http()
     assert [meter["name"] for meter in http.get(f"/v1/meters?from={TODAY}").json["meters"]] == ["acme:calls"]
+    assert [len(http.get(f"/v1/meters?match={user}:calls").json["meters"]) for user in ("acme", "other")] == [1, 0]
     assert http.get(f"/v1/meters/other:calls?from={TODAY}").status == 403
     assert http.post("/v1/meters/acme:calls/record").status == 403
     with pytest.raises(redis.ResponseError, match="permission"):

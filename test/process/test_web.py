@@ -3,6 +3,7 @@
 import csv
 import subprocess
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 
 import pytest
 
@@ -62,7 +63,7 @@ def test_page_is_what_its_source_gives(tmp_path):
                    env=clean_environment({"NODE_PATH": str(modules)}))
     served = (ROOT / "src" / "http" / "routes" / "dashboard.html").read_bytes()
     assert made.read_bytes() == served, "run ./dev web, and commit src/http/routes/dashboard.html with its source"
-    assert len(served) < 120_000
+    assert len(served) < 130_000
     assert (modules / "uplot" / "LICENSE").read_text().strip() in served.decode()
     assert "://" not in (ROOT / "web" / "package-lock.json").read_text()
 
@@ -359,7 +360,8 @@ def test_every_type_is_listed_and_opens(cluster, browser):
 
 
 def download_csv(browser: Browser) -> list[list[str]]:
-    path = browser("Promise.all([page.waitForEvent('download'), page.getByText('Download CSV').click()])"
+    path = browser("Promise.all([page.waitForEvent('download'), "
+                   "page.getByRole('button', { name: 'Download CSV' }).click()])"
                    ".then(([download]) => download.path())")
     with open(path, encoding="utf-8-sig", newline="") as file:
         return list(csv.reader(file))
@@ -392,6 +394,70 @@ def test_meter_has_a_chart_a_range_and_a_download(cluster, browser):
         assert browser(top) < height - 40, "keys start on the first screen"
     choose(browser, "[aria-label=Step]", "minute")
     browser.sees("Cannot show this range", ".usage")
+
+
+def reported(browser: Browser) -> list[str]:
+    return browser("page.locator('#report-rows th').allInnerTexts()")
+
+
+def test_usage_page_sums_thousands_of_meters_exactly(cluster, browser):
+    node = cluster.new().start()
+    today = datetime.now(timezone.utc).replace(hour=0, minute=0, second=0, microsecond=0)
+    start, end = today - timedelta(days=9), today - timedelta(days=2)
+    amounts = {f"u:{HOSTILE}": f"{2 ** 53 + 1}.01", "=1+1,ü": "5000", "007": "4000",
+               **{f"u:{number}": f"{number}.1" for number in reversed(range(2100))}, "u:refund": "-0.3"}
+    events = [{"name": name, "amount": amount, "at": f"{start:%F}"} for name, amount in amounts.items()]
+    node.http.post("/v1/records", [*events, {"name": "u:7", "amount": 100, "at": f"{end:%F}"}])
+    eventually(lambda: node.http.get(f"/v1/meters/u:7?from={start:%F}&to={end:%F}").json["complete"], 30)
+    browser.open(node)
+    browser.press("Usage")
+    choose(browser, "[name=period]", "Custom")
+    browser.fill("Start", f"{start:%Y-%m-%dT%H:%M}")
+    browser.fill("End (exclusive)", f"{end:%Y-%m-%dT%H:%M}")
+    browser.sees(f"Sum {sum(map(Decimal, amounts.values())):,}", "#report-sum")
+    browser.sees("Complete.", "#report-state")
+    assert reported(browser) == [*amounts][:50] and browser("page.locator('img').count()") == 0
+    assert download_csv(browser) == [["name", "amount", "from", "to", "complete"], *(
+        [name if name.startswith("u:") else f"'{name}", amount, f"{start:%FT%TZ}", f"{end:%FT%TZ}", "true"]
+        for name, amount in amounts.items())]
+    for width in (1280, 700, 390, 320):
+        browser("page.setViewportSize({ width: %, height: 800 })", width)
+        browser("page.waitForFunction((width) => document.documentElement.scrollWidth === width, %).then(() => 1)",
+                width)
+    browser.press("Next", "#report")
+    assert reported(browser) == [*amounts][50:100]
+    browser.fill("Pattern", "u:[7r]*d")
+    browser.press("Refresh")
+    browser.sees("Sum -0.3", "#report-sum")
+    browser.fill("Pattern", "u:7")
+    choose(browser, "[name=period]", "Last 30 days")
+    browser.sees("Sum 107.1", "#report-sum")
+    browser.sees("Not complete", "#report-state")
+    assert download_csv(browser)[1][::4] == ["u:7", "false"]
+
+
+def test_usage_page_offers_rounding_in_india_and_keys_show_the_month(cluster, browser):
+    node = cluster.new().start()
+    day = datetime.now(timezone.utc).replace(hour=0, minute=0, second=0, microsecond=0) - timedelta(days=50)
+    node.http.post("/v1/records", [
+        {"name": "a*", "amount": "1234.5"}, {"name": "ab", "amount": 7},
+        *({"name": "ab", "amount": amount, "at": (day + timedelta(minutes=minutes)).isoformat()}
+          for amount, minutes in ((1, -361), (20, -360), (300, 1079), (4000, 1080)))])
+    browser.open(node)
+    browser.sees("1,234.5", row("a*"))
+    assert browser("page.locator(%).filter({ hasText: /^7$/ }).innerText()", row("ab")) == "7"
+    view = f"show=usage&period=custom&start={day:%F}&end={day + timedelta(days=1):%F}&tz=Asia/Kolkata"
+    browser("page.goto(%).then(() => null)", f"http://{node.id}/#{view}")
+    browser.sees("--meter-minute-retention", "#report-message")
+    browser.press("Round to UTC hours")
+    browser.sees("Sum 320", "#report-sum")
+    browser.sees(f"{day - timedelta(days=1):%F} 23:30 to {day:%F} 23:30 Asia/Kolkata", "#report-scope")
+    browser.fill("Time zone", "Mars/Olympus")
+    browser.press("Refresh")
+    browser.sees("Unknown time zone", "#report-message")
+    browser.misses("Sum", "#report-sum")
+    browser.press("Keys")
+    browser.sees("1,234.5", row("a*"))
 
 
 def test_hashes_ttls_and_writes_use_the_selected_database(cluster, browser):

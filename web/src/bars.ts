@@ -71,7 +71,8 @@ export class Bars {
   }
 
   private showReadout(): void {
-    const bucket = this.buckets.at(this.plot.cursor.idx ?? -1);
+    const latest = this.buckets.filter(({ value_string }) => value_string !== '0').at(-1) ?? this.buckets.at(-1);
+    const bucket = this.buckets[this.plot.cursor.idx ?? -1] ?? latest;
     setText(this.readout, bucket ? `${periodText(bucket.start, this.step)}: ${grouped(bucket.value_string)}` : '');
   }
 }

@@ -46,6 +46,8 @@ export class Key {
   reportedAt = 0;
   /** Since when its changes are known; 0 while it is not watched. */
   watchedAt = 0;
+  /** Of a meter: its total in this month, for display. */
+  month = '…';
   private changes: { time: number; amount: number }[] = [];
 
   constructor(public entry: Entry) {
@@ -73,7 +75,7 @@ export class Key {
   get summary(): string {
     const { length = 0, value, value_base64 } = this.entry;
     if (this.isNumber) return `${this.type === 'hyperloglog' ? '≈ ' : ''}${grouped(this.digits)}`;
-    if (this.type === 'meter') return '';
+    if (this.type === 'meter') return this.month;
     if (this.type !== 'string') return counted(length, this.type === 'hash' ? 'field' : 'member');
     return (value ?? value_base64) === undefined ? counted(length, 'byte') : `"${shownValue(this.entry)}"`;
   }

@@ -81,6 +81,7 @@ function showRows(page: Key[]): void {
   place();
   rows.forEach((row, key) => row.update(catalog.figuresOf(key), key === open));
   place();
+  if (!isPaused) rows.forEach((row) => void row.refreshMonth());
 }
 
 function render(holdsOrder = isInUse()): void {

@@ -11,6 +11,8 @@ import { showMembers, verdictOn } from './members';
 import { parseMetrics, type Metrics } from './metrics';
 import { shown } from './names';
 import { duration, grouped, typedInteger } from './numbers';
+import { closeReport, updateReport } from './report';
+import { changeView, onViewChange, view } from './view';
 import { Failure, ask, askText, refusal, type Cluster } from './wire';
 
 const PERIOD_MS = 1000;
@@ -31,10 +33,25 @@ function complaint(cluster: Cluster, metrics: Metrics): string {
   return '';
 }
 
+let isConnected = false; // the last poll succeeded
+
+/** Only the page that is shown asks the node for its data. */
+function showPage(): void {
+  const isUsage = view.show === 'usage';
+  at('report').hidden = !isUsage;
+  for (const id of ['counters', 'members', 'activity', 'same']) at(id).hidden = isUsage;
+  for (const button of at('jumps').querySelectorAll('button')) {
+    button.ariaCurrent = button.value === (isUsage ? 'report' : 'counters') ? 'page' : null;
+  }
+  if (isUsage) stopWatching();
+  else closeReport();
+  if (isConnected) (isUsage ? updateReport : refreshList)();
+}
+
 function show(cluster: Cluster, metrics: Metrics): void {
   node = cluster.node;
   document.body.classList.remove('stale');
-  for (const id of ['jumps', 'counters', 'members', 'activity', 'same']) at(id).hidden = false;
+  at('jumps').hidden = false;
   setText(at('node'), node);
   setText(at('cluster'), `cluster ${cluster.cluster}`);
   const { mood, text } = verdictOn(cluster);
@@ -44,7 +61,8 @@ function show(cluster: Cluster, metrics: Metrics): void {
   tell(at('trouble'), complaint(cluster, metrics));
   showMembers(cluster);
   showActivity(cluster, metrics);
-  refreshList();
+  isConnected = true;
+  showPage();
   shownAt = new Date().toLocaleTimeString('en-GB');
 }
 
@@ -63,8 +81,10 @@ async function look(): Promise<void> {
   } catch (failure) {
     if (!(failure instanceof Failure)) throw failure;
     stopWatching();
-    if (failure.status === 401) await askForLogin();
-    else showFailure(failure);
+    isConnected = false;
+    if (failure.status !== 401) return showFailure(failure);
+    closeReport(); // the next user may see other meters
+    await askForLogin();
   }
 }
 
@@ -100,8 +120,17 @@ at('new').addEventListener('click', () => {
 
 // Links would replace the view in the URL.
 for (const button of at('jumps').querySelectorAll('button')) {
-  button.addEventListener('click', () => at(button.value).scrollIntoView({ block: 'start' }));
+  button.addEventListener('click', () => {
+    changeView({ show: button.value === 'report' ? 'usage' : '' });
+    if (!button.ariaCurrent) at(button.value).scrollIntoView({ block: 'start' });
+  });
 }
+
+let shownPage = view.show;
+onViewChange(() => {
+  if (shownAt && (view.show || shownPage)) showPage();
+  shownPage = view.show;
+});
 
 at('create-no').addEventListener('click', () => at<HTMLDialogElement>('create').close());
 

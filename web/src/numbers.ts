@@ -15,6 +15,13 @@ export function units(digits: string): bigint {
   return BigInt(whole + fraction.padEnd(PLACES, '0'));
 }
 
+/** The reverse of units(), with at least this many decimal places. */
+export function digitsOf(amount: bigint, places = 0): string {
+  const digits = String(amount < 0n ? -amount : amount).padStart(PLACES + 1, '0');
+  const fraction = digits.slice(-PLACES).replace(/0+$/, '').padEnd(places, '0');
+  return `${amount < 0n ? '-' : ''}${digits.slice(0, -PLACES)}${fraction && '.'}${fraction}`;
+}
+
 /** As typedInteger, but the number may have a fraction. */
 export function typedDecimal(text: string): string | undefined {
   const [, sign = '', whole = '', fraction = ''] = /^([-−–+]?)(\d.*?)(\.\d{1,12})?$/.exec(text.trim()) ?? [];

@@ -5,7 +5,10 @@ import { make, setText } from './dom';
 import { TYPE_NAMES, type Key } from './key';
 import { decimal, duration, grouped } from './numbers';
 import type { Ranked } from './ranking';
+import { readMonth } from './totals';
 import { nodeTime } from './wire';
+
+const MONTH_REFRESH_MS = 10_000;
 
 export class Row {
   private readonly element: HTMLTableRowElement;
@@ -17,6 +20,7 @@ export class Row {
   private readonly rate = make('td', { class: 'number rate' });
   private readonly ttl = make('td', { class: 'number ttl', 'data-label': 'TTL' });
   private detail: Detail | undefined;
+  private monthDueAt = 0;
 
   constructor(private readonly key: Key, private readonly onToggle: (opens: boolean) => void) {
     const click = (): void => onToggle(!this.isOpen);
@@ -51,11 +55,23 @@ export class Row {
     this.showState();
   }
 
+  /** A meter's entry has no value, so its row asks for one. Call while the row is shown. */
+  async refreshMonth(): Promise<void> {
+    const { key } = this;
+    if (!key.exists || key.type !== 'meter' || performance.now() < this.monthDueAt) return;
+    this.monthDueAt = Infinity;
+    const total = await readMonth(key.entry, () => this.element.isConnected);
+    if (!this.element.isConnected) return;
+    key.month = total === undefined ? 'unavailable' : grouped(total);
+    this.monthDueAt = performance.now() + MONTH_REFRESH_MS;
+    this.showState();
+  }
+
   private showState(): void {
     const { key } = this;
     this.element.classList.toggle('gone', !key.exists);
     this.value.className = key.exists && key.type === 'string' ? 'text' : '';
-    setText(this.type, key.exists ? TYPE_NAMES[key.type] : '');
+    setText(this.type, key.exists ? `${TYPE_NAMES[key.type]}${key.type === 'meter' ? ', this month' : ''}` : '');
     setText(this.value, key.exists ? key.summary : key.reportedAt ? 'does not exist' : '');
     setText(this.rate, key.rate === 0 ? '' : `${key.rate > 0 ? '+' : ''}${decimal(key.rate)}/s`);
     setText(this.ttl, key.expiresAt === Infinity ? '' : duration(Math.max(0, key.expiresAt - nodeTime())));

@@ -3,6 +3,7 @@
  * fragment keeps key names out of the logs of proxies. */
 
 const DEFAULTS = {
+  show: '', // or 'usage'
   filter: '',
   type: 'all',
   db: '0',
@@ -10,10 +11,16 @@ const DEFAULTS = {
   page: '1',
   key: '', // of the open row
   key_base64: '',
-  range: '24h', // this and the rest: of an open meter
+  range: '24h', // this and the next three: of an open meter
   from: '',
   to: '',
   step: '',
+  match: '', // this and the rest: of the Usage page
+  period: 'month',
+  start: '',
+  end: '',
+  tz: 'UTC',
+  round: '',
 };
 
 export type View = typeof DEFAULTS;

@@ -253,6 +253,22 @@ static void continue_page(struct exchange *x)
     end_page(x, add_usage(x, x->task->state));
 }
 
+/* A pattern without special characters needs no scan. False if it has any. */
+static bool add_named_meter(struct meter_page *page)
+{
+    struct command_context *c = page->x->context;
+    const struct bytes name = page->pattern;
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.ptr[i] != '\0' && strchr("*?[\\", name.ptr[i])) return false;
+    }
+    if (name.len == 0) return false;
+    struct seen seen;
+    if (command_peek(c, command_lock_key(c, name), &seen) != ERR_OK) return true; /* a scan would not show it either */
+    command_depend_on(c, seen.commit);
+    if (seen.exists) (void)add_meter(page, name, &seen);
+    return true;
+}
+
 void route_list_meters(struct exchange *x)
 {
     struct name pattern;
@@ -265,6 +281,6 @@ void route_list_meters(struct exchange *x)
         !query_begin(x, true, &r->query))
         return;
     buffer_text(&x->answer->body, "{\"meters\":[");
-    r->has_more = command_scan(x->context, &r->scan, add_meter, &page);
+    r->has_more = !add_named_meter(&page) && command_scan(x->context, &r->scan, add_meter, &page);
     end_page(x, page.err);
 }
