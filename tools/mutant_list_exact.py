@@ -17,7 +17,7 @@ EXACT_MUTANTS = tuple(Mutant(*fields, scenario="SIM-41") for fields in (
     ("lock_always_deferred", "a node grants a request that is older than its waiters", LOCK,
      "return own > 0 && (own != peer ? own < peer :", "return own > 0 && (own != peer ? true :"),
     ("lock_stays_open", "while a peer waits, new clients queue", LOCK,
-     "is_next &= s->is_withdrawn || precedes(n, n->links[i]);", "is_requested &= !is_next;"),
+     "is_next &= s->is_withdrawn || precedes(n, l);", "is_requested &= !is_next;"),
     ("lock_keeps_permission", "a grant ends the permission from that peer", LOCK,
      "    l->barrier.lock.permission_until_ms = 0;\n", ""),
     ("lock_keeps_request", "a grant voids the open request to that peer", BARRIER,

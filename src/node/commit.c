@@ -10,7 +10,6 @@
  * grow with the load by themselves. A counter changed a million times between two appends costs one entry. */
 #include "node/commit.h"
 
-#include "base/alloc.h"
 #include "base/force.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
@@ -301,8 +300,7 @@ static void commit_publish(struct node *n, struct commit *c)
         replicas_raise_complete(n->replicas, n->own, c->seq_to);
         replicas_raise_durable(n->replicas, n->own, c->seq_to);
         commit_offer(n, c);
-        for (uint32_t i = 0; i < n->members.members_count; i++) {
-            struct member *m = &n->members.members[i];
+        FOR_EACH_MEMBER (n, m) {
             if (member_counts(m) && m->lag_since_ms == 0) m->lag_since_ms = n->now_ms;
         }
     }

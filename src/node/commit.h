@@ -4,10 +4,8 @@
 #define QUIPU_NODE_COMMIT_H
 
 #include "keyspace/replica.h"
+#include "node/part.h"
 #include "node/staging.h"
-
-#include <stdbool.h>
-#include <stdint.h>
 
 /* An append under way. */
 struct commit {
@@ -25,8 +23,6 @@ enum commit_demand {
     COMMIT_NOW,    /* even with nothing to write */
     COMMIT_PAUSED, /* even with something to write */
 };
-
-struct node;
 
 /* Starts the next commit, which the caller passes to commit_emit. NULL if nothing is pending or it has to wait. */
 struct commit *commit_prepare(struct node *n, enum commit_demand demand);

@@ -33,14 +33,6 @@
     X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */
 /* clang-format on */
 
-/* How node.c manages a part. The state starts as zero bytes, and each function may be NULL. */
-struct node_part {
-    size_t size;
-    void (*init)(struct node *n, const struct node_options *options);
-    void (*release)(struct node *n);            /* frees what the state points to */
-    const char *(*check)(const struct node *n); /* as node_check */
-};
-
 #define X(name) extern const struct node_part name##_part;
 NODE_PARTS(X)
 #undef X
@@ -152,6 +144,24 @@ static inline uint64_t view_version_of(const struct node *n)
 {
     return n->view_version + n->members.version;
 }
+
+static inline struct peer_link *link_from(const struct node *n, uint32_t index, bool is_established)
+{
+    while (index < n->links_count && is_established && n->links[index]->stage != LINK_TALKING) index++;
+    return index < n->links_count ? n->links[index] : NULL;
+}
+
+static inline struct member *member_from(const struct node *n, ptrdiff_t index)
+{
+    return index < n->members.members_count ? &n->members.members[index] : NULL;
+}
+
+/* Over all links, the established links, and all members including those that have left. The body may close links, but
+ * must not remove one or add a member. */
+#define FOR_EACH_LINK(n, l) for (struct peer_link *l = link_from(n, 0, false); l; l = link_from(n, l->index + 1, false))
+#define FOR_EACH_PEER(n, l) for (struct peer_link *l = link_from(n, 0, true); l; l = link_from(n, l->index + 1, true))
+#define FOR_EACH_MEMBER(n, m)                                                                                          \
+    for (struct member *m = member_from(n, 0); m; m = member_from(n, m - n->members.members + 1))
 
 /* actions.c */
 struct action *node_act(struct node *n, enum action_kind kind); /* NULL: no memory, `failed` is set */

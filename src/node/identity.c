@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/identity.h"
 
-#include "base/alloc.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/gc/discards.h"

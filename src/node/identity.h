@@ -4,9 +4,7 @@
 #ifndef QUIPU_NODE_IDENTITY_H
 #define QUIPU_NODE_IDENTITY_H
 
-#include "base/err.h"
-
-struct node;
+#include "node/part.h"
 
 /* After the last record, chooses the replica ID and begins the new incarnation. */
 MUST_USE enum err identity_finish_recovery(struct node *n);

@@ -3,7 +3,6 @@
  * become possible by it is done: a new append, frames on links that have room. */
 #include "node/node.h"
 
-#include "base/alloc.h"
 #include "base/invariant.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
@@ -279,8 +278,7 @@ static void pump_links(struct node *n, const struct event *event)
     }
     n->wake.pump_ms = UINT64_MAX;
     uint64_t sent = UINT64_MAX;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         pump_link(n, l);
         if (l->stage == LINK_TALKING && l->cursor < sent) sent = l->cursor;
     }
@@ -295,8 +293,7 @@ static uint64_t next_tick_ms(const struct node *n)
     if (n->tidy.hurries || n->retire.is_scanning) return n->now_ms + TIDY_TICK_MS;
     if (sharing_deadline_ms(n) != UINT64_MAX || queries_are_open(n) || n->outage.is_hurried) return soon;
     if (!n->ready || initial_sync_blocks(n) || n->stopping || orders_are_pending(n) || n->tidy.more) return soon;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         if (!link_is_present(n, l) || l->members_told != n->members.told_as) return soon;
         if (l->ping_ms + n->config.heartbeat_ms < at) at = l->ping_ms + n->config.heartbeat_ms;
     }

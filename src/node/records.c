@@ -5,12 +5,12 @@
 #include "node/journal.h"
 #include "node/peers/format.h"
 
-static void record_from(struct node *n, uint8_t kind, struct buffer *body, struct record *ret_record)
+static struct record record_from(struct node *n, uint8_t kind, struct buffer *body)
 {
     struct shared *bytes = buffer_end(body) == ERR_OK ? shared_copy(buffer_view(body)) : NULL;
     if (!bytes) n->failed = true;
-    *ret_record = (struct record){ .kind = kind, .bytes = bytes };
     buffer_release(body);
+    return (struct record){ .kind = kind, .bytes = bytes };
 }
 
 static struct digest_item floor_item_of(const struct node *n, uint32_t replica)
@@ -27,7 +27,6 @@ static struct digest_item floor_item_of(const struct node *n, uint32_t replica)
 struct record records_floors(struct node *n)
 {
     struct buffer out = { 0 };
-    struct record record;
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct digest_item item = floor_item_of(n, i);
         const bool carries_marker = i != n->own && initial_sync_take_marker(n); /* one item is enough */
@@ -35,8 +34,7 @@ struct record records_floors(struct node *n)
             digest_put(&out, &item);
     }
     n->tidy.floors_due = false;
-    record_from(n, RECORD_VECTOR, &out, &record);
-    return record;
+    return record_from(n, RECORD_VECTOR, &out);
 }
 
 struct record records_discards(struct node *n, struct bytes list)
@@ -62,8 +60,7 @@ static void write_boot(const struct node *n, struct buffer *out)
 
 static void write_members(const struct node *n, struct buffer *out)
 {
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_counts(m) };
         if (m->absence.is_absent) member_put(out, &item);
         item.replica = m->replica;
@@ -103,31 +100,25 @@ struct record records_trail(struct node *n)
     const struct trail_item item = { *replicas_id(n->replicas, n->own), n->own_seq, 0, false };
     const struct trail trail = history_own_with_vote(n); /* or it would undo a vote earlier in the journal */
     struct buffer out = { 0 };
-    struct record record;
     trail_put(&out, &item, &trail);
-    record_from(n, RECORD_TRAILS, &out, &record);
-    return record;
+    return record_from(n, RECORD_TRAILS, &out);
 }
 
 /* Those that wait to be written; they are on disk with that append. */
 struct record records_pledges(struct node *n, uint64_t append)
 {
     struct buffer out = { 0 };
-    struct record record;
     history_write_votes(n, append, &out);
-    record_from(n, RECORD_PLEDGES, &out, &record);
-    return record;
+    return record_from(n, RECORD_PLEDGES, &out);
 }
 
 struct record records_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce)
 {
     struct buffer out = { 0 };
-    struct record record;
     buffer_id(&out, replicas_id(n->replicas, replica));
     buffer_u64(&out, fork);
     buffer_u64(&out, nonce);
-    record_from(n, RECORD_SPLIT, &out, &record);
-    return record;
+    return record_from(n, RECORD_SPLIT, &out);
 }
 
 void records_identity(struct node *n, struct record *records, uint32_t *count, bool with_vector)
@@ -135,17 +126,17 @@ void records_identity(struct node *n, struct record *records, uint32_t *count, b
     struct buffer out = { 0 };
     *count = 0;
     write_identity(n, &out);
-    record_from(n, RECORD_IDENTITY, &out, &records[(*count)++]);
+    records[(*count)++] = record_from(n, RECORD_IDENTITY, &out);
     write_boot(n, &out);
-    record_from(n, RECORD_BOOT, &out, &records[(*count)++]);
+    records[(*count)++] = record_from(n, RECORD_BOOT, &out);
     if (n->members.members_count > 0) {
         write_members(n, &out);
-        record_from(n, RECORD_MEMBERS, &out, &records[(*count)++]);
+        records[(*count)++] = record_from(n, RECORD_MEMBERS, &out);
     }
     if (with_vector) {
         write_vector(n, &out);
-        record_from(n, RECORD_VECTOR, &out, &records[(*count)++]);
+        records[(*count)++] = record_from(n, RECORD_VECTOR, &out);
         write_trails(n, &out);
-        record_from(n, RECORD_TRAILS, &out, &records[(*count)++]);
+        records[(*count)++] = record_from(n, RECORD_TRAILS, &out);
     }
 }

@@ -5,8 +5,7 @@
 #define QUIPU_NODE_RECORDS_H
 
 #include "node/action.h"
-
-struct node;
+#include "node/part.h"
 
 #define IDENTITY_RECORDS_MAX 5u
 

@@ -11,8 +11,8 @@
 #ifndef QUIPU_NODE_ROTATION_H
 #define QUIPU_NODE_ROTATION_H
 
-#include "base/err.h"
 #include "crdt/trail.h"
+#include "node/part.h"
 
 /* Incarnations per replica id. One slot stays free for a split of the running incarnation (fork.c, begin_anew). */
 #define ROTATION_BOOTS_MAX (TRAIL_BOOTS_MAX - 1)
@@ -24,8 +24,6 @@ struct restore_point {
     uint32_t replica;
     uint64_t seq;
 };
-
-struct node;
 
 struct restore_point rotation_restore_point(const struct node *n);
 /* Whether the data directory is known to be a copy or a backup, so that the original may have written more. */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/snapshots.h"
 
-#include "base/alloc.h"
 #include "base/force.h"
 #include "node/commit.h"
 #include "node/context.h"

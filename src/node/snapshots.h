@@ -4,11 +4,9 @@
 #ifndef QUIPU_NODE_SNAPSHOTS_H
 #define QUIPU_NODE_SNAPSHOTS_H
 
-#include "node/event.h"
+#include "node/part.h"
 
 #define SNAPSHOT_BYTES_DEFAULT (16u << 20)
-
-struct node;
 
 /* EVENT_JOURNAL, EVENT_ROTATED and EVENT_SNAPSHOT. */
 void snapshots_journal_size(struct node *n, uint64_t bytes, uint64_t snapshot_bytes);

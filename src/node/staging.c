@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/staging.h"
 
-#include "base/alloc.h"
 #include "node/context.h"
 
 struct staging {

@@ -6,6 +6,7 @@
 
 #include "crdt/block.h"
 #include "node/action.h"
+#include "node/part.h"
 
 /* A peer's block between link and keyspace. */
 struct incoming {
@@ -21,8 +22,6 @@ struct incoming_list {
     uint64_t bytes;
     struct buffer discards; /* removed after the blocks are merged (gc/discards.h) */
 };
-
-struct node;
 
 void incoming_release(struct incoming_list *list);
 const char *incoming_check(const struct node *n, const struct incoming_list *list); /* as node_check */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/view.h"
 
-#include "base/alloc.h"
 #include "node/context.h"
 #include "node/peers/skew.h"
 #include "node/rotation.h"
@@ -95,12 +94,9 @@ static void show_member(const struct node *n, uint64_t now_ms, const struct memb
     shown->lag_entries = own > m->confirmed ? own - m->confirmed : 0;
     if (shown->lag_entries > 0 && m->lag_since_ms > 0 && now_ms > m->lag_since_ms)
         shown->lag_ms = now_ms - m->lag_since_ms;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->id != m->link) continue;
-        shown->rtt_us = l->rtt_us;
-        if (link_is_tunnel(l)) memcpy(shown->relay, n->members.members[l->tunnel.relay].name, sizeof shown->relay);
-    }
+    const struct peer_link *l = link_find(n, m->link);
+    if (l) shown->rtt_us = l->rtt_us;
+    if (l && link_is_tunnel(l)) memcpy(shown->relay, n->members.members[l->tunnel.relay].name, sizeof shown->relay);
 }
 
 static void show_self(const struct node *n, struct view_member *shown)

@@ -4,13 +4,7 @@
 #ifndef QUIPU_NODE_HEARTBEAT_H
 #define QUIPU_NODE_HEARTBEAT_H
 
-#include "base/bytes.h"
-
-#include <stdbool.h>
-#include <stdint.h>
-
-struct node;
-struct peer_link;
+#include "node/part.h"
 
 void heartbeat_send(struct node *n, struct peer_link *l);
 void heartbeat_ping(struct node *n, struct peer_link *l, struct bytes token);

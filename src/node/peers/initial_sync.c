@@ -144,8 +144,8 @@ static struct missing find_missing(struct node *n)
 
 static bool has_peer(const struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING && n->links[i]->digest.heard_whole) return true;
+    FOR_EACH_PEER (n, l) {
+        if (l->digest.heard_whole) return true;
     }
     return false;
 }
@@ -159,8 +159,8 @@ static bool awaits_digest(const struct node *n, bool untried_only)
         if (c->gone || c->reached_self || (untried_only && c->backoff.failures > 0)) continue;
         if (c->member == MEMBER_NOBODY || m->members[c->member].link == 0) return true;
     }
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING && !n->links[i]->digest.heard_whole) return true;
+    FOR_EACH_PEER (n, l) {
+        if (!l->digest.heard_whole) return true;
     }
     return false;
 }

@@ -15,6 +15,7 @@
 #define QUIPU_NODE_INITIAL_SYNC_H
 
 #include "cluster/message.h"
+#include "node/part.h"
 #include "node/view.h"
 
 /* How much of a replica a new node needs before it serves. */
@@ -24,8 +25,6 @@ struct sync_target {
     bool is_final;  /* ... and is the owner, so no other peer can have more */
 };
 
-struct node;
-struct peer_link;
 void initial_sync_start(struct node *n);
 /* Call for each item of a peer's digest, and initial_sync_peer_met after the first digest of a link. */
 void initial_sync_claimed(struct node *n, struct peer_link *l, uint32_t replica, uint64_t known);

@@ -345,7 +345,7 @@ void link_monitor_dial_failed(struct node *n, struct member *m, enum link_failur
 
 void link_monitor_carrier_added(struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->watch.accepted_rtt_us = 0;
+    FOR_EACH_LINK (n, l) l->watch.accepted_rtt_us = 0;
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         struct member *m = &n->members.members[i];
         if (m->link != 0 || !m->health.has_dial_failed || m->has_shut_down || m->health.is_refused) continue;
@@ -373,8 +373,7 @@ static void step_check(struct node *n, struct member *m)
 void link_monitor_step(struct node *n)
 {
     n->wake.relay_ms = UINT64_MAX;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         step_check(n, m);
         if (m->health.reconnect_by_ms > n->now_ms) {
             relay_wake_by(n, m->health.reconnect_by_ms);

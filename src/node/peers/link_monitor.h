@@ -16,8 +16,8 @@
 #ifndef QUIPU_NODE_LINK_MONITOR_H
 #define QUIPU_NODE_LINK_MONITOR_H
 
-#include "cluster/link.h"
 #include "cluster/relay_message.h"
+#include "node/part.h"
 
 struct link_watch {
     uint64_t bytes_in, bytes_out;
@@ -29,10 +29,6 @@ struct link_watch {
     uint32_t score;    /* quick replies less slow ones, since the last lost probe */
     bool is_chosen;    /* peering_step makes it the member's link */
 };
-
-struct node;
-struct member;
-struct peer_link;
 
 /* The least time between urgent checks of a member, and how long a direct dial is preferred to a tunnel. */
 uint32_t link_monitor_period_ms(const struct node *n);

@@ -9,11 +9,11 @@
 
 #include "cluster/contact.h"
 #include "cluster/message.h"
+#include "node/part.h"
 
 #define MERGE_REFUSAL                                                                                                  \
     "it would merge two separate clusters; correct --peers, or run `quipu join` to merge them permanently"
 
-struct node;
 /* Appends the sample for a HELLO to this contact; nothing if the guard does not apply. */
 void merge_guard_sample(const struct node *n, const struct contact *to, struct buffer *out);
 bool merge_guard_refuses(struct node *n, const struct hello *hello);

@@ -6,7 +6,6 @@
  *            to each is LEAVE; when they have not within ten seconds it goes on as if nothing had been said */
 #include "node/peers/orders.h"
 
-#include "base/alloc.h"
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/peers/heartbeat.h"
@@ -128,10 +127,9 @@ static void forget(struct node *n, struct order *order, struct bytes name)
 static void leave_tell(struct node *n)
 {
     n->orders->leave_us = n->now_us;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage != LINK_TALKING) continue;
-        tidy_tell_options(n, n->links[i]);
-        heartbeat_send(n, n->links[i]);
+    FOR_EACH_PEER (n, l) {
+        tidy_tell_options(n, l);
+        heartbeat_send(n, l);
     }
 }
 
@@ -156,9 +154,8 @@ static bool has_its_own(const struct node *n, const struct peer_link *l, uint32_
  * it has counted itself, or what is in memory here, too. */
 static bool is_held_elsewhere(const struct node *n, uint32_t replica, uint64_t seq)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !l->digest.heard_whole) continue;
+    FOR_EACH_PEER (n, l) {
+        if (!l->digest.heard_whole) continue;
         if (l->options & OPTION_LEAVING || l->answered_us < n->orders->leave_us) continue;
         struct claim claim = digest_claim(&l->digest, replica);
         if (has_its_own(n, l, replica)) return true;
@@ -271,19 +268,16 @@ void orders_finish_stop(struct node *n)
     if (!n->stopping || n->stopped) return;
     bool durable = commits_settled(&n->commits) == n->commits.appended && !keyspace_is_dirty(n->keyspace);
     bool sent = true;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->stage == LINK_TALKING && (l->cursor < n->own_seq || l->outstanding > 0)) sent = false;
-    }
+    FOR_EACH_PEER (n, l) sent &= l->cursor >= n->own_seq && l->outstanding == 0;
     if (!durable || (!sent && n->now_ms < n->orders->stop_by_ms)) return;
     n->stopped = true;
     n->wake.acks = true;
     acks_judge(n);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (link_is_tunnel(n->links[i])) say_goodbye(n, n->links[i]);
+    FOR_EACH_LINK (n, l) {
+        if (link_is_tunnel(l)) say_goodbye(n, l);
     }
     tunnels_flush(n); /* while their carriers are open */
-    for (uint32_t i = 0; i < n->links_count; i++) say_goodbye(n, n->links[i]);
+    FOR_EACH_LINK (n, l) say_goodbye(n, l);
     orders_end(n);
     node_act(n, ACTION_STOPPED);
 }

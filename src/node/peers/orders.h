@@ -3,14 +3,10 @@
 #ifndef QUIPU_NODE_ORDERS_H
 #define QUIPU_NODE_ORDERS_H
 
-#include "node/event.h"
-#include "node/order.h"
-
-#include <stdint.h>
+#include "node/part.h"
 
 #define LEAVE_WITHIN_MS 10000u
 
-struct node;
 void orders_take(struct node *n, const struct event *event);
 void orders_judge(struct node *n);
 bool orders_are_pending(const struct node *n);

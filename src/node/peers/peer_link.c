@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/peer_link.h"
 
-#include "base/alloc.h"
 #include "node/context.h"
 #include "node/peers/merge_guard.h"
 
@@ -10,7 +9,7 @@ struct link_table {
     uint64_t dials; /* so far; outgoing links have the odd IDs */
 };
 
-struct peer_link *link_find(struct node *n, link_id id)
+struct peer_link *link_find(const struct node *n, link_id id)
 {
     for (uint32_t i = 0; i < n->links_count; i++) {
         if (n->links[i]->id == id) return n->links[i];
@@ -28,8 +27,8 @@ uint32_t link_replica(const struct node *n, struct peer_link *l)
 
 struct peer_link *link_of_owner(const struct node *n, uint32_t replica)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING && link_replica(n, n->links[i]) == replica) return n->links[i];
+    FOR_EACH_PEER (n, l) {
+        if (link_replica(n, l) == replica) return l;
     }
     return NULL;
 }
@@ -58,7 +57,8 @@ struct peer_link *link_new(struct node *n, link_id id, const char *remote)
     l->member = MEMBER_NOBODY;
     l->opened_ms = l->heard_ms = n->now_ms;
     text_copy(l->remote, sizeof l->remote, remote);
-    n->links[n->links_count++] = l;
+    l->index = n->links_count++;
+    n->links[l->index] = l;
     return l;
 }
 
@@ -76,11 +76,9 @@ static void link_free(struct peer_link *l)
 
 void link_remove(struct node *n, struct peer_link *l)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i] != l) continue;
-        n->links[i] = n->links[--n->links_count];
-        break;
-    }
+    struct peer_link *last = n->links[--n->links_count];
+    last->index = l->index;
+    n->links[l->index] = last;
     link_free(l);
 }
 

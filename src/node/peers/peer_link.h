@@ -4,7 +4,6 @@
 #define QUIPU_NODE_PEER_LINK_H
 
 #include "cluster/digest.h"
-#include "cluster/link.h"
 #include "node/gc/gc.h"
 #include "node/gc/outage.h"
 #include "node/gc/reconcile.h"
@@ -18,9 +17,6 @@
 #include "node/replication/lanes.h"
 #include "node/replication/replica_sync.h"
 #include "node/scripts/sharing.h"
-
-#include <stdbool.h>
-#include <stdint.h>
 
 #define LINK_WINDOW_BYTES (32u << 10)       /* bulk waits while more than this has not left the process */
 #define LINK_ANSWERS_BYTES_MAX (256u << 10) /* with more than this unread a peer's questions are not answered */
@@ -40,7 +36,7 @@ struct peer_link {
     link_id id;
     enum link_stage stage;
     bool dialled, to_copy, was_refused;
-    uint32_t member;
+    uint32_t index, member;         /* in n->links and n->members */
     uint32_t replica;               /* the member's, as it was found last: see link_replica */
     char remote[ADDRESS_BYTES_MAX]; /* dialled address, or where it came from */
     char why[LINK_ERROR_BYTES];     /* why this side closed it */
@@ -101,10 +97,7 @@ static inline bool link_is_tunnel(const struct peer_link *l)
     return l->tunnel.carrier != 0;
 }
 
-struct node;
-struct contact;
-
-struct peer_link *link_find(struct node *n, link_id id);
+struct peer_link *link_find(const struct node *n, link_id id);
 uint32_t link_replica(const struct node *n, struct peer_link *l); /* the peer's own; REPLICA_NONE: it never wrote */
 struct peer_link *link_of_owner(const struct node *n, uint32_t replica); /* NULL: it is not linked */
 const char *link_name(const struct node *n, const struct peer_link *l);

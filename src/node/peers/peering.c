@@ -56,7 +56,7 @@ static void link_up(struct node *n, link_id id, const char *address)
     }
     REQUIRE(id % 2 == 0);
     uint32_t opening = 0;
-    for (uint32_t i = 0; i < n->links_count; i++) opening += n->links[i]->stage == LINK_OPENING;
+    FOR_EACH_LINK (n, other) opening += other->stage == LINK_OPENING;
     l = link_new(n, id, address);
     if (!l) return;
     l->stage = LINK_OPENING;
@@ -90,13 +90,9 @@ static void refuse(struct node *n, struct peer_link *l, const struct hello *hell
 enum objection { OBJECTION_LIST(X) };
 #undef X
 
-static const char *objection_text(enum objection objection)
-{
 #define X(name, text) [OBJECTION_##name] = text,
-    static const char *const texts[] = { OBJECTION_LIST(X) };
+static const char *const objection_texts[] = { OBJECTION_LIST(X) };
 #undef X
-    return texts[objection];
-}
 
 static enum objection hello_objection(const struct node *n, const struct hello *hello)
 {
@@ -114,7 +110,7 @@ static enum objection hello_objection(const struct node *n, const struct hello *
 /* The other process must see the same, and both show their trails; that is all there is to say. */
 static void meet_copy(struct node *n, struct peer_link *l)
 {
-    node_notice(n, NOTICE_CLONE, l->remote, 0, objection_text(OBJECTION_COPY));
+    node_notice(n, NOTICE_CLONE, l->remote, 0, objection_texts[OBJECTION_COPY]);
     if (!l->dialled) send_hello(n, l);
     l->to_copy = true;
     fork_copy_met(n, l);
@@ -132,15 +128,15 @@ static bool objected(struct node *n, struct peer_link *l, const struct hello *he
         if (contact) contact->reached_self = true;
         if (!l->dialled) send_hello(n, l); /* so that the dialling end finds out too */
         l->peering.to_self = true;
-        link_close(n, l, objection_text(objection));
+        link_close(n, l, objection_texts[objection]);
         return true;
     }
     if (objection == OBJECTION_COPY) {
         meet_copy(n, l);
         return true;
     }
-    if (objection == OBJECTION_NAME) node_notice(n, NOTICE_CLONE, l->remote, 0, objection_text(objection));
-    refuse(n, l, hello, objection_text(objection));
+    if (objection == OBJECTION_NAME) node_notice(n, NOTICE_CLONE, l->remote, 0, objection_texts[objection]);
+    refuse(n, l, hello, objection_texts[objection]);
     return true;
 }
 
@@ -172,8 +168,7 @@ static void adopt(struct node *n, struct peer_link *l)
     }
     readiness_link_up(n, l);
     link_monitor_linked(n, l);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *other = n->links[i];
+    FOR_EACH_LINK (n, other) {
         if (other == old || (other->member == l->member && !is_same_incarnation(other, l)))
             link_close(n, other, "replaced by a newer link");
     }
@@ -240,7 +235,7 @@ static void frame_before_talk(struct node *n, struct peer_link *l, const struct 
     struct hello hello;
     if (l->to_copy) { /* with anything but a trail it has moved to another id meanwhile */
         if (frame->kind == FRAME_TRAIL) fork_trail(n, l, frame->body);
-        link_close(n, l, objection_text(OBJECTION_COPY));
+        link_close(n, l, objection_texts[OBJECTION_COPY]);
         return;
     }
     if (frame->kind == FRAME_REFUSE)

@@ -3,7 +3,7 @@
 #ifndef QUIPU_NODE_PEERING_H
 #define QUIPU_NODE_PEERING_H
 
-#include "node/event.h"
+#include "node/part.h"
 
 #define HANDSHAKES_MAX 128u
 #define HANDSHAKE_BYTES_MAX 4096u /* of a frame from somebody who has not said who it is */
@@ -19,8 +19,6 @@ static inline void peering_link_release(struct peering_link *link)
 {
     buffer_release(&link->input);
 }
-
-struct node;
 
 /* Takes the EVENT_LINK_* events. */
 void peering_take(struct node *n, const struct event *event);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/peers/query.h"
 
-#include "base/alloc.h"
 #include "node/context.h"
 
 struct query {
@@ -43,9 +42,8 @@ static void release(struct node *n)
 
 static void ask_peers(struct node *n, struct query *q, struct bytes question)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !l->is_greeted || !node_may_answer(l)) continue;
+    FOR_EACH_PEER (n, l) {
+        if (!l->is_greeted || !node_may_answer(l)) continue;
         struct buffer body = { 0 };
         buffer_u8(&body, QUERY_QUESTION);
         buffer_u64(&body, q->id);

@@ -8,16 +8,13 @@
 #ifndef QUIPU_NODE_PEERS_QUERY_H
 #define QUIPU_NODE_PEERS_QUERY_H
 
-#include "node/event.h"
+#include "node/part.h"
 
 #define QUERY_TIMEOUT_MS 1000u
 #define QUERIES_MAX 64u /* open at once; a further one ends without answers */
 
 /* The first byte of a FRAME_QUERY. */
 enum query_message { QUERY_QUESTION, QUERY_ANSWER, QUERY_DECLINED };
-
-struct node;
-struct peer_link;
 
 void query_order(struct node *n, const struct event *event);
 void query_receive(struct node *n, struct peer_link *l, struct bytes body);

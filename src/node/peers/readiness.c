@@ -94,8 +94,7 @@ static void review_members(struct node *n)
     struct readiness *r = n->readiness;
     r->has_changed |= quorum_find_successors(&n->members);
     uint32_t reachable = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         reachable += member_is_reachable(m);
         review_settings(n, m);
     }
@@ -111,12 +110,10 @@ static void review_members(struct node *n)
 static uint32_t next_rank(struct node *n)
 {
     uint32_t highest = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) { /* it counts toward the majority, so it has to be asked */
-        if (member_is_connected(&n->members.members[i]) && !region_link(n, &n->members.members[i])) return 0;
+    FOR_EACH_MEMBER (n, m) { /* it counts toward the majority, so it has to be asked */
+        if (member_is_connected(m) && !region_link(n, m)) return 0;
     }
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+    FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
         if (!l->digest.heard_whole || m->status_link != l->id) return 0;
         if (l->answered_us < n->readiness->resumed_us) return 0; /* its claims may predate the stall */
@@ -130,8 +127,7 @@ static void choose_primary(struct node *n)
     struct readiness *r = n->readiness;
     const struct member_status *best = &n->status;
     const char *name = n->name;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         if (!readiness_has_report(m) || !routing_outranks(&m->status, m->name, best, name)) continue;
         best = &m->status;
         name = m->name;
@@ -145,8 +141,7 @@ static void choose_primary(struct node *n)
 
 static void send_status(struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         if (n->readiness->has_changed) l->readiness.has_status = false;
         if (l->readiness.has_status || l->stage != LINK_TALKING || !node_may_answer(l)) continue;
         struct buffer body = { 0 }, replacements = { 0 };
@@ -179,7 +174,7 @@ static void judge_readiness(struct node *n)
 {
     bool alone = membership_is_alone(&n->members);
     bool met = false;
-    for (uint32_t i = 0; i < n->links_count; i++) met |= n->links[i]->digest.heard_whole;
+    FOR_EACH_LINK (n, l) met |= l->digest.heard_whole;
     if (!n->readiness->caught_up && n->commits.synced >= 1 && met && !chase_is_behind(n) && !resync_is_pending(n)) {
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");

@@ -12,14 +12,12 @@
 #define QUIPU_NODE_READINESS_H
 
 #include "cluster/membership.h"
+#include "node/part.h"
 #include "node/view.h"
 
 struct readiness_link {
     bool has_status; /* the peer was sent this node's current status */
 };
-
-struct node;
-struct peer_link;
 
 /* As of the last step; see cluster/quorum.h and cluster/membership.h. */
 bool readiness_has_majority(const struct node *n);

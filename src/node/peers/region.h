@@ -6,11 +6,9 @@
 #define QUIPU_NODE_REGION_H
 
 #include "cluster/membership.h"
+#include "node/part.h"
 
 #define REGION_RTT_US_MAX 20000u
-
-struct node;
-struct peer_link;
 
 static inline bool region_includes(const struct member *m)
 {

@@ -10,13 +10,10 @@
 #ifndef QUIPU_NODE_RELAY_H
 #define QUIPU_NODE_RELAY_H
 
-#include "cluster/link.h"
 #include "cluster/relay_message.h"
+#include "node/part.h"
 
 #define RELAY_QUEUE_BYTES_MAX (8u << 20) /* above the largest frame, and below LINK_UNREAD_BYTES_MAX */
-
-struct node;
-struct peer_link;
 
 /* Has peering_step called by then. */
 void relay_wake_by(struct node *n, uint64_t at_ms);

@@ -9,9 +9,7 @@ static void ask_peers(struct node *n, struct member *m)
 {
     m->removal.asked_ms = n->now_ms;
     m->removal.asked_us = n->now_us;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING) node_send(n, n->links[i], frame_new(FRAME_ASK, bytes_of_text(m->name)));
-    }
+    FOR_EACH_PEER (n, l) node_send(n, l, frame_new(FRAME_ASK, bytes_of_text(m->name)));
 }
 
 /* Links are ordered, so a peer that has answered a later heartbeat has answered the question. A "yes" would have reset
@@ -21,9 +19,7 @@ static void count_answers(struct node *n, uint32_t member)
     struct member *m = &n->members.members[member];
     uint32_t answers = 0;
     bool has_asked_all = true;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+    FOR_EACH_PEER (n, l) {
         if (l->answered_us <= m->removal.asked_us) return;
         has_asked_all &= l->talking_ms < m->removal.asked_ms;
         answers++;

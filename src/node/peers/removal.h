@@ -8,7 +8,7 @@
 #ifndef QUIPU_NODE_REMOVAL_H
 #define QUIPU_NODE_REMOVAL_H
 
-struct node;
+#include "node/part.h"
 
 /* Call on every tick. */
 void removal_step(struct node *n);

@@ -16,8 +16,7 @@ struct roster {
 /* The member's links, and dials that nobody wants any more: the contact behind them has gone. */
 static void close_links(struct node *n, const struct member *m)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         bool opening = l->dialled && !link_is_tunnel(l) && (l->stage == LINK_DIALLING || l->stage == LINK_OPENING);
         bool unwanted = opening && !membership_contact_of(&n->members, l->id);
         const uint32_t peer = link_is_tunnel(l) ? l->tunnel.peer : l->member;
@@ -120,7 +119,7 @@ bool roster_tell_changes(struct node *n, bool timed)
 {
     if (!timed && n->members.told_as == n->roster->told_as) return false;
     n->roster->told_as = n->members.told_as;
-    for (uint32_t i = 0; i < n->links_count; i++) tell_changes(n, n->links[i]);
+    FOR_EACH_LINK (n, l) tell_changes(n, l);
     return true;
 }
 
@@ -259,7 +258,7 @@ static void tend_link(struct node *n, struct peer_link *l)
 void roster_forgive(struct node *n, uint64_t now_ms)
 {
     membership_forgive(&n->members, now_ms);
-    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->heard_ms = now_ms;
+    FOR_EACH_LINK (n, l) l->heard_ms = now_ms;
 }
 
 /* Not at the first failure: the nodes of a cluster rarely start at the same moment. */
@@ -277,10 +276,10 @@ static void report_unreached(struct node *n)
 void roster_tick(struct node *n)
 {
     const uint64_t own = replicas_known(n->replicas, n->own)->durable;
-    for (uint32_t i = 0; i < n->members.members_count; i++) member_track_lag(&n->members.members[i], own, n->now_ms);
+    FOR_EACH_MEMBER (n, m) member_track_lag(m, own, n->now_ms);
     report_unreached(n);
     if (!node_takes_bytes(n)) roster_forgive(n, n->now_ms); /* heartbeats may lie unread in the sockets */
-    for (uint32_t i = 0; i < n->links_count; i++) tend_link(n, n->links[i]);
+    FOR_EACH_LINK (n, l) tend_link(n, l);
     for (uint32_t i = 0; i < n->members.members_count; i++) judge(n, i);
     struct contact *due;
     while (!n->stopping && !n->failed && (due = membership_due(&n->members, n->now_ms)) != NULL) link_dial(n, due);

@@ -9,7 +9,6 @@
 #define ASKED_MAX 3u
 #define MEMBERS_PACE_MS 100u /* a link gets at most one list of changed members in this time */
 
-struct node;
 void roster_tick(struct node *n);
 void roster_tell_members(struct node *n, struct peer_link *l); /* all of them */
 /* Sends changes of the member list to all peers. False if this step had no reason to look. */

@@ -32,8 +32,7 @@ struct skew {
 static uint32_t telling(const struct node *n)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < n->links_count; i++)
-        count += n->links[i]->stage == LINK_TALKING && n->links[i]->tells_wall;
+    FOR_EACH_PEER (n, l) count += l->tells_wall;
     return count;
 }
 
@@ -41,9 +40,8 @@ static uint32_t telling(const struct node *n)
 static bool most_are(const struct node *n, int64_t sign, int64_t ms)
 {
     uint32_t tell = 0, are = 0;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !l->tells_wall) continue;
+    FOR_EACH_PEER (n, l) {
+        if (!l->tells_wall) continue;
         int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->wall_ms;
         tell++;
         are += sign * ahead_ms >= ms;
@@ -73,7 +71,7 @@ static void jumped(struct node *n, uint64_t now_ms)
     n->wake.tick_ms = 0; /* it is judged in this step */
     skew->jumped_ms = now_ms;
     skew->has_agreed = false;
-    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->tells_wall = false; /* until it tells anew */
+    FOR_EACH_LINK (n, l) l->tells_wall = false; /* until it tells anew */
     if (skew->until_ms > 0) return;
     skew->right_ms = (int64_t)n->clock_ms - (int64_t)n->now_ms;
     skew->until_ms = now_ms + heartbeats * n->config.heartbeat_ms;
@@ -112,8 +110,7 @@ void skew_tell(struct node *n, uint64_t now_ms, uint64_t wall_ms)
 static bool is_to_hear_time(struct node *n)
 {
     bool is_about_to = false;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         const struct contact *contact = l->dialled ? membership_contact_of(&n->members, l->id) : NULL;
         is_about_to |= l->stage == LINK_TALKING || (contact && contact->backoff.failures == 0);
     }

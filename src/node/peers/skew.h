@@ -4,8 +4,7 @@
 #ifndef QUIPU_NODE_SKEW_H
 #define QUIPU_NODE_SKEW_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "node/part.h"
 
 #define SKEW_MS_MAX 60000
 
@@ -14,9 +13,6 @@ struct clock_status {
     bool is_corrected;  /* keys expire by the peers' time instead */
     uint64_t jumped_ms; /* the last clock jump or pause; 0: none */
 };
-
-struct node;
-struct peer_link;
 
 /* At the beginning of a step, with n->now_ms and n->wall_ms still those of the last one. */
 void skew_tell(struct node *n, uint64_t now_ms, uint64_t wall_ms);

@@ -20,8 +20,7 @@ static void send_message(struct node *n, struct peer_link *carrier, const struct
 
 static struct peer_link *tunnel_new(struct node *n, const struct peer_link *carrier, uint32_t member, bool is_outgoing)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) { /* rule (3) */
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) { /* rule (3) */
         if (link_is_tunnel(l) && l->tunnel.peer == member && l->dialled == is_outgoing && l->stage != LINK_TALKING)
             link_close(n, l, "replaced by a newer link");
     }
@@ -49,9 +48,9 @@ void tunnel_open(struct node *n, struct peer_link *carrier, uint32_t member, con
 
 static struct peer_link *tunnel_find(const struct node *n, link_id carrier, uint32_t member, uint64_t id)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct tunnel *t = &n->links[i]->tunnel;
-        if (t->carrier == carrier && t->peer == member && t->id == id && !t->end) return n->links[i];
+    FOR_EACH_LINK (n, l) {
+        const struct tunnel *t = &l->tunnel;
+        if (t->carrier == carrier && t->peer == member && t->id == id && !t->end) return l;
     }
     return NULL;
 }

@@ -10,8 +10,8 @@
 #ifndef QUIPU_NODE_TUNNEL_H
 #define QUIPU_NODE_TUNNEL_H
 
-#include "cluster/link.h"
 #include "cluster/relay_message.h"
+#include "node/part.h"
 
 #define TUNNEL_WINDOW_BYTES (128u << 10)
 
@@ -26,9 +26,6 @@ struct tunnel {
     const char *cause;           /* why this node opened it */
     const char *end;             /* why it has ended; NULL: it has not */
 };
-
-struct node;
-struct peer_link;
 
 /* The new link is LINK_DIALLING until peering_step starts its handshake. cause must be a literal. */
 void tunnel_open(struct node *n, struct peer_link *carrier, uint32_t member, const char *cause);

@@ -6,7 +6,6 @@
  * heard of lately may be gone. */
 #include "node/replication/acks.h"
 
-#include "base/alloc.h"
 #include "node/context.h"
 #include "node/peers/heartbeat.h"
 
@@ -170,9 +169,8 @@ static void poll_for_originals(struct node *n)
 static uint32_t peers_with(const struct node *n, const struct ack_marks *marks)
 {
     uint32_t peers = 0;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || l->cursor == UINT64_MAX || !has_originals(n, l, marks->originals)) continue;
+    FOR_EACH_PEER (n, l) {
+        if (l->cursor == UINT64_MAX || !has_originals(n, l, marks->originals)) continue;
         peers += has_on_disk(n, l, marks->last) && has_on_disk(n, l, marks->first) && has_on_disk(n, l, marks->shown);
     }
     return peers;

@@ -3,10 +3,7 @@
 #ifndef QUIPU_NODE_ACKS_H
 #define QUIPU_NODE_ACKS_H
 
-#include "node/ack.h"
-#include "node/event.h"
-
-#include <stdint.h>
+#include "node/part.h"
 
 #define ACK_MARKS 1024u
 
@@ -17,10 +14,8 @@ struct acks_link {
     uint32_t wholes_count;
 };
 
-struct node;
 void acks_take(struct node *n, const struct event *event);
-void acks_cancel(struct node *n, uint64_t ticket); /* it is answered at once, if it still waits */
-struct peer_link;
+void acks_cancel(struct node *n, uint64_t ticket);        /* it is answered at once, if it still waits */
 void acks_sent_all(struct node *n, struct peer_link *l);  /* ... that there is */
 void acks_confirmed(struct node *n, struct peer_link *l); /* the peer says how much it has on disk */
 void acks_synced(struct node *n, uint64_t commit, uint64_t seq);

@@ -4,9 +4,8 @@
 #ifndef QUIPU_NODE_APPLY_H
 #define QUIPU_NODE_APPLY_H
 
+#include "node/part.h"
 #include "node/staging.h"
-
-struct node;
 
 /* The block is in the journal's file: its entries become visible and its claim holds. */
 MUST_USE enum err apply_block(struct node *n, struct incoming *item);

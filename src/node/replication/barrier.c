@@ -128,11 +128,6 @@ void barrier_receive(struct node *n, struct peer_link *l, struct bytes body)
 
 /* Asking peers */
 
-static bool can_ask(const struct peer_link *l)
-{
-    return l->stage == LINK_TALKING;
-}
-
 static void ask(struct node *n, struct peer_link *l, enum barrier_kind kind, uint64_t round)
 {
     struct barrier_outgoing *out = &l->barrier.out[kind];
@@ -180,7 +175,6 @@ static bool step_link(struct node *n, struct peer_link *l)
     struct barrier *b = n->barrier;
     struct barrier_link *link = &l->barrier;
     struct barrier_outgoing *read = &link->out[BARRIER_READ], *poll = &link->out[BARRIER_POLL];
-    if (!can_ask(l)) return false;
     (void)barrier_count_reply(n, l, BARRIER_POLL);
     if (poll->answered < b->polls) ask(n, l, BARRIER_POLL, b->polls);
     if (!region_includes(&n->members.members[l->member])) return false;
@@ -207,7 +201,7 @@ static bool step_links(struct node *n)
 {
     bool waits = false;
     n->wake.barrier = false;
-    for (uint32_t i = 0; i < n->links_count; i++) waits |= step_link(n, n->links[i]);
+    FOR_EACH_PEER (n, l) waits |= step_link(n, l);
     for (uint32_t i = 0; !waits && n->now_ms < n->barrier->deadline_ms && i < n->members.members_count; i++) {
         const struct member *m = &n->members.members[i];
         waits = m->health.reconnect_by_ms > 0 && member_is_connected(m) && region_includes(m);
@@ -223,10 +217,9 @@ static bool is_asked(const struct member *m, enum barrier_kind kind)
 static bool all_members_answered(const struct node *n, enum barrier_kind kind, uint64_t round)
 {
     uint32_t members = 0, answers = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) members += is_asked(&n->members.members[i], kind);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !is_asked(&n->members.members[l->member], kind)) continue;
+    FOR_EACH_MEMBER (n, m) members += is_asked(m, kind);
+    FOR_EACH_PEER (n, l) {
+        if (!is_asked(&n->members.members[l->member], kind)) continue;
         answers += l->barrier.out[kind].answered >= round;
     }
     return membership_has_members(&n->members) ? answers == members : membership_is_alone(&n->members);
@@ -242,8 +235,8 @@ bool barrier_has_more(const struct node *n, const struct peer_link *l, uint32_t 
 static bool lacks_entries(const struct node *n, uint32_t replica)
 {
     if (n->syncs[replica].claimed <= replicas_known(n->replicas, replica)->known) return false;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (barrier_has_more(n, n->links[i], replica)) return true;
+    FOR_EACH_LINK (n, l) {
+        if (barrier_has_more(n, l, replica)) return true;
     }
     return false;
 }
@@ -307,9 +300,7 @@ bool barrier_has_lock_request(const struct node *n)
 struct barrier_poll barrier_poll_start(struct node *n)
 {
     n->barrier->polls++;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (can_ask(n->links[i])) ask(n, n->links[i], BARRIER_POLL, n->barrier->polls);
-    }
+    FOR_EACH_PEER (n, l) ask(n, l, BARRIER_POLL, n->barrier->polls);
     return (struct barrier_poll){ n->barrier->polls, n->members.told_as };
 }
 

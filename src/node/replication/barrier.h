@@ -19,8 +19,8 @@
 #ifndef QUIPU_NODE_BARRIER_H
 #define QUIPU_NODE_BARRIER_H
 
-#include "base/bytes.h"
 #include "node/barrier_rounds.h"
+#include "node/part.h"
 
 enum barrier_kind { BARRIER_READ, BARRIER_POLL, BARRIER_LOCK, BARRIER_KINDS };
 enum barrier_message { BARRIER_REQUEST, BARRIER_REPLY, BARRIER_BUSY };
@@ -60,9 +60,6 @@ struct barrier_link {
     struct barrier_incoming in[BARRIER_KINDS];
     bool is_lagging;
 };
-
-struct node;
-struct peer_link;
 
 void barrier_receive(struct node *n, struct peer_link *l, struct bytes body);
 /* is_suspended: rule (6). */

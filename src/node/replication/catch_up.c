@@ -32,8 +32,8 @@ void catch_up_begin(struct node *n)
 void catch_up_start(struct node *n)
 {
     if (!membership_has_members(&n->members)) return;
-    for (uint32_t i = 0; i < n->members.members_count; i++) /* the first dial is under way */
-        n->members.members[i].coordination.redial_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
+    /* The first dial is under way. */
+    FOR_EACH_MEMBER (n, m) m->coordination.redial_ms = n->now_ms + n->config.barrier_timeout_ms / 2;
     catch_up_begin(n);
 }
 
@@ -60,8 +60,8 @@ bool catch_up_has_backlog(struct node *n, struct peer_link *l)
 
 static struct peer_link *find_relay(const struct node *n, uint32_t replica, const struct peer_link *owner)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i] != owner && barrier_has_more(n, n->links[i], replica)) return n->links[i];
+    FOR_EACH_LINK (n, l) {
+        if (l != owner && barrier_has_more(n, l, replica)) return l;
     }
     return NULL;
 }
@@ -126,7 +126,7 @@ static void advance(struct node *n)
 {
     struct catch_up *c = n->catch_up;
     bool waits = false;
-    for (uint32_t i = 0; i < n->members.members_count; i++) waits |= awaits_member(n, &n->members.members[i]);
+    FOR_EACH_MEMBER (n, m) waits |= awaits_member(n, m);
     if (!waits && c->state == CATCH_UP_BLOCKING) waits = catch_up_awaits_relay(n, limit_ms_of(n));
     n->wake.barrier |= waits; /* so that a new link is polled at once */
     if (!waits) {

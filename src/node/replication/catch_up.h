@@ -13,6 +13,7 @@
 #define QUIPU_NODE_CATCH_UP_H
 
 #include "node/admission.h"
+#include "node/part.h"
 
 #define CATCH_UP_TIMEOUTS 8u
 
@@ -26,9 +27,6 @@ enum catch_up_state {
 struct relay_wait {
     uint64_t to, since_ms;
 };
-
-struct node;
-struct peer_link;
 
 /* Starts it, or starts it again. */
 void catch_up_begin(struct node *n);

@@ -112,8 +112,8 @@ static void mend_end(struct node *n, struct replica_sync *sync)
  * Who is away may be the only one to know of that. */
 static void claim_unclaimed(struct node *n, uint32_t replica)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING && !n->links[i]->digest.heard_whole) return;
+    FOR_EACH_PEER (n, l) {
+        if (!l->digest.heard_whole) return;
     }
     if (n->now_ms - n->started_ms < AWAITED_MS && membership_is_somebody_away(&n->members)) return;
     if (++n->syncs[replica].chase.spent_rounds >= STALLED_ROUNDS) salvage_claim(n, replica);
@@ -158,16 +158,16 @@ void chase_step(struct node *n)
     if (n->now_ms < n->wake.gossip_ms) return;
     chase_plan_round(n);
     uint32_t talking = 0, chosen = 0;
-    for (uint32_t i = 0; i < n->links_count; i++) talking += n->links[i]->stage == LINK_TALKING;
+    FOR_EACH_PEER (n, l) talking++;
     finalize_round(n);
     checkpoint_round(n);
     if (talking == 0) return;
     chosen = n->chase->turn++ % talking; /* by chance some would hear nothing for a minute */
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage != LINK_TALKING || chosen-- != 0) continue;
-        bool single = n->links[i]->digest.told_whole && FORCE(DIGEST_SINGLE);
-        sync_send_digest(n, n->links[i], single ? n->own : REPLICA_NONE);
-        checkpoint_send(n, n->links[i], REPLICA_NONE);
+    FOR_EACH_PEER (n, l) {
+        if (chosen-- != 0) continue;
+        bool single = l->digest.told_whole && FORCE(DIGEST_SINGLE);
+        sync_send_digest(n, l, single ? n->own : REPLICA_NONE);
+        checkpoint_send(n, l, REPLICA_NONE);
         break;
     }
     if (n->journal_full) return;

@@ -3,6 +3,7 @@
 #ifndef QUIPU_NODE_CHASE_H
 #define QUIPU_NODE_CHASE_H
 
+#include "node/part.h"
 #include "node/staging.h"
 
 struct chase_replica {
@@ -14,8 +15,6 @@ struct chase_replica {
     uint64_t mend_ms, seen_print;
     bool compared; /* with all that peers claim, and nothing has changed since */
 };
-
-struct peer_link;
 
 void chase_plan_round(struct node *n);
 /* Runs a round of gossip if one is due. */

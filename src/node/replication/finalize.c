@@ -41,8 +41,7 @@ static void finalize_own(struct node *n, uint64_t vote)
 {
     const bool is_running = vote > n->boot_start;
     bool have_all_voted = true;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         const bool is_skipped = m->absence.is_verified && (m->absence.is_excused || !is_running);
         if (!member_counts(m) || is_skipped) continue;
         if (!m->checked) return;
@@ -88,8 +87,8 @@ static bool may_have_missed_finalization(const struct node *n)
     const bool has_rejoined = n->epoch > 0;
     if (!has_rejoined || !n->ready || !keyspace_ignores_baselines(n->keyspace)) return false;
     if (history_is_changing(n)) return false; /* the baselines will be read again */
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        if (member_counts(&n->members.members[i]) && n->members.members[i].link == 0) return true;
+    FOR_EACH_MEMBER (n, m) {
+        if (member_counts(m) && m->link == 0) return true;
     }
     return false;
 }
@@ -111,10 +110,8 @@ static bool needs_new_id(const struct node *n)
 static bool is_membership_stable(const struct node *n)
 {
     uint32_t members = 0, stable = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) members += member_counts(&n->members.members[i]);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+    FOR_EACH_MEMBER (n, m) members += member_counts(m);
+    FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
         stable += member_counts(m) && m->link == l->id && m->checked && n->now_ms - l->talking_ms >= meeting_ms(n);
     }
@@ -130,9 +127,8 @@ static void finalize_ownerless(struct node *n, uint32_t replica)
     if (!trail_is_loose(trail, 0, end) || known->durable < known_reach(known) || link_of_owner(n, replica)) return;
     const uint64_t vote = vote_through(trail, end);
     bool have_all_voted = trail->pledged_kept >= vote;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage != LINK_TALKING) continue;
-        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
+    FOR_EACH_PEER (n, l) {
+        const struct claim claim = digest_claim(&l->digest, replica);
         if (claim.gone || claim.known != end || claim.nonce != known->nonce) return;
         have_all_voted &= claim.pledged >= vote;
     }

@@ -2,19 +2,17 @@
 /* finalize: the vote that makes provisional incarnations final, so that their before-images can be freed.
  *
  * The owner runs the vote for its own replica. For a replica without an owner (its node took a new id, left or was
- * forgotten) every member does. Votes only rise, so concurrent rounds agree. fork.c records and answers the votes.
+ * forgotten) every member does. Votes only rise, so concurrent rounds agree. history.c records and answers the votes.
  *
  * With a grace period (gc/outage.h), the owner does not wait for absent members that are verified, and a node
  * without members votes alone. docs/internals/OUTAGES.md gives the reasons and what this gives up. */
 #ifndef QUIPU_NODE_FINALIZE_H
 #define QUIPU_NODE_FINALIZE_H
 
-#include <stdbool.h>
+#include "node/part.h"
 
 /* An incarnation that has written this many entries holds enough memory to be finalized early. */
 #define FINALIZE_BUSY_ENTRIES 4096u
-
-struct node;
 
 /* Whether a replica that no connected peer owns can be taken to have no owner. */
 bool finalize_knows_all_owners(const struct node *n);

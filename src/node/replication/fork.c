@@ -20,7 +20,6 @@
  *  (6) A split is a record of its own in the journal, at a place where nothing else is under way: no append, no
  *      snapshot. So a replay comes to the same. */
 #include "node/replication/fork.h"
-#include "base/alloc.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/replication/fresh.h"
@@ -364,10 +363,10 @@ static void own_moved(struct node *n)
     history_restart(n);
     staging_request(n, RECORD_IDENTITY);
     fresh_clear(n->fresh);
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        n->members.members[i].confirmed = 0;
-        n->members.members[i].checked = false;
-        n->members.members[i].pledged = 0;
+    FOR_EACH_MEMBER (n, m) {
+        m->confirmed = 0;
+        m->checked = false;
+        m->pledged = 0;
     }
 }
 
@@ -444,8 +443,7 @@ static void carry_out(struct node *n, uint32_t replica)
 /* Links begin anew, with whole digests: claims about a replica may fall by a split, and by nothing else. */
 static void close_links(struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         const bool has_said = l->stage == LINK_OPENING && l->dialled && !l->to_copy; /* its former id, in a HELLO */
         if (l->stage == LINK_TALKING || l->stage == LINK_STANDBY || has_said)
             link_close(n, l, "writes were reassigned to a new replica ID");

@@ -7,7 +7,6 @@
 #include "node/commit.h"
 #include "node/peers/peer_link.h"
 
-struct node;
 /* Whether what a peer claims, asks for or sends belongs to the history that is here. If not it is told. */
 bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_item *item, uint32_t replica);
 bool fork_want_fits(struct node *n, struct peer_link *l, const struct want *want, uint32_t replica);

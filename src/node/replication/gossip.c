@@ -150,8 +150,7 @@ static void forget_confirmed(struct node *n)
     struct recent *recent = &n->syncs[n->own].recent;
     uint64_t by_all = UINT64_MAX;
     if (recent->count <= RECENT_OWN_KEPT) return;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         if (member_counts(m) && m->confirmed < by_all) by_all = m->confirmed;
     }
     recent_trim(recent, by_all, RECENT_OWN_KEPT);

@@ -9,7 +9,6 @@
  * out again in one frame. */
 #define PEER_ENTRY_BYTES_MAX (FRAME_BODY_BYTES_MAX - (64u << 10))
 
-struct node;
 void gossip_digest(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_wants(struct node *n, struct peer_link *l, struct bytes body);
 void gossip_block(struct node *n, struct peer_link *l, struct bytes body);

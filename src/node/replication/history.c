@@ -111,9 +111,8 @@ void history_write_votes(struct node *n, uint64_t append, struct buffer *out)
  * else send n^3 digests. Whoever has no link with the owner hears of it in a round of gossip. */
 static void tell_pledge(struct node *n, uint32_t replica)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !l->digest.told_whole) continue;
+    FOR_EACH_PEER (n, l) {
+        if (!l->digest.told_whole) continue;
         if (replica == n->own) sync_send_digest(n, l, replica);
         if (replica == link_replica(n, l)) sync_confirm_soon(l);
     }

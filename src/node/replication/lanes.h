@@ -3,9 +3,8 @@
 #ifndef QUIPU_NODE_LANES_H
 #define QUIPU_NODE_LANES_H
 
-#include "base/alloc.h"
 #include "cluster/sweep.h"
-#include "node/event.h"
+#include "node/part.h"
 
 #define PACE_MS 8u /* under `sync` a busy link gets at most one burst of fresh blocks in this time */
 
@@ -33,9 +32,6 @@ static inline void lanes_link_release(struct lanes_link *link)
     mem_free(link->sweep_wants);
     *link = (struct lanes_link){ 0 };
 }
-
-struct node;
-struct peer_link;
 
 void lanes_pump(struct node *n, struct peer_link *l);
 void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from);

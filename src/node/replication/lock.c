@@ -59,7 +59,7 @@ static void detect_stall(struct node *n)
     if (!has_stalled) return;
     k->resumed_ms = n->now_ms;
     k->withdrawn_ms = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) restart_timeout(&n->members.members[i].coordination);
+    FOR_EACH_MEMBER (n, m) restart_timeout(&m->coordination);
 }
 
 static bool is_disk_stuck(struct node *n)
@@ -157,8 +157,7 @@ static const char *skip_cause(const struct node *n, const struct member *m, cons
 /* Logs the start of each episode in which commands run without a member. */
 static void log_skipped(struct node *n)
 {
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         struct coordination *c = &m->coordination;
         if (!region_includes(m) || !c->is_skipped || c->is_skip_logged) continue;
         c->is_skip_logged = true;
@@ -171,8 +170,7 @@ static void collect(struct node *n, struct lock_state *s)
 {
     s->valid_until_ms = n->now_ms + n->config.barrier_timeout_ms / 2; /* rule (6): silent members have no lease */
     s->is_partial = readiness_awaits_first_peer(n);
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         if (!region_includes(m)) continue;
         const bool is_needed = pursue(n, m, s);
         m->coordination.is_skipped = !is_needed;
@@ -211,11 +209,6 @@ static void log_bypass(struct node *n, const struct lock_state *s)
 
 /* --- Taking turns --- */
 
-static bool has_request(const struct peer_link *l)
-{
-    return l->stage == LINK_TALKING && l->barrier.lock.deferred > 0;
-}
-
 /* Whether this node's waiters come before the peer's request. */
 static bool precedes(const struct node *n, const struct peer_link *l)
 {
@@ -238,10 +231,10 @@ static bool admit(struct node *n, const struct lock_state *s)
 {
     struct region_lock *shared = &n->lock->shared;
     bool is_requested = false, is_next = n->lock->timestamp > 0;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (!has_request(n->links[i])) continue;
+    FOR_EACH_PEER (n, l) {
+        if (l->barrier.lock.deferred == 0) continue;
         is_requested = true;
-        is_next &= s->is_withdrawn || precedes(n, n->links[i]);
+        is_next &= s->is_withdrawn || precedes(n, l);
     }
     atomic_store(&shared->is_partial, s->is_partial);
     atomic_store(&shared->is_open, s->valid_until_ms > 0 && !is_requested);
@@ -274,9 +267,7 @@ void lock_step(struct node *n)
     k->is_active |= has_waiters || barrier_has_lock_request(n);
     if (!k->is_active) return;
     detect_stall(n);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING) take_messages(n, n->links[i]);
-    }
+    FOR_EACH_PEER (n, l) take_messages(n, l);
     if (!has_waiters) k->timestamp = 0;
     if (has_waiters && k->timestamp == 0) k->timestamp = ++k->clock;
     struct lock_state s = { .is_disk_stuck = is_disk_stuck(n) };
@@ -293,8 +284,8 @@ void lock_step(struct node *n)
     }
     k->is_timed = has_waiters || s.is_wanted || s.skips_member || k->withdrawn_ms > 0;
     if (!admit(n, &s)) return;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (has_request(n->links[i])) answer(n, n->links[i], &s);
+    FOR_EACH_PEER (n, l) {
+        if (l->barrier.lock.deferred > 0) answer(n, l, &s);
     }
 }
 

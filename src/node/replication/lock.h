@@ -21,8 +21,7 @@
 #define QUIPU_NODE_LOCK_H
 
 #include "node/admission.h"
-
-struct node;
+#include "node/part.h"
 
 /* Call after catch_up_step. */
 void lock_step(struct node *n);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/merge_queue.h"
 
-#include "base/alloc.h"
 #include "base/force.h"
 #include "node/commit.h"
 #include "node/context.h"
@@ -70,9 +69,8 @@ bool merge_queue_refuses(struct node *n)
 static void request_dropped(struct node *n)
 {
     n->merge_queue->has_dropped = false;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        const uint32_t replica = l->stage == LINK_TALKING ? link_replica(n, l) : REPLICA_NONE;
+    FOR_EACH_PEER (n, l) {
+        const uint32_t replica = link_replica(n, l);
         if (replica != REPLICA_NONE && replica != n->own) sync_request_missing(n, l, replica);
     }
 }

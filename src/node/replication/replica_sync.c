@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/replica_sync.h"
 
-#include "base/alloc.h"
 #include "base/force.h"
 #include "node/context.h"
 
@@ -110,9 +109,8 @@ void sync_confirm_soon(struct peer_link *l)
 
 void sync_confirm_durable(struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->confirm.is_due || l->stage != LINK_TALKING || !l->digest.told_whole) continue;
+    FOR_EACH_PEER (n, l) {
+        if (l->confirm.is_due || !l->digest.told_whole) continue;
         uint32_t replica = link_replica(n, l);
         if (replica == REPLICA_NONE) continue;
         const struct known *known = replicas_known(n->replicas, replica);

@@ -4,16 +4,12 @@
 #ifndef QUIPU_NODE_REPLICA_SYNC_H
 #define QUIPU_NODE_REPLICA_SYNC_H
 
-#include "cluster/link.h"
 #include "cluster/recent.h"
 #include "node/gc/checkpoint.h"
 #include "node/peers/initial_sync.h"
 #include "node/replication/catch_up.h"
 #include "node/replication/chase.h"
 #include "node/replication/history.h"
-
-#include <stdbool.h>
-#include <stdint.h>
 
 #define RECENT_OWN_MAX (1u << 20)
 #define RECENT_OWN_BASE (1u << 18) /* 4 MB, allowed however few the counters are: see limit_places in commit.c */
@@ -62,15 +58,12 @@ struct confirm_link {
     uint64_t wanted_to; /* the peer waits for a confirmation up to this seq */
 };
 
-struct node;
 /* As for a replica of which nothing is under way. */
 void sync_init(const struct node *n, uint32_t replica, struct replica_sync *sync);
 /* NULL: no memory, `failed` is set. */
 struct replica_sync *sync_of(struct node *n, uint32_t replica);
 
 void sync_release_all(struct node *n);
-
-struct peer_link;
 
 /* The established link whose peer claims most of the replica, if that is more than `above`; ties by chance. */
 struct peer_link *sync_best_source(struct node *n, uint32_t replica, uint64_t above);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/replication/salvage.h"
 
-#include "base/alloc.h"
 #include "keyspace/gc/discard.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
@@ -124,8 +123,7 @@ enum err salvage_block(struct node *n, uint8_t kind, struct incoming *item)
 /* (2), by what the journal says last: the owner may have left since. */
 static bool is_another_members(const struct node *n, uint32_t replica)
 {
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         if (member_counts(m) && id128_equal(&m->replica, replicas_id(n->replicas, replica)))
             return !was_own(n, replica);
     }

@@ -21,12 +21,8 @@
 #ifndef QUIPU_NODE_SALVAGE_H
 #define QUIPU_NODE_SALVAGE_H
 
+#include "node/part.h"
 #include "node/staging.h"
-
-#include <stdbool.h>
-#include <stdint.h>
-
-struct node;
 
 void salvage_hole(struct node *n, struct bytes where);
 bool salvage_is_damaged(const struct node *n); /* recovery has found a hole */

@@ -113,8 +113,8 @@ void sharing_order(struct node *n, const struct event *event)
     buffer_bytes(&n->sharing->waiters, bytes_of(&waiter, sizeof waiter));
     node_fail(n, buffer_end(&n->sharing->waiters));
     if (event->as.order.kind != ORDER_FLUSH_SCRIPTS) return;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (shares(n, n->links[i])) send_round(n, n->links[i], SCRIPTS_FLUSH, waiter.round);
+    FOR_EACH_LINK (n, l) {
+        if (shares(n, l)) send_round(n, l, SCRIPTS_FLUSH, waiter.round);
     }
 }
 
@@ -123,8 +123,7 @@ static bool has_ended(struct node *n, const struct waiter *waiter)
     const bool is_overdue = n->stopping || n->now_ms >= waiter->deadline_ms;
     const bool is_starting = n->now_ms - n->started_ms < STARTUP_MS;
     bool waits = is_starting && (!n->ready || membership_is_somebody_away(&n->members));
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         waits |= is_starting && l->stage == LINK_TALKING && !l->digest.heard_whole; /* its options are unknown */
         if (!shares(n, l) || l->scripts.is_late || l->scripts.replied >= waiter->round) continue;
         l->scripts.is_late = is_overdue;

@@ -8,7 +8,7 @@
 #ifndef QUIPU_NODE_SCRIPTS_SHARING_H
 #define QUIPU_NODE_SCRIPTS_SHARING_H
 
-#include "node/event.h"
+#include "node/part.h"
 
 /* The first byte of a FRAME_SCRIPTS. */
 enum script_message { SCRIPTS_SOURCE, SCRIPTS_REQUEST, SCRIPTS_REPLY, SCRIPTS_FLUSH };
@@ -19,9 +19,6 @@ struct script_link {
     uint64_t reply_due;          /* the peer's round; 0: none */
     bool is_late;
 };
-
-struct node;
-struct peer_link;
 
 bool sharing_is_enabled(const struct node *n);
 void sharing_order(struct node *n, const struct event *event);
