@@ -16,6 +16,8 @@ import sys
 from pathlib import Path
 from typing import Iterator, NamedTuple
 
+import node_state
+
 # --- The tree. A folder includes itself and what stands here; single headers are named in full.
 
 BASE = {"base"}
@@ -364,6 +366,13 @@ def check_circles(every: list[Source]) -> Iterator[Finding]:
             yield from walk(path, [path])
 
 
+def check_node_state(every: list[Source]) -> Iterator[Finding]:
+    node = {source.path: source for source in every if source.is_c and source.path.startswith("src/node/")}
+    files = {path: node_state.File(source.text, source.code) for path, source in node.items()}
+    for path, offset, text in node_state.problems_of(files):
+        yield Finding(path, node[path].line_of(offset), "node-state", text)
+
+
 def check_listed(every: list[Source]) -> Iterator[Finding]:
     """The build lists its sources by name, so a file can be forgotten."""
     listings = {Path(source.path).parent: source for source in every if source.path.endswith("/meson.build")}
@@ -495,6 +504,7 @@ def lint(root: Path) -> list[Finding]:
     every = list(sources(root))
     findings = [Finding(source.path, *row) for source in every for rule in RULES for row in rule(source)]
     findings += check_circles(every)
+    findings += check_node_state(every)
     findings += check_listed(every)
     findings += check_function_lengths(root, every)
     findings += check_links(root, every)

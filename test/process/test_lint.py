@@ -189,3 +189,48 @@ def test_exception_that_is_not_needed_or_has_no_reason_is_found(tmp_path):
         "test/a.py": "# SPDX-License-Identifier: Apache-2.0\n",
         "test/b.py": "# SPDX-License-Identifier: Apache-2.0\ntime." + NAP + "\n",
     }) == ["tools/lint_allow.txt:1: allow", "tools/lint_allow.txt:2: allow"]
+
+
+CONTEXT = SPDX + """#define NODE_PARTS(X) X(acks)
+struct node {
+    /* Written by commit.c. */
+    struct progress commits;
+};
+"""
+NODE = {
+    "src/node/context.h": CONTEXT,
+    "src/node/acks.h": SPDX + "struct acks_link {\n};\n",
+    "src/node/acks.c": SPDX + "struct acks {\n};\nconst struct node_part acks_part = { 0 };\n"
+                              "int f(struct peer_link *l) { return l->acks.whole++; }\n",
+    "src/node/commit.c": SPDX + "void f(struct node *n) { n->commits.synced++; }\n",
+    "src/node/peers/peer_link.h": SPDX + "struct peer_link {\n    /* Private to the part that declares the type. */\n"
+                                         "    struct acks_link acks;\n};\n",
+    "src/node/replication/replica_sync.h": SPDX + "struct replica_sync {\n    /* Written by gossip.c. */\n"
+                                                  "    int claimed, accepted;\n};\n",
+}
+
+
+@pytest.mark.parametrize("statement, is_allowed", [
+    ("return n->commits.synced == n->syncs[1].accepted", True),
+    ("const struct progress *c = &n->commits", True),
+    ("struct progress *c = &n->commits", False),
+    ("n->commits.synced += 1", False),
+    ("++n->commits.synced", False),
+    ("n->syncs[1].accepted = 0", False),
+    ("sync_of(n, 1)->claimed--", False),
+    ("return n->links[0]->acks.whole", False),
+    ("FOR_EACH_PEER (n, l) g(l->acks.whole)", False),
+])
+def test_only_its_owner_changes_a_field_of_the_node(tmp_path, statement, is_allowed):
+    found = findings(tmp_path, NODE | {"src/node/lock.c": SPDX + f"int f(struct node *n) {{ {statement}; }}\n"})
+    assert found == ([] if is_allowed else ["src/node/lock.c:2: node-state"])
+
+
+@pytest.mark.parametrize("old, new, line", [
+    ("X(acks)", "X(acks) X(acks_link)", 2),
+    ("Written by commit.c", "Progress", 4),
+    ("commits;", "commits;" + "\n    int more;" * 100, 3),
+])
+def test_node_state_needs_an_owner(tmp_path, old, new, line):
+    found = findings(tmp_path, NODE | {"src/node/context.h": CONTEXT.replace(old, new)})
+    assert found == [f"src/node/context.h:{line}: node-state"]
