@@ -16,6 +16,7 @@ cli_sources += files(
   'redis_url.c',
   'row_history.c',
   'row_reader.c',
+  'row_table.c',
   'row_writer.c',
   'scanner.c',
   'shard_map.c',

@@ -11,13 +11,13 @@
 #define QUIPU_CLI_TRANSFER_ROW_HISTORY_H
 
 #include "cli/transfer/columns.h"
+#include "cli/transfer/row_table.h"
 
 struct row_history {
     uint64_t seed;
-    bool sets;            /* otherwise rows are added, and may repeat */
-    uint64_t overwritten; /* rows, by (3) */
-    struct history_entry *entries;
-    size_t count, capacity;
+    bool sets;              /* otherwise rows are added, and may repeat */
+    uint64_t overwritten;   /* rows, by (3) */
+    struct row_table table; /* a value is a key's type, or a bucket's number */
 };
 
 /* After false, see in->error. */
