@@ -8,6 +8,7 @@ fuzz_targets = {
   'beacon': server,
   'block': keyspace,
   'decimal': keyspace,
+  'event_file': cli,
   'events': node,
   'frame': node,
   'glob': resp,

@@ -28,6 +28,7 @@
     X(replays, "Increments not applied again because their id was known.")                                             \
     X(ids_ignored, "Writes applied without deduplication despite an Idempotency-Key header.")                          \
     X(ids_refused, "Ids refused because of --id-memory.")                                                              \
+    X(times_without_offset, "Events whose time had no offset and was read as UTC.")                                    \
     X(reads, "Counter values read by clients.")                                                                        \
     X(keyspace_hits, "Reads of a key that exists.")                                                                    \
     X(keyspace_misses, "Reads of a key that does not exist.")                                                          \

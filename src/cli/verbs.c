@@ -64,10 +64,14 @@ static const struct subcommand verbs[] = {
       NULL },
     { "del", "NAME...", verb_del, 1, INT_MAX, ON_KEYS | TAKES_HASH | TAKES_TYPES, "delete counters",
       "With --types all, a key may have any type.", "  quipu del hits stock\n", NULL },
-    { "record", "NAME [AMOUNT]", verb_record, 0, INT_MAX, ON_KEYS | TAKES_ID, "add AMOUNT (default: 1) to a meter",
-      "AMOUNT is an integer or a decimal. TIME is in RFC 3339 or Unix milliseconds.",
+    { "record", "NAME [AMOUNT]", verb_record, 0, INT_MAX, ON_KEYS | TAKES_ID,
+      "add AMOUNT (default: 1) to a meter, or load a file of events",
+      "AMOUNT is an integer or a decimal. TIME is in RFC 3339 or Unix milliseconds; without an offset, it is "
+      "in UTC. A file has a header with the columns name, amount, time and optionally id, and needs --tz for times "
+      "without an offset. Loading it again records nothing twice. The exit status is 1 if any row was refused.",
       "  quipu record usage:acme 250 --id order-17\n"
-      "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n",
+      "  quipu record storage:acme 0.25 --at 2026-12-01T09:30:00Z\n"
+      "  quipu record --file events.csv --tz Europe/Berlin --dry-run\n",
       RECORD_OPTIONS },
     { "usage", "[GLOB]", verb_usage, 0, INT_MAX, ON_KEYS, "print the sums of meters over a range of time",
       "TIME is a date, RFC 3339 or Unix milliseconds, and a whole minute unless --round is given. With --complete, "

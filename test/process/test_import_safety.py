@@ -113,7 +113,7 @@ def test_a_refused_key_of_redis_does_not_stop_the_copy(node, tmp_path):
 def test_events_for_a_meter_get_advice(node, load):
     create(node.redis(), "meter", "usage")
     run = load("name,amount,at,id\nusage,100,2030-01-31T10:03:11Z,e1\nusage,50,2030-01-31T10:40:00Z,e2\n")
-    assert run.returncode == 1 and b"lines 2 to 3" in run.stderr and b"quipu record" in run.stderr
+    assert run.returncode == 1 and b"lines 2 to 3" in run.stderr and b"quipu record --file" in run.stderr
 
 
 def test_dry_run_predicts_refused_increments(node):

@@ -1,7 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 cli_sources += files(
   'arguments.c',
+  'event_reader.c',
+  'event_report.c',
+  'event_sender.c',
+  'event_time.c',
   'record.c',
+  'record_file.c',
   'report.c',
   'usage.c',
 )

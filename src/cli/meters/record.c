@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* record: one event for a meter. With several nodes it has an id, and is retried on the others. */
+/* record: one event for a meter, or a file of them. With several nodes the event has an id, and is retried on the
+ * others. */
 #include "cli/meters/verbs.h"
 
 #include "cli/ask.h"
 #include "cli/meters/arguments.h"
+#include "cli/meters/record_file.h"
 #include "cli/nodes.h"
+#include "command/meter/calendar.h"
 #include "command/meter/meters.h"
 #include "os/entropy.h"
 
@@ -54,23 +57,21 @@ static bool are_valid(const struct options *o, const struct output *out, const c
                       const char *at)
 {
     decimal number;
-    uint64_t at_ms;
+    struct parsed_time time;
     if (!name) {
-        output_complain(out, "missing argument; usage: quipu record NAME [AMOUNT]");
+        output_complain(out, "missing argument; usage: quipu record NAME [AMOUNT], or quipu record --file FILE");
         return false;
     }
     if (!key_name_is_valid(bytes_of_text(name))) return arguments_refuse(out, "NAME", name, "1 to 1024 bytes");
     if (decimal_parse(bytes_of_text(amount), &number) != ERR_OK)
         return arguments_refuse(out, "AMOUNT", amount, AMOUNT_ALLOWED);
-    if (at && !meter_time_parse(bytes_of_text(at), &at_ms)) return arguments_refuse(out, "--at", at, TIME_ALLOWED);
+    if (at && !calendar_parse(bytes_of_text(at), &time)) return arguments_refuse(out, "--at", at, TIME_ALLOWED);
     return !o->id || id_is_valid(bytes_of_text(o->id)) || arguments_refuse(out, "--id", o->id, "1 to 255 bytes");
 }
 
-int verb_record(const struct options *o, struct output *out)
+static int record_one(const struct options *o, struct output *out, const char *const words[2], const char *at)
 {
-    const char *words[] = { NULL, "1" }, *at = NULL;
-    const struct own_option options[] = { { "--at", &at, false }, { 0 } };
-    if (!arguments_parse(o, out, options, words, 2) || !are_valid(o, out, words[0], words[1], at)) return EXIT_USAGE;
+    if (!are_valid(o, out, words[0], words[1], at)) return EXIT_USAGE;
     char drawn[33];
     snprintf(drawn, sizeof drawn, "%016" PRIx64 "%016" PRIx64, entropy_u64(), entropy_u64());
     const char *id = o->id ? o->id : o->nodes_count > 1 ? drawn : NULL;
@@ -82,4 +83,37 @@ int verb_record(const struct options *o, struct output *out)
     const int status = is_encoded ? send_event(o, out, words[0], body) : EXIT_FAILED;
     json_decref(body);
     return status;
+}
+
+int verb_record(const struct options *o, struct output *out)
+{
+    const char *words[] = { NULL, "1" };
+    struct record_arguments a = { 0 };
+    const struct own_option options[] = {
+        { "--at", &a.at, false },
+        { "--file", &a.file, false },
+        { "--dry-run", &a.dry_run, true },
+        { "--tz", &a.zone, false },
+        { "--date-order", &a.date_order, false },
+        { "--decimal", &a.decimal, false },
+        { "--amount", &a.amount, false },
+        { "--source", &a.source, false },
+        { "--format", &a.format, false },
+        { "--encoding", &a.encoding, false },
+        { "--skip", &a.skip, false },
+        { "--timeout", &a.timeout, false },
+        { 0 },
+    };
+    if (!arguments_parse(o, out, options, words, 2)) return EXIT_USAGE;
+    if (a.file && (words[0] || o->id)) {
+        output_complain(out, "--file takes no NAME, AMOUNT or --id; they come from the file's columns");
+        return EXIT_USAGE;
+    }
+    if (a.file) return record_file(o, out, &a);
+    for (const struct own_option *option = options; option->name; option++) {
+        if (!*option->value || option->value == &a.at) continue;
+        output_complain(out, "%s needs --file", option->name);
+        return EXIT_USAGE;
+    }
+    return record_one(o, out, words, a.at);
 }

@@ -41,21 +41,27 @@ static bool take_option(const struct options *o, const struct output *out, int *
     return false;
 }
 
-static bool convert(const struct output *out, const char *const *values, struct transfer_arguments *a)
+bool transfer_arguments_read_layout(const struct output *out, const char *format_name, const char *skip_text,
+                                    struct transfer_arguments *a)
 {
     static const char *const formats[] = { [FILE_JSONL] = "jsonl", [FILE_CSV] = "csv", [FILE_TSV] = "tsv" };
     int64_t skip = 0;
-    for (enum file_format format = FILE_JSONL; values[FORMAT] && format <= FILE_TSV; format++)
-        if (bytes_equal_folded(bytes_of_text(values[FORMAT]), formats[format])) a->format = format;
-    if (values[FORMAT] && a->format == FILE_DETECT) {
-        output_complain(out, "--format: \"%s\" is invalid; allowed: jsonl, csv, tsv", values[FORMAT]);
+    for (enum file_format format = FILE_JSONL; format_name && format <= FILE_TSV; format++)
+        if (bytes_equal_folded(bytes_of_text(format_name), formats[format])) a->format = format;
+    if (format_name && a->format == FILE_DETECT) {
+        output_complain(out, "--format: \"%s\" is invalid; allowed: jsonl, csv, tsv", format_name);
         return false;
     }
-    if (values[SKIP] && (bytes_to_int64(bytes_of_text(values[SKIP]), &skip) != ERR_OK || skip < 0)) {
-        output_complain(out, "--skip: \"%s\" is invalid; allowed: a number of lines", values[SKIP]);
+    if (skip_text && (bytes_to_int64(bytes_of_text(skip_text), &skip) != ERR_OK || skip < 0)) {
+        output_complain(out, "--skip: \"%s\" is invalid; allowed: a number of lines", skip_text);
         return false;
     }
     a->skip = (uint64_t)skip;
+    return true;
+}
+
+static bool convert(const struct output *out, const char *const *values, struct transfer_arguments *a)
+{
     a->match = values[MATCH];
     a->encoding = values[ENCODING];
     a->password_file = values[PASSWORD_FILE];
@@ -63,7 +69,7 @@ static bool convert(const struct output *out, const char *const *values, struct 
     a->is_single_shard = values[SINGLE_SHARD] != NULL;
     a->sets = values[SET] != NULL;
     a->is_dry_run = values[DRY_RUN] != NULL;
-    return true;
+    return transfer_arguments_read_layout(out, values[FORMAT], values[SKIP], a);
 }
 
 bool transfer_arguments_parse(const struct options *o, const struct output *out, struct transfer_arguments *a)

@@ -31,5 +31,8 @@ struct transfer_arguments {
 
 /* False after a message. */
 MUST_USE bool transfer_arguments_parse(const struct options *o, const struct output *out, struct transfer_arguments *a);
+/* Sets a->format and a->skip from the values of their options, which may be NULL. False after a message. */
+MUST_USE bool transfer_arguments_read_layout(const struct output *out, const char *format_name, const char *skip_text,
+                                             struct transfer_arguments *a);
 
 #endif

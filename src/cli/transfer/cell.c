@@ -72,6 +72,12 @@ bool cell_is_numeric(struct bytes text)
     return has_digit;
 }
 
+bool cell_is_rounded(struct bytes text)
+{
+    return text.len >= strlen("1E+11") && isdigit(text.ptr[0]) && is_one_of(text.ptr[1], ".,E") &&
+           memcmp(text.ptr + text.len - strlen("E+11"), "E+", 2) == 0 && cell_is_numeric(text);
+}
+
 bool cell_is_formula(struct bytes text)
 {
     size_t at = 0;
@@ -189,6 +195,42 @@ const char *cell_read_decimal(struct bytes text, bool groups_by_points, struct c
     _Static_assert(sizeof canonical <= sizeof room->text, "room for any decimal");
     *ret_text = bytes_of(memcpy(room->text, digits.ptr, digits.len), digits.len);
     return NULL;
+}
+
+/* The length of the thousands separator at the start of the text, or 0. */
+static size_t separator_bytes(struct bytes text, uint8_t mark)
+{
+    static const char *const separators[] = { ",", ".", " ", "'", "\u00a0", "\u202f", "\u2019" };
+    for (size_t i = 0; i < sizeof separators / sizeof *separators; i++)
+        if (text.ptr[0] != mark && cell_starts_with(text, separators[i])) return strlen(separators[i]);
+    return 0;
+}
+
+/* In India, the groups before the last have two digits. */
+const char *cell_read_grouped(struct bytes text, uint8_t mark, struct cell_number *room, struct bytes *ret_text)
+{
+    const char *misplaced =
+        mark == '.' ? "is not a number with a decimal point" : "is not a number with a decimal comma";
+    uint8_t plain[sizeof room->text];
+    text = cell_trim(text);
+    if (text.len > sizeof plain) return "is too long for a number";
+    size_t len = 0, digits = 0, separators = 0, at = 0;
+    while (at < text.len && text.ptr[at] != mark) {
+        const size_t skipped = separator_bytes(bytes_of(text.ptr + at, text.len - at), mark);
+        if (skipped == 0) {
+            digits += isdigit(text.ptr[at]) != 0;
+            plain[len++] = text.ptr[at++];
+            continue;
+        }
+        if (digits < (separators > 0 ? 2U : 1U) || digits > 3 || (separators == 0 && plain[len - digits] == '0'))
+            return misplaced;
+        separators++;
+        digits = 0;
+        at += skipped;
+    }
+    if (separators > 0 && digits != 3) return misplaced;
+    for (; at < text.len; at++) plain[len++] = text.ptr[at] == mark ? '.' : text.ptr[at];
+    return cell_read_decimal(bytes_of(plain, len), false, room, ret_text);
 }
 
 /* Redis writes large scores as 1e+20. Spreadsheets round them, and write 1E+20. */

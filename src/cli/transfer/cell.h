@@ -10,6 +10,8 @@ struct bytes cell_trim(struct bytes text);
 bool cell_starts_with(struct bytes text, const char *prefix);
 /* Whether the text is meant as a number, even if cell_read_integer rejects it. */
 bool cell_is_numeric(struct bytes text);
+/* Whether it has the form 1.23457E+17, which a spreadsheet gives to a long run of digits. */
+bool cell_is_rounded(struct bytes text);
 /* Whether a spreadsheet could evaluate the text, once leading apostrophes and spaces are removed. */
 bool cell_is_formula(struct bytes text);
 /* Whether the text is not UTF-8, or has control characters that a CSV file must not hold as they are. */
@@ -25,6 +27,8 @@ struct cell_number {
 const char *cell_read_decimal(struct bytes text, bool groups_by_points, struct cell_number *room,
                               struct bytes *ret_text);
 const char *cell_read_score(struct bytes text, bool groups_by_points, struct cell_number *room, struct bytes *ret_text);
+/* For a number whose decimal mark is known to be this point or comma. It may have thousands separators. */
+const char *cell_read_grouped(struct bytes text, uint8_t mark, struct cell_number *room, struct bytes *ret_text);
 const char *cell_read_time(struct bytes text, int64_t *ret_unix_ms);
 
 /* RFC 3339, which spreadsheets leave alone; they round a 13-digit number. After the year 9999: Unix milliseconds. */

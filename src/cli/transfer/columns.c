@@ -40,46 +40,84 @@ void input_warn(struct input *in, enum input_warning kind, const char *what, str
     in->warn(in->context, in->line, message);
 }
 
+bool input_skip_row(struct input *in)
+{
+    if (!in->events || !in->error[0]) return false;
+    const bool goes_on = in->events->refuse(in);
+    in->error[0] = '\0';
+    return goes_on;
+}
+
+/* Titles */
+
+struct known_title {
+    char title[16];
+    enum column column;
+    bool needs_types;
+};
+
+static const struct known_title event_titles[] = {
+    { "name", COLUMN_NAME, false },         { "meter", COLUMN_NAME, false },
+    { "metername", COLUMN_NAME, false },    { "key", COLUMN_NAME, false },
+    { "counter", COLUMN_NAME, false },      { "amount", COLUMN_VALUE, false },
+    { "quantity", COLUMN_VALUE, false },    { "qty", COLUMN_VALUE, false },
+    { "value", COLUMN_VALUE, false },       { "count", COLUMN_VALUE, false },
+    { "usage", COLUMN_VALUE, false },       { "delta", COLUMN_VALUE, false },
+    { "time", COLUMN_TIME, false },         { "at", COLUMN_TIME, false },
+    { "timestamp", COLUMN_TIME, false },    { "ts", COLUMN_TIME, false },
+    { "datetime", COLUMN_TIME, false },     { "eventtime", COLUMN_TIME, false },
+    { "occurredat", COLUMN_TIME, false },   { "createdat", COLUMN_TIME, false },
+    { "timeutc", COLUMN_TIME, false },      { "timestamputc", COLUMN_TIME, false },
+    { "timems", COLUMN_TIME, false },       { "timestampms", COLUMN_TIME, false },
+    { "atms", COLUMN_TIME, false },         { "date", COLUMN_DATE, false },
+    { "day", COLUMN_DATE, false },          { "id", COLUMN_ID, false },
+    { "eventid", COLUMN_ID, false },        { "identifier", COLUMN_ID, false },
+    { "idempotencykey", COLUMN_ID, false }, { "requestid", COLUMN_ID, false },
+    { "transactionid", COLUMN_ID, false },  { "uuid", COLUMN_ID, false },
+    { "", COLUMN_IGNORED, false },
+};
+
+static const struct known_title key_titles[] = {
+    { "name", COLUMN_NAME, false },
+    { "value", COLUMN_VALUE, false },
+    { "db", COLUMN_DB, false },
+    { "field", COLUMN_FIELD, false },
+    { "expiresatms", COLUMN_EXPIRES_AT_MS, false },
+    { "valuestring", COLUMN_VALUE_STRING, false },
+    { "namebase64", COLUMN_NAME_BASE64, false },
+    { "fieldbase64", COLUMN_FIELD_BASE64, false },
+    { "key", COLUMN_NAME, false },
+    { "counter", COLUMN_NAME, false },
+    { "count", COLUMN_VALUE, false },
+    { "amount", COLUMN_VALUE, false },
+    { "delta", COLUMN_VALUE, false },
+    { "database", COLUMN_DB, false },
+    { "type", COLUMN_TYPE, false },
+    { "encoding", COLUMN_ENCODING, false },
+    { "expiresat", COLUMN_EXPIRES_AT, false },
+    { "expires", COLUMN_EXPIRES_AT, false },
+    { "expiry", COLUMN_EXPIRES_AT, false },
+    { "ttlms", COLUMN_TTL_MS, false },
+    { "pttl", COLUMN_TTL_MS, false },
+    { "ttls", COLUMN_TTL_SECONDS, false },
+    { "ttlseconds", COLUMN_TTL_SECONDS, false },
+    { "ttl", COLUMN_TTL_NO_UNIT, false },
+    { "text", COLUMN_TEXT, true },
+    { "textbase64", COLUMN_TEXT_BASE64, true },
+    { "member", COLUMN_FIELD, true },
+    { "score", COLUMN_VALUE, true },
+    { "", COLUMN_IGNORED, false },
+};
+
 enum column column_find(const struct input *in, struct bytes title)
 {
-    static const struct {
-        char title[16];
-        enum column column;
-        bool needs_types;
-    } known[] = {
-        { "name", COLUMN_NAME, false },
-        { "value", COLUMN_VALUE, false },
-        { "db", COLUMN_DB, false },
-        { "field", COLUMN_FIELD, false },
-        { "expiresatms", COLUMN_EXPIRES_AT_MS, false },
-        { "valuestring", COLUMN_VALUE_STRING, false },
-        { "namebase64", COLUMN_NAME_BASE64, false },
-        { "fieldbase64", COLUMN_FIELD_BASE64, false },
-        { "key", COLUMN_NAME, false },
-        { "counter", COLUMN_NAME, false },
-        { "count", COLUMN_VALUE, false },
-        { "amount", COLUMN_VALUE, false },
-        { "delta", COLUMN_VALUE, false },
-        { "database", COLUMN_DB, false },
-        { "type", COLUMN_TYPE, false },
-        { "encoding", COLUMN_ENCODING, false },
-        { "expiresat", COLUMN_EXPIRES_AT, false },
-        { "expires", COLUMN_EXPIRES_AT, false },
-        { "expiry", COLUMN_EXPIRES_AT, false },
-        { "ttlms", COLUMN_TTL_MS, false },
-        { "pttl", COLUMN_TTL_MS, false },
-        { "ttls", COLUMN_TTL_SECONDS, false },
-        { "ttlseconds", COLUMN_TTL_SECONDS, false },
-        { "ttl", COLUMN_TTL_NO_UNIT, false },
-        { "text", COLUMN_TEXT, true },
-        { "textbase64", COLUMN_TEXT_BASE64, true },
-        { "member", COLUMN_FIELD, true },
-        { "score", COLUMN_VALUE, true },
-    };
-    char letters[sizeof known[0].title] = { 0 };
+    const struct known_title *known = in->events ? event_titles : key_titles;
+    const uint8_t *unit = in->events && title.len > 0 ? memchr(title.ptr, '(', title.len) : NULL; /* Amount (GB) */
+    if (unit) title.len = (size_t)(unit - title.ptr);
+    char letters[sizeof known->title] = { 0 };
     for (size_t i = 0, len = 0; i < title.len && len < sizeof letters; i++)
         if (isalnum(title.ptr[i])) letters[len++] = (char)tolower(title.ptr[i]);
-    for (size_t i = 0; i < sizeof known / sizeof *known; i++)
+    for (size_t i = 0; known[i].title[0]; i++)
         if (memcmp(letters, known[i].title, sizeof letters) == 0)
             return known[i].needs_types && !in->reads_all_types ? COLUMN_IGNORED : known[i].column;
     return COLUMN_IGNORED;
@@ -124,6 +162,11 @@ static bool decode(struct input *in, const char *what, bool is_base64, uint8_t *
         *text = bytes_of(room, len);
     }
     return text->len <= max || input_reject(in, what, *text, too_long);
+}
+
+bool input_decode_name(struct input *in, const char *what, uint8_t room[NAME_BYTES_MAX], struct bytes *text)
+{
+    return decode(in, what, false, room, NAME_BYTES_MAX, text);
 }
 
 static bool read_names(struct input *in, const struct bytes *cells, uint8_t room[2][NAME_BYTES_MAX], struct row *row)
@@ -308,6 +351,7 @@ static bool emit(struct input *in, const struct bytes *cells, struct value_room 
 
 bool columns_emit(struct input *in, const struct bytes cells[COLUMNS_COUNT])
 {
+    if (in->events) return in->events->read(in, cells);
     struct value_room value = { 0 };
     const bool ok = emit(in, cells, &value);
     buffer_release(&value.text);

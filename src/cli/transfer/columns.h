@@ -18,6 +18,9 @@ enum column {
     COLUMN_ENCODING,
     COLUMN_TEXT,
     COLUMN_TEXT_BASE64,
+    COLUMN_TIME,
+    COLUMN_DATE,
+    COLUMN_ID,
     COLUMN_EXPIRES_AT, /* the expiry columns come last */
     COLUMN_EXPIRES_AT_MS,
     COLUMN_TTL_MS,
@@ -35,16 +38,25 @@ enum input_warning {
     WARN_TOTAL,
     WARN_DELIMITER,
     WARN_NULL,
-    WARN_REPEATED
+    WARN_REPEATED,
+    WARN_NO_SECONDS
 };
 
 #define INPUT_ERROR_BYTES 512
 #define INPUT_SHOWN_BYTES 72
 #define INPUT_TYPES_HINT "for other values than integers, pass --types all"
 
+struct input;
+/* For a file of events instead of keys. It needs a header, and an invalid row does not end it. */
+struct event_handlers {
+    bool (*read)(struct input *in, const struct bytes cells[COLUMNS_COUNT]); /* takes the place of `consume` */
+    bool (*refuse)(struct input *in);                                        /* reports in->error; false stops */
+};
+
 /* The state that the parsers of all formats share. */
 struct input {
     row_consumer *consume;
+    const struct event_handlers *events;                          /* or NULL */
     void (*warn)(void *context, uint64_t line, const char *text); /* once per kind; may be NULL */
     void *context;
     enum file_format format; /* FILE_DETECT is replaced once the format is known */
@@ -71,6 +83,10 @@ static inline unsigned input_row_mib_max(const struct input *in)
 bool input_fail(struct input *in, const char *format, ...) __attribute__((format(printf, 2, 3)));
 bool input_reject(struct input *in, const char *what, struct bytes text, const char *reason);
 void input_warn(struct input *in, enum input_warning kind, const char *what, struct bytes text, const char *reason);
+/* Call after an error that concerns only the current row. Returns whether reading goes on. */
+MUST_USE bool input_skip_row(struct input *in);
+/* Checks the encoding of a name, and removes the escapes of the format. *text may then be a view of `room`. */
+MUST_USE bool input_decode_name(struct input *in, const char *what, uint8_t room[NAME_BYTES_MAX], struct bytes *text);
 
 /* Ignores letter case, spaces and punctuation. */
 enum column column_find(const struct input *in, struct bytes title);

@@ -7,9 +7,11 @@
 #include <ctype.h>
 #include <inttypes.h>
 
+#define DELIMITERS "\t;,|"
 #define TITLE_LINES_MAX 100
 #define ROW_LINES_MAX 2100 /* a name and a field may consist of line feeds */
 #define ADD_HEADER "add a header that names the columns, such as name, value and ttl_ms"
+#define ADD_EVENT_HEADER "add a header that names the columns, such as name, amount, time and id"
 
 /* Splitting */
 
@@ -95,6 +97,7 @@ static bool is_header(const struct delimited *d)
         const enum column column = column_find(d->in, cell_at(d, i));
         has_name |= column == COLUMN_NAME || column == COLUMN_NAME_BASE64;
         has_value |= column == COLUMN_VALUE || column == COLUMN_VALUE_STRING;
+        has_value |= column == COLUMN_TIME || column == COLUMN_DATE;
         has_value |=
             d->in->reads_all_types && (column == COLUMN_TYPE || column == COLUMN_TEXT || column == COLUMN_TEXT_BASE64);
     }
@@ -210,8 +213,8 @@ static bool read_cells(struct delimited *d)
     struct bytes cells[COLUMNS_COUNT] = { 0 };
     if (d->text.len == 0) return true;
     for (size_t i = 0; i < d->columns.len; i++) cells[d->columns.ptr[i]] = cell_at(d, i);
-    if (!cell_is_numeric(cells[COLUMN_VALUE]) && cells[COLUMN_VALUE].len > 0 && !is_collection(cells[COLUMN_TYPE]) &&
-        is_header(d)) {
+    if (!cell_is_numeric(cells[COLUMN_VALUE]) && (cells[COLUMN_VALUE].len > 0 || d->in->events) &&
+        !is_collection(cells[COLUMN_TYPE]) && is_header(d)) {
         if (d->has_header) return read_header(d); /* concatenated files */
         return input_fail(d->in, "a header follows rows of data; if those are titles, pass --skip %" PRIu64,
                           d->in->line - 1);
@@ -219,12 +222,13 @@ static bool read_cells(struct delimited *d)
     if (d->in->line <= d->in->skip) return true;
     for (size_t i = d->columns.len; i < cell_count(d); i++) {
         if (cell_at(d, i).len == 0) continue;
-        return input_reject(d->in, "the cell", cell_at(d, i),
-                            d->has_header ? "is beyond the header's columns; quote cells that contain the delimiter"
-                                          : "makes more than two columns; " ADD_HEADER);
+        input_reject(d->in, "the cell", cell_at(d, i),
+                     d->has_header ? "is beyond the header's columns; quote cells that contain the delimiter"
+                                   : "makes more than two columns; " ADD_HEADER);
+        return input_skip_row(d->in);
     }
     clean_cells(d, cells);
-    return columns_emit(d->in, cells);
+    return columns_emit(d->in, cells) || input_skip_row(d->in);
 }
 
 static bool fail_open_quote(struct delimited *d)
@@ -241,7 +245,9 @@ static bool read_row(struct delimited *d, struct bytes line)
     if (err == ERR_NOMEM) return input_fail(d->in, "%s", err_text(err));
     if (err == ERR_PARTIAL && d->in->line - d->open_line < ROW_LINES_MAX) return true;
     if (d->open_line < d->in->line) return fail_open_quote(d);
-    return input_reject(d->in, "the row", line, "has a misplaced quote; quote the whole cell and double quotes in it");
+    restart(d, d->delimiter);
+    input_reject(d->in, "the row", line, "has a misplaced quote; quote the whole cell and double quotes in it");
+    return input_skip_row(d->in);
 }
 
 /* Detection */
@@ -257,6 +263,9 @@ static bool fail_title(struct delimited *d)
 {
     const char *quote = strrchr(d->title, '"');
     d->in->line = d->title_line;
+    if (d->in->events)
+        return input_fail(d->in, "\"%s\" is not a header with a name and an amount or time; " ADD_EVENT_HEADER,
+                          d->title);
     if (quote == d->title && !strstr(d->title, "..."))
         return input_fail(d->in, "a quote is not closed on the first line; if the name spans lines, " ADD_HEADER);
     return input_fail(d->in,
@@ -302,6 +311,48 @@ static enum err try_split(struct delimited *d, uint8_t delimiter, struct bytes l
     return err;
 }
 
+/* Whether the cells are too many for a title, and include a number or a date. */
+static bool looks_like_event(const struct delimited *d)
+{
+    size_t filled = 0, numbers = 0;
+    for (size_t i = 0; i < cell_count(d); i++) {
+        filled += cell_at(d, i).len > 0;
+        numbers += cell_is_numeric(cell_at(d, i));
+    }
+    return filled >= 3 && numbers > 0;
+}
+
+static bool pass_title(struct delimited *d, struct bytes line)
+{
+    const bool is_excel_hint = cell_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
+    if (d->in->line <= d->in->skip || is_excel_hint) return true;
+    if (d->title_line == 0) {
+        d->title_line = d->in->line;
+        text_show(cell_trim(line), d->title, sizeof d->title);
+    }
+    return d->in->line - d->title_line < TITLE_LINES_MAX || fail_title(d);
+}
+
+static bool detect_event_header(struct delimited *d, struct bytes line)
+{
+    struct input *in = d->in;
+    bool may_be_event = false;
+    for (const char *next = in->format == FILE_TSV ? "\t" : DELIMITERS; *next; next++) {
+        const enum err err = try_split(d, (uint8_t)*next, line);
+        if (err == ERR_NOMEM) return input_fail(in, "%s", err_text(err));
+        if (err != ERR_OK) continue;
+        if (d->text.len == 0) return true;
+        if (is_header(d)) {
+            choose(d, (uint8_t)*next);
+            return read_header(d);
+        }
+        may_be_event |= looks_like_event(d);
+    }
+    if (!may_be_event || in->line <= in->skip) return pass_title(d, line);
+    return input_reject(in, "the row", line,
+                        "has no known header above it; " ADD_EVENT_HEADER ", or omit a title with --skip");
+}
+
 /* The semicolon is tried before the comma, so that a;1,5 is a fraction and not the name "a;1". The bar comes last,
  * because names such as auth0|123 are common. It is still chosen if the comma gives more than two cells. */
 static bool detect(struct delimited *d, struct bytes line)
@@ -313,7 +364,7 @@ static bool detect(struct delimited *d, struct bytes line)
         in->is_list = in->line > in->skip;
         return start_without_header(d, '\t', line);
     }
-    for (const char *next = in->format == FILE_TSV ? "\t" : "\t;,|"; *next; next++) {
+    for (const char *next = in->format == FILE_TSV ? "\t" : DELIMITERS; *next; next++) {
         const enum err err = try_split(d, (uint8_t)*next, line);
         if (err == ERR_NOMEM) return input_fail(in, "%s", err_text(err));
         if (err != ERR_OK) continue;
@@ -331,13 +382,7 @@ static bool detect(struct delimited *d, struct bytes line)
         restart(d, ',');
         return start_without_header(d, ',', line);
     }
-    const bool is_excel_hint = cell_starts_with(line, "sep=") && cell_trim(line).len <= strlen("sep=;");
-    if (in->line <= in->skip || is_excel_hint) return true;
-    if (d->title_line == 0) {
-        d->title_line = in->line;
-        text_show(cell_trim(line), d->title, sizeof d->title);
-    }
-    return in->line - d->title_line < TITLE_LINES_MAX || fail_title(d);
+    return pass_title(d, line);
 }
 
 /* A name may start with # too, so a comment has no delimiter. */
@@ -366,7 +411,8 @@ void delimited_release(struct delimited *d)
 bool delimited_read_line(struct delimited *d, struct bytes line)
 {
     if (d->open_line == 0 && (cell_trim(line).len == 0 || is_comment(d, line))) return true;
-    return d->delimiter ? read_row(d, line) : detect(d, line);
+    if (d->delimiter) return read_row(d, line);
+    return d->in->events ? detect_event_header(d, line) : detect(d, line);
 }
 
 bool delimited_finish(struct delimited *d)

@@ -2,7 +2,7 @@
 /* delimited: parses CSV and TSV, line by line.
  *
  * The first line that is a header, or a name and a number, determines the delimiter and the columns. Lines above a
- * header are titles. Without a header they could be damaged rows, so they are an error.
+ * header are titles. Without a header they could be damaged rows, so they are an error. Events need a header.
  *
  * TSV without a header is what `quipu list` prints, where quotes and spaces belong to the name. libcsv splits the rest.
  */

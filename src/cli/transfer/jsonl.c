@@ -85,12 +85,11 @@ static json_t *load_exactly(struct bytes line)
     return root;
 }
 
-bool jsonl_read_line(struct input *in, struct bytes line)
+static bool read_object(struct input *in, struct bytes line)
 {
     struct members m;
     struct json_object object;
     json_error_t error;
-    if (in->line <= in->skip || cell_trim(line).len == 0) return true;
     memset(m.cells, 0, sizeof m.cells);
     if (json_read_plain(line, &object)) {
         for (uint32_t i = 0; i < object.count; i++)
@@ -110,4 +109,9 @@ bool jsonl_read_line(struct input *in, struct bytes line)
     const bool ok = read_tree(in, &m, root);
     json_decref(root);
     return ok;
+}
+
+bool jsonl_read_line(struct input *in, struct bytes line)
+{
+    return in->line <= in->skip || cell_trim(line).len == 0 || read_object(in, line) || input_skip_row(in);
 }

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define RECORD_HINT "to add to the meter, use quipu record or POST /v1/records; to replace it, delete it first"
+#define RECORD_HINT "to add to the meter, use quipu record --file; to replace it, delete it first"
 
 struct bucket_row {
     struct row *row;

@@ -84,7 +84,7 @@ static redisReply *read_within(struct pipeline *p, uint32_t timeout_ms)
 
 redisReply *pipeline_read(struct pipeline *p)
 {
-    return read_within(p, REPLY_TIMEOUT_MS);
+    return read_within(p, p->reply_timeout_ms);
 }
 
 bool redis_reply_is_error(const redisReply *reply, const char *code)
@@ -148,7 +148,7 @@ bool pipeline_keep_alive(struct pipeline *p)
 {
     if (clock_ms() - p->sent_ms < IDLE_MS) return !p->failed;
     pipeline_command(p, "PING", 0);
-    freeReplyObject(read_within(p, REPLY_TIMEOUT_MS));
+    freeReplyObject(read_within(p, p->reply_timeout_ms));
     return !p->failed;
 }
 
@@ -201,6 +201,7 @@ static bool open_once(struct pipeline *p, const struct pipeline_target *target)
 {
     int64_t keys;
     *p = (struct pipeline){ .server = target->server->text, .reader = redisReaderCreate() };
+    p->reply_timeout_ms = target->reply_timeout_ms > 0 ? target->reply_timeout_ms : REPLY_TIMEOUT_MS;
     if (!p->reader) return pipeline_fail(p, "%s", err_text(ERR_NOMEM));
     p->failed = client_stream_open(target->server, target->caller, &p->failure, &p->stream) != ERR_OK;
     if (p->failed || !greet(p, target)) return false;

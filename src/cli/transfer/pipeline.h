@@ -16,6 +16,7 @@ struct pipeline_target {
     const struct endpoint *server;
     const struct caller *caller; /* TLS, and the credentials for a node */
     struct bytes user, password; /* the credentials for Redis */
+    uint32_t reply_timeout_ms;   /* 0: 30 s */
     const char *login_hint;      /* how to supply credentials; NULL for a node */
 };
 
@@ -25,6 +26,7 @@ struct pipeline {
     redisReader *reader;
     struct buffer queued;
     uint64_t sent_ms;
+    uint32_t reply_timeout_ms;
     bool failed, is_loading;
     bool needs_http; /* pipeline_open connected, but got no RESP reply */
     struct failure failure;

@@ -86,7 +86,7 @@ static void check_row(const struct type_check *c, struct target_key *key, struct
     if (key->exists && (sets ? !data_types_agree(key->type, row->type) : key->type != row->type)) {
         snprintf(reason, sizeof reason, "the key is a %s, not a %s; %sto replace the key, delete it first",
                  data_type_name(key->type), data_type_name(row->type),
-                 key->type == DATA_METER ? "to add events, use quipu record or POST /v1/records; " : "");
+                 key->type == DATA_METER ? "to add events, use quipu record --file; " : "");
         c->objector.refuse(c->objector.context, row, reason);
     } else if (!sets && row->type == DATA_COUNTER) {
         if (__builtin_add_overflow(key->value, row->value, &sum))

@@ -19,11 +19,12 @@ static struct time_text shown(uint64_t ms)
     return calendar_format((int64_t)ms, 0);
 }
 
-bool meter_time_parse(struct bytes text, uint64_t *ret_ms)
+bool meter_time_parse(struct bytes text, uint64_t *ret_ms, bool *ret_lacks_offset)
 {
     struct parsed_time time;
     if (!calendar_parse(text, &time)) return false;
     *ret_ms = (uint64_t)time.ms;
+    *ret_lacks_offset = time.is_local;
     return true;
 }
 

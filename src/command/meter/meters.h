@@ -10,7 +10,7 @@
 #define AMOUNT_ALLOWED "an integer or a decimal whose whole part fits in 64 bits"
 
 /* Unix ms, or a time in UTC unless it has an offset. */
-MUST_USE bool meter_time_parse(struct bytes text, uint64_t *ret_ms);
+MUST_USE bool meter_time_parse(struct bytes text, uint64_t *ret_ms, bool *ret_lacks_offset);
 
 struct record_result {
     bool is_replay;

@@ -13,7 +13,8 @@ struct item {
     struct name name;
     struct meter_event event;
     bool has_name, has_optional_id; /* the latter from a lenient Idempotency-Key */
-    char wrong[128];                /* room for what is wrong with it */
+    bool lacks_offset;
+    char wrong[128]; /* room for what is wrong with it */
 };
 
 /* Reading. These return NULL, or what is wrong. */
@@ -52,7 +53,8 @@ static const char *read_field(const struct json_field *field, bool is_named, str
     }
     if (bytes_equal(field->key, bytes_of_text("at"))) {
         if (is_integer) event->at_ms = (uint64_t)field->integer;
-        return (is_integer ? event->at_ms < METER_TIME_MAX : is_text && meter_time_parse(field->text, &event->at_ms))
+        return (is_integer ? event->at_ms < METER_TIME_MAX
+                           : is_text && meter_time_parse(field->text, &event->at_ms, &item->lacks_offset))
                    ? NULL
                    : "at must be " TIME_ALLOWED;
     }
@@ -72,7 +74,7 @@ static const char *read_item(const struct json_object *object, bool is_named, st
 {
     const char *wrong = NULL;
     item->event = (struct meter_event){ .amount = DECIMAL_ONE, .at_ms = METER_NOW };
-    item->has_name = item->has_optional_id = false;
+    item->has_name = item->has_optional_id = item->lacks_offset = false;
     for (uint32_t i = 0; i < object->count && !wrong; i++) wrong = read_field(&object->fields[i], is_named, item);
     return wrong ? wrong : is_named && !item->has_name ? "name is missing" : NULL;
 }
@@ -131,6 +133,7 @@ static enum fault record(struct exchange *x, struct item *item, struct record_re
     *ret_detail = err == ERR_STALE ? result->detail : record_memory_detail(x->context, err);
     if (err != ERR_OK) return err == ERR_STALE ? FAULT_INVALID : fault_of_err(err);
     if (!item->event.has_id) exchange_ignore_key(x);
+    if (item->lacks_offset) stats_add(x->service->stats, STAT_times_without_offset, 1);
     buffer_u8(&x->answer->body, '{');
     json_write_name(&x->answer->body, key.name);
     buffer_text(&x->answer->body, result->is_replay ? ",\"replayed\":true}" : ",\"replayed\":false}");

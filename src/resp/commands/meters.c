@@ -55,7 +55,8 @@ void quipu_record(struct resp_session *s, const struct request *q)
     const struct valued_option options[] = { { "at", &at }, { "id", &id }, { 0 } };
     if (!read_decimal_amount(s, request_arg(q, 2), &event.amount) || !read_options(s, q, 3, options)) return;
     const char *wrong = NULL;
-    if (at.ptr && !meter_time_parse(at, &event.at_ms)) wrong = "ERR AT must be " TIME_ALLOWED;
+    bool lacks_offset = false;
+    if (at.ptr && !meter_time_parse(at, &event.at_ms, &lacks_offset)) wrong = "ERR AT must be " TIME_ALLOWED;
     if (id.ptr && !id_is_valid(id)) wrong = "ERR an id has 1 to 255 bytes";
     if (wrong) {
         reply_error(&s->reply, wrong);
@@ -65,6 +66,7 @@ void quipu_record(struct resp_session *s, const struct request *q)
     if (event.has_id) event.id = request_id_of(id);
     struct record_result result;
     const enum err err = command_record(&s->context, request_key(q), &event, &result);
+    if (err == ERR_OK && lacks_offset) stats_add(s->service->stats, STAT_times_without_offset, 1);
     const char *no_memory = record_memory_detail(&s->context, err);
     if (no_memory)
         reply_errorf(&s->reply, "OOM %s", no_memory);

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/meters/event_sender.h"
+
+#include "base/alloc.h"
+#include "cli/nodes.h"
+#include "command/bucket_text.h"
+#include "os/clock.h"
+#include "resp/commands/counter.h"
+
+#include <stdio.h>
+#include <uv.h>
+
+#define BATCH_EVENTS 10000u
+#define BATCH_TEXT_BYTES (1u << 20)
+#define EVENTS_PER_WRITE 1000u /* lets the node start on a batch */
+#define REPLY_TIMEOUT_MS_MIN 1000u
+#define REPLY_TIMEOUT_MS_MAX 15000u
+#define PAUSE_MS_MIN 100u
+#define PAUSE_MS_MAX 2000u
+
+struct text_span {
+    uint32_t at, len; /* in the batch's text */
+};
+
+struct queued_event {
+    uint64_t line;
+    int64_t at_ms;
+    struct text_span name, amount, id, refusal;
+    enum event_outcome outcome;
+    bool is_repeat;
+    bool is_due; /* it is part of the next or the current attempt */
+};
+
+static struct text_span keep(struct event_batch *batch, struct bytes text)
+{
+    const struct text_span span = { (uint32_t)batch->text.len, (uint32_t)text.len };
+    buffer_bytes(&batch->text, text);
+    return span;
+}
+
+static struct bytes text_of(const struct event_batch *batch, struct text_span span)
+{
+    return bytes_of(batch->text.ptr + span.at, span.len);
+}
+
+static void refuse(struct event_batch *batch, struct queued_event *event, const char *reason)
+{
+    event->outcome = EVENT_REFUSED;
+    event->refusal = keep(batch, bytes_of(reason, strlen(reason) + 1));
+}
+
+/* Connecting */
+
+/* Leaves time to try other nodes. */
+static uint32_t reply_timeout_ms(const struct event_sender *s)
+{
+    const uint64_t ms = s->failure_timeout_ms / 4;
+    return ms < REPLY_TIMEOUT_MS_MIN   ? REPLY_TIMEOUT_MS_MIN
+           : ms < REPLY_TIMEOUT_MS_MAX ? (uint32_t)ms
+                                       : REPLY_TIMEOUT_MS_MAX;
+}
+
+static bool connect_node(struct event_sender *s)
+{
+    const struct options *o = s->options;
+    const struct pipeline_target target = { .server = &s->address,
+                                            .caller = &o->caller,
+                                            .reply_timeout_ms = reply_timeout_ms(s) };
+    pipeline_close(&s->node);
+    if (!pipeline_open(&s->node, &target) || (o->db > 0 && !pipeline_select(&s->node, o->db))) return false;
+    pipeline_command(&s->node, "INFO", 0);
+    redisReply *info = pipeline_read(&s->node);
+    const char *text = info && info->type == REDIS_REPLY_STRING ? info->str : ""; /* the user may lack the permission */
+    s->awaits_peer = !s->report->is_dry_run && strstr(text, "quipu_peers:") && !strstr(text, "quipu_peers:0");
+    const bool is_old = strstr(text, "quipu_version:0.4.");
+    if (is_old && s->report->is_dry_run) pipeline_fail(&s->node, "%s runs release 0.4", s->address.text);
+    if (is_old)
+        output_complain(s->report->out,
+                        "warning: %s runs release 0.4, so a run after its --id-window-ms counts the events again",
+                        s->address.text);
+    freeReplyObject(info);
+    return !s->node.failed;
+}
+
+static bool connect_next_node(struct event_sender *s)
+{
+    if (s->options->nodes_count > 1) s->address = nodes_at(s->options, ++s->address_index);
+    return connect_node(s);
+}
+
+/* One attempt at the batch in `sent` */
+
+static void queue_event(struct event_sender *s, const struct queued_event *event)
+{
+    struct pipeline *p = &s->node;
+    if (s->report->is_dry_run) {
+        pipeline_command(p, "QUIPU.SETBUCKET", 4);
+        pipeline_bytes(p, text_of(&s->sent, event->name));
+        pipeline_bytes(p, bytes_of_text(bucket_text_of(bucket_at(RESOLUTION_DAY, (uint64_t)event->at_ms)).text));
+        pipeline_integer(p, 0);
+        pipeline_bytes(p, bytes_of_text("DRYRUN"));
+        return;
+    }
+    pipeline_command(p, "QUIPU.RECORD", 6);
+    pipeline_bytes(p, text_of(&s->sent, event->name));
+    pipeline_bytes(p, text_of(&s->sent, event->amount));
+    pipeline_bytes(p, bytes_of_text("AT"));
+    pipeline_integer(p, event->at_ms);
+    pipeline_bytes(p, bytes_of_text("ID"));
+    pipeline_bytes(p, text_of(&s->sent, event->id));
+}
+
+/* A failure shows when the replies are read. */
+static void send_due(struct event_sender *s)
+{
+    for (size_t i = 0; i < s->sent.count; i++) {
+        if (s->sent.events[i].is_due) queue_event(s, &s->sent.events[i]);
+        if (i % EVENTS_PER_WRITE == 0 && !pipeline_flush(&s->node)) return;
+    }
+    if (s->awaits_peer) {
+        pipeline_command(&s->node, "WAIT", 2);
+        pipeline_integer(&s->node, 1);
+        pipeline_integer(&s->node, reply_timeout_ms(s) / 2);
+    }
+    (void)!pipeline_flush(&s->node);
+}
+
+/* Whether the error is about the node's state or version, not about the event. */
+static bool is_node_error(const redisReply *reply)
+{
+    return redis_reply_is_error(reply, "LOADING") || redis_reply_is_error(reply, "MISCONF") ||
+           redis_reply_is_error(reply, "ERR unknown command") || strstr(reply->str, refusal_text(ERR_CLOSED)) ||
+           strstr(reply->str, refusal_text(ERR_FENCED));
+}
+
+static const char *explain(const redisReply *error)
+{
+    if (redis_reply_is_error(error, "WRONGTYPE")) return "the key exists and is not a meter";
+    if (redis_reply_is_error(error, "IDREUSED"))
+        return "the id was recorded with another amount; record the difference with a new id";
+    return redis_reply_is_error(error, "ERR ") ? error->str + strlen("ERR ") : error->str;
+}
+
+static void take_check(struct event_sender *s, struct queued_event *event, bool is_retained)
+{
+    if (!is_retained)
+        refuse(&s->sent, event, "the time is beyond the meter's retention");
+    else if ((uint64_t)event->at_ms > clock_wall_us() / 1000 + METER_AHEAD_MS_MAX)
+        refuse(&s->sent, event, "the time is more than an hour in the future");
+    else
+        event->outcome = event->is_repeat ? EVENT_DUPLICATE : EVENT_RECORDED;
+}
+
+static void take_reply(struct event_sender *s, struct queued_event *event, const redisReply *reply)
+{
+    const bool is_error = redis_reply_is_error(reply, "");
+    event->is_due = redis_reply_is_error(reply, "OOM ");
+    if (event->is_due)
+        snprintf(s->no_room, sizeof s->no_room, "%s", reply->str);
+    else if (is_error ? is_node_error(reply) : reply->type != REDIS_REPLY_INTEGER)
+        pipeline_reject(&s->node, "an event", reply);
+    else if (is_error)
+        refuse(&s->sent, event, explain(reply));
+    else if (s->report->is_dry_run)
+        take_check(s, event, reply->integer == 1);
+    else if (event->outcome == EVENT_PENDING)
+        event->outcome = reply->integer == 1 ? EVENT_RECORDED : EVENT_DUPLICATE;
+}
+
+/* Without a peer the events are still recorded, as any write in a partition is. */
+static void read_confirmation(struct event_sender *s)
+{
+    redisReply *reply = pipeline_read(&s->node);
+    if (reply && (reply->type != REDIS_REPLY_INTEGER || reply->integer == 0)) {
+        s->awaits_peer = false;
+        output_complain(s->report->out,
+                        "warning: no peer of %s has confirmed the events; if its disk is lost, run the command again",
+                        s->address.text);
+    }
+    freeReplyObject(reply);
+}
+
+static void read_replies(struct event_sender *s)
+{
+    for (size_t i = 0; i < s->sent.count && !s->node.failed; i++) {
+        redisReply *reply = s->sent.events[i].is_due ? pipeline_read(&s->node) : NULL;
+        if (reply) take_reply(s, &s->sent.events[i], reply);
+        freeReplyObject(reply);
+    }
+    if (s->awaits_peer) read_confirmation(s);
+    for (size_t i = 0; i < s->sent.count && s->node.failed; i++)
+        s->sent.events[i].is_due = s->sent.events[i].outcome != EVENT_REFUSED;
+}
+
+/* Retrying */
+
+struct retry {
+    size_t due_min;                   /* the fewest events that an attempt has left */
+    uint64_t progress_ms, failure_ms; /* when that was, and when the present run of failures began, or 0 */
+    uint32_t pause_ms;
+};
+
+static size_t count_due(const struct event_batch *batch)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < batch->count; i++) count += batch->events[i].is_due;
+    return count;
+}
+
+/* These two return false after a message, when the time is up. */
+static bool may_retry_failure(struct event_sender *s, struct retry *retry)
+{
+    if (retry->failure_ms == 0) {
+        retry->failure_ms = clock_ms();
+        output_complain(s->report->out, "%s; retrying, so events that it has recorded may be reported as duplicates",
+                        s->node.failure.text);
+    }
+    if (clock_ms() - retry->failure_ms < s->failure_timeout_ms) return true;
+    output_complain(s->report->out, "giving up: %s", s->node.failure.text);
+    return false;
+}
+
+static bool may_await_room(struct event_sender *s, struct retry *retry, size_t due)
+{
+    retry->failure_ms = 0;
+    if (due < retry->due_min)
+        *retry = (struct retry){ .due_min = due, .progress_ms = clock_ms(), .pause_ms = PAUSE_MS_MIN };
+    if (!s->has_waited_for_room)
+        output_complain(s->report->out, "waiting for room on %s: %s", s->address.text, s->no_room);
+    s->has_waited_for_room = true;
+    if (clock_ms() - retry->progress_ms < s->room_timeout_ms) return true;
+    output_complain(s->report->out, "giving up: %s still has no room: %s", s->address.text, s->no_room);
+    return false;
+}
+
+static bool await_outcomes(struct event_sender *s)
+{
+    struct retry retry = { .due_min = SIZE_MAX, .pause_ms = PAUSE_MS_MIN };
+    for (;;) {
+        read_replies(s);
+        const size_t due = count_due(&s->sent);
+        if (due == 0) return true;
+        if (!(s->node.failed ? may_retry_failure(s, &retry) : may_await_room(s, &retry, due))) return false;
+        uv_sleep(retry.pause_ms);
+        retry.pause_ms = 2 * retry.pause_ms < PAUSE_MS_MAX ? 2 * retry.pause_ms : PAUSE_MS_MAX;
+        if (!s->node.failed || connect_next_node(s)) send_due(s);
+    }
+}
+
+/* Batches */
+
+static bool fail_without_memory(struct event_sender *s)
+{
+    output_complain(s->report->out, "%s", err_text(ERR_NOMEM));
+    s->has_failed = true;
+    return false;
+}
+
+static bool complete_sent(struct event_sender *s)
+{
+    struct event_batch *batch = &s->sent;
+    if (s->has_failed || batch->count == 0) return !s->has_failed;
+    for (size_t i = 0; s->is_offline && i < batch->count; i++)
+        if (batch->events[i].is_due) take_check(s, &batch->events[i], true);
+    s->has_failed = !s->is_offline && !await_outcomes(s);
+    if (batch->text.failed) return fail_without_memory(s);
+    for (const struct queued_event *e = batch->events; e < batch->events + batch->count; e++) {
+        if (s->has_failed && e->is_due) break;
+        event_report_add(s->report, e->line, e->outcome, e->at_ms, (const char *)text_of(batch, e->refusal).ptr);
+    }
+    batch->count = 0;
+    buffer_clear(&batch->text);
+    return !s->has_failed;
+}
+
+static bool send_batch(struct event_sender *s)
+{
+    if (!complete_sent(s)) return false;
+    if (s->filling.count == 0) return true;
+    const struct event_batch empty = s->sent;
+    s->sent = s->filling;
+    s->filling = empty;
+    if (!s->is_offline) send_due(s);
+    return true;
+}
+
+bool event_sender_open(struct event_sender *s)
+{
+    s->filling.events = mem_alloc_zero(BATCH_EVENTS, sizeof *s->filling.events);
+    s->sent.events = mem_alloc_zero(BATCH_EVENTS, sizeof *s->sent.events);
+    if (!s->filling.events || !s->sent.events) return fail_without_memory(s);
+    s->address = s->options->node;
+    while (s->address_index + 1 < s->options->nodes_count &&
+           strcmp(nodes_at(s->options, s->address_index).text, s->address.text) != 0)
+        s->address_index++;
+    bool is_connected = connect_node(s);
+    for (uint32_t i = 1; !is_connected && i < s->options->nodes_count; i++) is_connected = connect_next_node(s);
+    if (is_connected) return true;
+    s->is_offline = s->report->is_dry_run;
+    output_complain(s->report->out, "%s%s%s", s->is_offline ? "warning: the rows are not checked against a node: " : "",
+                    s->node.failure.text,
+                    s->node.needs_http ? "; --file needs the Redis protocol, which an HTTP proxy does not pass" : "");
+    return s->is_offline;
+}
+
+bool event_sender_add(struct event_sender *s, const struct event_row *row)
+{
+    struct event_batch *batch = &s->filling;
+    struct queued_event *event = &batch->events[batch->count++];
+    *event = (struct queued_event){ .line = row->line,
+                                    .at_ms = row->at_ms,
+                                    .outcome = EVENT_PENDING,
+                                    .is_repeat = row->is_repeat,
+                                    .is_due = !row->refusal };
+    if (row->refusal) {
+        refuse(batch, event, row->refusal);
+    } else {
+        event->name = keep(batch, row->name);
+        event->amount = keep(batch, row->amount);
+        event->id = keep(batch, row->id);
+    }
+    if (batch->text.failed) return fail_without_memory(s);
+    return (batch->count < BATCH_EVENTS && batch->text.len < BATCH_TEXT_BYTES) || send_batch(s);
+}
+
+bool event_sender_flush(struct event_sender *s)
+{
+    return send_batch(s) && complete_sent(s);
+}
+
+void event_sender_close(struct event_sender *s)
+{
+    pipeline_close(&s->node);
+    mem_free(s->filling.events);
+    mem_free(s->sent.events);
+    buffer_release(&s->filling.text);
+    buffer_release(&s->sent.text);
+}

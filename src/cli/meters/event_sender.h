@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* event_sender: sends events to a node in pipelined batches. The node applies one while the caller fills the next.
+ *
+ *  (1) A batch is kept until the node has answered all its events, and a peer has them if the node has one.
+ *  (2) If the node fails before that, the batch goes to the next address in --node, or to the same one again. The ids
+ *      make this safe. An event keeps its first outcome.
+ *  (3) Events for which the node has no memory are sent again after a pause. Ids need most of theirs only during the
+ *      id window, so a large backfill can fill a node for a while.
+ *  (4) Rows reach the report in the order of the file, also those that the reader has refused.
+ *
+ * A dry run asks the node to check each event's meter and day instead. */
+#ifndef QUIPU_CLI_METERS_EVENT_SENDER_H
+#define QUIPU_CLI_METERS_EVENT_SENDER_H
+
+#include "cli/meters/event_reader.h"
+#include "cli/meters/event_report.h"
+#include "cli/options.h"
+#include "cli/transfer/pipeline.h"
+
+struct event_batch {
+    struct queued_event *events;
+    size_t count;
+    struct buffer text; /* their names, amounts, ids and refusals */
+};
+
+/* The caller sets the first group. */
+struct event_sender {
+    const struct options *options;
+    struct event_report *report;
+    uint64_t failure_timeout_ms, room_timeout_ms; /* how long to try (2) and (3) without progress */
+
+    struct endpoint address;
+    uint32_t address_index; /* in options->nodes */
+    struct pipeline node;
+    bool awaits_peer;
+    bool is_offline; /* a dry run without a node */
+    bool has_failed, has_waited_for_room;
+    char no_room[256]; /* the node's last error of (3) */
+    struct event_batch filling, sent;
+};
+
+/* Each is false after a message. Call event_sender_close in any case. */
+MUST_USE bool event_sender_open(struct event_sender *s);
+MUST_USE bool event_sender_add(struct event_sender *s, const struct event_row *row);
+MUST_USE bool event_sender_flush(struct event_sender *s); /* waits until all rows are in the report */
+void event_sender_close(struct event_sender *s);
+
+#endif

@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "cli/meters/record_file.h"
+
+#include "cli/commands/saving.h"
+#include "cli/meters/arguments.h"
+#include "cli/meters/event_sender.h"
+#include "cli/transfer/arguments.h"
+#include "cli/transfer/row_reader.h"
+#include "cli/verbs.h"
+#include "command/meter/meters.h"
+#include "config/spelling.h"
+#include "os/clock.h"
+#include "os/entropy.h"
+#include "os/zone_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define CHUNK_BYTES (64u << 10)
+#define HOLD_MS_MAX 250 /* for rows from a slow pipe */
+#define FAILURE_TIMEOUT_MS 60000
+#define ROOM_TIMEOUT_MS (ID_WINDOW_MS_DEFAULT * 3 / 2)
+
+struct recording {
+    const struct record_arguments *arguments;
+    struct output *out;
+    int fd;
+    struct time_zone zone;
+    struct buffer zone_file;
+    struct decimal_text amount;
+    struct event_reader reader;
+    struct event_sender sender;
+    struct event_report report;
+};
+
+/* Options. These return false after a message. */
+
+static bool read_time_options(struct recording *r)
+{
+    static const char *const orders[] = {
+        [DATE_ORDER_DMY] = "dmy", [DATE_ORDER_MDY] = "mdy", [DATE_ORDER_YMD] = "ymd"
+    };
+    const struct record_arguments *a = r->arguments;
+    struct time_rules *rules = &r->reader.times;
+    char detail[METER_DETAIL_BYTES];
+    for (enum date_order order = DATE_ORDER_DMY; a->date_order && order <= DATE_ORDER_YMD; order++)
+        if (bytes_equal_folded(bytes_of_text(a->date_order), orders[order])) rules->order = order;
+    if (a->date_order && rules->order == DATE_ORDER_UNKNOWN)
+        return arguments_refuse(r->out, "--date-order", a->date_order, "dmy, mdy, ymd");
+    if (a->zone && time_zone_load(bytes_of_text(a->zone), zone_file_read, &r->zone_file, &r->zone, detail) != ERR_OK)
+        return arguments_refuse(
+            r->out, "--tz", a->zone,
+            "UTC, an offset such as +02:00, or a name in this machine's tzdata such as Europe/Berlin");
+    if (a->zone) rules->zone = &r->zone;
+    if (!a->at) return true;
+    struct event_time time;
+    r->reader.default_time = bytes_of_text(a->at);
+    const char *reason = event_time_read(r->reader.default_time, rules, &time);
+    if (reason) output_complain(r->out, "--at: \"%s\" %s", a->at, reason);
+    return !reason;
+}
+
+static bool read_amount_options(struct recording *r)
+{
+    const struct record_arguments *a = r->arguments;
+    decimal amount;
+    if (a->decimal) {
+        r->reader.decimal_mark = strcmp(a->decimal, "point") == 0 ? '.' : strcmp(a->decimal, "comma") == 0 ? ',' : 0;
+        if (!r->reader.decimal_mark) return arguments_refuse(r->out, "--decimal", a->decimal, "point, comma");
+    }
+    if (!a->amount) return true;
+    if (decimal_parse(bytes_of_text(a->amount), &amount) != ERR_OK)
+        return arguments_refuse(r->out, "--amount", a->amount, AMOUNT_ALLOWED);
+    r->reader.default_amount = decimal_format(amount, &r->amount);
+    return true;
+}
+
+static bool read_options(struct recording *r)
+{
+    const struct record_arguments *a = r->arguments;
+    struct transfer_arguments layout = { 0 };
+    int64_t timeout_ms = 0;
+    if (!transfer_arguments_read_layout(r->out, a->format, a->skip, &layout)) return false;
+    r->reader.input.format = layout.format;
+    r->reader.input.skip = layout.skip;
+    if (a->source && (a->source[0] == '\0' || strlen(a->source) > EVENT_SOURCE_BYTES_MAX))
+        return arguments_refuse(r->out, "--source", a->source, "1 to 128 bytes");
+    if (a->source) r->reader.source = bytes_of_text(a->source);
+    if (a->timeout && spelling_duration(bytes_of_text(a->timeout), &timeout_ms) != ERR_OK)
+        return arguments_refuse(r->out, "--timeout", a->timeout, "a duration such as 30s or 5m");
+    r->sender.failure_timeout_ms = a->timeout ? (uint64_t)timeout_ms : FAILURE_TIMEOUT_MS;
+    r->sender.room_timeout_ms = a->timeout ? (uint64_t)timeout_ms : ROOM_TIMEOUT_MS;
+    return read_time_options(r) && read_amount_options(r);
+}
+
+/* Reading */
+
+static void warn(void *context, uint64_t line, const char *text)
+{
+    const struct recording *r = context;
+    output_complain(r->out, "warning: %s, %s %" PRIu64 ": %s", r->report.file, row_unit(r->reader.input.has_items),
+                    line, text);
+}
+
+static bool take_row(void *context, const struct event_row *row)
+{
+    return event_sender_add(&((struct recording *)context)->sender, row);
+}
+
+static bool fail_io(const struct recording *r)
+{
+    output_complain(r->out, "%s: %s", r->report.file, strerror(errno));
+    return false;
+}
+
+/* Rows do not wait long for a full batch, since a pipe may deliver the next ones much later. */
+static bool await_input(struct recording *r, uint64_t *flushed_ms)
+{
+    struct pollfd input = { .fd = r->fd, .events = POLLIN };
+    const uint64_t held_ms = clock_ms() - *flushed_ms;
+    if (poll(&input, 1, held_ms < HOLD_MS_MAX ? (int)(HOLD_MS_MAX - held_ms) : 0) > 0) return true;
+    const bool ok = event_sender_flush(&r->sender);
+    *flushed_ms = clock_ms();
+    return ok;
+}
+
+static bool feed(struct recording *r, struct row_reader *rows)
+{
+    struct progress progress = { .what = "read", .began_ms = clock_ms() };
+    uint64_t flushed_ms = progress.began_ms;
+    uint8_t chunk[CHUNK_BYTES];
+    struct stat about;
+    if (fstat(r->fd, &about) == 0 && S_ISREG(about.st_mode)) progress.total = (uint64_t)about.st_size;
+    while (await_input(r, &flushed_ms)) {
+        const ssize_t len = read(r->fd, chunk, sizeof chunk);
+        if (len < 0) return fail_io(r);
+        if (!row_reader_feed(rows, bytes_of(chunk, (size_t)len))) return false;
+        if (len == 0) return true;
+        progress_add(&progress, (uint64_t)len);
+    }
+    return false;
+}
+
+static bool load(struct recording *r)
+{
+    const struct input *in = &r->reader.input;
+    struct row_reader rows;
+    event_reader_start(&r->reader);
+    row_reader_init(&rows, &r->reader.input, r->arguments->encoding);
+    const bool is_read = feed(r, &rows);
+    const bool is_finished = event_sender_flush(&r->sender) && is_read;
+    row_reader_release(&rows);
+    event_reader_release(&r->reader);
+    output_progress(NULL);
+    event_report_end(&r->report, is_finished);
+    if (is_finished && r->report.last_line == 0) output_complain(r->out, "warning: %s has no events", r->report.file);
+    if (in->error[0])
+        output_complain(r->out, "%s, %s %" PRIu64 ": %s; the rest of the file was not read", r->report.file,
+                        row_unit(in->has_items), in->line, in->error);
+    if (r->sender.has_failed && !r->report.is_dry_run)
+        output_complain(r->out,
+                        "the rows from %s %" PRIu64
+                        " on may not be recorded; run the same command again, which counts no row twice",
+                        row_unit(in->has_items), r->report.last_line + 1);
+    return is_finished && r->report.counts[EVENT_REFUSED] == 0;
+}
+
+static bool open_and_load(struct recording *r)
+{
+    const bool is_stdin = strcmp(r->arguments->file, "-") == 0;
+    r->report.file = is_stdin ? "standard input" : r->arguments->file;
+    r->fd = is_stdin ? STDIN_FILENO : open(r->arguments->file, O_RDONLY | O_CLOEXEC);
+    if (r->fd < 0) return fail_io(r);
+    const bool ok = event_sender_open(&r->sender) && load(r);
+    event_sender_close(&r->sender);
+    if (!is_stdin) (void)close(r->fd); /* it was only read */
+    return ok;
+}
+
+int record_file(const struct options *o, struct output *out, const struct record_arguments *arguments)
+{
+    struct recording r = {
+        .arguments = arguments,
+        .out = out,
+        .reader = { .input = { .warn = warn, .context = &r }, .consume = take_row, .seed = entropy_u64() },
+        .sender = { .options = o, .report = &r.report },
+        .report = { .out = out, .input = &r.reader.input, .is_dry_run = arguments->dry_run != NULL },
+    };
+    const int status = !read_options(&r) ? EXIT_USAGE : open_and_load(&r) ? EXIT_OK : EXIT_FAILED;
+    buffer_release(&r.zone_file);
+    return status;
+}
