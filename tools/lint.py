@@ -367,7 +367,7 @@ def check_circles(every: list[Source]) -> Iterator[Finding]:
 
 
 def check_node_state(every: list[Source]) -> Iterator[Finding]:
-    node = {source.path: source for source in every if source.is_c and source.path.startswith("src/node/")}
+    node = {source.path: source for source in every if source.is_c and source.folder in ("node", "cluster")}
     files = {path: node_state.File(source.text, source.code) for path, source in node.items()}
     for path, offset, text in node_state.problems_of(files):
         yield Finding(path, node[path].line_of(offset), "node-state", text)

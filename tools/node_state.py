@@ -18,9 +18,11 @@ NODE_FIELDS_MAX = 45
 # The header of each shared struct, and the expressions other than variables that lead to one of its fields.
 SHARED = {
     "node": (CONTEXT, ()),
+    "member": ("src/cluster/membership.h", (r"members\.members\[[^\]]*\]\.",)),
     "peer_link": ("src/node/peers/peer_link.h", (r"links\[[^\]]*\]->",)),
     "replica_sync": ("src/node/replication/replica_sync.h", (r"syncs\[[^\]]*\]\.", r"sync_of\([^()]*\)->")),
 }
+LOOPS = {"member": "FOR_EACH_MEMBER", "peer_link": "FOR_EACH_(?:LINK|PEER)"}  # macros that declare a variable
 READS_ALL = "check.c"  # asserts the invariants that span parts
 ALLOCATES_LINKS = "peer_link.c"  # passes each private struct of a link to its owner's release function
 
@@ -83,8 +85,8 @@ def read_fields(files: Mapping[str, File], struct: str) -> tuple[list[Field], li
 
 def check_uses(path: str, code: str, struct: str, fields: list[Field]) -> Iterator[Problem]:
     variables = set(re.findall(rf"\bstruct {struct} \*(\w+)\b(?!\()", code))
-    if struct == "peer_link":
-        variables |= set(re.findall(r"FOR_EACH_(?:LINK|PEER) \(\w+, (\w+)\)", code))
+    if struct in LOOPS:
+        variables |= set(re.findall(rf"{LOOPS[struct]} \(\w+, (\w+)\)", code))
     holder = "|".join([rf"(?<![\w>.]){name}->" for name in variables] + [f"(?:n->)?{e}" for e in SHARED[struct][1]])
     if not holder:
         return
@@ -104,7 +106,7 @@ def check_uses(path: str, code: str, struct: str, fields: list[Field]) -> Iterat
 
 
 def problems_of(files: Mapping[str, File]) -> Iterator[Problem]:
-    """`files` are the C files of src/node, by path."""
+    """`files` are the C files of src/node and src/cluster, by path."""
     if CONTEXT not in files:
         return
     yield from check_parts(files)
@@ -112,4 +114,5 @@ def problems_of(files: Mapping[str, File]) -> Iterator[Problem]:
         fields, problems = read_fields(files, struct)
         yield from problems
         for path, file in files.items():
-            yield from check_uses(path, file.code, struct, fields)
+            if path.startswith("src/node/"):
+                yield from check_uses(path, file.code, struct, fields)

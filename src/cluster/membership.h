@@ -47,7 +47,9 @@ struct removal_timer {
     uint64_t asked_ms, asked_us; /* when the peers were asked to confirm; 0: not yet */
 };
 
+/* Each group names the files of src/node that may write it, besides the functions here. */
 struct member {
+    /* Written by identity.c, roster.c. */
     char name[ADDRESS_BYTES_MAX];
     struct id128 replica;    /* zero while unknown */
     enum member_state state; /* MEMBER_LEFT: it left under this epoch */
@@ -59,25 +61,37 @@ struct member {
     uint64_t asked_ms, answer_by_ms; /* when others were asked last, and until when they are waited for */
     bool asking, vouched;            /* an answer is awaited; somebody hears it */
     bool met;                        /* heard at least once in this process's life */
-    uint64_t confirmed;              /* seq up to which it has said to hold this node's entries on its disk */
-    uint64_t lag_since_ms;           /* since when that is less than what there is; 0: it is not */
-    uint64_t lag_mark, lag_mark_ms;  /* own entries above that seq are younger than that time */
     bool ever_heard;                 /* as `met`, but kept when it leaves */
-    bool checked;                    /* what it has of this node's replica was compared with what is here */
-    uint64_t pledged;                /* of this node's replica, as it says */
-    struct absence absence;
-    struct coordination coordination;
-    struct link_health health;
-    uint64_t name_hash;            /* member_name_hash */
-    uint64_t added_ms, contact_ms; /* when it became a member, and when it last sent something; 0: before the start */
-    uint64_t successor;            /* name hash of the member that replaced it (quorum.h); 0: none */
-    bool has_shut_down;            /* it said goodbye, and has not been reachable since */
-    bool has_no_listener;          /* its host refused the last connection, and no relay reaches it */
-    struct removal_timer removal;
+    uint64_t name_hash;              /* member_name_hash */
+    uint64_t added_ms, contact_ms;   /* when it became a member, and when it last sent something; 0: before the start */
+    uint64_t successor;              /* name hash of the member that replaced it (quorum.h); 0: none */
+    bool has_shut_down;              /* it said goodbye, and has not been reachable since */
+    bool has_no_listener;            /* its host refused the last connection, and no relay reaches it */
+
+    /* Written by commit.c, gossip.c, fork.c, peering.c. */
+    uint64_t confirmed;             /* seq up to which it has said to hold this node's entries on its disk */
+    uint64_t lag_since_ms;          /* since when that is less than what there is; 0: it is not */
+    uint64_t lag_mark, lag_mark_ms; /* own entries above that seq are younger than that time */
+    bool checked;                   /* what it has of this node's replica was compared with what is here */
+    uint64_t pledged;               /* of this node's replica, as it says */
+
+    /* Written by readiness.c. */
     uint32_t differing_settings; /* as last logged */
     struct member_status status; /* its last report; read it with readiness_of */
     link_id status_link;         /* that carried the report; 0: it is void */
     uint64_t status_nonce;       /* of the process that sent it */
+
+    /* Written by link_monitor.c. */
+    struct link_health health;
+
+    /* Written by removal.c. */
+    struct removal_timer removal;
+
+    /* Written by outage.c. */
+    struct absence absence;
+
+    /* Written by catch_up.c, lock.c, readiness.c, region.c. */
+    struct coordination coordination;
 };
 
 struct membership {

@@ -199,6 +199,7 @@ struct node {
 """
 NODE = {
     "src/node/context.h": CONTEXT,
+    "src/cluster/membership.h": SPDX + "struct member {\n    /* Written by roster.c. */\n    int epoch;\n};\n",
     "src/node/acks.h": SPDX + "struct acks_link {\n};\n",
     "src/node/acks.c": SPDX + "struct acks {\n};\nconst struct node_part acks_part = { 0 };\n"
                               "int f(struct peer_link *l) { return l->acks.whole++; }\n",
@@ -218,6 +219,8 @@ NODE = {
     ("++n->commits.synced", False),
     ("n->syncs[1].accepted = 0", False),
     ("sync_of(n, 1)->claimed--", False),
+    ("n->members.members[0].epoch = 1", False),
+    ("FOR_EACH_MEMBER (n, m) m->epoch++", False),
     ("return n->links[0]->acks.whole", False),
     ("FOR_EACH_PEER (n, l) g(l->acks.whole)", False),
 ])
