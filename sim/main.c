@@ -8,6 +8,7 @@
 #include "sim/application/crash_loop.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
+#include "sim/meters/rebuilding.h"
 #include "sim/meters/renaming.h"
 #include "sim/options.h"
 #include "sim/run.h"
@@ -75,6 +76,7 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
     if (adds_exact_run(a, seed)) story_exact(seed, tally);
     if (metering_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) story_metering(seed, tally);
     if (renaming_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) story_renaming(seed, tally);
+    if (rebuilding_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) story_rebuilding(seed, tally);
     run_seed(&(struct run_options){ .seed = seed, .nodes = a->nodes, .length_s = a->length_s, .tally = tally });
     if (a->nodes + a->length_s + a->with_count > 0) return tally->trace;
     if (application_has_seed(seed)) application_run(seed, WORKLOADS_ALL, tally);

@@ -6,6 +6,9 @@ USAGE = "src/keyspace/meter/usage.c"
 SWEEP = "src/keyspace/meter/sweep.c"
 SWEEPER = "src/node/meters/sweeper.c"
 DUPLICATES = "src/keyspace/receipts/duplicates.c"
+ID_BLOCKS = "src/keyspace/meter/id_blocks.c"
+RECENT_IDS = "src/keyspace/meter/recent_ids.c"
+ROUND = "src/node/ids/handover_round.c"
 
 # name, rule, file, old text, new text
 METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
@@ -26,6 +29,27 @@ METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
      "differs && is_certain && !lacks_floor ?", "differs && is_certain && lacks_floor ?"),
     ("meter_own_retention_only", "the longest retention applies", SWEEPER,
      "        lengthen(&retention, &m->status.usage);\n", ""),
+    ("meter_horizon_ignores_ids", "receipts expire only after their handover", ROUND,
+     "has_trailers(n) ? n->corrector.handover.stored_ms : UINT64_MAX", "has_trailers(n) ? UINT64_MAX - 1 : UINT64_MAX"),
+    ("meter_own_id_retention", "the longest retention of ids applies", SWEEPER,
+     "usage.settings[SHARED_METER_IDS] > ids_ms)", "usage.settings[SHARED_METER_IDS] < ids_ms)"),
+    ("meter_keeps_ids", "ids are freed after their retention", SWEEP,
+     "(written_ms >= v->sweep->ids_from_ms && !is_void)", "!is_void"),
+    ("meter_overwrites_ids", "a handover keeps the ids of its node's copy", ID_BLOCKS,
+     "if (copy.share->replica == replica) own = copy;", "if (copy.share->replica == replica) own.epoch = copy.epoch;"),
+)) + tuple(Mutant(*fields, scenario="SIM-25h") for fields in (
+    ("meter_ids_without_anchor", "a deletion voids the ids that a concurrent handover stores", ID_BLOCKS,
+     "copy->epoch == NO_EPOCH || anchor_holds(", "copy->epoch != NO_EPOCH + 1 || anchor_holds("),
+    ("meter_hands_over_early", "a handover waits for its poll", ROUND,
+     "HANDOVER_POLLING && poll == POLL_COMPLETE", "HANDOVER_POLLING && poll != POLL_VOID"),
+    ("meter_deleted_event_replays", "a deleted event can be sent again", "src/keyspace/receipts/effect.c",
+     " && receipt_counts_in_meter(o, ref))", ")"),
+    ("meter_corrects_resent_event", "a deleted event makes no duplicate", DUPLICATES,
+     "e->has_trailer ? receipt_counts_in_meter(e->key, ref) : is_in_force(e, ref)", "is_in_force(e, ref)"),
+    ("meter_stores_deleted_ids", "only the ids of events that count are stored", RECENT_IDS,
+     "&& receipt_counts(e->key->k, ref, e->view, &e->lifetime);", ";"),
+    ("meter_rename_drops_recent_ids", "RENAME moves the ids that only receipts have", "src/keyspace/meter/id_copy.c",
+     "t->left = UINT32_MAX;", "t->left = 0;"),
 )) + tuple(Mutant(*fields, scenario="SIM-25g") for fields in (
     ("meter_rename_leaves_winner", "an event that RENAME has moved does not count in the old meter", DUPLICATES,
      "is_surplus = is_duplicate || find_taken_copy(e, suspect);",

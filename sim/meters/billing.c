@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/meters/billing.h"
 
-#include "keyspace/meter/periods.h"
+#include "keyspace/meter/id_blocks.h"
 #include "sim/scenarios/stories_ids.h"
 #include "sim/world/world.h"
 
@@ -35,6 +35,11 @@ struct meter_times billing_retention(const struct sim *s, uint32_t node)
     return (struct meter_times){ { DAY_MS + DAY_MS / 2 + more_ms, 2 * DAY_MS + more_ms, 30 * DAY_MS } };
 }
 
+uint64_t billing_id_retention_ms(const struct sim *s, uint32_t node)
+{
+    return node + 1 == s->options.nodes ? 3 * DAY_MS : DAY_MS;
+}
+
 bool billing_has_little_memory(const struct sim *s)
 {
     return s->options.seed % 3 == 0;
@@ -44,6 +49,7 @@ void billing_start(struct sim *s, uint32_t node)
 {
     struct member_usage usage = { 0 };
     memcpy(&usage.settings[SHARED_METER_MINUTES], billing_retention(s, node).ms, sizeof(struct meter_times));
+    usage.settings[SHARED_METER_IDS] = billing_id_retention_ms(s, node);
     ids_start(s, node);
     if (billing_has_little_memory(s)) keyspace_limit_ids(ids_keyspace(s, node), IDS_WINDOW_MS, 100000);
     node_report_usage(sim_node(s, node), &usage);
@@ -119,6 +125,22 @@ bool billing_check(struct billing *b, uint32_t node, uint64_t requested_ms)
         are_complete &= is_complete;
     }
     return are_complete;
+}
+
+bool billing_has_ids(struct billing *b, uint32_t node)
+{
+    struct keyspace *k = ids_keyspace(b->sim, node);
+    bool has_ids = false;
+    for (uint32_t meter = 0; meter < METERS; meter++) {
+        const struct key_ref key = billing_key(k, meter);
+        const struct open_key o = key_lock(k, &key);
+        struct key_member m;
+        struct id_block block;
+        for (uint32_t cursor = 0; key_member_next(&o, &cursor, &m);)
+            has_ids |= id_block_decode(&m, &block) && cell_exists(shard_cell(o.s, m.cell));
+        key_unlock(&o);
+    }
+    return has_ids;
 }
 
 static bool periods_agree(const struct open_key *o, enum resolution finer)

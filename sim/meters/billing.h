@@ -23,13 +23,20 @@ struct billed_event {
     uint32_t billed_day;                         /* ... and where that had the event */
     uint32_t node, life;                         /* of the latest accepted attempt */
     uint64_t commit;
+    uint64_t at_ms; /* the time of a remembered event, once it has been sent */
+    bool is_torn;   /* no client sends it again */
 };
+
+/* Which events keep their time, and are sent again however late. The others are only retried within the window. */
+enum remembered_events { REMEMBERS_NONE, REMEMBERS_HALF, REMEMBERS_ALL };
 
 struct billing {
     struct sim *sim;
+    enum remembered_events remembered;
     uint64_t from_ms; /* the first billed day */
     struct billed_event events[EVENTS];
     uint32_t count;
+    uint32_t joining; /* a bit for each node that has lost its disk or left, and has not caught up since */
 };
 
 struct key_ref billing_key(struct keyspace *k, uint32_t meter);
@@ -38,6 +45,7 @@ decimal billing_amount(uint32_t event);
 uint32_t billing_count(decimal sum, uint32_t event);
 /* The node's setting. The last node keeps the most. */
 struct meter_times billing_retention(const struct sim *s, uint32_t node);
+uint64_t billing_id_retention_ms(const struct sim *s, uint32_t node);
 /* Whether an outage fills the memory for ids in this run. */
 bool billing_has_little_memory(const struct sim *s);
 /* Starts the node if it is down, and applies its settings. */
@@ -46,6 +54,8 @@ void billing_start(struct sim *s, uint32_t node);
 /* Queries all meters. requested_ms is when the node was asked for a confirmation that it has just given; 0: it has not.
  * Returns whether all answers were complete. */
 bool billing_check(struct billing *b, uint32_t node, uint64_t requested_ms);
+/* Whether the node stores ids in a meter. */
+bool billing_has_ids(struct billing *b, uint32_t node);
 /* At rest: every bucket equals the sum of the finer ones, and the node stores none below these times. */
 bool billing_is_tidy(struct billing *b, uint32_t node, uint64_t minutes_from_ms, uint64_t hours_from_ms);
 

@@ -2,6 +2,7 @@
 sim_sources += files(
   'billing.c',
   'metering.c',
+  'rebuilding.c',
   'recording.c',
   'renaming.c',
 )

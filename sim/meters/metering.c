@@ -68,7 +68,7 @@ static void tear_event(struct billing *b, uint32_t node)
                          "a bucket is written");
     }
     key_unlock(&o);
-    b->events[number] = (struct billed_event){ .first_ms = 1 };
+    b->events[number] = (struct billed_event){ .first_ms = 1, .is_torn = true };
     ids_commit(b->sim, node);
     sim_run_ms(b->sim, 1000);
 }
@@ -105,6 +105,7 @@ static void replace_disk(struct billing *b, uint32_t node)
     for (uint32_t i = first; i < b->count; i++) b->events[recording_event_at(i)].life--; /* their replies are lost */
     sim_kill(s, node);
     sim_lose_disk(s, node);
+    b->joining |= 1u << node;
     sim_mend_all(s);
     billing_start(s, node);
 }
@@ -116,6 +117,7 @@ static void leave(struct billing *b, uint32_t node)
     recording_act(b);
     sim_leave(b->sim, node);
     for (uint32_t i = 0; i < 120 && sim_is_up(b->sim, node); i++) sim_run_ms(b->sim, 100);
+    b->joining |= 1u << node;
     (void)invoice(b, (node + 1) % b->sim->options.nodes, false);
     settle(b);
 }
@@ -181,6 +183,28 @@ static void await_tidy(struct billing *b, uint32_t nodes, uint64_t minutes_from_
     }
 }
 
+/* Only the last node's retention of ids still covers the events. */
+static void replay_after_days(struct billing *b)
+{
+    set_clocks(b, 2 * DAY_MS);
+    settle(b);
+    story_expect(b->sim, recording_replay_all(b), "all events are accepted");
+    ids_heal(b->sim);
+    await_invoices(b);
+}
+
+static void await_expiry_of_ids(struct billing *b)
+{
+    set_clocks(b, 6 * DAY_MS);
+    for (uint32_t node = 0, waited_ms = 0; node < b->sim->options.nodes; waited_ms += 1000) {
+        story_expect(b->sim, waited_ms < 2 * 60000, "ids are freed after their retention");
+        if (billing_has_ids(b, node))
+            sim_run_ms(b->sim, 1000);
+        else
+            node++;
+    }
+}
+
 /* Days pass, the last of them with a member down. */
 static void finish(struct billing *b)
 {
@@ -191,19 +215,21 @@ static void finish(struct billing *b)
     await_tidy(b, nodes, 0, 0);
     await_invoices(b);
     survive_wrong_clock(b);
+    replay_after_days(b);
     sim_kill(s, nodes - 1);
     sim_run_ms(s, SETTLE_MS);
     set_clocks(b, 4 * DAY_MS);
     await_tidy(b, nodes - 1, end_ms, nodes > 2 ? end_ms : 0);
     settle(b);
     await_tidy(b, nodes, end_ms, end_ms);
+    await_expiry_of_ids(b);
     await_invoices(b);
 }
 
 void story_metering(uint64_t seed, struct tally *tally)
 {
     struct run run = { .sim = NULL };
-    struct billing b = recording_begin(&run, seed, tally);
+    struct billing b = recording_begin(&run, seed, REMEMBERS_HALF, tally);
     while (b.count < EVENTS) {
         recording_act(&b);
         sim_run_ms(b.sim, draw(&b, 1u << draw(&b, 9)));

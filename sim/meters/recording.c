@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/meters/recording.h"
 
+#include "node/context.h"
 #include "sim/scenarios/stories_ids.h"
 #include "sim/world/world.h"
 
@@ -11,14 +12,14 @@ static uint32_t draw(const struct billing *b, uint32_t below)
     return (uint32_t)random_below(&b->sim->random, below);
 }
 
-struct billing recording_begin(struct run *run, uint64_t seed, struct tally *tally)
+struct billing recording_begin(struct run *run, uint64_t seed, enum remembered_events remembered, struct tally *tally)
 {
     random_init(&run->random, seed * 15485863 + 3);
     struct sim_options options = { .seed = seed, .seeds = 2, .nodes = 2 + run_draw(run, 3) };
     options.async = run_draw(run, 3) == 0;
     options.latency_ms_max = 1 + run_draw(run, 80);
     options.sync_ms_max = 1 + run_draw(run, 40);
-    struct billing b = { .sim = run->sim = ids_begin(options, tally) };
+    struct billing b = { .sim = run->sim = ids_begin(options, tally), .remembered = remembered };
     b.from_ms = floor_round_down(RESOLUTION_DAY, sim_wall_ms(b.sim, 0)) - BILLED_DAYS * DAY_MS;
     for (uint32_t node = 0; node < options.nodes; node++) billing_start(b.sim, node);
     forces_draw(run);
@@ -32,23 +33,73 @@ uint64_t recording_draw_time(const struct billing *b)
     return b->from_ms + draw(b, BILLED_DAYS) * DAY_MS + draw(b, 3) * 11 * HOUR_MS + draw(b, 3) * MINUTE_MS;
 }
 
-void recording_attempt(struct billing *b, uint32_t node, uint32_t number)
+/* Integer and fractional amounts occur in both halves. */
+static bool is_remembered(const struct billing *b, uint32_t number)
+{
+    return b->remembered == REMEMBERS_ALL || (b->remembered == REMEMBERS_HALF && number % 2 == 0);
+}
+
+/* The server holds back a remembered event while such a node loads or catches up. If it reaches no peer, it is for the
+ * load balancer to avoid it. */
+static bool is_joining(struct billing *b, uint32_t node)
+{
+    const struct node *n = sim_node(b->sim, node);
+    if (n->ready && membership_has_members(&n->members) && initial_sync_state(n) == SYNC_IDLE)
+        b->joining &= ~(1u << node);
+    return b->joining >> node & 1;
+}
+
+static bool send_event(struct billing *b, uint32_t node, const struct key_ref *key, uint32_t number,
+                       uint64_t *ret_commit)
+{
+    struct billed_event *e = &b->events[number];
+    struct keyspace *k = ids_keyspace(b->sim, node);
+    const struct meter_times retention = billing_retention(b->sim, node);
+    if (e->at_ms == 0 || !is_remembered(b, number)) e->at_ms = recording_draw_time(b) + draw(b, MINUTE_MS);
+    const struct meter_event event = {
+        billing_amount(number), e->at_ms, true, is_remembered(b, number), { .low = number + 1 }
+    };
+    if (event.is_remembered && is_joining(b, node)) return false;
+    struct recorded recorded;
+    const enum err err = keyspace_meter_record(k, key, &retention, &event, &recorded);
+    if (err == ERR_FENCED || (err == ERR_IDS_FULL && billing_has_little_memory(b->sim))) return false;
+    story_expect(b->sim, err == ERR_OK && recorded.outcome <= RECORD_REPLAYED, "an event is accepted");
+    *ret_commit = recorded.commit;
+    return true;
+}
+
+bool recording_send(struct billing *b, uint32_t node, const struct key_ref *key, uint32_t number)
+{
+    uint64_t commit;
+    return send_event(b, node, key, number, &commit);
+}
+
+static bool attempt(struct billing *b, uint32_t node, uint32_t number)
 {
     struct billed_event *e = &b->events[number];
     if (e->first_ms == 0) e->first_ms = sim_now_ms(b->sim);
-    if (sim_now_ms(b->sim) - e->first_ms > RETRY_MS) return;
-    struct keyspace *k = ids_keyspace(b->sim, node);
-    const struct key_ref key = billing_key(k, number / METER_EVENTS);
-    const struct meter_times retention = billing_retention(b->sim, node);
-    const struct meter_event event = { billing_amount(number), recording_draw_time(b), true, { .low = number + 1 } };
-    struct recorded recorded;
-    const enum err err = keyspace_meter_record(k, &key, &retention, &event, &recorded);
-    if (err == ERR_FENCED || (err == ERR_IDS_FULL && billing_has_little_memory(b->sim))) return;
-    story_expect(b->sim, err == ERR_OK && recorded.outcome <= RECORD_REPLAYED, "an event is accepted");
+    if (e->is_torn || (!is_remembered(b, number) && sim_now_ms(b->sim) - e->first_ms > RETRY_MS)) return true;
+    const struct key_ref key = billing_key(ids_keyspace(b->sim, node), number / METER_EVENTS);
+    if (!send_event(b, node, &key, number, &e->commit)) return false;
     e->last_ms = sim_now_ms(b->sim);
     e->node = node;
     e->life = sim_machine(b->sim, node)->life;
-    e->commit = recorded.commit;
+    return true;
+}
+
+void recording_attempt(struct billing *b, uint32_t node, uint32_t number)
+{
+    (void)attempt(b, node, number);
+}
+
+bool recording_replay_all(struct billing *b)
+{
+    bool are_accepted = true;
+    for (uint32_t number = 0; number < EVENTS; number++) {
+        if (is_remembered(b, number)) are_accepted &= attempt(b, draw(b, b->sim->options.nodes), number);
+    }
+    for (uint32_t node = 0; node < b->sim->options.nodes; node++) ids_commit(b->sim, node);
+    return are_accepted;
 }
 
 void recording_act(struct billing *b)
@@ -57,6 +108,8 @@ void recording_act(struct billing *b)
     if (!sim_is_up(b->sim, node) || sim_machine(b->sim, node)->paused) return;
     if (b->count < EVENTS && (b->count == 0 || draw(b, 3) == 0)) b->count++;
     recording_attempt(b, node, recording_event_at(b->count - 1 - draw(b, 1 + draw(b, b->count < 12 ? b->count : 12))));
+    const uint32_t old = recording_event_at(draw(b, b->count));
+    if (is_remembered(b, old)) recording_attempt(b, node, old);
     if (draw(b, 4) > 0) ids_commit(b->sim, node);
 }
 

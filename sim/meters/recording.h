@@ -8,7 +8,7 @@
 #include "sim/world/faults.h"
 
 /* Starts the nodes, and forces branches until forces_end. */
-struct billing recording_begin(struct run *run, uint64_t seed, struct tally *tally);
+struct billing recording_begin(struct run *run, uint64_t seed, enum remembered_events remembered, struct tally *tally);
 
 /* The number of the event that is sent in this position. Meters take turns, so that all stay in use. */
 static inline uint32_t recording_event_at(uint32_t position)
@@ -18,7 +18,11 @@ static inline uint32_t recording_event_at(uint32_t position)
 uint64_t recording_draw_time(const struct billing *b);
 /* Sends the event to a node that is running. ids_commit or a timer commits it. */
 void recording_attempt(struct billing *b, uint32_t node, uint32_t number);
-/* A client sends a new or a recent event to any node. */
+/* The same for a remembered event and any key, unknown to the oracle. False if the node refuses it for now. */
+bool recording_send(struct billing *b, uint32_t node, const struct key_ref *key, uint32_t number);
+/* A client sends every remembered event, each to any node. All are running. False if one was refused. */
+bool recording_replay_all(struct billing *b);
+/* A client sends a new, a recent or a remembered event to any node. */
 void recording_act(struct billing *b);
 /* Notes which events have been acknowledged by now. */
 void recording_collect_replies(struct billing *b);

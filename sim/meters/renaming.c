@@ -84,7 +84,7 @@ static void judge(const struct renaming *r, uint32_t node)
 void story_renaming(uint64_t seed, struct tally *tally)
 {
     struct run run = { .sim = NULL };
-    struct renaming r = { .billing = recording_begin(&run, seed, tally) };
+    struct renaming r = { .billing = recording_begin(&run, seed, REMEMBERS_NONE, tally) };
     struct billing *b = &r.billing;
     struct sim *s = b->sim;
     r.node = sim_random(s, s->options.nodes - 1);

@@ -5,6 +5,7 @@
 #include "sim/application/crash_loop.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
+#include "sim/meters/rebuilding.h"
 #include "sim/meters/renaming.h"
 #include "sim/scenarios/stories.h"
 #include "sim/scenarios/stories_ids.h"
@@ -87,6 +88,7 @@ static const struct scenario scenarios[] = {
     { "SIM-25e", "... when an increment, a link or the corrector is lost", story_ids_of_lost_nodes },
     { "SIM-25f", "meters with ids: complete answers are exact, and old buckets are freed", story_metering },
     { "SIM-25g", "... and an event counts once after its meter was renamed or copied", story_renaming },
+    { "SIM-25h", "... and after its meter was deleted or rebuilt, and it was sent again", story_rebuilding },
     { "SIM-26", "waits for bounded counters: the bound holds", NULL },
     { "SIM-27", "waits for bounded counters: rights are conserved", NULL },
     { "SIM-28", "a hash with a sliding TTL loses nothing while a node is away, and then expires whole",

@@ -17,9 +17,10 @@
     X(FORGET_AFTER, "forget-after-ms")                                                                                 \
     X(USERS, "users-file")                                                                                             \
     X(BARRIER_TIMEOUT, "barrier-timeout-ms")                                                                           \
-    X(METER_MINUTES, "meter-minute-retention") /* these three are in ms, and the core reads them */                    \
+    X(METER_MINUTES, "meter-minute-retention") /* these four are in ms, and the core reads them */                     \
     X(METER_HOURS, "meter-hour-retention")                                                                             \
-    X(METER_DAYS, "meter-day-retention")
+    X(METER_DAYS, "meter-day-retention")                                                                               \
+    X(METER_IDS, "meter-id-retention")
 
 #define X(name, text) SHARED_##name,
 enum shared_setting { SHARED_SETTING_LIST(X) SHARED_SETTING_COUNT };

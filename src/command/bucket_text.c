@@ -29,3 +29,33 @@ bool bucket_text_parse(struct bytes text, struct bucket *ret_bucket)
     }
     return false;
 }
+
+static const char hex_digits[] = "0123456789abcdef";
+
+bool ids_field_parse(struct bytes field, struct bucket *ret_period)
+{
+    const size_t len = strlen(IDS_PREFIX);
+    return field.len > len && bytes_equal_folded(bytes_of(field.ptr, len), IDS_PREFIX) &&
+           bucket_text_parse(bytes_of(field.ptr + len, field.len - len), ret_period);
+}
+
+bool ids_text_parse(struct bytes text, struct id_import *import)
+{
+    if (text.len <= 1 || text.len > IDS_TEXT_BYTES_MAX || text.len % 16 != 1 || text.ptr[0] != 'x') return false;
+    import->count = text.len / 16;
+    memset(import->hashes, 0, import->count * sizeof *import->hashes);
+    for (size_t i = 0; i + 1 < text.len; i++) {
+        const char *digit = memchr(hex_digits, text.ptr[i + 1], 16);
+        if (!digit) return false;
+        import->hashes[i / 16] = import->hashes[i / 16] << 4 | (uint64_t)(digit - hex_digits);
+    }
+    return true;
+}
+
+struct bytes ids_text_of(const struct stored_id *ids, size_t count, char room[IDS_TEXT_BYTES_MAX])
+{
+    REQUIRE(count > 0 && count <= IMPORT_IDS_MAX);
+    room[0] = 'x';
+    for (size_t i = 0; i < 16 * count; i++) room[i + 1] = hex_digits[ids[i / 16].hash >> (60 - i % 16 * 4) & 15];
+    return bytes_of(room, 1 + 16 * count);
+}

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bucket_text: a meter's bucket as export and import name it, such as hour:2026-12-29T07:00:00Z. */
+/* bucket_text: a meter's bucket as export and import name it, such as hour:2026-12-29T07:00:00Z. The ids
+ * of a period have the same name after IDS_PREFIX. Their value is an x, and 16 hex digits for each. */
 #ifndef QUIPU_COMMAND_BUCKET_TEXT_H
 #define QUIPU_COMMAND_BUCKET_TEXT_H
 
@@ -11,5 +12,16 @@ struct bucket_text {
 struct bucket_text bucket_text_of(struct bucket bucket);
 /* The time may have any form of meter/calendar.h, and must be the bucket's start. Without an offset it is in UTC. */
 MUST_USE bool bucket_text_parse(struct bytes text, struct bucket *ret_bucket);
+
+#define IDS_PREFIX "ids:"
+#define IDS_TEXT_BYTES_MAX (1 + 16 * IMPORT_IDS_MAX)
+#define IDS_ALLOWED "an x and 16 hex digits for each of up to 1024 ids, as an export writes them"
+
+/* False for a bucket, and for anything else. */
+MUST_USE bool ids_field_parse(struct bytes field, struct bucket *ret_period);
+/* Leaves the period alone. */
+MUST_USE bool ids_text_parse(struct bytes text, struct id_import *import);
+/* Of 1 to IMPORT_IDS_MAX ids. It is a view of `room`. */
+struct bytes ids_text_of(const struct stored_id *ids, size_t count, char room[IDS_TEXT_BYTES_MAX]);
 
 #endif

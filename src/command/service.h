@@ -142,6 +142,7 @@ struct service {
     uint64_t input_delay_ms;        /* at most, if that is INPUT_DELAYED */
     bool may_be_behind;             /* as of this feed: the node catches up, or the input is not timely */
     uint64_t meter_retention_ms[3]; /* by enum resolution */
+    bool remembers_ids;             /* of a meter's events that have a time */
     /* --idempotency-key */
     bool ignores_id_header, is_id_header_strict;
     struct stats *stats;

@@ -341,6 +341,7 @@ NUMBER_PARSER(id_memory, uint64_t)
 NUMBER_PARSER(meter_minutes_ms, uint64_t)
 NUMBER_PARSER(meter_hours_ms, uint64_t)
 NUMBER_PARSER(meter_days_ms, uint64_t)
+NUMBER_PARSER(meter_ids_ms, uint64_t)
 NUMBER_PARSER(discover_port, uint16_t)
 NUMBER_PARSER(script_timeout_ms, uint32_t)
 NUMBER_PARSER(barrier_timeout_ms, uint32_t)
@@ -425,6 +426,10 @@ const struct row settings_rows[ROW_COUNT] = {
     [ROW_METER_DAYS] = { "--meter-day-retention", "QUIPU_METER_DAY_RETENTION", "MS", "731d", "1d to 36500d",
                          "how long meters keep their sums by day; older usage is deleted", parse_meter_days_ms,
                          86400000, 3153600000000 },
+    [ROW_METER_IDS] = { "--meter-id-retention", "QUIPU_METER_ID_RETENTION", "MS", "35d", "0 to 731d",
+                        "how long after its recording an event with an id and a time counts once; with 0, only the "
+                        "id window applies",
+                        parse_meter_ids_ms, 0, 63158400000 },
     [ROW_RECLAIM] = { "--reclaim", "QUIPU_RECLAIM", "HOW", "on", "off, on",
                       "garbage-collect deleted and expired counters once every member has seen the deletion",
                       parse_reclaim, 0, 0 },

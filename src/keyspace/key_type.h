@@ -17,6 +17,18 @@ struct key_member;
 struct open_key;
 struct value;
 
+/* For a type that stores more than its values, as a meter does its ids. */
+struct metadata_hooks {
+    const char *last_member; /* is never copied, and is deleted after the others */
+    /* How many items the key has outside its members. */
+    uint32_t (*count)(const struct open_key *from);
+    /* Copies those, before each slice of the members after this cell. ERR_PARTIAL: call it again first. */
+    enum err (*copy)(void **state, const struct open_key *from, struct open_key *to, uint32_t after_cell);
+    void (*free)(void *state); /* unless it is still NULL */
+    /* ERR_NOT_FOUND for a member that is a value. */
+    enum err (*copy_member)(const struct open_key *from, const struct key_member *m, struct open_key *to);
+};
+
 struct key_type_row {
     const char *name, *encoding; /* as TYPE and OBJECT ENCODING report them */
     enum name_kind member_kind;
@@ -38,7 +50,8 @@ struct key_type_row {
     /* For a type whose members can be more precise than their stored value; otherwise NULL. It may borrow *room. */
     void (*refine_value)(const struct open_key *o, const struct key_member *m, struct value *value,
                          struct decimal_text *room);
-    const struct derived_index *index; /* or NULL (store/collection.h) */
+    const struct metadata_hooks *metadata; /* or NULL */
+    const struct derived_index *index;     /* or NULL (store/collection.h) */
 };
 
 extern const struct key_type_row key_types[KEY_TYPES];

@@ -114,6 +114,7 @@ void node_free(struct node *n)
     retire_release(&n->retire);
     buffer_release(&n->confirmations.waiters);
     sweeper_release(&n->sweeper);
+    corrector_release(&n->corrector);
     sync_release_all(n);
     membership_release(&n->members);
     keyspace_free(n->keyspace);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "resp/consistency.h"
 
+#define EVENT_WORDS_MAX 7u /* with AT and ID */
+
 static void resume(struct resp_session *s)
 {
     s->pause.repeats = false;
@@ -20,6 +22,7 @@ static bool has_condition(const struct request *q)
 
 bool increment_is_conditional(const struct request *q, const struct command *c)
 {
+    if (c->traits & TRAIT_RECORDS_EVENT) return q->argc == EVENT_WORDS_MAX;
     return c->traits & TRAIT_TTL_OPTION && has_condition(q);
 }
 

@@ -83,6 +83,7 @@ enum command_trait {
     TRAIT_CHANGES_TTL = 1 << 12,     /* of an existing key; a miss takes the read barrier */
     TRAIT_NODE_LOCAL = 1 << 13,      /* concerns this node's part of a key, so it is never redirected */
     TRAIT_STORES_RESULT = 1 << 14,   /* replaces its first key with a result that it reads from the others */
+    TRAIT_RECORDS_EVENT = 1 << 15,   /* with a time and an id, it depends on the ids that its meter has */
 };
 
 struct command {

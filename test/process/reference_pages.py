@@ -101,7 +101,8 @@ GROUPS = {
 
 # The arguments of the commands that only Quipu has. test_reference.py compares them with each command's arity.
 ARGUMENTS = {
-    "quipu.buckets": "key 0 [COUNT count]",
+    "quipu.addids": "key field ids",
+    "quipu.buckets": "key cursor [COUNT count] [WITHIDS]",
     "quipu.consistency": "[exact|fresh|local]",
     "quipu.drain": "key [WITHREMAINDER]",
     "quipu.explain": "key",

@@ -152,14 +152,20 @@ static uint64_t page_members(const struct group *g, const struct scanned_collect
     return count < GROUP_FIELDS ? count : GROUP_FIELDS;
 }
 
+static bool asks_ids(const struct collection_reader *r)
+{
+    return r->type == DATA_METER && !r->lacks_ids;
+}
+
 static void request_page(const struct collection_reader *r, const struct group *g, const struct scanned_collection *key)
 {
     struct pipeline *p = r->server;
-    pipeline_command(p, commands[r->type].scan, 4);
+    pipeline_command(p, commands[r->type].scan, 4U + asks_ids(r));
     pipeline_bytes(p, key->name);
     pipeline_bytes(p, key->reply ? redis_reply_bytes(key->reply->element[0]) : bytes_of_text("0"));
     pipeline_bytes(p, bytes_of_text("COUNT"));
     pipeline_integer(p, (int64_t)page_members(g, key));
+    if (asks_ids(r)) pipeline_bytes(p, bytes_of_text("WITHIDS"));
 }
 
 /* NULL if the value can be copied. */
@@ -170,10 +176,18 @@ static const char *value_objection(const struct collection_reader *r, struct byt
     return bytes_to_int64(value, &integer) == ERR_OK ? NULL : SKIP_TEXT_VALUE;
 }
 
-static bool read_page(const struct collection_reader *r, struct scanned_collection *key)
+static bool read_page(struct collection_reader *r, const struct group *g, struct scanned_collection *key)
 {
     const size_t step = items_per_member(r);
     read_reply(r->server, key);
+    if (asks_ids(r) && redis_reply_is_error(key->reply, "ERR syntax")) {
+        REQUIRE(g->end == g->begin + 1); /* a meter has no length, so no other reply is outstanding */
+        r->lacks_ids = true;
+        freeReplyObject(key->reply);
+        key->reply = NULL;
+        request_page(r, g, key);
+        read_reply(r->server, key);
+    }
     if (redis_reply_is_error(key->reply, "WRONGTYPE")) {
         skip(key, SKIP_GONE);
         return true;
@@ -262,7 +276,7 @@ static bool read_pages(struct collection_reader *r, const struct group *g)
     for (key = g->begin; key < g->end; key++)
         if (key->state == COLLECTION_READING) request_page(r, g, key);
     for (key = g->begin; key < g->end; key++)
-        if (key->state == COLLECTION_READING && !read_page(r, key)) return false;
+        if (key->state == COLLECTION_READING && !read_page(r, g, key)) return false;
     for (key = g->begin; key < g->end; key++)
         if (asks_ttls && has_fields_to_store(key)) request_ttls(r->server, key);
     for (key = g->begin; key < g->end; key++) {

@@ -46,6 +46,7 @@ struct collection_reader {
     bool takes_text;     /* otherwise a hash is skipped unless all its values are integers */
     bool is_quipu;       /* it evicts nothing, and no field has a TTL */
     bool may_evict;
+    bool lacks_ids; /* the server is of release 0.4.0, whose meters have none */
     enum field_ttls field_ttls;
 };
 

@@ -197,7 +197,7 @@ static bool read_type(struct input *in, struct bytes type, struct row *row)
     if (!in->reads_all_types && row->type != DATA_COUNTER && row->type != DATA_HASH)
         return input_reject(in, "the type", type, "is not counter or hash; pass --types all to import it");
     struct bucket bucket;
-    if (row->type == DATA_METER && row->field.ptr && !bucket_text_parse(row->field, &bucket))
+    if (row->type == DATA_METER && row->field.ptr && !bucket_text_parse(row->field, &bucket) && !row_has_ids(row))
         return input_reject(in, "the field", row->field,
                             "is not a bucket and its start, such as hour:2030-01-31T12:00:00Z");
     if (data_type_has_members(row->type))
@@ -273,7 +273,7 @@ static bool read_text(struct input *in, const struct bytes *cells, enum column c
     if ((cells[COLUMN_VALUE].len > 0) + (cells[COLUMN_TEXT].len > 0) + (cells[COLUMN_TEXT_BASE64].len > 0) > 1)
         return input_fail(in, "the row has more than one of value, text and text_base64; remove the others");
     if (cells[COLUMN_TYPE].len > 0 && row->type != DATA_STRING && row->type != DATA_HASH &&
-        row->type != DATA_HYPERLOGLOG)
+        row->type != DATA_HYPERLOGLOG && !row_has_ids(row))
         return input_reject(in, "the type", cells[COLUMN_TYPE], "needs a number in the column value, not text");
     uint8_t *decoded = buffer_reserve(room, text.len + 1);
     if (!decoded) return input_fail(in, "%s", err_text(ERR_NOMEM));
@@ -294,6 +294,9 @@ static bool read_value(struct input *in, const struct bytes *cells, struct value
         return false;
     if (data_type_is_scalar(row->type))
         row->type = row->has_text ? data_type_of_form(value_of_bytes(row->text).form) : DATA_COUNTER;
+    struct id_import ids;
+    if (row_has_ids(row) && !ids_text_parse(row->text, &ids))
+        return input_reject(in, "the field", row->field, "needs as its text " IDS_ALLOWED);
     if (row->type == DATA_HYPERLOGLOG && hll_parse(row->text, NULL) != ERR_OK)
         return input_reject(in, "the name", row->name,
                             "has no valid HyperLogLog; its text is the string that Redis stores");

@@ -91,6 +91,7 @@ static const char *command_for(const struct loader *l, const struct row *row)
         [DATA_HYPERLOGLOG] = "QUIPU.PFLOAD",
         [DATA_METER] = "QUIPU.SETBUCKET",
     };
+    if (row_has_ids(row)) return "QUIPU.ADDIDS";
     if (l->sets) return replacing[row->type];
     REQUIRE(!row->has_text && (row->type == DATA_COUNTER || row->type == DATA_HASH));
     return row->type == DATA_HASH ? "HINCRBY" : has_expiry(row) ? "INCREX" : "INCRBY";
@@ -143,7 +144,7 @@ static void read_result(struct loader *l, struct row *row)
         refuse(l, row, reply->str);
     else if (reply->type == REDIS_REPLY_ARRAY && reply->elements == 2 && reply->element[1]->integer != row->value)
         refuse(l, row, "the value would overflow"); /* INCREX then adds 0 */
-    else if (row->type == DATA_METER && reply->integer == 0)
+    else if (row->type == DATA_METER && reply->integer == 0 && !row_has_ids(row))
         l->old_buckets++;
     freeReplyObject(reply);
 }

@@ -173,7 +173,7 @@ bool meter_check_rows(struct meter_check *m, struct pipeline *node, struct row *
     if (!b.rows) return pipeline_fail(node, "%s", err_text(ERR_NOMEM));
     b.end = b.rows;
     for (struct row *row = rows; row < rows + count; row++) {
-        if (row->type != DATA_METER || row->is_omitted) continue;
+        if (row->type != DATA_METER || row->is_omitted || row_has_ids(row)) continue;
         if (bucket_text_parse(row->field, &b.end->bucket))
             (b.end++)->row = row;
         else

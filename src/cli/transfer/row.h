@@ -8,13 +8,14 @@
 #define QUIPU_CLI_TRANSFER_ROW_H
 
 #include "base/bytes.h"
+#include "command/bucket_text.h"
 #include "command/data_type.h"
 
 enum file_format { FILE_DETECT, FILE_JSONL, FILE_CSV, FILE_TSV };
 
 struct row {
     enum data_type type;
-    struct bytes name, field; /* the field is that of a hash, the member of a set, or the bucket of a meter */
+    struct bytes name, field; /* the field is that of a hash, the member of a set, or a meter's bucket or ids */
     int64_t value;
     struct bytes text;             /* the value if it is not an integer; of a HyperLogLog, its string in Redis */
     int64_t expires_at_ms, ttl_ms; /* 0: not given; at most one is */
@@ -31,6 +32,13 @@ static inline void row_set_value(struct row *row, struct bytes value)
     row->has_text = bytes_to_int64(value, &row->value) != ERR_OK;
     row->text = row->has_text ? value : bytes_of(NULL, 0);
     if (row->has_text) row->value = 0;
+}
+
+/* It holds ids that a meter remembers, and no bucket. */
+static inline bool row_has_ids(const struct row *row)
+{
+    struct bucket period;
+    return row->type == DATA_METER && ids_field_parse(row->field, &period);
 }
 
 static inline const char *row_unit(bool is_item)

@@ -91,7 +91,7 @@ bool row_history_add(struct row_history *h, struct input *in, const struct row *
     }
     uint32_t earlier_line = entry->line;
     row_entry_set(entry, row->line, row->type);
-    if (!h->sets || row->type == DATA_SET) return true;
+    if (!h->sets || row->type == DATA_SET || row_has_ids(row)) return true;
     if (row->type == DATA_METER) return add_bucket(h, in, row, key);
     if (data_type_has_members(row->type)) {
         entry = row_table_add(&h->table, row_table_hash(row->field, tagged_hash(key, ENTRY_MEMBER)));

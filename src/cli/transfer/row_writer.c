@@ -43,7 +43,7 @@ void row_write_json_member(struct buffer *out, const char *key, struct bytes tex
 /* Only numbers go into the value column, where import accepts the changes that spreadsheets make to them. */
 static bool uses_text_column(const struct row *row)
 {
-    if (!row->has_text || row->type == DATA_ZSET || row->type == DATA_METER) return false;
+    if (!row->has_text || row->type == DATA_ZSET || (row->type == DATA_METER && !row_has_ids(row))) return false;
     return value_of_bytes(row->text).form == VALUE_TEXT;
 }
 

@@ -86,7 +86,9 @@ enum err command_record(struct command_context *c, struct key key, const struct 
     const struct key_ref ref = command_key_ref(c, key);
     const struct meter_times retention = retention_of(c);
     struct recorded recorded;
-    err = keyspace_meter_record(c->service->keyspace, &ref, &retention, event, &recorded);
+    struct meter_event request = *event;
+    request.is_remembered = event_is_remembered(c->service, event);
+    err = keyspace_meter_record(c->service->keyspace, &ref, &retention, &request, &recorded);
     command_depend_on(c, recorded.commit);
     if (err != ERR_OK) {
         command_audit_refusal(c, err);
@@ -117,6 +119,19 @@ enum err command_set_bucket(struct command_context *c, struct key key, struct bu
     *ret_is_set = recorded.outcome == RECORD_APPLIED;
     return recorded.outcome == RECORD_TOO_EARLY ? refuse_time(bucket_start_ms(bucket.bucket), &recorded, ret_detail)
                                                 : err;
+}
+
+enum err command_add_ids(struct command_context *c, struct key key, const struct id_import *import, uint64_t *ret_added)
+{
+    enum err err = command_check_key(c, RIGHT_WRITE, key.name);
+    if (err != ERR_OK) return err;
+    const struct key_ref ref = command_key_ref(c, key);
+    const struct meter_times retention = retention_of(c);
+    uint64_t commit;
+    err = keyspace_meter_add_ids(c->service->keyspace, &ref, &retention, import, ret_added, &commit);
+    command_depend_on(c, commit);
+    if (err != ERR_OK) command_audit_refusal(c, err);
+    return err;
 }
 
 /* Completeness */
@@ -261,13 +276,16 @@ enum err command_usage(struct command_context *c, struct key key, struct meter_q
     return err;
 }
 
-enum err command_list_buckets(struct command_context *c, struct key key, struct meter_scan *scan, struct buffer *leaves)
+enum err command_list_buckets(struct command_context *c, struct key key, struct meter_scan *scan, struct buffer *leaves,
+                              struct id_page *ids)
 {
     enum err err = command_check_key(c, RIGHT_READ, key.name);
     if (err != ERR_OK) return err;
     const struct key_ref ref = command_key_ref(c, key);
     const struct meter_times retention = retention_of(c);
-    err = keyspace_meter_leaves_step(c->service->keyspace, &ref, &retention, scan, leaves);
+    struct keyspace *k = c->service->keyspace;
+    err = ids && ids->cursor > 0 ? keyspace_meter_ids(k, &ref, ids, &scan->commit)
+                                 : keyspace_meter_leaves_step(k, &ref, &retention, scan, leaves, ids);
     if (err != ERR_PARTIAL) command_record_read(c, &(struct seen){ .commit = scan->commit });
     return err;
 }

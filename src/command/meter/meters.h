@@ -12,6 +12,12 @@
 /* Unix ms, or a time in UTC unless it has an offset. */
 MUST_USE bool meter_time_parse(struct bytes text, uint64_t *ret_ms, bool *ret_lacks_offset);
 
+/* Whether its meter keeps its id. Only a node that has the meter's ids can tell such an event from a replay. */
+static inline bool event_is_remembered(const struct service *service, const struct meter_event *event)
+{
+    return event->has_id && event->at_ms != METER_NOW && service->remembers_ids;
+}
+
 struct record_result {
     bool is_replay;
     char detail[METER_DETAIL_BYTES];
@@ -24,9 +30,11 @@ uint64_t command_meter_reserve_bytes(const struct service *service);
 /* *ret_is_set is false if the bucket is past the retention, or has been freed. A dry run changes nothing. */
 MUST_USE enum err command_set_bucket(struct command_context *c, struct key key, struct bucket_amount bucket,
                                      bool is_dry_run, bool *ret_is_set, char ret_detail[METER_DETAIL_BYTES]);
-/* One slice, as keyspace_meter_leaves_step. */
+/* One slice, as keyspace_meter_leaves_step. `ids` may be NULL; after their first page, there are no leaves. */
 MUST_USE enum err command_list_buckets(struct command_context *c, struct key key, struct meter_scan *scan,
-                                       struct buffer *leaves);
+                                       struct buffer *leaves, struct id_page *ids);
+MUST_USE enum err command_add_ids(struct command_context *c, struct key key, const struct id_import *import,
+                                  uint64_t *ret_added);
 
 /* Why the answer to a query may still change. */
 #define INCOMPLETENESS_LIST(X)                                                                                         \

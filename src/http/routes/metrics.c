@@ -44,6 +44,10 @@ static void write_ids(struct buffer *out, const struct service *service)
                  "Duplicate increments that this node has corrected.");
     metric_total(out, "quipu_ids_abandoned_total", ids.abandoned,
                  "Ids given up early, which may have been counted twice.");
+    metric_total(out, "quipu_meter_ids_stored_total", ids.stored,
+                 "Ids that this node has moved from receipts into meters.");
+    metric_total(out, "quipu_meter_late_replays_total", ids.late_replays,
+                 "Events without a receipt that their meter recognized as replays.");
 }
 
 static void write_expiry(struct buffer *out, const struct service *service)

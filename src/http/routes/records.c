@@ -175,13 +175,14 @@ void route_record(struct exchange *x)
         !meets_precondition(x, &item))
         return;
     if (uses_header_id(x, &item)) take_header_id(x, &item, x->request->key.id);
+    if (event_is_remembered(x->service, &item.event) && !exchange_is_current(x)) return;
     const enum fault fault = record(x, &item, &result, &detail);
     if (fault != FAULT_NONE) answer_fail(x->answer, fault, detail);
 }
 
 /* Batches */
 
-/* Every item is validated before any is applied. False: the exchange was answered. */
+/* Every item is validated before any is applied. False: the exchange was answered or deferred. */
 static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids)
 {
     if (!json_is_array(items)) {
@@ -190,6 +191,7 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
     }
     if (x->request->key.state == KEY_VALID && !exchange_succeeded(x, batch_ids_init(ids, json_array_size(items))))
         return false;
+    bool needs_ids = false;
     for (size_t at = 0; at < json_array_size(items); at++) {
         struct item item;
         const char *wrong = read_tree_item(json_array_get(items, at), true, &item);
@@ -203,7 +205,10 @@ static bool check_batch(struct exchange *x, json_t *items, struct batch_ids *ids
         if (!exchange_permits(x, name) ||
             (uses_header_id(x, &item) && !exchange_succeeded(x, batch_ids_add(ids, at, name))))
             return false;
+        item.event.has_id |= uses_header_id(x, &item);
+        needs_ids |= event_is_remembered(x->service, &item.event);
     }
+    if (needs_ids && !exchange_is_current(x)) return false;
     if (!request_is_conditional(x->request)) return exchange_succeeded(x, status_writes_refused(x->service));
     answer_fail(x->answer, FAULT_PRECONDITION, "a batch of events takes neither If-Match nor If-None-Match");
     return false;

@@ -9,7 +9,8 @@
 
 #define STEP_MEMBERS 256u
 #define STEP_TEXT_BYTES (1u << 20)
-#define UNCOMMITTED_STEPS_MAX 8u /* about 2 MB of working copies, and their text */
+#define ATOMIC_METADATA_MAX 32768u /* about the work of a slice of members */
+#define UNCOMMITTED_STEPS_MAX 8u   /* about 2 MB of working copies, and their text */
 
 enum phase { CLEARING_TARGET, COPYING, CLEARING_SOURCE, FINISHED };
 
@@ -21,6 +22,7 @@ struct progress {
     uint64_t expires_ms;   /* of the source, as in struct seen */
     uint32_t cursor;
     uint64_t commit;
+    void *metadata; /* the state of metadata_hooks.copy */
 };
 
 struct key_job {
@@ -61,12 +63,32 @@ static enum err assign_copy(const struct open_key *from, struct open_key *to, co
 }
 
 /* Between the steps of a job, the target can expire, get another type, or keep its old TTL through a write. */
+static bool takes_copy(const struct progress *p, const struct open_key *to, struct seen *ret_target)
+{
+    key_read(to, ret_target);
+    return ret_target->exists ? ret_target->type == p->type : p->expires_ms == 0 || p->expires_ms > view_ms(to->by);
+}
+
+static enum err copy_metadata(struct progress *p, const struct open_key *from, struct open_key *to)
+{
+    struct seen target;
+    const struct metadata_hooks *hooks = key_types[p->type].metadata;
+    return hooks && takes_copy(p, to, &target) ? hooks->copy(&p->metadata, from, to, p->cursor) : ERR_OK;
+}
+
+static void progress_release(struct progress *p)
+{
+    if (p->metadata) key_types[p->type].metadata->free(p->metadata);
+}
+
 static enum err write_copy(struct progress *p, const struct open_key *from, struct open_key *to,
                            const struct key_member *m, const struct seen *seen)
 {
     struct seen target;
-    key_read(to, &target);
-    if (target.exists ? target.type != p->type : p->expires_ms > 0 && p->expires_ms <= view_ms(to->by)) return ERR_OK;
+    if (!takes_copy(p, to, &target)) return ERR_OK;
+    const struct metadata_hooks *hooks = key_types[m->type].metadata;
+    const enum err as_metadata = hooks ? hooks->copy_member(from, m, to) : ERR_NOT_FOUND;
+    if (as_metadata != ERR_NOT_FOUND) return as_metadata;
     const bool sets_ttl = (!p->has_copied || !target.exists) && target.expires_ms != p->expires_ms;
     p->has_copied_whole = key_types[m->type].copy != NULL;
     const enum err err = p->has_copied_whole ? key_types[m->type].copy(from, to) : assign_copy(from, to, m, seen);
@@ -85,6 +107,23 @@ static enum err copy_member(struct progress *p, struct open_key *from, struct op
     return err == ERR_OK && p->moves ? key_member_delete(from, m) : err;
 }
 
+static bool is_last_member(const struct key_member *m)
+{
+    const struct metadata_hooks *hooks = key_types[m->type].metadata;
+    return hooks && bytes_equal(m->name, bytes_of_text(hooks->last_member));
+}
+
+static enum err delete_last_members(struct open_key *o)
+{
+    enum err err = ERR_OK;
+    for (enum key_type type = 0; type < KEY_TYPES && err == ERR_OK; type++) {
+        if (!key_types[type].metadata) continue;
+        struct key_member m = key_member_find(o, type, bytes_of_text(key_types[type].metadata->last_member));
+        err = key_member_delete(o, &m);
+    }
+    return err;
+}
+
 static void next_phase(struct progress *p)
 {
     if (p->phase != CLEARING_TARGET)
@@ -99,17 +138,25 @@ static enum err advance(struct progress *p, struct open_key *from, struct open_k
 {
     enum err err = ERR_OK;
     struct key_slice done = { 0 };
+    bool has_metadata = false;
     p->has_copied_whole = false;
     while (err == ERR_OK && p->phase != FINISHED && done.members < limit.members &&
            done.text_bytes < limit.text_bytes) {
         struct open_key *o = p->phase == CLEARING_TARGET ? to : from;
         struct key_member m;
-        if (!key_member_next(o, &p->cursor, &m)) {
+        if (p->phase == COPYING && !has_metadata) {
+            err = copy_metadata(p, from, to);
+            has_metadata = err != ERR_PARTIAL;
+            if (has_metadata) continue;
+            err = ERR_OK;
+            done.members += STEP_MEMBERS;
+        } else if (!key_member_next(o, &p->cursor, &m)) {
+            if (p->phase != COPYING || p->moves) err = delete_last_members(o);
             next_phase(p);
-            continue;
+        } else if (!is_last_member(&m)) {
+            slice_add(&done, (struct key_slice){ 1, key_member_text_bytes(o, &m) });
+            err = p->phase == COPYING ? copy_member(p, from, to, &m) : key_member_delete(o, &m);
         }
-        slice_add(&done, (struct key_slice){ 1, key_member_text_bytes(o, &m) });
-        err = p->phase == COPYING ? copy_member(p, from, to, &m) : key_member_delete(o, &m);
     }
     if (err != ERR_OK) p->phase = FINISHED;
     if (from->collection > 0) depend_on(&p->commit, key_collection(from)->commit);
@@ -137,7 +184,11 @@ static enum err start(struct progress *p, struct open_key *from, struct open_key
                       struct key_job **ret_job)
 {
     *ret_job = NULL;
-    if (is_atomic) return advance(p, from, to, (struct key_slice){ UINT64_MAX, UINT64_MAX });
+    if (is_atomic) {
+        const enum err err = advance(p, from, to, (struct key_slice){ UINT64_MAX, UINT64_MAX });
+        progress_release(p);
+        return err;
+    }
     struct key_job *job = mem_alloc(sizeof *job + from->key.name.len + to->key.name.len);
     if (!job) return ERR_NOMEM;
     *job = (struct key_job){ .k = to->k, .progress = *p };
@@ -240,6 +291,7 @@ void key_job_pop(struct key_job **list)
     struct key_job *job = *list;
     *list = job->next;
     if (job->work) job->work->free(job->state);
+    progress_release(&job->progress);
     job_budget_release(job->k, &job->budget);
     keyspace_end_work(job->k);
     mem_free(job);
@@ -296,8 +348,10 @@ static enum err copy_key(const struct key_copy *copy, struct key_pair *pair, uin
     struct progress p = { CLEARING_TARGET, is_collection, copy->moves, .type = source.type,
                           .expires_ms = source.expires_ms };
     err = is_collection ? key_assign(&pair->to, &deletion) : copy_counter(pair, &source, copy->moves);
+    const struct metadata_hooks *hooks = key_types[source.type].metadata;
     const bool is_atomic = slice_takes(&(struct key_slice){ 0 }, &pair->to) &&
-                           (!(p.copies || p.moves) || slice_takes(&(struct key_slice){ 0 }, &pair->from));
+                           (!(p.copies || p.moves) || slice_takes(&(struct key_slice){ 0 }, &pair->from)) &&
+                           (!hooks || hooks->count(&pair->from) <= ATOMIC_METADATA_MAX);
     if (err == ERR_OK) err = start(&p, &pair->from, &pair->to, is_atomic, ret_job);
     if (*ret_job)
         (*ret_job)->budget = budget;

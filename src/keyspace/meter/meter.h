@@ -4,6 +4,7 @@
  *  (1) An event is added to one bucket of each resolution, except those below the meter's floor for that resolution.
  *  (2) The finest bucket of a period, its leaf, holds the truth. Queries read only leaves, so resolutions always agree.
  *  (3) The receipt of an event belongs to its leaf, but is found by the meter and the id.
+ *  (4) A remembered event is a replay if, and only if, the meter counts it.
  *
  * Each call, or slice, is atomic on this node, and fails with ERR_WRONG_TYPE if the key has another type. `retention`
  * is this node's setting. The commit in a result is always set, and covers an error too. */
@@ -20,6 +21,7 @@ struct meter_event {
     decimal amount;
     uint64_t at_ms; /* or METER_NOW */
     bool has_id;
+    bool is_remembered; /* the meter keeps its id and time beyond the window; it has both */
     struct request_id id;
 };
 
@@ -97,10 +99,38 @@ struct bucket_amount {
     decimal amount;
     struct bucket bucket;
 };
+
+/* The hash of a remembered event's id and time, and a period that contains the time. */
+struct stored_id {
+    uint64_t hash;
+    struct bucket period;
+};
+
+struct id_page {
+    uint64_t cursor;   /* 0 before the first page and after the last */
+    struct buffer ids; /* receives a struct stored_id for each; one may be listed twice */
+};
+
 /* One slice, like the above. In the end the buffer has a struct bucket_amount for each bucket that queries read, oldest
- * first. ERR_NOMEM. */
+ * first. Unless NULL, *first_page then begins the list of their events' ids. ERR_NOMEM. */
 MUST_USE enum err keyspace_meter_leaves_step(struct keyspace *k, const struct key_ref *key,
                                              const struct meter_times *retention, struct meter_scan *scan,
-                                             struct buffer *leaves);
+                                             struct buffer *leaves, struct id_page *first_page);
+/* The next page. ERR_NOMEM. */
+MUST_USE enum err keyspace_meter_ids(struct keyspace *k, const struct key_ref *key, struct id_page *page,
+                                     uint64_t *ret_commit);
+
+#define IMPORT_IDS_MAX 1024u /* as text, they fit into a spreadsheet's cell */
+
+struct id_import {
+    struct bucket period;
+    size_t count;
+    uint64_t hashes[IMPORT_IDS_MAX];
+};
+/* Remembers listed ids, unless their day is past the retention. ERR_NOMEM; ERR_TOO_LONG for far more than a meter
+ * lists for one period. */
+MUST_USE enum err keyspace_meter_add_ids(struct keyspace *k, const struct key_ref *key,
+                                         const struct meter_times *retention, const struct id_import *import,
+                                         uint64_t *ret_added, uint64_t *ret_commit);
 
 #endif

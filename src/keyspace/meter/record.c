@@ -2,9 +2,10 @@
 /* record: clients' writes to a meter. */
 #include "keyspace/meter/meter.h"
 
-#include "keyspace/meter/open_meter.h"
+#include "keyspace/meter/id_blocks.h"
 #include "keyspace/meter/reserve.h"
 #include "keyspace/receipts/effect.h"
+#include "keyspace/receipts/trailers.h"
 #include "keyspace/store/memory_usage.h"
 
 static void depend_on(uint64_t *commit, uint64_t other)
@@ -76,6 +77,16 @@ static enum err add_event(struct open_key *o, struct bucket leaf, decimal amount
     return err == ERR_OK ? add_down_to(o, leaf.resolution, bucket_start_ms(leaf), amount, commit) : err;
 }
 
+static enum err reserve_receipt(const struct open_key *o, struct counter_name name, const struct meter_event *event,
+                                uint64_t *commit, uint32_t *ret_ref)
+{
+    if (!event->is_remembered) return receipt_reserve(o->k, o->s, name, event->id, event->amount, ret_ref);
+    REQUIRE(event->at_ms != METER_NOW);
+    const struct event_hash hash = { event_hash_of(event->id, event->at_ms), (uint32_t)(event->at_ms / MINUTE_MS) };
+    const struct event_attempt attempt = { event->id, event->amount, event->at_ms, id_blocks_have(o, hash, commit) };
+    return receipt_reserve_event(o, name, &attempt, ret_ref);
+}
+
 static enum err add_event_once(struct open_key *o, struct bucket leaf, const struct meter_event *event,
                                struct recorded *recorded)
 {
@@ -84,14 +95,15 @@ static enum err add_event_once(struct open_key *o, struct bucket leaf, const str
     const struct key_member m = meter_find(o, leaf, &member_room);
     const struct counter_name name = { m.hash, meter_stored_name(o, &m, &room) };
     uint32_t ref;
-    enum err err = receipt_reserve(o->k, o->s, name, event->id, event->amount, &ref);
+    enum err err = reserve_receipt(o, name, event, &recorded->commit, &ref);
     if (err == ERR_EXISTS) {
         recorded->outcome = RECORD_REPLAYED;
         depend_on_first_attempt(o, name, event->id, &recorded->commit);
         return ERR_OK;
     }
     if (err != ERR_OK) return err;
-    err = add_event(o, leaf, event->amount, &recorded->commit);
+    if (event->is_remembered) err = meter_admit(o, 0);
+    if (err == ERR_OK) err = add_event(o, leaf, event->amount, &recorded->commit);
     receipt_conclude(o->k, o->s, name, ref, err == ERR_OK);
     return err;
 }

@@ -2,6 +2,7 @@
 #include "keyspace/meter/sweep.h"
 
 #include "base/alloc.h"
+#include "keyspace/meter/id_blocks.h"
 #include "keyspace/receipts/effect.h"
 
 #define STEP_WORK 16384 /* in members looked at */
@@ -96,13 +97,26 @@ static enum err delete_bucket(struct meter_visit *v, struct bucket b)
     return note_write(v, err);
 }
 
+/* Rule (6). Events below the floor of days are refused, so their ids are of no use. */
+static enum err expire_ids(struct meter_visit *v, struct key_member *m, struct id_block block)
+{
+    const uint64_t written_ms = id_member_written_ms(&v->key, m);
+    const bool is_void = bucket_start_ms(block.period) < v->floors.ms[RESOLUTION_DAY];
+    v->work += LOOKUP_WORK;
+    if (written_ms == 0 || (written_ms >= v->sweep->ids_from_ms && !is_void)) return ERR_OK;
+    return note_write(v, id_member_expire(&v->key, m));
+}
+
 static enum err delete_and_survey(struct meter_visit *v)
 {
     struct key_member m;
     struct bucket b;
+    struct id_block block;
     enum err err = ERR_OK;
     for (; err == ERR_OK && v->work < STEP_WORK; v->work++) {
-        if (!meter_next(&v->key, &v->progress->cursor, &m, &b)) return ERR_OK;
+        if (!key_member_next(&v->key, &v->progress->cursor, &m)) return ERR_OK;
+        if (id_block_decode(&m, &block)) err = expire_ids(v, &m, block);
+        if (m.type != KEY_METER || !bucket_decode(m.name, &b)) continue;
         if (bucket_start_ms(b) >= v->floors.ms[b.resolution])
             survey_bucket(v, &m, b);
         else if (cell_exists(shard_cell(v->key.s, m.cell)))
@@ -165,14 +179,15 @@ static enum err visit_resolution(struct meter_visit *v, enum resolution r)
     return err == ERR_OK && !has_ended ? ERR_PARTIAL : err;
 }
 
-/* A meter without buckets ceases to exist. */
-static enum err delete_floors(struct meter_visit *v)
+/* A meter without buckets ceases to exist: its floors and ids go. */
+static enum err delete_remains(struct meter_visit *v)
 {
     enum err err = ERR_OK;
-    for (enum resolution r = 0; r < RESOLUTIONS && err == ERR_OK; r++) {
-        struct key_member m = meter_find_floor(&v->key, r);
+    struct key_member m;
+    struct bucket b;
+    for (uint32_t cursor = 0; err == ERR_OK && key_member_next(&v->key, &cursor, &m);) {
         struct period state = { 0 };
-        if (m.cell == 0 || !cell_exists(shard_cell(v->key.s, m.cell))) continue;
+        if (m.type != KEY_METER || bucket_decode(m.name, &b) || !cell_exists(shard_cell(v->key.s, m.cell))) continue;
         period_examine(&state, &v->key, m.cell, v->sweep->settled);
         if (state.is_being_filled) continue;
         v->sweep->needs_poll |= !state.is_settled;
@@ -197,7 +212,7 @@ static enum err visit_meter(struct meter_visit *v)
     if (err != ERR_OK) return err;
     progress->phase = VISIT_PERIODS;
     /* A survey in several slices may have missed a new bucket. */
-    if (!progress->has_buckets) return is_first_slice ? delete_floors(v) : ERR_OK;
+    if (!progress->has_buckets) return is_first_slice ? delete_remains(v) : ERR_OK;
     for (enum resolution r = 0; r < RESOLUTION_DAY && err == ERR_OK; r++) {
         if (progress->difference != 0 || progress->oldest.ms[r] < limits->ms[r]) err = visit_resolution(v, r);
     }

@@ -10,7 +10,8 @@
  *      periods to look at. Each of those is then read and judged under one hold of the lock.
  *  (5) A void bucket stays while it has receipts. It shows whether a duplicate still counts in the coarser ones.
  *      So does the hour of such a minute: a correction would revive it with the wrong amount, which counts if a reset
- *      has removed the floor. */
+ *      has removed the floor.
+ *  (6) A block of ids goes when nothing has been added to it for the retention, or with the last bucket. */
 #ifndef QUIPU_METER_SWEEP_H
 #define QUIPU_METER_SWEEP_H
 
@@ -38,10 +39,11 @@ struct meter_progress {
     uint64_t blocked_ms[RESOLUTION_DAY];       /* the floor of this resolution and the coarser ones may not pass it */
 };
 
-/* Set the first two, and zero the rest. */
+/* Set the first three, and zero the rest. */
 struct meter_sweep {
     struct meter_times limits;   /* floors may rise up to these; that of days rises past one bucket at most */
     struct settled_seqs settled; /* empty: no repairs */
+    uint64_t ids_from_ms;        /* blocks that were last written before this are deleted */
 
     uint32_t shard, collection;
     struct meter_progress meter;

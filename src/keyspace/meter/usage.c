@@ -2,6 +2,7 @@
 /* usage: reading a meter. Each read is a pass over its members, in slices. */
 #include "keyspace/meter/meter.h"
 
+#include "keyspace/meter/id_export.h"
 #include "keyspace/meter/periods.h"
 #include "keyspace/receipts/duplicates.h"
 
@@ -189,12 +190,13 @@ static int by_start(const void *a, const void *b)
 }
 
 enum err keyspace_meter_leaves_step(struct keyspace *k, const struct key_ref *key, const struct meter_times *retention,
-                                    struct meter_scan *scan, struct buffer *leaves)
+                                    struct meter_scan *scan, struct buffer *leaves, struct id_page *first_page)
 {
     struct reading r = { .key = key_lock(k, key), .scan = scan };
     enum err err = reading_begin(&r, retention);
     if (err == ERR_OK) list_leaves(&r, leaves);
     if (err == ERR_OK) err = reading_end(&r);
+    if (err == ERR_OK && first_page) err = meter_list_ids(&r.key, first_page, &scan->commit);
     key_unlock(&r.key);
     if (err == ERR_OK) err = buffer_end(leaves);
     const size_t count = leaves->len / sizeof(struct bucket_amount);

@@ -4,6 +4,7 @@
 #include "keyspace/feed.h"
 #include "keyspace/hyperloglog/sketch.h"
 #include "keyspace/meter/copy_check.h"
+#include "keyspace/meter/id_copy.h"
 #include "keyspace/meter/open_meter.h"
 #include "keyspace/sorted_set/score_index.h"
 
@@ -20,7 +21,7 @@ const struct key_type_row key_types[KEY_TYPES] = {
                           .complete_deletion = sketch_complete_deletion, .format_string = sketch_format },
 
     [KEY_METER] = { "meter", "buckets", NAME_BUCKET, .set_event = FEED_RECORD, FEED_RECORD, 0,
-                    .may_copy = meter_may_copy, .adjust_copy = meter_adjust_copy },
+                    .may_copy = meter_may_copy, .adjust_copy = meter_adjust_copy, .metadata = &meter_id_hooks },
 };
 
 enum key_type key_type_of_member(enum name_kind kind)

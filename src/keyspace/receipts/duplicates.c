@@ -16,7 +16,10 @@ struct examination {
     struct receipts *r;
     const struct duplicate_pass *pass;
     const struct open_key *key;
-    bool is_meter;
+    bool is_meter, has_trailer;
+    bool has_earlier;  /* the id has an earlier receipt, */
+    bool has_rival;    /* ... and one of those has not been cleared */
+    bool is_original;  /* it will need no correction, unless an earlier receipt arrives */
     bool is_pending;   /* a correction has not been committed yet */
     bool is_closed;    /* dropped, or at or below the horizon */
     bool may_correct;  /* the winner is on every member's disk, and no correction is pending */
@@ -31,8 +34,7 @@ struct examination {
 
 static uint32_t suspect_receipt(const struct receipts *r, const struct suspect *suspect)
 {
-    const uint32_t ref = log_seek(r, suspect->log, suspect->position);
-    return ref > 0 && receipt_position(r, ref) == suspect->position ? ref : 0;
+    return log_find(r, suspect->log, suspect->position);
 }
 
 static struct counter_view view_of(const struct examination *e, uint32_t number, struct counter_room *room)
@@ -62,6 +64,14 @@ static bool is_replicated(const struct examination *e, uint32_t ref)
     return e->pass->corrects && e->pass->is_replicated(e->pass->context, replica, receipt_read(e->r, ref).seq);
 }
 
+/* The sweeper leaves the buckets that have receipts, so only a client or an expiry clears those. */
+static bool was_reset(const struct examination *e, uint32_t ref)
+{
+    struct counter_room room;
+    if (!receipt_chunk_of(e->r, ref)->log || !is_in_force(e, ref)) return false;
+    return receipt_generation(e->r, ref, view_of(e, receipt_cell(e->key->k, e->key->s, ref), &room)) == 0;
+}
+
 static bool find_winner(struct examination *e, uint32_t suspect)
 {
     const struct receipts *r = e->r;
@@ -71,7 +81,10 @@ static bool find_winner(struct examination *e, uint32_t suspect)
         if (!receipt_chunk_of(r, ref)->log) continue;
         const uint64_t time_ms = receipt_read(r, ref).time_ms;
         if (time_ms < e->earliest_ms) e->earliest_ms = time_ms;
-        if (!receipt_precedes(r, ref, suspect) || !is_in_force(e, ref)) continue;
+        if (!receipt_precedes(r, ref, suspect)) continue;
+        e->has_earlier = true;
+        e->has_rival |= e->has_trailer && !was_reset(e, ref);
+        if (!(e->has_trailer ? receipt_counts_in_meter(e->key, ref) : is_in_force(e, ref))) continue;
         has_winner = true;
         e->may_correct |= is_replicated(e, ref);
     }
@@ -115,14 +128,6 @@ static bool add_corrections(struct examination *e, uint32_t suspect, struct requ
     return has_any;
 }
 
-/* The sweeper leaves the buckets that have receipts, so only a client or an expiry clears those. */
-static bool was_reset(const struct examination *e, uint32_t ref)
-{
-    struct counter_room room;
-    if (!receipt_chunk_of(e->r, ref)->log || !is_in_force(e, ref)) return false;
-    return receipt_generation(e->r, ref, view_of(e, receipt_cell(e->key->k, e->key->s, ref), &room)) == 0;
-}
-
 /* Whether a reset has taken another copy of the event while that counted. */
 static bool find_taken_copy(struct examination *e, uint32_t suspect)
 {
@@ -144,11 +149,12 @@ static void sum_excess(struct examination *e, uint32_t suspect)
     const struct receipts *r = e->r;
     const struct receipt_data data = receipt_read(r, suspect);
     struct request_id id = correction_id(r, suspect);
+    e->has_trailer = receipt_trailer(r, suspect) > 0;
     const bool has_winner = find_winner(e, suspect);
     /* A correction proves that there was a winner, whose receipt may have been dropped since. */
     const bool is_duplicate = add_corrections(e, suspect, id) || has_winner;
     bool is_surplus = is_duplicate;
-    if (e->is_meter) {
+    if (e->is_meter && !e->has_trailer) {
         /* A winner's corrections have their own id, so that they do not prove that it is a duplicate. */
         const struct request_id winner_id = request_id_derive(id, 0);
         (void)add_corrections(e, suspect, winner_id);
@@ -160,7 +166,9 @@ static void sum_excess(struct examination *e, uint32_t suspect)
     /* A node that had the correction without its event could rename the meter. */
     if (e->is_meter) e->may_correct &= is_replicated(e, suspect);
     e->is_spreading |= e->is_pending;
-    e->is_closed = data.time_ms <= r->horizon_ms;
+    e->is_original = e->has_trailer && !e->has_rival && !e->has_corrections && !e->is_pending &&
+                     (!e->has_earlier || receipt_counts_in_meter(e->key, suspect));
+    e->is_closed = e->is_original || data.time_ms <= r->horizon_ms;
     const decimal amount = -e->excess > DECIMAL_MAX ? DECIMAL_MAX : -e->excess < DECIMAL_MIN ? DECIMAL_MIN : -e->excess;
     e->correction = (struct receipt_data){ .id = id,
                                            .delta = decimal_whole(amount),
@@ -253,6 +261,7 @@ static void examine(struct keyspace *k, const struct suspect *suspect, struct ex
     spinlock_take(&e->r->lock);
     const uint32_t ref = suspect_receipt(e->r, suspect);
     if (ref > 0) sum_excess(e, ref);
+    if (e->is_original) receipt_at(e->r, ref)->is_suspect = false; /* so that a resent meter does not slow queries */
     spinlock_give(&e->r->lock);
     const bool is_due = e->pass->corrects && e->excess != 0 && e->may_correct && !e->is_closed;
     const bool was_corrected = is_due && correct(e);
@@ -308,12 +317,9 @@ bool meter_has_duplicates(const struct open_key *o, uint64_t from_ms, uint64_t t
 {
     struct receipts *r = o->k->receipts;
     const struct examination blank = { r, &(struct duplicate_pass){ 0 }, o, .is_meter = true };
-    struct bucket_name member;
-    struct name_buffer room;
-    const struct name_parts any = { NAME_BUCKET, o->key.db, o->key.name, bucket_encode((struct bucket){ 0 }, &member) };
     bool has_duplicates = false;
     spinlock_take(&r->lock);
-    const uint32_t scope = receipts_find_scope(r, (struct counter_name){ .name = name_encode(&any, room.bytes) });
+    const uint32_t scope = meter_receipt_scope(o);
     const struct bytes contested = receipts_contested(r, scope);
     for (size_t i = 0; i < contested.len / sizeof(struct request_id) && !has_duplicates; i++) {
         const struct request_id id = ((const struct request_id *)(const void *)contested.ptr)[i];

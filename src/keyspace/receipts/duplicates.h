@@ -6,7 +6,10 @@
  * a concurrent reset clears the duplicate but not its correction, the next pass adds the amount back.
  *
  * In a meter, the winner is subtracted too if a reset has taken an uncorrected duplicate and missed the winner. RENAME
- * has then moved the event to another meter, where it counts. */
+ * has then moved the event to another meter, where it counts.
+ *
+ * An event with a trailer (trailers.h) is different: its id leaves the meter with it. Such an event is a duplicate only
+ * of an earlier copy that still counts, so a client can delete a meter and send its events again. */
 #ifndef QUIPU_RECEIPTS_DUPLICATES_H
 #define QUIPU_RECEIPTS_DUPLICATES_H
 

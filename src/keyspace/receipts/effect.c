@@ -4,8 +4,9 @@
  * identifies the baseline that it followed in its commit, and is 0 if there is none. */
 #include "keyspace/receipts/effect.h"
 
-#include "keyspace/meter/bucket.h"
+#include "keyspace/keys/open_key.h"
 #include "keyspace/meter_reserve.h"
+#include "keyspace/receipts/trailers.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
 
@@ -70,6 +71,37 @@ uint32_t receipt_cell(const struct keyspace *k, const struct shard *s, uint32_t 
     return table_find(s, keyspace_hash(k, name), name);
 }
 
+bool receipt_counts(const struct keyspace *k, uint32_t ref, struct counter_view view, const struct lifetime *l)
+{
+    const struct receipts *r = k->receipts;
+    if (!receipt_chunk_of(r, ref)->log) {
+        const struct share *own = view_find(view, atomic_load_explicit(&k->own, memory_order_relaxed));
+        return own && receipt_at(r, ref)->tag == reset_tag(own->entry.extras);
+    }
+    const generation_id generation = receipt_generation(r, ref, view);
+    return generation != 0 && lifetime_is_live(l, generation);
+}
+
+uint32_t meter_receipt_scope(const struct open_key *o)
+{
+    struct bucket_name member;
+    struct name_buffer room;
+    const struct name_parts any = { NAME_BUCKET, o->key.db, o->key.name, bucket_encode((struct bucket){ 0 }, &member) };
+    return receipts_find_scope(o->k->receipts, (struct counter_name){ .name = name_encode(&any, room.bytes) });
+}
+
+/* Also notes what a WAIT after a replay has to cover. */
+static bool is_relied_on(const struct keyspace *k, const struct shard *s, uint32_t ref)
+{
+    const struct receipts *r = k->receipts;
+    struct receipt_log *log = receipt_chunk_of(r, ref)->log;
+    const uint32_t number = log && log != r->own && log->seq_max > 0 ? receipt_cell(k, s, ref) : 0;
+    struct counter_room room;
+    const uint64_t entry_seq = number > 0 ? cell_entry(s, shard_cell(s, number), log->replica, &room).seq : 0;
+    if (number > 0 && entry_seq > log->replayed_seq) log->replayed_seq = entry_seq;
+    return receipt_is_in_force(r, ref, entry_seq);
+}
+
 enum err receipt_look_up(const struct keyspace *k, const struct shard *s, struct counter_name name,
                          struct request_id id, decimal amount)
 {
@@ -77,34 +109,79 @@ enum err receipt_look_up(const struct keyspace *k, const struct shard *s, struct
     enum err err = ERR_OK;
     uint32_t ref = receipts_first(r, receipts_find_scope(r, name), id);
     for (; ref > 0 && err != ERR_EXISTS; ref = receipts_next(r, ref)) {
-        struct receipt_log *log = receipt_chunk_of(r, ref)->log;
-        const uint32_t number = log && log != r->own && log->seq_max > 0 ? receipt_cell(k, s, ref) : 0;
-        struct counter_room room;
-        const uint64_t entry_seq = number > 0 ? cell_entry(s, shard_cell(s, number), log->replica, &room).seq : 0;
-        if (number > 0 && entry_seq > log->replayed_seq) log->replayed_seq = entry_seq;
-        if (receipt_is_in_force(r, ref, entry_seq)) err = receipt_amount(r, ref) == amount ? ERR_EXISTS : ERR_ID_REUSED;
+        if (is_relied_on(k, s, ref)) err = receipt_amount(r, ref) == amount ? ERR_EXISTS : ERR_ID_REUSED;
     }
     return err;
 }
 
-/* A meter's receipt may have to be kept, so those that are must fit beside the keys. */
+bool receipt_counts_in_meter(const struct open_key *o, uint32_t ref)
+{
+    const uint32_t cell = receipt_cell(o->k, o->s, ref);
+    if (cell == 0) return false;
+    struct counter_room room, head;
+    const struct lifetime l = collection_lifetime(o->s, key_collection(o), o->by, &head);
+    return receipt_counts(o->k, ref, shard_view(o->s, cell, &room), &l);
+}
+
+static bool has_time_of(const struct receipts *r, uint32_t ref, const struct event_attempt *event)
+{
+    const uint32_t trailer = receipt_chunk_of(r, ref)->log ? receipt_trailer(r, ref) : 0;
+    return trailer > 0 && receipt_at(r, trailer)->id_low == event_hash_of(event->id, event->at_ms);
+}
+
+/* A receipt with the id of a stored event but another time belongs to a later event. */
+static enum err look_up_event(const struct open_key *o, struct counter_name name, const struct event_attempt *event)
+{
+    struct receipts *r = o->k->receipts;
+    enum err err = ERR_OK;
+    uint32_t ref = receipts_first(r, receipts_find_scope(r, name), event->id);
+    for (; ref > 0 && err != ERR_EXISTS; ref = receipts_next(r, ref)) {
+        if (event->is_stored && !has_time_of(r, ref, event)) continue;
+        if (is_relied_on(o->k, o->s, ref) && receipt_counts_in_meter(o, ref))
+            err = receipt_amount(r, ref) == event->amount ? ERR_EXISTS : ERR_ID_REUSED;
+    }
+    if (err != ERR_OK || !event->is_stored) return err;
+    r->stats.late_replays++;
+    return ERR_EXISTS;
+}
+
+/* A meter's receipt may have to be kept, so those that exceed the limit for ids must fit beside the keys. */
 static bool may_keep_more(const struct keyspace *k, struct bytes stored)
 {
-    const uint64_t kept_bytes = k->receipts->kept_bytes;
+    const struct receipts *r = k->receipts;
+    const uint64_t excess = r->stats.bytes > r->stats.bytes_max ? r->stats.bytes - r->stats.bytes_max : 0;
+    const uint64_t kept_bytes = excess < r->kept_bytes ? excess : r->kept_bytes;
     return kept_bytes == 0 || meter_reserve_state(k, kept_bytes) != RESERVE_EXHAUSTED ||
            name_decode(stored).kind != NAME_BUCKET;
+}
+
+static enum err add_receipt(struct keyspace *k, struct counter_name name, struct request_id id, decimal amount,
+                            uint32_t *ret_ref)
+{
+    const struct receipt_data data = { .id = id, .delta = decimal_whole(amount), .fraction = decimal_fraction(amount) };
+    if (!receipts_make_room(k->receipts, keyspace_clock_ms(k)) || !may_keep_more(k, name.name)) return ERR_IDS_FULL;
+    return receipts_add_pending(k->receipts, name, &data, ret_ref);
 }
 
 enum err receipt_reserve(struct keyspace *k, const struct shard *s, struct counter_name name, struct request_id id,
                          decimal amount, uint32_t *ret_ref)
 {
     struct receipts *r = k->receipts;
-    const struct receipt_data data = { .id = id, .delta = decimal_whole(amount), .fraction = decimal_fraction(amount) };
     spinlock_take(&r->lock);
     enum err err = receipt_look_up(k, s, name, id, amount);
-    if (err == ERR_OK && !receipts_make_room(r, keyspace_clock_ms(k))) err = ERR_IDS_FULL;
-    if (err == ERR_OK && !may_keep_more(k, name.name)) err = ERR_IDS_FULL;
-    if (err == ERR_OK) err = receipts_add_pending(r, name, &data, ret_ref);
+    if (err == ERR_OK) err = add_receipt(k, name, id, amount, ret_ref);
+    spinlock_give(&r->lock);
+    return err;
+}
+
+enum err receipt_reserve_event(const struct open_key *o, struct counter_name name, const struct event_attempt *event,
+                               uint32_t *ret_ref)
+{
+    struct receipts *r = o->k->receipts;
+    spinlock_take(&r->lock);
+    enum err err = look_up_event(o, name, event);
+    if (err == ERR_OK) err = add_receipt(o->k, name, event->id, event->amount, ret_ref);
+    if (err == ERR_OK) receipt_at(r, *ret_ref)->event_ms = (uint32_t)(event->at_ms % DAY_MS) + 1;
     spinlock_give(&r->lock);
     return err;
 }

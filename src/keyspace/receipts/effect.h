@@ -7,6 +7,8 @@
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 
+struct open_key;
+
 /* --- These need the store's lock. --- */
 
 /* Whether this node holds the increment, or held it until it was garbage-collected. entry_seq is that of the counter's
@@ -15,6 +17,11 @@ bool receipt_is_in_force(const struct receipts *r, uint32_t ref, uint64_t entry_
 /* The generation of a sealed receipt's increment; 0 if a reset has cleared it or its owner has discarded it. One that
  * has only ended may yet be extended. */
 generation_id receipt_generation(const struct receipts *r, uint32_t ref, struct counter_view view);
+/* Whether the increment of a sealed or pending receipt is in the value. The view and the lifetime are its counter's. */
+bool receipt_counts(const struct keyspace *k, uint32_t ref, struct counter_view view, const struct lifetime *l);
+bool receipt_counts_in_meter(const struct open_key *o, uint32_t ref);
+/* The scope of the open meter's ids, or 0 if it has no receipts. */
+uint32_t meter_receipt_scope(const struct open_key *o);
 /* The cell of the receipt's counter, or 0. */
 uint32_t receipt_cell(const struct keyspace *k, const struct shard *s, uint32_t ref);
 /* ERR_EXISTS for a replay, ERR_ID_REUSED, or ERR_OK if the id is new. */
@@ -27,6 +34,16 @@ MUST_USE enum err receipt_look_up(const struct keyspace *k, const struct shard *
  * receipt_look_up does, or with ERR_IDS_FULL or ERR_NOMEM. */
 MUST_USE enum err receipt_reserve(struct keyspace *k, const struct shard *s, struct counter_name name,
                                   struct request_id id, decimal amount, uint32_t *ret_ref);
+/* The same for the leaf of an event that its meter is to remember. An earlier attempt makes it a replay only while
+ * that counts. With is_stored the meter has the event, and it always fails. */
+struct event_attempt {
+    struct request_id id;
+    decimal amount;
+    uint64_t at_ms;
+    bool is_stored;
+};
+MUST_USE enum err receipt_reserve_event(const struct open_key *o, struct counter_name name,
+                                        const struct event_attempt *event, uint32_t *ret_ref);
 bool counter_has_receipts(const struct keyspace *k, struct counter_name name);
 /* Keeps a new pending receipt if its increment was applied, and cancels it otherwise. */
 void receipt_conclude(const struct keyspace *k, const struct shard *s, struct counter_name name, uint32_t ref,

@@ -8,4 +8,5 @@ keyspace_sources += files(
   'request_id.c',
   'retention.c',
   'tables.c',
+  'trailers.c',
 )

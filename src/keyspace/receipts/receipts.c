@@ -2,7 +2,7 @@
 #include "keyspace/receipts/receipts.h"
 
 #include "base/alloc.h"
-#include "keyspace/meter/bucket.h"
+#include "keyspace/receipts/trailers.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -66,9 +66,9 @@ static void log_release(struct receipts *r, struct receipt_log *log)
 static void counter_free(struct receipts *r, uint32_t counter)
 {
     const struct receipt_counter *c = counter_at(r, counter);
-    if (c->is_meter && c->contested > 0) {
-        buffer_release(handle_item(&r->contested, c->contested));
-        handle_free(&r->contested, c->contested);
+    if (c->is_meter && c->meter > 0) {
+        buffer_release(&meter_receipts_of(r, counter)->contested);
+        handle_free(&r->meter_receipts, c->meter);
     }
     handle_free(&r->counters, counter);
 }
@@ -190,6 +190,23 @@ static void counter_drop(struct receipts *r, uint32_t counter)
     if (scope != counter && --counter_at(r, scope)->receipts == 0) counter_destroy(r, scope);
 }
 
+static void counter_keep(struct receipts *r, struct receipt_counter *c)
+{
+    if (!c->is_kept) r->kept_bytes += COUNTER_BYTES + c->name_len;
+    c->is_kept = true;
+}
+
+/* For a bucket. NULL without memory. */
+static struct meter_receipts *reserve_meter_receipts(struct receipts *r, uint32_t counter)
+{
+    struct receipt_counter *scope = counter_at(r, counter_at(r, counter)->scope);
+    if (scope->meter == 0) {
+        scope->meter = handle_alloc(&r->meter_receipts, sizeof(struct meter_receipts));
+        if (scope->meter > 0) *meter_receipts_of(r, counter) = (struct meter_receipts){ 0 };
+    }
+    return meter_receipts_of(r, counter);
+}
+
 /* The index */
 
 /* Keeps clients from choosing ids that share a bucket. */
@@ -254,7 +271,8 @@ struct receipt_data receipt_read(const struct receipts *r, uint32_t ref)
 {
     const struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
     const struct receipt *x = receipt_at(r, ref);
-    return (struct receipt_data){ .id = { x->id_low, x->link.hash ^ id_mask(r, x->counter, x->id_low) },
+    const uint32_t id_high = receipt_is_trailer(x) ? TRAILER_MARK : x->link.hash ^ id_mask(r, x->counter, x->id_low);
+    return (struct receipt_data){ .id = { x->id_low, id_high },
                                   .delta = x->delta,
                                   .fraction = fraction_at(r, ref),
                                   .seq = chunk->seq + x->seq_offset,
@@ -277,16 +295,23 @@ bool receipt_precedes(const struct receipts *r, uint32_t ref, uint32_t other)
     return a_nonce != b_nonce ? a_nonce < b_nonce : a.seq < b.seq;
 }
 
+static bool is_contested(const struct receipts *r, uint32_t scope, struct request_id id)
+{
+    uint32_t count = 0;
+    bool is_open = false;
+    for (uint32_t ref = receipts_first(r, scope, id); ref > 0; ref = receipts_next(r, ref), count++)
+        is_open |= receipt_at(r, ref)->is_suspect || !receipt_chunk_of(r, ref)->log;
+    return count > 1 && is_open;
+}
+
 struct bytes receipts_contested(struct receipts *r, uint32_t scope)
 {
-    const uint32_t handle = scope > 0 ? counter_at(r, counter_at(r, scope)->scope)->contested : 0;
-    if (handle == 0) return (struct bytes){ 0 };
-    struct buffer *list = handle_item(&r->contested, handle);
+    if (!meter_receipts_of(r, scope)) return (struct bytes){ 0 };
+    struct buffer *list = &meter_receipts_of(r, scope)->contested;
     struct request_id *ids = (void *)list->ptr;
     size_t kept = 0;
     for (size_t i = 0; i < list->len / sizeof *ids; i++) {
-        const uint32_t first = receipts_first(r, scope, ids[i]);
-        if (first > 0 && receipts_next(r, first) > 0) ids[kept++] = ids[i];
+        if (is_contested(r, scope, ids[i])) ids[kept++] = ids[i];
     }
     list->len = kept * sizeof *ids;
     return buffer_view(list);
@@ -297,13 +322,8 @@ static enum err note_contested(struct receipts *r, uint32_t counter, struct requ
 {
     const uint32_t scope = counter_at(r, counter)->scope;
     if (scope == counter || receipts_first(r, counter, id) == 0) return ERR_OK;
-    struct receipt_counter *c = counter_at(r, scope);
-    if (c->contested == 0) {
-        c->contested = handle_alloc(&r->contested, sizeof(struct buffer));
-        if (c->contested == 0) return ERR_NOMEM;
-        *(struct buffer *)handle_item(&r->contested, c->contested) = (struct buffer){ 0 };
-    }
-    struct buffer *list = handle_item(&r->contested, c->contested);
+    if (!reserve_meter_receipts(r, counter)) return ERR_NOMEM;
+    struct buffer *list = &meter_receipts_of(r, counter)->contested;
     const bool is_full = list->cap - list->len < sizeof id;
     if (is_full && !buffer_reserve(list, receipts_contested(r, scope).len + sizeof id)) {
         list->failed = false;
@@ -313,27 +333,61 @@ static enum err note_contested(struct receipts *r, uint32_t counter, struct requ
     return ERR_OK;
 }
 
+/* Fills a free slot of a log, for a bucket that the caller holds. The trailer and its receipt are exempt from the
+ * memory limit, so that a backfill does not crowd out other ids. */
+static enum err trailer_create(struct receipts *r, uint32_t ref, uint32_t counter, const struct receipt_data *data)
+{
+    struct meter_receipts *meter = reserve_meter_receipts(r, counter);
+    if (!meter || set_fraction(r, ref, 0) != ERR_OK) return ERR_NOMEM;
+    *receipt_at(r, ref) = (struct receipt){ .id_low = data->id.low,
+                                            .delta = data->delta,
+                                            .counter = counter,
+                                            .tag = data->tag & RECEIPT_TAG_MAX,
+                                            .is_correction = true,
+                                            .is_suspect = true };
+    trailer_link(r, &meter->trailers, ref);
+    struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    const uint32_t pair_bytes = 2 * chunk_bytes(chunk) / CHUNK_RECEIPTS + 1,
+                   rest = chunk_bytes(chunk) - chunk->kept_bytes;
+    chunk->kept_bytes += pair_bytes < rest ? pair_bytes : rest;
+    r->kept_bytes += pair_bytes < rest ? pair_bytes : rest;
+    counter_keep(r, counter_at(r, counter));
+    counter_keep(r, counter_at(r, counter_at(r, counter)->scope));
+    return ERR_OK;
+}
+
+static enum err index_receipt(struct receipts *r, uint32_t ref, uint32_t counter, const struct receipt_data *data)
+{
+    struct receipt *x = receipt_at(r, ref);
+    *x = receipt_key(r, counter, data->id);
+    x->delta = data->delta;
+    x->tag = data->tag & RECEIPT_TAG_MAX;
+    x->is_correction = data->is_correction;
+    const enum err err = data->is_correction ? ERR_OK : note_contested(r, counter, data->id);
+    return err == ERR_OK ? chain_insert(&r->by_id, ref) : err;
+}
+
 /* Fills a free slot. */
 static enum err receipt_create(struct receipts *r, uint32_t ref, struct counter_name name,
                                const struct receipt_data *data)
 {
     const uint32_t counter = set_fraction(r, ref, data->fraction) == ERR_OK ? counter_hold(r, name) : 0;
     if (counter == 0) return ERR_NOMEM;
-    struct receipt *x = receipt_at(r, ref);
-    *x = receipt_key(r, counter, data->id);
-    x->delta = data->delta;
-    x->tag = data->tag & RECEIPT_TAG_MAX;
-    x->is_correction = data->is_correction;
-    enum err err = data->is_correction ? ERR_OK : note_contested(r, counter, data->id);
-    if (err == ERR_OK) err = chain_insert(&r->by_id, ref);
+    const bool is_trailer =
+        data_is_trailer(data) && counter_at(r, counter)->scope != counter && receipt_chunk_of(r, ref)->log;
+    const enum err err = is_trailer ? trailer_create(r, ref, counter, data) : index_receipt(r, ref, counter, data);
     if (err != ERR_OK) counter_drop(r, counter);
     return err;
 }
 
 static void receipt_destroy(struct receipts *r, uint32_t ref)
 {
-    chain_remove(&r->by_id, ref);
-    counter_drop(r, receipt_at(r, ref)->counter);
+    const struct receipt *x = receipt_at(r, ref);
+    if (receipt_is_trailer(x))
+        trailer_unlink(r, &meter_receipts_of(r, x->counter)->trailers, ref);
+    else
+        chain_remove(&r->by_id, ref);
+    counter_drop(r, x->counter);
 }
 
 /* Logs */
@@ -377,6 +431,20 @@ uint32_t log_seek(const struct receipts *r, const struct receipt_log *log, uint6
     return log_handles(log)[low] * CHUNK_RECEIPTS + (position > first ? (uint32_t)(position - first) : 0);
 }
 
+uint32_t log_find(const struct receipts *r, const struct receipt_log *log, uint64_t position)
+{
+    const uint32_t ref = log_seek(r, log, position);
+    return ref > 0 && receipt_position(r, ref) == position ? ref : 0;
+}
+
+uint32_t receipt_trailer(const struct receipts *r, uint32_t ref)
+{
+    const struct receipt_chunk *chunk = receipt_chunk_of(r, ref);
+    const uint32_t next =
+        ref % CHUNK_RECEIPTS + 1 < chunk->count ? ref + 1 : log_find(r, chunk->log, receipt_position(r, ref) + 1);
+    return next > 0 && receipt_is_trailer(receipt_at(r, next)) ? next : 0;
+}
+
 /* Returns the first slot of a new, zeroed chunk, or 0 without memory. */
 static uint32_t log_add_chunk(struct receipts *r, struct receipt_log *log)
 {
@@ -403,16 +471,10 @@ void log_drop_chunk(struct receipts *r, struct receipt_log *log, uint32_t index)
     r->first_free_slot = 0;
 }
 
-static void counter_keep(struct receipts *r, struct receipt_counter *c)
-{
-    if (!c->is_kept) r->kept_bytes += COUNTER_BYTES + c->name_len;
-    c->is_kept = true;
-}
-
 /* Abandoning any correction would raise the horizon, which closes the duplicates of meters too. */
 bool receipts_keep_chunk(struct receipts *r, struct receipt_chunk *chunk)
 {
-    REQUIRE(chunk->kept_bytes == 0);
+    REQUIRE(chunk->kept_run == 0);
     if (r->meters == 0) return false;
     bool is_needed = chunk->has_corrections;
     for (uint32_t i = 0; i < chunk->count && !is_needed; i++)
@@ -423,9 +485,9 @@ bool receipts_keep_chunk(struct receipts *r, struct receipt_chunk *chunk)
         counter_keep(r, c);
         counter_keep(r, counter_at(r, c->scope));
     }
+    r->kept_bytes += chunk_bytes(chunk) - chunk->kept_bytes;
     chunk->kept_bytes = chunk_bytes(chunk);
     chunk->kept_run = 1;
-    r->kept_bytes += chunk->kept_bytes;
     return true;
 }
 
@@ -475,10 +537,10 @@ static enum err note_suspects(struct receipts *r, uint32_t ref)
     const bool is_in_meter = counter_at(r, x->counter)->scope != x->counter;
     uint32_t other = find_from(r, chain_first(&r->by_id, x->link.hash), x);
     for (; other > 0; other = receipts_next(r, other)) {
-        if (other == ref || !receipt_chunk_of(r, other)->log) continue;
-        const bool is_earlier = receipt_precedes(r, ref, other);
-        note_suspect(r, is_earlier ? other : ref);
-        if (is_in_meter) note_suspect(r, is_earlier ? ref : other);
+        if (other == ref || !receipt_chunk_of(r, other)->log || receipt_at(r, other)->is_correction) continue;
+        const uint32_t earlier = receipt_precedes(r, ref, other) ? ref : other;
+        note_suspect(r, earlier == ref ? other : ref);
+        if (is_in_meter && !receipt_trailer(r, earlier)) note_suspect(r, earlier);
     }
     return buffer_end(&r->suspects);
 }
@@ -491,7 +553,7 @@ static enum err log_advance(struct receipts *r, uint32_t ref, uint64_t seq, uint
     x->seq_offset = (uint32_t)(seq - chunk->seq);
     x->time_offset = (int32_t)((int64_t)time_ms - (int64_t)chunk->time_ms);
     if (time_ms > chunk->newest_ms) chunk->newest_ms = time_ms;
-    if (x->is_correction) chunk->has_corrections = true;
+    if (x->is_correction && !receipt_is_trailer(x)) chunk->has_corrections = true;
     chunk->count++;
     chunk->log->end++;
     return x->is_correction ? ERR_OK : note_suspects(r, ref);
@@ -510,6 +572,7 @@ enum err log_append(struct receipts *r, struct receipt_log *log, struct counter_
 
 static void free_slot(struct receipts *r, uint32_t ref)
 {
+    receipt_at(r, ref)->counter = 0;
     receipt_at(r, ref)->next_pending = r->first_free_slot;
     r->first_free_slot = ref;
 }
@@ -550,7 +613,6 @@ static void pop_pending(struct receipts *r, uint32_t ref)
     struct receipt_counter *c = counter_at(r, receipt_at(r, ref)->counter);
     REQUIRE(c->first_pending == ref);
     c->first_pending = receipt_at(r, ref)->next_pending;
-    free_slot(r, ref);
     count_pending(r, c, -1);
 }
 
@@ -558,6 +620,17 @@ void receipts_cancel_pending(struct receipts *r, uint32_t ref)
 {
     pop_pending(r, ref);
     receipt_destroy(r, ref);
+    free_slot(r, ref);
+}
+
+static enum err append_trailer(struct receipts *r, uint32_t receipt, uint64_t at_ms)
+{
+    const struct receipt_data data = trailer_data(receipt_read(r, receipt), at_ms);
+    const uint32_t counter = receipt_at(r, receipt)->counter, ref = log_reserve(r, r->own, data.seq, data.time_ms);
+    if (ref == 0) return ERR_NOMEM;
+    if (trailer_create(r, ref, counter, &data) != ERR_OK) return log_unreserve(r, r->own, ref);
+    counter_at(r, counter)->receipts++;
+    return log_advance(r, ref, data.seq, data.time_ms);
 }
 
 enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, uint64_t now_ms)
@@ -570,6 +643,9 @@ enum err receipts_seal_pending(struct receipts *r, uint32_t ref, uint64_t seq, u
     if (set_fraction(r, logged, fraction_at(r, ref)) != ERR_OK) return log_unreserve(r, r->own, logged);
     *receipt_at(r, logged) = *receipt_at(r, ref);
     chain_move(&r->by_id, ref, logged);
+    const uint32_t event_ms = receipt_at(r, ref)->event_ms;
     pop_pending(r, ref);
-    return log_advance(r, logged, seq, time_ms);
+    free_slot(r, ref);
+    const enum err err = log_advance(r, logged, seq, time_ms);
+    return err == ERR_OK && event_ms > 0 ? append_trailer(r, logged, event_ms - 1) : err;
 }

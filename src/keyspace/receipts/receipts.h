@@ -10,7 +10,7 @@
  *  (3) A correction is dated no earlier than its duplicate, and is dropped only at or below the horizon. So for a
  *      duplicate above every member's horizon, no correction has been forgotten.
  *  (4) Receipts of meters are not abandoned, because complete answers depend on them. Their chunks are kept instead,
- *      and count against the memory limit of the keys.
+ *      and count against the memory limit of the keys. So do receipts with a trailer (trailers.h), from the start.
  *
  * One lock guards the store. It may be taken while a shard is locked, but not the reverse. */
 #ifndef QUIPU_RECEIPTS_RECEIPTS_H
@@ -37,16 +37,24 @@ struct receipt_data {
 
 /* A receipt in memory. Its reference is its chunk's handle times CHUNK_RECEIPTS, plus its index there. */
 struct receipt {
-    struct chain_link link; /* the hash is request_id.high, masked with a secret */
+    union {
+        struct chain_link link; /* the hash is request_id.high, masked with a secret */
+        struct {
+            uint32_t older, newer;
+        } neighbours; /* of a trailer */
+    };
     uint64_t id_low;
     int64_t delta;
-    uint32_t counter; /* handle of a receipt_counter */
+    uint32_t counter; /* handle of a receipt_counter; 0 in a free slot */
     union {
         uint32_t seq_offset;
         uint32_t next_pending; /* of the same counter, or the next free slot */
     };
-    int32_t time_offset;
-    uint32_t tag : 30, is_correction : 1, is_suspect : 1;
+    union {
+        int32_t time_offset;
+        uint32_t event_ms; /* of a pending receipt that gets a trailer: the event's time of day, from 1; otherwise 0 */
+    };
+    uint32_t tag : 30, is_correction : 1, is_suspect : 1; /* both: it is a trailer */
 };
 _Static_assert(sizeof(struct receipt) == 40, "with its bucket, a receipt takes 44 bytes");
 
@@ -57,7 +65,7 @@ struct receipt_chunk {
     uint64_t seq, time_ms;   /* what the offsets refer to */
     uint64_t newest_ms;
     uint32_t count;
-    uint32_t kept_bytes; /* its part of receipts.kept_bytes; 0 unless it is kept */
+    uint32_t kept_bytes; /* its part of receipts.kept_bytes */
     uint32_t kept_run;   /* at least this many chunks of the log are kept, up to and including this one */
     bool has_corrections;
     int64_t *fractions; /* by item; NULL while all amounts are whole */
@@ -71,7 +79,7 @@ struct receipt_counter {
     uint32_t scope;    /* within which ids are unique: the counter itself, or for a bucket an item for its meter */
     union {
         uint32_t first_pending;
-        uint32_t contested; /* of a meter's scope: handle of a buffer, with the ids that have several receipts; or 0 */
+        uint32_t meter; /* of a meter's scope: handle of its meter_receipts, or 0 */
     };
     uint16_t name_len;
     bool is_meter : 1;         /* it is the scope of one */
@@ -95,7 +103,7 @@ struct receipt_log {
     struct buffer chunks;  /* uint32_t handles, by position */
 };
 
-/* A receipt that has an earlier one with the same id; in a meter, any other one. */
+/* A receipt that has an earlier one with the same id; in a meter and without a trailer, any other one. */
 struct suspect {
     const struct receipt_log *log;
     uint64_t position;
@@ -114,7 +122,8 @@ struct receipts {
     struct id_stats stats;
     uint64_t kept_bytes; /* of stats.bytes, those that rule (4) exempts from the limit */
     uint32_t meters;     /* that have receipts */
-    struct handle_table chunks, counters, contested;
+    uint32_t trailers;
+    struct handle_table chunks, counters, meter_receipts;
     struct chain_table by_id, by_name;
     struct receipt_log pending_slots; /* only its list of chunks is used */
     uint32_t first_free_slot;
@@ -173,8 +182,10 @@ uint32_t receipts_find_scope(const struct receipts *r, struct counter_name name)
 uint32_t receipts_first(const struct receipts *r, uint32_t scope, struct request_id id); /* or a counter in it */
 uint32_t receipts_next(const struct receipts *r, uint32_t ref); /* with the same scope and id */
 uint32_t log_seek(const struct receipts *r, const struct receipt_log *log, uint64_t position); /* at or after it */
+uint32_t log_find(const struct receipts *r, const struct receipt_log *log, uint64_t position); /* at it */
+uint32_t receipt_trailer(const struct receipts *r, uint32_t ref);                              /* of a sealed one */
 
-/* The request_ids that may have several receipts in a meter's scope. Valid until the store changes. */
+/* The request_ids that may have a duplicate in a meter's scope. Valid until the store changes. */
 struct bytes receipts_contested(struct receipts *r, uint32_t scope);
 
 /* These three also need the lock of the counter's shard. */

@@ -22,16 +22,14 @@ void corrector_start(struct node *n)
     spinlock_give(&r->lock);
 }
 
+void corrector_release(struct corrector *c)
+{
+    handover_round_release(&c->handover);
+}
+
 static bool is_replicated(const void *context, uint32_t replica, uint64_t seq)
 {
-    const struct node *n = context;
-    uint32_t missing = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
-        missing -= n->links[i]->stage == LINK_TALKING && !claim.gone && claim.durable >= seq;
-    }
-    return missing == 0 && replicas_known(n->replicas, replica)->durable >= seq;
+    return receipt_sync_replicated_seq(context, replica) >= seq;
 }
 
 /* Rule (1). */
@@ -49,13 +47,19 @@ static bool is_elected(const struct node *n, uint64_t *ret_clock_ms)
     return missing == 0 && n->ready && receipt_sync_corrector(n) == n->name;
 }
 
+/* Rule (3). */
+static uint64_t window_start_ms(const struct node *n)
+{
+    const uint64_t clock_ms = n->corrector.poll_clock_ms;
+    return clock_ms > n->receipts->window_ms ? clock_ms - n->receipts->window_ms : 0;
+}
+
 static void start_pass(struct node *n, bool corrects)
 {
     struct corrector *c = &n->corrector;
-    const uint32_t window_ms = n->receipts->window_ms;
     c->is_passing = true;
-    c->pass = (struct duplicate_pass){ corrects, is_replicated, n,
-                                       .horizon_ms = c->poll_clock_ms > window_ms ? c->poll_clock_ms - window_ms : 0 };
+    c->pass = (struct duplicate_pass){ corrects, is_replicated, n, .horizon_ms = handover_round_horizon_ms(n) };
+    if (window_start_ms(n) < c->pass.horizon_ms) c->pass.horizon_ms = window_start_ms(n);
 }
 
 static void continue_pass(struct node *n)
@@ -74,7 +78,7 @@ static void start_round(struct node *n)
     spinlock_take(&r->lock);
     /* A horizon from a wrong clock would date all new receipts in the future. */
     if (r->horizon_ms > clock_ms + CLOCK_ERROR_MS) r->horizon_ms = clock_ms;
-    const bool has_receipts = r->by_id.count > 0;
+    const bool has_receipts = r->by_id.count > 0 || r->trailers > 0;
     spinlock_give(&r->lock);
     c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;
     c->is_active = c->is_expiring = has_receipts;
@@ -88,6 +92,7 @@ static void start_round(struct node *n)
     if (c->is_active && !c->is_polling && is_elected(n, &c->poll_clock_ms)) {
         c->poll = barrier_poll_start(n);
         c->is_polling = true;
+        handover_round_begin(n, c->poll, c->poll_clock_ms, window_start_ms(n));
     } else {
         start_pass(n, false);
     }
@@ -106,6 +111,7 @@ void corrector_step(struct node *n)
         if (state == POLL_COMPLETE) start_pass(n, true);
     }
     if (c->is_passing) continue_pass(n);
+    handover_round_step(n);
     for (uint32_t i = 0; i < CHUNKS_PER_STEP && c->is_expiring; i++) {
         spinlock_take(&r->lock);
         c->is_expiring = receipts_expire(r, keyspace_clock_ms(n->keyspace));
@@ -116,6 +122,6 @@ void corrector_step(struct node *n)
 uint64_t corrector_wake_at_ms(const struct node *n)
 {
     const struct corrector *c = &n->corrector;
-    if (c->is_passing || c->is_expiring) return n->now_ms + 1;
+    if (c->is_passing || c->is_expiring || c->handover.state == HANDOVER_PASSING) return n->now_ms + 1;
     return c->is_active ? c->round_at_ms : UINT64_MAX;
 }

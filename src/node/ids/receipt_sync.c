@@ -17,6 +17,20 @@ const char *receipt_sync_corrector(const struct node *n)
     return lowest;
 }
 
+uint64_t receipt_sync_replicated_seq(const struct node *n, uint32_t replica)
+{
+    uint64_t seq = replicas_known(n->replicas, replica)->durable;
+    uint32_t missing = 0;
+    for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
+        if (n->links[i]->stage != LINK_TALKING || claim.gone) continue;
+        missing--;
+        if (claim.durable < seq) seq = claim.durable;
+    }
+    return missing == 0 ? seq : 0;
+}
+
 /* Incarnations */
 
 void receipt_sync_set_writer(struct node *n)

@@ -34,6 +34,8 @@ static inline void receipt_link_release(struct receipt_link *link)
 
 /* The name of the member that corrects duplicates: the lowest, which may be n->name itself. */
 const char *receipt_sync_corrector(const struct node *n);
+/* Every member has the replica on disk up to this seq; 0 if one is not connected. */
+uint64_t receipt_sync_replicated_seq(const struct node *n, uint32_t replica);
 
 MUST_USE enum err receipt_sync_recover(struct node *n, struct bytes record);
 /* After recovery, and whenever the node's replica ID or incarnation may have changed. */

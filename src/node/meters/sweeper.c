@@ -10,6 +10,7 @@
 #define FOLLOW_UP_MS 1000u
 #define REPOLL_MS 30000u /* after a poll has left something unsettled */
 #define PASS_PERIOD_MS (10 * MINUTE_MS)
+#define CLOCK_MARGIN_MS (2 * MINUTE_MS) /* for the skew of the node that stored an id */
 #define STEADY_CLOCK_MS (10 * MINUTE_MS)
 
 void sweeper_release(struct sweeper *s)
@@ -53,9 +54,10 @@ static void lengthen(struct meter_times *retention, const struct member_usage *u
 }
 
 /* Rules (2) and (3). */
-static struct meter_times choose_limits(const struct node *n)
+static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_from_ms)
 {
     struct meter_times retention = { 0 };
+    uint64_t ids_ms = n->status.usage.settings[SHARED_METER_IDS];
     bool knows_all = true;
     lengthen(&retention, &n->status.usage);
     for (uint32_t i = 0; i < n->members.members_count; i++) {
@@ -63,6 +65,7 @@ static struct meter_times choose_limits(const struct node *n)
         if (!member_counts(m)) continue;
         lengthen(&retention, &m->status.usage);
         knows_all &= has_retention(&m->status.usage);
+        if (m->status.usage.settings[SHARED_METER_IDS] > ids_ms) ids_ms = m->status.usage.settings[SHARED_METER_IDS];
     }
     int64_t clock_ms = (int64_t)keyspace_clock_ms(n->keyspace);
     uint32_t peers = 0, voters = 0;
@@ -80,6 +83,9 @@ static struct meter_times choose_limits(const struct node *n)
     if (!trusts_clock || !knows_all || !quorum_is_majority(&n->members, voters)) limits.ms[RESOLUTION_HOUR] = 0;
     if (!trusts_clock || full_poll_obstacle(n) != ORDER_RESULT_DONE || n->now_ms < n->sweeper.days_at_ms)
         limits.ms[RESOLUTION_DAY] = 0;
+    const bool frees_ids =
+        limits.ms[RESOLUTION_HOUR] > 0 && ids_ms > 0 && (uint64_t)clock_ms > ids_ms + CLOCK_MARGIN_MS;
+    *ret_ids_from_ms = frees_ids ? (uint64_t)clock_ms - ids_ms - CLOCK_MARGIN_MS : 0;
     return limits;
 }
 
@@ -113,7 +119,8 @@ static void start_pass(struct node *n, bool has_polled)
     n->failed |= !s->sweep;
     if (!s->sweep) return;
     const uint32_t count = has_polled ? (uint32_t)(s->settled.len / sizeof(uint64_t)) : 0;
-    *s->sweep = (struct meter_sweep){ .limits = choose_limits(n), .settled = { (void *)s->settled.ptr, count } };
+    *s->sweep = (struct meter_sweep){ .settled = { (void *)s->settled.ptr, count } };
+    s->sweep->limits = choose_limits(n, &s->sweep->ids_from_ms);
     if (s->sweep->limits.ms[RESOLUTION_DAY] > 0) s->days_at_ms = n->now_ms + HOUR_MS;
     s->state = SWEEPER_SWEEPING;
 }
@@ -122,7 +129,8 @@ static void step_idle(struct node *n)
 {
     struct sweeper *s = &n->sweeper;
     if (!may_sweep(n)) return;
-    const struct meter_times limits = choose_limits(n);
+    uint64_t ids_from_ms;
+    const struct meter_times limits = choose_limits(n, &ids_from_ms);
     const bool polls = s->sweep && s->sweep->needs_poll && full_poll_obstacle(n) == ORDER_RESULT_DONE;
     const bool is_first_poll = polls && s->sweep->settled.count == 0;
     if (!is_first_poll && !is_due(n, &limits)) return;

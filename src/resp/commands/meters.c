@@ -8,6 +8,9 @@
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #define BUCKETS_PER_SLICE 2048u
 
 /* These three reply with the error, and then return false. */
@@ -194,6 +197,8 @@ void quipu_usage(struct resp_session *s, const struct request *q)
 struct bucket_list {
     struct meter_scan scan;
     struct buffer leaves;
+    struct id_page page;
+    bool with_ids;
     size_t written; /* into the chore's reply; 0 while the meter is being read */
 };
 
@@ -201,7 +206,39 @@ static void bucket_list_free(void *state)
 {
     struct bucket_list *list = state;
     buffer_release(&list->leaves);
+    buffer_release(&list->page.ids);
     mem_free(list);
+}
+
+/* How many of the leading ids share a field of the reply. */
+static size_t ids_in_field(const struct stored_id *ids, size_t count)
+{
+    size_t length = 1;
+    while (length < count && length < IMPORT_IDS_MAX && ids[length].period.resolution == ids->period.resolution &&
+           ids[length].period.number == ids->period.number)
+        length++;
+    return length;
+}
+
+static size_t count_id_fields(const struct id_page *page)
+{
+    const struct stored_id *ids = (void *)page->ids.ptr;
+    size_t fields = 0;
+    for (size_t at = 0, count = page->ids.len / sizeof *ids; at < count; at += ids_in_field(ids + at, count - at))
+        fields++;
+    return fields;
+}
+
+static void put_ids(struct reply *r, const struct id_page *page)
+{
+    const struct stored_id *ids = (void *)page->ids.ptr;
+    char text[IDS_TEXT_BYTES_MAX];
+    for (size_t at = 0, count = page->ids.len / sizeof *ids, length; at < count; at += length) {
+        length = ids_in_field(ids + at, count - at);
+        snprintf(text, sizeof text, IDS_PREFIX "%s", bucket_text_of(ids[at].period).text);
+        reply_bulk_text(r, text);
+        reply_bulk(r, ids_text_of(ids + at, length, text));
+    }
 }
 
 /* ERR_PARTIAL if there are more. */
@@ -210,40 +247,70 @@ static enum err put_buckets(struct reply *r, struct bucket_list *list)
     const struct bucket_amount *leaves = (void *)list->leaves.ptr;
     const size_t count = list->leaves.len / sizeof *leaves, end = list->written + BUCKETS_PER_SLICE;
     if (list->written == 0) {
+        char cursor[24];
+        snprintf(cursor, sizeof cursor, "%" PRIu64, list->page.cursor);
         reply_array(r, 2);
-        reply_bulk_text(r, "0");
-        reply_array(r, 2 * count);
+        reply_bulk_text(r, cursor);
+        reply_array(r, 2 * (count + count_id_fields(&list->page)));
     }
     for (; list->written < count && list->written < end; list->written++) {
         struct sum_text room;
         reply_bulk_text(r, bucket_text_of(leaves[list->written].bucket).text);
         reply_bulk(r, sum_format(leaves[list->written].amount, &room));
     }
-    return list->written < count ? ERR_PARTIAL : buffer_end(r->out);
+    if (list->written < count) return ERR_PARTIAL;
+    put_ids(r, &list->page);
+    return buffer_end(r->out);
 }
 
 static bool buckets_slice(struct resp_session *s)
 {
     struct bucket_list *list = s->chore.state;
-    enum err err =
-        list->written > 0 ? ERR_OK : command_list_buckets(&s->context, read_key(s), &list->scan, &list->leaves);
+    enum err err = list->written > 0 ? ERR_OK
+                                     : command_list_buckets(&s->context, read_key(s), &list->scan, &list->leaves,
+                                                            list->with_ids ? &list->page : NULL);
     if (err == ERR_OK) err = put_buckets(&(struct reply){ .out = &s->chore.reply, .version = s->reply.version }, list);
     if (err == ERR_PARTIAL) return false;
     if (succeeded(s, err)) buffer_move(s->reply.out, &s->chore.reply);
     return true;
 }
 
-/* QUIPU.BUCKETS name cursor [COUNT count]. It has the form of HSCAN, but the first page holds everything. */
+/* QUIPU.BUCKETS name cursor [COUNT count] [WITHIDS]. It has the form of HSCAN, but the first page holds all buckets. */
 void quipu_buckets(struct resp_session *s, const struct request *q)
 {
-    struct bytes count = { 0 };
-    const struct valued_option options[] = { { "count", &count }, { 0 } };
+    const bool with_ids = q->argc % 2 == 0 && arg_is(request_arg(q, q->argc - 1), "withids");
+    const bool has_count = q->argc - with_ids == 5 && arg_is(request_arg(q, 3), "count");
     int64_t number;
-    if (!read_options(s, q, 3, options) || (count.ptr && !read_integer(s, count, &number))) return;
-    if (bytes_equal(request_arg(q, 2), bytes_of_text("0")))
-        begin_reading(s, q, buckets_slice, mem_alloc_zero(1, sizeof(struct bucket_list)), bucket_list_free);
-    else
+    if (q->argc - with_ids > 3 && !has_count) {
+        reply_syntax_error(s);
+        return;
+    }
+    if (has_count && !read_integer(s, request_arg(q, 4), &number)) return;
+    if (bytes_to_int64(request_arg(q, 2), &number) != ERR_OK || number < 0 || (number > 0 && !with_ids)) {
         reply_error(&s->reply, "ERR invalid cursor");
+        return;
+    }
+    struct bucket_list *list = mem_alloc(sizeof *list);
+    if (list) *list = (struct bucket_list){ .page.cursor = (uint64_t)number, .with_ids = with_ids };
+    begin_reading(s, q, buckets_slice, list, bucket_list_free);
+}
+
+/* QUIPU.ADDIDS name field ids, as QUIPU.BUCKETS lists them */
+void quipu_addids(struct resp_session *s, const struct request *q)
+{
+    struct id_import import;
+    uint64_t added;
+    if (!ids_field_parse(request_arg(q, 2), &import.period)) {
+        reply_error(&s->reply, "ERR the field is " IDS_PREFIX " and a bucket, as in ids:day:2026-12-01T00:00:00Z");
+        return;
+    }
+    if (!ids_text_parse(request_arg(q, 3), &import)) {
+        reply_error(&s->reply, "ERR the ids must be " IDS_ALLOWED);
+        return;
+    }
+    const enum err err = command_add_ids(&s->context, request_key(q), &import, &added);
+    if (meter_succeeded(s, err == ERR_TOO_LONG ? ERR_STALE : err, "the meter has no room for more ids of that period"))
+        reply_integer(&s->reply, (int64_t)added);
 }
 
 /* QUIPU.SETBUCKET name bucket amount [DRYRUN] */

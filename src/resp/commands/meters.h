@@ -5,6 +5,6 @@
 
 #include "resp/table.h"
 
-command_handler quipu_record, quipu_usage, quipu_buckets, quipu_setbucket;
+command_handler quipu_record, quipu_usage, quipu_buckets, quipu_setbucket, quipu_addids;
 
 #endif

@@ -15,6 +15,7 @@ unit_tests = {
   'values': { 'link': [keyspace_cluster, keyspace], 'threaded': false },
   'merge_gate': { 'link': keyspace, 'threaded': true },
   'meter': { 'link': keyspace, 'threaded': false },
+  'meter_ids': { 'link': keyspace, 'threaded': false },
   'receipts': { 'link': keyspace, 'threaded': true },
   'keyspace': { 'link': keyspace, 'threaded': false },
   'keyspace_change': { 'link': keyspace, 'threaded': false },

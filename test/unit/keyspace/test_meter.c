@@ -38,7 +38,7 @@ static struct open_key lock(const struct fixture *f, const char *name)
 static enum err record(struct fixture *f, uint64_t at_ms, decimal amount, uint64_t id)
 {
     const struct key_ref key = key_of(f, "m");
-    const struct meter_event event = { amount, at_ms, id > 0, { .low = id } };
+    const struct meter_event event = { amount, at_ms, id > 0, .id.low = id };
     struct recorded recorded;
     const enum err err = keyspace_meter_record(f->keyspace, &key, &retention, &event, &recorded);
     return err == ERR_OK && recorded.outcome == RECORD_REPLAYED ? ERR_EXISTS : err;

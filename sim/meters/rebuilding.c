@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "sim/meters/rebuilding.h"
+
+#include "keyspace/keys/key_job.h"
+#include "node/context.h"
+#include "sim/meters/recording.h"
+#include "sim/scenarios/retry_faults.h"
+#include "sim/scenarios/stories_ids.h"
+#include "sim/world/world.h"
+
+#define ROUNDS 3u
+#define ACTIONS 40u
+#define SETTLE_MS 6000u
+
+static const struct retry_faults faults = { billing_start, .revive_weight = 8, 2 * IDS_WINDOW_MS };
+
+static uint32_t draw(struct sim *s, uint32_t below)
+{
+    return sim_random(s, below - 1);
+}
+
+static bool is_running(struct sim *s, uint32_t node)
+{
+    return sim_is_up(s, node) && !sim_machine(s, node)->paused;
+}
+
+static void delete_key(struct sim *s, uint32_t node, uint32_t meter)
+{
+    const char name[] = { (char)billing_key(ids_keyspace(s, node), meter).name.ptr[0], 0 };
+    struct changed changed;
+    const enum err err =
+        ids_apply(s, node, name, (struct change){ .kind = CHANGE_DELETE, .any_type = true }, 0, &changed);
+    story_expect(s, err == ERR_OK || err == ERR_FENCED, "a meter is deleted");
+}
+
+static void send_some(struct billing *b, uint32_t node, uint32_t meter)
+{
+    for (uint32_t i = draw(b->sim, 4); i > 0; i--)
+        recording_attempt(b, node, meter * METER_EVENTS + draw(b->sim, METER_EVENTS));
+}
+
+/* A deletion is hardest just before or after a member answers the poll of a handover. */
+static void await_handover(struct sim *s)
+{
+    for (uint32_t ms = 0; ms < IDS_WINDOW_MS / 2 && is_running(s, 0); ms += 10) {
+        if (sim_node(s, 0)->corrector.handover.state == HANDOVER_POLLING) break;
+        sim_run_ms(s, 10);
+    }
+    sim_run_ms(s, draw(s, 2 * s->options.latency_ms_max));
+}
+
+static void act(struct billing *b)
+{
+    struct sim *s = b->sim;
+    const uint32_t node = draw(s, s->options.nodes), meter = draw(s, METERS), dice = draw(s, 16);
+    if (dice == 0) await_handover(s);
+    if (!is_running(s, node)) return;
+    for (uint32_t other = 0; other < METERS; other++) {
+        if (dice == 0 ? draw(s, 2) == 0 : dice == 1 && other == meter) delete_key(s, node, other);
+    }
+    if (dice > 0) send_some(b, node, meter);
+    if (draw(s, 4) > 0) ids_commit(s, node);
+}
+
+/* As after a WAIT for all peers. Sometimes the receipts have expired too. */
+static void settle(struct billing *b)
+{
+    retry_faults_revive(b->sim, &faults);
+    sim_run_ms(b->sim, SETTLE_MS);
+    if (draw(b->sim, 2) == 0) sim_run_ms(b->sim, draw(b->sim, 2 * IDS_WINDOW_MS));
+}
+
+/* The temporary meter is in database 1. */
+static void rebuild(struct billing *b, uint32_t node, uint32_t meter)
+{
+    struct sim *s = b->sim;
+    struct keyspace *k = ids_keyspace(s, node);
+    const struct key_ref key = billing_key(k, meter);
+    const struct key_copy copy = { key_in_db(key.name, key.hash, 1), key, .replaces = true, .moves = true };
+    uint64_t commit;
+    for (uint32_t number = meter * METER_EVENTS; number < (meter + 1) * METER_EVENTS; number++)
+        story_expect(s, recording_send(b, node, &copy.from, number), "an event is loaded");
+    if (draw(s, 3) > 0) sim_run_ms(s, draw(s, 1u << draw(s, 14)));
+    story_expect(s, keyspace_copy(k, &copy, &commit, NULL) == ERR_OK, "a rebuilt meter is renamed");
+    ids_commit(s, node);
+}
+
+static bool has_duplicates_or_counts_once(struct billing *b, uint32_t node, uint32_t meter)
+{
+    const struct meter_times retention = billing_retention(b->sim, node);
+    const uint64_t bounds_ms[] = { b->from_ms, b->from_ms + BILLED_DAYS * DAY_MS };
+    struct keyspace *k = ids_keyspace(b->sim, node);
+    const struct key_ref key = billing_key(k, meter);
+    decimal total;
+    struct usage usage;
+    const enum err err =
+        keyspace_meter_usage(k, &key, &retention, &(struct usage_query){ bounds_ms, &total, 1, true }, &usage);
+    story_expect(b->sim, err == ERR_OK, "a meter can be read");
+    if (usage.has_duplicates || usage.needs_repair) return true;
+    story_expect(b->sim, total >= 0, "no more is subtracted than was recorded");
+    for (uint32_t number = meter * METER_EVENTS; number < (meter + 1) * METER_EVENTS; number++) {
+        if (billing_count(total, number) != 1)
+            oracle_fail(b->sim, node, "METER", "event %u counts %u times after it was sent again", number,
+                        billing_count(total, number));
+    }
+    return false;
+}
+
+static void resend_and_judge(struct billing *b)
+{
+    struct sim *s = b->sim;
+    settle(b);
+    story_expect(s, recording_replay_all(b), "all events are accepted");
+    sim_run_ms(s, SETTLE_MS);
+    for (uint32_t answer = 0, waited_ms = 0; answer < s->options.nodes * METERS && !s->histories;) {
+        story_expect(s, waited_ms < 11 * MINUTE_MS, "answers become complete");
+        if (!has_duplicates_or_counts_once(b, answer / METERS, answer % METERS)) {
+            answer++;
+            continue;
+        }
+        sim_run_ms(s, 1000);
+        waited_ms += 1000;
+    }
+}
+
+void story_rebuilding(uint64_t seed, struct tally *tally)
+{
+    struct run run = { .sim = NULL };
+    struct billing b = recording_begin(&run, seed, REMEMBERS_ALL, tally);
+    struct sim *s = b.sim;
+    for (uint32_t round = 0; round < ROUNDS; round++) {
+        for (uint32_t meter = 0; meter < METERS && round > 0; meter++) delete_key(s, draw(s, s->options.nodes), meter);
+        for (uint32_t i = 0; i < ACTIONS; i++) {
+            act(&b);
+            sim_run_ms(s, draw(s, 1u << draw(s, 12)));
+            if (draw(s, 16) == 0) (void)retry_faults_strike(s, &faults, draw(s, s->options.nodes));
+        }
+        forces_end();
+        resend_and_judge(&b);
+    }
+    for (uint32_t meter = 0; meter < METERS; meter++) rebuild(&b, draw(s, s->options.nodes), meter);
+    resend_and_judge(&b);
+    ids_heal(s);
+    resend_and_judge(&b);
+    story_end(s);
+}

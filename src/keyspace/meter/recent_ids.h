@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* recent_ids: the ids of an open meter that are still in the receipt logs (receipts/trailers.h), and their transfer to
+ * blocks in slices. Private to the keyspace. These functions take the lock of the receipts. */
+#ifndef QUIPU_METER_RECENT_IDS_H
+#define QUIPU_METER_RECENT_IDS_H
+
+#include "keyspace/meter/id_blocks.h"
+#include "keyspace/receipts/trailers.h"
+
+/* Takes the ids of the events that count in the meter, with these restrictions. */
+struct id_selection {
+    uint32_t after_cell;                /* only of buckets with a higher one */
+    const struct settled_seqs *settled; /* unless NULL, it defers the events beyond these, ... */
+    uint64_t polled_ms;                 /* ... and those that are dated later and have not arrived */
+    uint64_t deferred_ms;               /* the earliest date of those; start with UINT64_MAX */
+};
+
+/* Zeroes start at the oldest trailer, once `left` is set. */
+struct id_transfer {
+    struct trailer_cursor cursor;
+    struct trailer_cursor complete; /* the same, but it stops before the first that was deferred */
+    uint32_t left;                  /* trailers that it may still look at */
+    struct buffer batch;            /* struct event_hash */
+    size_t written;                 /* of a batch that is being written */
+    bool is_writing;
+};
+
+/* The length of the meter's list of trailers. */
+uint32_t recent_ids_count(const struct open_key *o);
+/* Appends the selected ids of increments that no commit has taken yet. May set `failed`. */
+void recent_ids_read_pending(const struct open_key *o, const struct id_selection *selection, struct buffer *events);
+/* Appends ids from the newest to the oldest, and looks at count_max trailers. *cursor starts and ends as zeroes. */
+void recent_ids_read(const struct open_key *o, struct trailer_cursor *cursor, uint32_t count_max,
+                     struct buffer *events);
+
+/* Adds the selected ids to the blocks of `to`, which may be `from`. ERR_PARTIAL once w->work has reached work_max.
+ * Otherwise it fails like id_blocks_add. After ERR_OK it can go on with trailers that have arrived since. */
+MUST_USE enum err id_transfer_step(struct id_transfer *t, const struct open_key *from, struct id_selection *selection,
+                                   struct open_key *to, struct id_write *w, int64_t work_max);
+
+/* The lock of the receipts is held. NULL if the meter has never had a trailer. */
+struct trailer_list *meter_trailers(const struct open_key *o);
+
+#endif

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* trailers: what the receipt logs hold of the events that a meter is to remember (docs/internals/METERS.md).
+ *
+ * A receipt has no room for its event's time. So the next position of the log holds a trailer, with a hash of the id
+ * and the time. It has the form of a correction that no duplicate refers to, which release 0.4.0 stores, relays and
+ * expires without using it.
+ *
+ *  (1) A trailer has the counter, seq, date and tag of its receipt, so it can be judged without that.
+ *  (2) It is not indexed by id. Instead, each meter lists its trailers in the order of their arrival.
+ *
+ * Everything here needs the store's lock. */
+#ifndef QUIPU_RECEIPTS_TRAILERS_H
+#define QUIPU_RECEIPTS_TRAILERS_H
+
+#include "keyspace/meter/bucket.h"
+#include "keyspace/receipts/receipts.h"
+
+#define TRAILER_MARK UINT32_MAX /* in request_id.high */
+
+/* The last trailer that was visited. Unlike a reference, it stays safe when that is dropped. Zeroes: none. */
+struct trailer_cursor {
+    const struct receipt_log *log;
+    uint64_t position;
+};
+
+struct trailer_list {
+    uint32_t oldest, newest, count;
+    /* The progress of this node's handovers. */
+    uint32_t pass;                /* the latest that has visited the meter */
+    uint64_t epoch;               /* under which the trailers ... */
+    struct trailer_cursor stored; /* ... up to this one have been handed over */
+};
+
+/* Of a meter that has a trailer, or an id with several receipts. */
+struct meter_receipts {
+    struct buffer contested; /* struct request_id */
+    struct trailer_list trailers;
+};
+
+static inline uint64_t event_hash_of(struct request_id id, uint64_t at_ms)
+{
+    return request_id_derive(id, at_ms % DAY_MS).low;
+}
+
+/* The trailer for a receipt. The amount is the event's minute of the day, from 1. */
+static inline struct receipt_data trailer_data(struct receipt_data receipt, uint64_t at_ms)
+{
+    return (struct receipt_data){ .id = { event_hash_of(receipt.id, at_ms), TRAILER_MARK },
+                                  .delta = (int64_t)(at_ms % DAY_MS / MINUTE_MS) + 1,
+                                  .seq = receipt.seq,
+                                  .time_ms = receipt.time_ms,
+                                  .tag = receipt.tag,
+                                  .is_correction = true };
+}
+
+/* For a receipt of a bucket. */
+static inline bool data_is_trailer(const struct receipt_data *data)
+{
+    return data->is_correction && data->id.high == TRAILER_MARK && data->fraction == 0 && data->delta > 0 &&
+           data->delta <= (int64_t)(DAY_MS / MINUTE_MS);
+}
+
+static inline bool receipt_is_trailer(const struct receipt *x)
+{
+    return x->is_correction && x->is_suspect;
+}
+
+/* Of the meter that this counter or scope belongs to; NULL if there are none, or if `counter` is 0. */
+static inline struct meter_receipts *meter_receipts_of(const struct receipts *r, uint32_t counter)
+{
+    if (counter == 0) return NULL;
+    const struct receipt_counter *c = handle_item(&r->counters, counter), *scope = handle_item(&r->counters, c->scope);
+    return scope->is_meter && scope->meter > 0 ? handle_item(&r->meter_receipts, scope->meter) : NULL;
+}
+
+void trailer_link(struct receipts *r, struct trailer_list *list, uint32_t ref);
+void trailer_unlink(struct receipts *r, struct trailer_list *list, uint32_t ref);
+
+/* Calls back with each pending receipt of the scope that will get a trailer. */
+void pending_events_visit(const struct receipts *r, uint32_t scope, void (*visit)(void *context, uint32_t ref),
+                          void *context);
+/* A meter with trailers whose `pass` differs, in this bucket of the index of names; NULL if there is none. */
+struct trailer_list *trailers_find_unvisited(const struct receipts *r, uint32_t bucket, uint32_t pass);
+
+#endif

@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The ids of meters that are too large for the simulator, and the orders of steps that it rarely finds. */
+#include "test/unit/keyspace/keyspace_fixture.h"
+
+#include "keyspace/change.h"
+#include "keyspace/keys/key_job.h"
+#include "keyspace/meter/handover.h"
+#include "keyspace/meter/meter.h"
+#include "keyspace/meter/sweep.h"
+#include "keyspace/receipts/duplicates.h"
+
+#define TODAY_MS (20000 * DAY_MS)
+#define NOW_MS (TODAY_MS + 12 * HOUR_MS)
+
+static const struct meter_times retention = { { 100 * DAY_MS, 100 * DAY_MS, 100 * DAY_MS } };
+static const uint64_t all_seqs[REPLICAS + 1] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX };
+
+static enum err begin(struct fixture *f)
+{
+    enum err err = fixture_new(4, f);
+    if (err != ERR_OK) return err;
+    struct receipts *r = keyspace_receipts(f->keyspace);
+    r->own_writer = fixture_id(OWN);
+    r->own_nonce = 5;
+    keyspace_set_clock(f->keyspace, NOW_MS * 1000);
+    err = receipts_log(r, &r->own_writer, r->own_nonce, &r->own);
+    if (err == ERR_OK)
+        r->own->replica = OWN;
+    else
+        fixture_release(f);
+    return err;
+}
+
+static struct key_ref key_of(const struct fixture *f, const char *name)
+{
+    return (struct key_ref){ bytes_of_text(name), hash_of(f, bytes_of_text(name)), 0 };
+}
+
+/* ERR_EXISTS for a replay. */
+static enum err record(struct fixture *f, const char *name, uint64_t id, uint64_t at_ms)
+{
+    const struct key_ref key = key_of(f, name);
+    const struct meter_event event = { DECIMAL_ONE, at_ms, true, true, request_id_of(bytes_of(&id, sizeof id)) };
+    struct recorded recorded;
+    const enum err err = keyspace_meter_record(f->keyspace, &key, &retention, &event, &recorded);
+    return err == ERR_OK && recorded.outcome == RECORD_REPLAYED ? ERR_EXISTS : err;
+}
+
+/* The events are step_ms apart. */
+static void expect_all(struct fixture *f, const char *name, uint64_t first, uint64_t end, uint64_t step_ms,
+                       enum err expected)
+{
+    for (uint64_t id = first; id < end; id++) {
+        assert_err(record(f, name, id, TODAY_MS - id * step_ms), expected);
+        if (id % 1024 == 0) commit_all(f);
+    }
+}
+
+/* Returns the number of steps. */
+static uint32_t hand_over(struct fixture *f, uint64_t *ret_stored_ms)
+{
+    static uint32_t number;
+    const uint64_t now_ms = keyspace_clock_ms(f->keyspace);
+    struct handover h = { .settled = { all_seqs, REPLICAS + 1 }, .polled_ms = now_ms, .number = ++number };
+    uint32_t steps = 1;
+    for (commit_all(f); !handover_step(f->keyspace, &h); steps++) commit_all(f);
+    commit_all(f);
+    handover_release(&h);
+    *ret_stored_ms = h.stored_ms;
+    return steps;
+}
+
+static uint32_t pass_window(struct fixture *f)
+{
+    struct receipts *r = keyspace_receipts(f->keyspace);
+    const uint64_t now_ms = keyspace_clock_ms(f->keyspace);
+    uint64_t stored_ms;
+    uint32_t steps = hand_over(f, &stored_ms);
+    if (stored_ms < now_ms) steps = hand_over(f, &stored_ms); /* the first has created an anchor */
+    assert_int_equal(stored_ms, now_ms);
+    receipts_raise_horizon(r, stored_ms);
+    keyspace_set_clock(f->keyspace, (now_ms + HOUR_MS) * 1000);
+    while (receipts_expire(r, now_ms + HOUR_MS)) continue;
+    assert_int_equal(r->stats.bytes + r->kept_bytes + r->trailers, 0);
+    return steps;
+}
+
+static uint32_t count_blocks(struct fixture *f, enum id_level level)
+{
+    const struct key_ref key = key_of(f, "m");
+    const struct open_key o = key_lock(f->keyspace, &key);
+    struct key_member m;
+    struct id_block block;
+    uint32_t count = 0;
+    for (uint32_t cursor = 0; key_member_next(&o, &cursor, &m);)
+        count += id_block_decode(&m, &block) && block.level == level && cell_exists(shard_cell(o.s, m.cell));
+    key_unlock(&o);
+    return count;
+}
+
+static void backfill_of_one_instant_fills_every_level_in_slices(void **state)
+{
+    (void)state;
+    const uint64_t events = 280000;
+    struct fixture f;
+    assert_ok(begin(&f));
+    keyspace_limit_ids(f.keyspace, ID_WINDOW_MS_DEFAULT, 1u << 20);
+    expect_all(&f, "m", 0, events, 0, ERR_OK);
+    assert_true(pass_window(&f) > events / 16384);
+    assert_int_equal(keyspace_id_stats(f.keyspace).stored, events);
+    for (enum id_level level = 0; level < ID_LEVELS; level++) assert_true(count_blocks(&f, level) > 0);
+    assert_true(keyspace_bytes(f.keyspace) < 12 * events);
+    expect_all(&f, "m", 0, events, 0, ERR_EXISTS);
+    expect_all(&f, "m", events, events + 1000, 0, ERR_OK);
+    expect_all(&f, "m", 1, 1000, 1, ERR_OK);
+    fixture_release(&f);
+}
+
+static void large_rename_moves_each_id_with_its_event(void **state)
+{
+    (void)state;
+    const uint64_t stored = 3000, recent = 9000;
+    struct fixture f;
+    struct key_job *job;
+    uint64_t commit, id = recent;
+    assert_ok(begin(&f));
+    expect_all(&f, "m", 0, stored, MINUTE_MS, ERR_OK);
+    (void)pass_window(&f);
+    expect_all(&f, "m", stored, recent, MINUTE_MS, ERR_OK); /* the last ones are not committed */
+    const struct key_copy copy = { key_of(&f, "m"), key_of(&f, "to"), .moves = true };
+    assert_ok(keyspace_copy(f.keyspace, &copy, &commit, &job));
+    assert_non_null(job);
+    for (; key_job_state(job) != JOB_IS_DONE; id++) {
+        assert_ok(key_job_step(job));
+        assert_ok(record(&f, "m", id, TODAY_MS - id * 997 % recent * MINUTE_MS));
+        if (id % 2 == 0) commit_all(&f);
+    }
+    key_job_pop(&job);
+    (void)pass_window(&f);
+    const uint64_t moved = (uint64_t)keyspace_id_stats(f.keyspace).late_replays;
+    for (uint64_t late = recent; late < id; late++) {
+        const uint64_t at_ms = TODAY_MS - late * 997 % recent * MINUTE_MS;
+        assert_true((record(&f, "m", late, at_ms) == ERR_EXISTS) != (record(&f, "to", late, at_ms) == ERR_EXISTS));
+    }
+    assert_int_equal(keyspace_id_stats(f.keyspace).late_replays - moved, id - recent);
+    expect_all(&f, "to", 0, recent, MINUTE_MS, ERR_EXISTS);
+    expect_all(&f, "m", 0, recent, MINUTE_MS, ERR_OK);
+    fixture_release(&f);
+}
+
+static struct key_job *delete_meter(struct fixture *f)
+{
+    const struct key_ref key = key_of(f, "m");
+    struct open_key o = key_lock(f->keyspace, &key);
+    struct key_job *job;
+    assert_ok(key_delete_members(&o, &(struct key_slice){ 0 }, &job));
+    key_unlock(&o);
+    return job;
+}
+
+static void handover_during_a_large_deletion_leaves_no_ids(void **state)
+{
+    (void)state;
+    const uint64_t events = 6000;
+    struct fixture f;
+    uint64_t stored_ms, commit = 0;
+    assert_ok(begin(&f));
+    expect_all(&f, "m", 0, 10, MINUTE_MS, ERR_OK);
+    (void)pass_window(&f);
+    expect_all(&f, "m", 10, events, MINUTE_MS, ERR_OK);
+    struct key_job *job = delete_meter(&f);
+    assert_ok(key_job_step(job));
+    for (uint32_t pass = 0; pass < 2; pass++) (void)hand_over(&f, &stored_ms);
+    assert_true(keyspace_id_stats(f.keyspace).stored > events / 2);
+    assert_ok(key_job_finish(job, &commit));
+    expect_all(&f, "m", 0, events, MINUTE_MS, ERR_OK);
+    fixture_release(&f);
+}
+
+static void resent_events_leave_nothing_for_queries_to_examine(void **state)
+{
+    (void)state;
+    struct fixture f;
+    assert_ok(begin(&f));
+    struct receipts *r = keyspace_receipts(f.keyspace);
+    for (uint32_t round = 0; round < 3; round++) {
+        assert_null(delete_meter(&f));
+        expect_all(&f, "m", 1, 500, 1000, ERR_OK);
+        expect_all(&f, "m", 1, 500, 1000, ERR_EXISTS);
+        commit_all(&f);
+        struct duplicate_pass pass = { 0 };
+        while (!duplicate_pass_step(f.keyspace, &pass, 100)) continue;
+        assert_int_equal(pass.waiting + r->suspects.len, 0);
+        assert_int_equal(receipts_contested(r, receipt_at(r, log_seek(r, r->own, 0))->counter).len, 0);
+    }
+    fixture_release(&f);
+}
+
+static void sweep(struct fixture *f, uint64_t ids_from_ms)
+{
+    struct meter_sweep pass = { .settled = { all_seqs, REPLICAS + 1 }, .ids_from_ms = ids_from_ms };
+    while (!meter_sweep_step(f->keyspace, &pass)) continue;
+    commit_all(f);
+}
+
+static void retention_runs_from_the_recording(void **state)
+{
+    (void)state;
+    const uint64_t old_ms = TODAY_MS - 90 * DAY_MS;
+    struct fixture f;
+    assert_ok(begin(&f));
+    assert_ok(record(&f, "m", 1, TODAY_MS));
+    assert_ok(record(&f, "m", 2, old_ms));
+    (void)pass_window(&f);
+    assert_ok(record(&f, "m", 3, old_ms));
+    (void)pass_window(&f);
+    sweep(&f, NOW_MS + HOUR_MS);
+    assert_err(record(&f, "m", 3, old_ms), ERR_EXISTS);
+    assert_ok(record(&f, "m", 1, TODAY_MS));
+    (void)pass_window(&f);
+    assert_err(record(&f, "m", 1, TODAY_MS), ERR_EXISTS);
+    sweep(&f, NOW_MS + DAY_MS);
+    assert_int_equal(count_blocks(&f, ID_LEVEL_DAY), 0);
+    fixture_release(&f);
+}
+
+static void test_memory_limit_refuses_new_events_but_not_their_handover(void **state)
+{
+    (void)state;
+    struct fixture f;
+    uint64_t id = 0;
+    assert_ok(begin(&f));
+    keyspace_limit_ids(f.keyspace, ID_WINDOW_MS_DEFAULT, 64u << 10);
+    assert_ok(record(&f, "m", id++, TODAY_MS));
+    keyspace_limit_bytes(f.keyspace, 1);
+    for (; record(&f, "m", id, TODAY_MS) == ERR_OK; id++) {
+        assert_true(id < 20000);
+        if (id % 64 == 0) commit_all(&f);
+    }
+    assert_true(id > 1000);
+    (void)pass_window(&f);
+    expect_all(&f, "m", 0, id, 0, ERR_EXISTS);
+    assert_ok(record(&f, "m", id, TODAY_MS));
+    fixture_release(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(backfill_of_one_instant_fills_every_level_in_slices),
+        cmocka_unit_test(large_rename_moves_each_id_with_its_event),
+        cmocka_unit_test(handover_during_a_large_deletion_leaves_no_ids),
+        cmocka_unit_test(resent_events_leave_nothing_for_queries_to_examine),
+        cmocka_unit_test(retention_runs_from_the_recording),
+        cmocka_unit_test(test_memory_limit_refuses_new_events_but_not_their_handover),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
