@@ -54,6 +54,7 @@
     X(STAMP_LATER, "5: an assignment is later than all that its node knew of")                                         \
     X(READ_GROWS, "7: a grow-only counter shown is never shown smaller")                                               \
     X(IDS_BOUNDED, "9: replica ids are bounded")                                                                       \
+    X(STAYS_CLEARED, "11: nothing that a node has seen cleared counts again")                                          \
     X(MEMORY_BOUNDED, "10: memory for peers is bounded")                                                               \
     X(MEMORY_LEVELS_OFF, "10: short-lived keys take bounded memory while a fault persists")                            \
     X(NOTHING_LEFT, "10: when all is deleted nothing is left of any counter")                                          \

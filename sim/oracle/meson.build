@@ -14,5 +14,6 @@ sim_sources += files(
   'oracle_query.c',
   'oracle_reset.c',
   'oracle_rest.c',
+  'oracle_revival.c',
   'registry.c',
 )

@@ -174,6 +174,7 @@ static void check_wait(struct sim *s, uint32_t node, uint32_t peer, uint64_t wai
 void oracle_removes_member(struct sim *s)
 {
     s->options.catches_up |= s->options.tidies;
+    s->has_removed_member = true;
     s->ids_forced += s->options.retention_ms > 0;
 }
 

@@ -5,6 +5,7 @@
 #include "cluster/frame.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
+#include "sim/oracle/oracle_revival.h"
 #include "sim/world/lives.h"
 
 #include <stdarg.h>
@@ -258,7 +259,9 @@ void sim_event(struct sim *s, uint32_t node, struct event *event)
     event->wall_ms = sim_wall_ms(s, node);
     trace_event(s, node, event);
     oracle_steps(s, node, event->now_ms);
+    oracle_revival_begin(s, node);
     REQUIRE(node_step(m->node, event, &s->actions) == ERR_OK);
+    oracle_revival_end();
     oracle_stepped(s, node, event);
     sim_carry_out(s, node);
     if (m->life != life) return;

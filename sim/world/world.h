@@ -114,6 +114,7 @@ struct sim {
     uint32_t guessed; /* so often damage left entries without their trail (salvage.h, (6)) */
     uint64_t *hollow; /* oracle_floor.c: boots of which a node has claimed more than it had */
     uint32_t hollow_count, hollow_cap;
+    bool has_removed_member;
     bool histories; /* NOTICE_HISTORIES: two histories can not be told apart, and stay apart */
     bool lossy;     /* answered increments may be lost by right: a disk was, or power under `async` */
     uint32_t audit_next;

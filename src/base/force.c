@@ -4,6 +4,7 @@
 
 #include <stddef.h>
 
+force_observer *force_observes;
 static force_decider *decides;
 
 bool force_strikes(enum force force)

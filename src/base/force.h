@@ -6,6 +6,7 @@
 #define QUIPU_BASE_FORCE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #define FORCE_LIST(X)                                                                                                  \
     X(FRAME_CUT, "a bulk frame ends after a few entries")                                                              \
@@ -33,12 +34,18 @@
 enum force { FORCE_LIST(X) FORCE_COUNT };
 #undef X
 
+/* OBSERVE shows the simulator a counter before and after replication or garbage collection changes it. */
+struct shard;
 #ifdef QUIPU_FORCE
+typedef void force_observer(struct shard *s, uint32_t number, bool is_done);
+extern force_observer *force_observes; /* NULL: none */
+#define OBSERVE(s, number, is_done) (force_observes ? force_observes(s, number, is_done) : (void)0)
 bool force_strikes(enum force force);
 typedef bool force_decider(enum force force);
 void force_decide_by(force_decider *decider); /* NULL: never */
 #define FORCE(name) force_strikes(FORCE_##name)
 #else
+#define OBSERVE(s, number, is_done) ((void)0)
 #define FORCE(name) false
 #endif
 

@@ -2,6 +2,7 @@
 #include "keyspace/gc/collect.h"
 
 #include "base/alloc.h"
+#include "base/force.h"
 #include "crdt/replicas.h"
 #include "keyspace/gc/outage.h"
 #include "keyspace/merge/provenance.h"
@@ -200,7 +201,9 @@ static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *
     for (; err == ERR_OK && u->now > 0 && cells_max > 0 && !*ret_retired; cells_max--, t->cells_max--) {
         const uint32_t number = gc_queue_pop(s, &u->now);
         enum outcome outcome;
+        OBSERVE(s, number, false);
         err = cell_tidy(k, s, number, t, &outcome, ret_retired);
+        OBSERVE(s, number, true);
         t->dropped += outcome == OUTCOME_GONE;
         if (outcome == OUTCOME_WAITS) gc_queue_push(s, &u->waiting, number);
         if (outcome == OUTCOME_WAITS) shard_fold(k, s, number);

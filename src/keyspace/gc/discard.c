@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "keyspace/gc/discard.h"
 
+#include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/store/counter.h"
@@ -118,7 +119,9 @@ enum err keyspace_discard(struct keyspace *k, const struct counter_versions *cou
     struct shard *s = keyspace_shard(k, hash);
     spinlock_take(&s->lock);
     const uint32_t number = table_find(s, hash, counter->name);
+    OBSERVE(s, number, false);
     const enum err err = number > 0 ? shard_discard(k, s, number, counter) : ERR_OK;
+    OBSERVE(s, number, true);
     spinlock_give(&s->lock);
     return err;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entries of peers, and of this node's own journal when it starts, come in; single ones are looked up to be sent on. */
 #include "base/alloc.h"
+#include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "keyspace/keys/open_key.h"
@@ -166,8 +167,10 @@ static enum err join_arrival(struct keyspace *k, const struct arrival *a, cell_r
     enum err err = ERR_OK;
     spinlock_take(&s->lock);
     uint32_t number = table_find_guessed(s, a->hash, a->name, (uint32_t)*cell);
+    OBSERVE(s, number, false);
     if (number == 0 || a->older_count > 0 || !shard_join_plain(k, s, number, a->replica, a->entry))
         err = shard_join_versions(k, s, a, &number, &retired);
+    OBSERVE(s, number, true);
     spinlock_give(&s->lock);
     if (retired) mem_free(retired);
     if (err == ERR_OK) *cell = cell_ref_of(k, s, number);
