@@ -419,9 +419,21 @@ void past_command(struct sim *s, uint32_t node, uint32_t counter, const struct p
 
 /* --- what becomes of it --- */
 
+/* A copied reset has the timestamp of the SET that it hides (crdt/gc/receiver.h). */
+static bool is_copied_reset(const struct sight *v, const struct line_entry *entry)
+{
+    for (uint32_t line = 1; line < v->lines && v->s->options.tidies && !entry->has_value; line++) {
+        for (uint32_t i = 0; i < v->of[line].resets; i++) {
+            const struct assignment *a = &v->of[line].past->resets[i].assigned;
+            if (a->has_value && a->stamp.time == entry->assigned) return true;
+        }
+    }
+    return false;
+}
+
 void past_commit(struct sim *s, uint32_t node, struct line_entry *entry)
 {
-    const struct past *p = own_past(s, node, entry->counter);
+    struct past *p = own_past(s, node, entry->counter);
     entry->adds = p->adds_count;
     entry->resets = p->resets_count;
     if (!is_judged(s, entry->counter)) return;
@@ -430,6 +442,7 @@ void past_commit(struct sim *s, uint32_t node, struct line_entry *entry)
     entry->cleared = v.of[sim_machine(s, node)->ledger.own].cleared;
     s->tally->checks[CHECK_STAMP_LATER]++;
     const bool is_dropped = s->options.tidies && entry->assigned == 0;
+    if (is_copied_reset(&v, entry)) p->stamp = entry->assigned;
     if (entry->assigned != p->stamp && !is_dropped)
         oracle_fail(s, node, "STAMP_LATER", "%s is assigned at %llu, expected %llu",
                     s->registry.fates[entry->counter].name, (unsigned long long)entry->assigned,

@@ -4,6 +4,7 @@
 #include "base/force.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/counter.h"
+#include "node/counters.h"
 #include "sim/world/world.h"
 
 #include <inttypes.h>
@@ -137,6 +138,7 @@ static void observe(struct shard *s, uint32_t number, bool is_done)
 void oracle_revival_begin(struct sim *s, uint32_t node)
 {
     if (s->has_removed_member || s->disks_old > 0 || s->disks_copied > 0 || s->damaged > 0) return;
+    if (keyspace_writes_refused(node_keyspace(sim_node(s, node))) != ERR_OK) return; /* it cannot copy a reset */
     before.sim = s;
     before.node = node;
     force_observes = observe;

@@ -122,6 +122,55 @@ void story_collected_on_the_other_side(uint64_t seed, struct tally *tally)
     expect_no_revival(&c, &key);
 }
 
+/* Node 2 leaves with node 0's value hidden by node 1's. Node 0 then replaces its value, so node 1 cannot tell that its
+ * own hides anything. */
+void story_overwritten_before_an_outage(uint64_t seed, struct tally *tally)
+{
+    static const enum key_type types[] = { KEY_COUNTER, KEY_HASH, KEY_SORTED_SET };
+    struct sim *s = outage_story_begin(3, seed, tally);
+    struct client c = { .sim = s, .nodes_count = 3 };
+    const struct client_key key = { .name = "typed", .type = types[seed % 3] };
+    s->options.unchecked = true;
+    client_poll(&c);
+    write_member(&c, 0, &key, VERB_ASSIGN);
+    sim_run_ms(s, 1000);
+    write_member(&c, 1, &key, VERB_ASSIGN);
+    sim_run_ms(s, 10 + sim_random(s, 100));
+    sim_isolate(s, 2);
+    sim_run_ms(s, 1000);
+    write_member(&c, 0, &key, VERB_ASSIGN);
+    sim_run_ms(s, PHASE_MS);
+    sim_mend_all(s);
+    sim_cut_both(s, 0, 2);
+    sim_run_ms(s, PHASE_MS); /* the oracle STAYS_CLEARED watches node 2 */
+    sim_mend_all(s);
+    write_member(&c, 0, &key, VERB_REMOVE);
+    sim_run_ms(s, SETTLE_MS);
+    story_expect(s, sim_stores_nothing(s), "the key and the copied reset are freed afterwards");
+    story_end(s);
+}
+
+/* Node 1 deletes and collects its write alone, while it expires on the other side. Node 0 has the TTL record, and
+ * learns of the collection before node 2 does. */
+void story_expired_and_collected_on_the_other_side(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_story_begin(3, seed, tally);
+    struct client c = { .sim = s, .nodes_count = 3 };
+    const struct client_key key = write_typed(&c, 0);
+    struct request request = client_begin(&c, 0);
+    const struct client_command expire = { .change = {
+                                               .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 2 * PHASE_MS } };
+    bool is_done;
+    story_expect(s, client_write(&c, &request, &key, &expire, &is_done) == ERR_OK && is_done, "the TTL is set");
+    client_end(&c, &request);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 1);
+    sim_run_ms(s, PHASE_MS);
+    write_member(&c, 1, &key, VERB_REMOVE);
+    sim_run_ms(s, 2 * PHASE_MS);
+    expect_no_revival(&c, &key);
+}
+
 #define MANY_KEYS 5000u /* reconciling them takes longer than a handover */
 
 struct key_name {

@@ -9,12 +9,11 @@
 #include <stdint.h>
 
 struct absence {
-    uint64_t contact_ms;         /* (2), wall clock */
-    uint64_t overdue_at_ms;      /* (1), monotonic; 0 while the member makes progress */
-    uint64_t ended_append;       /* (3): the append that records the member's return */
-    uint64_t excused_contact_ms; /* (5): the contact time when it was last excused; 0: it has not been */
-    uint64_t brief_nonce;   /* (6): the incarnation whose link was the last to get entries, if it was brief; else 0 */
-    link_id probation_link; /* (6); 0: none */
+    uint64_t contact_ms;    /* (2), wall clock */
+    uint64_t overdue_at_ms; /* (1), monotonic; 0 while the member makes progress */
+    uint64_t ended_append;  /* (3): the append that records the member's return */
+    uint64_t brief_nonce;   /* (5): the incarnation whose link was the last to get entries, if it was brief; else 0 */
+    link_id probation_link; /* (5); 0: none */
     uint32_t reports;       /* (1): connected peers that report it */
     bool is_absent, is_overdue, is_excused;
     bool is_verified; /* (4) */

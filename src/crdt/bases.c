@@ -165,6 +165,17 @@ enum err base_list_raise(struct base_list *list, const struct base_list *seen)
     return ERR_OK;
 }
 
+enum err base_list_copy_from(struct base_list *list, const struct base_list *other, uint32_t own)
+{
+    for (uint32_t at = 0, end; at < other->count; at = end) {
+        end = group_end(other, at);
+        struct base_list group = { .items = &other->items[at], .count = end - at, .has_steps = end - at > 1 };
+        for (uint32_t i = at; i < end; i++) group.has_parts |= other->items[i].part != REPLICA_NONE;
+        if (group.items->replica != own && base_list_raise(list, &group) != ERR_OK) return ERR_NOMEM;
+    }
+    return ERR_OK;
+}
+
 /* Gives the memory back as well: steps go from all counters at about the same time. */
 static void list_shorten(struct base_list *list, uint32_t count)
 {

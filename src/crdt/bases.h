@@ -59,6 +59,9 @@ struct base base_list_seen(const struct base_list *list, uint32_t replica, uint6
 
 /* Takes over what `seen` says of each replica of which it has seen more. ERR_NOMEM changes nothing. */
 MUST_USE enum err base_list_raise(struct base_list *list, const struct base_list *seen);
+/* The same with another owner's list, provenance included, except for what it says of `own`. ERR_NOMEM: a part is done.
+ */
+MUST_USE enum err base_list_copy_from(struct base_list *list, const struct base_list *other, uint32_t own);
 /* Makes bases of what is another replica's by now. Only for a list that its owner is about to change. */
 void base_list_settle(struct base_list *list);
 

@@ -152,6 +152,14 @@ bool stamp_is_later(const struct replicas *replicas, struct stamp a, struct stam
     return memcmp(replicas_id(replicas, a.replica), replicas_id(replicas, b.replica), sizeof(struct id128)) > 0;
 }
 
+bool assignment_hides(const struct replicas *replicas, const struct assignment *reset, const struct assignment *value)
+{
+    if (!value->has_value || reset->stamp.time == 0) return false;
+    if (value->created > 0) return reset->stamp.time >= value->created;
+    if (stamp_equal(reset->stamp, value->stamp)) return !reset->has_value || reset->created > 0;
+    return stamp_is_later(replicas, reset->stamp, value->stamp);
+}
+
 static struct base base_raised(struct base base, const struct base_list *list, const struct share *share)
 {
     if (list->count == 0) return base;

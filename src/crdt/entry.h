@@ -161,6 +161,8 @@ bool entry_is_bare(const struct entry *entry);
 struct replicas;
 /* Stamps are compared by time, then by the id of the replica, so every node orders them alike. */
 bool stamp_is_later(const struct replicas *replicas, struct stamp a, struct stamp b);
+/* Whether the SET or DEL in `reset` keeps the value of another entry from counting. */
+bool assignment_hides(const struct replicas *replicas, const struct assignment *reset, const struct assignment *value);
 
 /* Of what the others' resets saw of the share, which may be among them, the highest by seq; seq 0 if none saw it. */
 struct base shares_foreign_base(const struct share *shares, uint32_t count, const struct share *share);

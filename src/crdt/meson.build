@@ -6,6 +6,7 @@ crdt_sources = files(
   'contents.c',
   'decimal.c',
   'entry.c',
+  'gc/receiver.c',
   'gc/retirement.c',
   'gc/rules.c',
   'legacy/legacy_ttl.c',

@@ -41,6 +41,11 @@ MUST_USE enum err entry_discard(struct counter_view view, generation_filter *sel
 
 /* Whether own's self base says all that this one, an observation of own's, would say in its place. */
 bool entry_covers(const struct entry *own, struct base base);
+/* Whether the entry no longer needs that baseline of another replica. */
+static inline bool entry_records_reset(const struct entry *entry, struct base base)
+{
+    return entry_is_bare(entry) || entry_covers(entry, base);
+}
 /* Makes it the self base. That changes neither value nor existence. The entry has had entry_renew. */
 void entry_adopt_base(struct entry *own, struct base base);
 /* The same with the highest base that others hold for own_replica, unless the entry covers it. */

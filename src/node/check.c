@@ -34,7 +34,7 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
     if (member->health.is_relayed != link_is_tunnel(l)) return "a member is relayed if its link is a tunnel";
     if (member->successor != 0) return "quorum.h (3): a reachable member is not replaced";
     if (!link_is_present(n, l) && (l->lanes.sweep || l->resync.is_peer_current))
-        return "outage.h (6): a member on probation gets no entries, and is not current";
+        return "outage.h (5): a member on probation gets no entries, and is not current";
     if (l->lanes.sweep_own_to > replicas_known(n->replicas, n->own)->durable)
         return "node.h (3): a full sync sends only synced entries";
     return NULL;

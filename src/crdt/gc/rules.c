@@ -79,8 +79,7 @@ static bool is_spare_base(const struct gc_subject *g, const struct base_list *ba
     const struct share *share = view_find(g->view, item->replica);
     if (!share && spread->floors && item->replica < spread->count)
         return item->base.seq <= spread->floors[item->replica] && item->base.seq <= spread->stable[item->replica];
-    if (!share || !spread_has_entry(spread, share)) return false;
-    return entry_is_bare(&share->entry) || entry_covers(&share->entry, item->base);
+    return share && spread_has_entry(spread, share) && entry_records_reset(&share->entry, item->base);
 }
 
 /* A step names an incarnation that has been reassigned. Any rewrite turns it into a plain baseline, which can go. */
@@ -96,14 +95,6 @@ static bool has_reassigned_step(const struct spread *spread, const struct base_l
 static bool is_none(const struct assignment *a)
 {
     return a->stamp.time > 0 && (!a->has_value || a->created > 0);
-}
-
-static bool hides_value(const struct replicas *replicas, const struct assignment *reset, const struct assignment *value)
-{
-    if (!value->has_value || reset->stamp.time == 0) return false;
-    if (value->created > 0) return reset->stamp.time >= value->created;
-    if (stamp_equal(reset->stamp, value->stamp)) return !reset->has_value || reset->created > 0;
-    return stamp_is_later(replicas, reset->stamp, value->stamp);
 }
 
 /* What the other entries' resets mean for a share's assignment. */
@@ -126,21 +117,23 @@ static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
         r.are_everywhere &= is_everywhere;
         if (!extras_assign(x)) continue;
         r.assign = true;
-        r.have_hidden_value |= hides_value(g->replicas, &none, &x->assigned);
+        r.have_hidden_value |= assignment_hides(g->replicas, &none, &x->assigned);
         if (!is_everywhere || x->assigned.stamp.time == 0) continue;
-        r.hide_value |= hides_value(g->replicas, &x->assigned, own);
+        r.hide_value |= assignment_hides(g->replicas, &x->assigned, own);
         r.supersede_stamp |= own->stamp.time > 0 && stamp_is_later(g->replicas, x->assigned.stamp, own->stamp);
     }
     return r;
 }
 
-bool gc_has_pending_reset(const struct replicas *replicas, struct counter_view view, uint32_t which)
+/* A DEL from before a member was excused has to beat that member's earlier SET. The baselines stay with it for a member
+ * on release 0.4.0, which does not copy resets (receiver.h). */
+static bool keeps_reset(const struct gc_subject *g, const struct extras *x)
 {
-    const struct extras *x = view.shares[which].entry.extras;
-    if (!x) return false;
-    if (x->bases.count > 0 || is_none(&x->assigned)) return true;
-    const struct gc_subject g = { .replicas = replicas, .view = view, .spread = &(struct spread){ 0 } };
-    return rivals_of(&g, which).have_hidden_value;
+    const struct spread *spread = g->spread;
+    const uint64_t time = x->assigned.stamp.time;
+    const bool predates_excusal =
+        spread->contact_ms > 0 && time > 0 && time / 1000 < spread->contact_ms + spread->grace_ms;
+    return g->is_pinned || (predates_excusal && (is_none(&x->assigned) || x->bases.count > 0));
 }
 
 /* Rules (3) and (4): "none" and the TTL record */
@@ -175,14 +168,15 @@ static void plan_assignment(struct gc_plan *p, const struct gc_subject *g, uint3
 {
     const struct extras *x = g->view.shares[which].entry.extras;
     const struct assignment *a = &x->assigned;
+    const bool is_kept = keeps_reset(g, x);
     uint32_t spare_bases = 0;
-    for (uint32_t i = 0; i < x->bases.count && !g->is_pinned; i++) spare_bases += is_spare_base(g, &x->bases, i);
+    for (uint32_t i = 0; i < x->bases.count && !is_kept; i++) spare_bases += is_spare_base(g, &x->bases, i);
     p->drops_bases = spare_bases > 0;
     p->drops_value = a->has_value && (c->holds_value ? !c->keeps_value : r->hide_value);
     const bool leaves_none = is_none(a) || (a->stamp.time > 0 && p->drops_value);
     /* Retiring a replica without an owner needs the time of the reset that the remaining baselines are from. */
     const bool dates_bases = spare_bases < x->bases.count && !c->exists && !r->hide_value;
-    p->drops_stamp = leaves_none && !g->is_pinned && !dates_bases && is_spare_none(g, which, c, r);
+    p->drops_stamp = leaves_none && !is_kept && !dates_bases && is_spare_none(g, which, c, r);
     p->is_due |= p->drops_bases || p->drops_value || p->drops_stamp || has_reassigned_step(g->spread, &x->bases);
     p->waits |= x->bases.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->holds_value);
 }
@@ -223,7 +217,7 @@ struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
         plan_assignment(&p, g, which, &c, &r);
         plan_ttls(&p, g, which, &c, &r);
         p.awaits_return = !c.exists && c.until_ms == 0 && is_settled(g, which, &r) &&
-                          (predates_outage(g->spread, x->assigned.stamp.time) || g->is_pinned);
+                          (predates_outage(g->spread, x->assigned.stamp.time) || keeps_reset(g, x));
     }
     const struct base foreign = shares_foreign_base(g->view.shares, g->view.count, share);
     const bool says_more = x && (x->bases.count > 0 || extras_assign(x) || extras_have_ttl(x));

@@ -22,6 +22,7 @@ struct spread {
     const uint64_t *floors; /* by replica: some entries up to there have gone; NULL: none has */
     uint64_t past_ms;       /* what each member did before its clock showed that is known here */
     uint64_t contact_ms;    /* the above leaves out members, which saw no timestamp after this; 0: it leaves out none */
+    uint32_t grace_ms;      /* they were excused this long after that */
     bool is_nobody_else;    /* this node has never met anybody, and copies of its disk are all that can know it */
 };
 
@@ -38,15 +39,12 @@ struct gc_subject {
     enum gc_role role;
     const struct lifetime *lifetime; /* of its key */
     const struct spread *spread;
-    bool is_pinned; /* an excused member may depend on the own reset, so its baselines and its stamp stay */
+    bool is_pinned; /* an excused member may write something that the own reset has to clear */
 };
 
 bool spread_has_entry(const struct spread *spread, const struct share *share);
 /* Rule (1). */
 bool gc_is_final(const struct gc_subject *g, generation_id generation);
-
-/* The share has baselines, "none", or a value that hides another share's. GC keeps visiting such a counter. */
-bool gc_has_pending_reset(const struct replicas *replicas, struct counter_view view, uint32_t which);
 
 /* What the owner of a share can do. */
 struct gc_plan {

@@ -4,7 +4,6 @@
 #include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/replicas.h"
-#include "keyspace/gc/outage.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
@@ -119,6 +118,14 @@ static bool cell_had_more(const struct keyspace *k, const struct shard *s, uint3
     return false;
 }
 
+/* The excused member may add chunks to that generation, which only this DEL can clear (hyperloglog/sketch.h). */
+static bool is_chunk_from_before(const struct cell *c, uint64_t contact_ms)
+{
+    if (!cell_is_member(c)) return false;
+    const struct key_type_row *row = &key_types[key_type_of_member(cell_name_kind(c))];
+    return row->member_generation && generation_born(row->member_generation(cell_stored_bytes(c))) / 1000 < contact_ms;
+}
+
 /* Whether cell_doubt or cell_shed has anything to look at. */
 static bool view_needs_edit(struct counter_view view, uint32_t own)
 {
@@ -159,7 +166,7 @@ static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, 
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
     if (cell_had_more(k, s, number, share)) spread.settled = 0;
-    subject.is_pinned = spread.contact_ms > 0 && shard_is_pinned(k, s, number, spread.contact_ms);
+    subject.is_pinned = is_chunk_from_before(c, spread.contact_ms);
     const struct gc_plan plan = gc_plan(&subject, (uint32_t)(share - subject.view.shares));
     if (plan.until_ms > t->until_ms) t->until_ms = plan.until_ms;
     if (plan.is_due || plan.waits) *ret_outcome = OUTCOME_WAITS;
@@ -188,13 +195,27 @@ static void list_choose(struct untidy_cells *u, uint64_t round)
     u->is_changed_next = false;
 }
 
+static void unpark_slice(struct shard *s, struct untidy_cells *u)
+{
+    for (uint32_t i = 0; i < SLICE_ITEMS && u->unparked < s->cells.used; i++) {
+        const struct cell *c = shard_cell(s, ++u->unparked);
+        if (!cell_is_free(c) && !cell_exists(c)) gc_queue_add(s, u->unparked);
+    }
+    if (u->unparked >= s->cells.used) u->parked_ms = u->unparked = 0;
+}
+
 /* The slice of one shard. */
 static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *t, uint32_t cells_max,
                            void **ret_retired)
 {
     struct untidy_cells *u = shard_untidy(k, s);
-    enum err err = shard_follow_outage(k, s, t);
-    if (err != ERR_OK || t->more) return err;
+    t->more = u->parked_ms > 0 && (u->parked_ms != t->spread.contact_ms || u->unparked > 0);
+    if (t->more) {
+        t->cells_max--; /* a slice takes about as long as one counter */
+        unpark_slice(s, u);
+        return ERR_OK;
+    }
+    enum err err = ERR_OK;
     if (cells_max > t->cells_max) cells_max = t->cells_max;
     if (u->now == 0) list_choose(u, t->round);
     const uint64_t round = u->round;

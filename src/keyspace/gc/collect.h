@@ -3,8 +3,7 @@
  * needs them any more. crdt/gc/rules.h has the rule for one counter.
  *
  * Each shard has a list of those counters that may have something to tidy: one is put on it when it changes, and stays
- * while waiting for entries to spread. So at rest nothing is looked at, however many counters there are. gc_outage.h
- * has the exceptions for an excused member. */
+ * while waiting for entries to spread. So at rest nothing is looked at, however many counters there are. */
 #ifndef QUIPU_COUNT_KEYSPACE_TIDY_H
 #define QUIPU_COUNT_KEYSPACE_TIDY_H
 
@@ -14,7 +13,6 @@
 struct tidying {
     struct spread spread;
     uint64_t round;     /* another number whenever entries may have spread further: all that wait are looked at again */
-    uint64_t excusal;   /* a new number whenever a member is excused; 0 once all have returned (gc_outage.h) */
     uint32_t cells_max; /* to look at in this call */
     bool may_drop;      /* counters may go. False: entries are written anew, and that is all */
     /* What came of it: */

@@ -4,7 +4,7 @@
 #include "base/force.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
-#include "keyspace/store/counter.h"
+#include "keyspace/merge/lost_resets.h"
 #include "keyspace/store/table.h"
 
 struct search {
@@ -98,12 +98,19 @@ static enum err shard_discard(struct keyspace *k, struct shard *s, uint32_t numb
     struct seen before;
     if (shard_expand(s, number) != ERR_OK) return ERR_NOMEM;
     shard_see(k, s, number, by, &before);
+    struct share shares[COUNTER_VERSIONS_MAX];
+    struct counter_view removed = { shares, 0 };
     for (uint32_t i = 0; i < counter->count; i++) {
         const struct entry_version version = counter->versions[i];
         struct counter_room room;
         if (version.replica == own) continue;
         if (cell_entry(s, shard_cell(s, number), version.replica, &room).seq != version.seq) continue;
-        if (shard_drop(k, s, number, version.replica) != ERR_OK) return ERR_NOMEM;
+        if (!view_find(removed, version.replica))
+            shares[removed.count++] = (struct share){ .replica = version.replica };
+    }
+    if (shard_copy_lost_resets(k, s, number, by, removed) != ERR_OK) return ERR_NOMEM;
+    for (uint32_t i = 0; i < removed.count; i++) {
+        if (shard_drop(k, s, number, shares[i].replica) != ERR_OK) return ERR_NOMEM;
     }
     if (feed_is_on(k->feed))
         shard_tell_joined(k, s, number, by, &before, 0);

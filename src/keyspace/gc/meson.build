@@ -2,6 +2,5 @@
 keyspace_sources += files(
   'collect.c',
   'discard.c',
-  'outage.c',
   'retire.c',
 )

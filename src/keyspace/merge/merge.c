@@ -3,8 +3,10 @@
 #include "base/alloc.h"
 #include "base/force.h"
 #include "crdt/block.h"
+#include "crdt/gc/receiver.h"
 #include "crdt/replicas.h"
 #include "keyspace/keys/open_key.h"
+#include "keyspace/merge/lost_resets.h"
 #include "keyspace/merge/provenance.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/cell_name.h"
@@ -92,6 +94,10 @@ static enum err shard_join_any(struct keyspace *k, struct shard *s, struct reade
         extras_free(entry->extras);
         if (is_heard) shard_tell_joined(k, s, *number, by, &seen, 0);
         return ERR_OK;
+    }
+    if (gc_may_lose_reset(&old, entry)) {
+        err = shard_copy_lost_resets(k, s, *number, by, (struct counter_view){ &(struct share){ replica, *entry }, 1 });
+        if (err != ERR_OK || ends_reserve(keyspace_ends(k, s)) != ERR_OK) return ERR_NOMEM;
     }
     err = *number > 0 ? shard_join(k, s, *number, replica, by, &old, entry)
                       : shard_join_first(k, s, hash, name, replica, by, entry, number, ret_retired);

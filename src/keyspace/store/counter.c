@@ -275,10 +275,7 @@ void shard_release_empty(const struct keyspace *k, struct shard *s)
     index_release(shard_index(k, s));
     ends_release(keyspace_ends(k, s));
     older_release(keyspace_older(k, s));
-    struct untidy_cells *u = shard_untidy(k, s);
-    mem_free(u->pins.bits);
-    u->pins = (struct pins){ .excusal = u->pins.excusal };
-    s->cells_free = u->free_count = 0;
+    s->cells_free = shard_untidy(k, s)->free_count = 0;
 }
 
 size_t shard_counter_bytes(const struct shard *s, uint32_t number)

@@ -6,14 +6,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The counters that keep their reset for an excused member (gc/outage.h). */
-struct pins {
-    uint8_t *bits; /* by cell number */
-    uint32_t bytes;
-    uint32_t next;    /* the cell at which the search continues; 0: it has ended */
-    uint64_t excusal; /* as in struct tidying, when the last search began */
-};
-
 /* Of a shard: the lists, and cells to be used again. */
 struct untidy_cells {
     uint32_t changed, now, waiting; /* linked by queue_next */
@@ -22,7 +14,6 @@ struct untidy_cells {
     uint64_t parked_ms; /* spread.contact_ms when counters left the lists to await an excused member; 0: none did */
     uint32_t unparked;  /* the cell after which the search for those continues */
     bool is_changed_next;
-    struct pins pins;
 };
 
 #endif

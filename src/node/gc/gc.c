@@ -276,7 +276,9 @@ bool tidy_find_spread(struct node *n, struct spread *spread)
         t->stable_cap = count;
     }
     uint64_t *floors = t->stable + t->stable_cap;
-    *spread = (struct spread){ .stable = t->stable, .floors = floors, .contact_ms = outage_contact_ms(n) };
+    *spread = (struct spread){
+        .stable = t->stable, .floors = floors, .contact_ms = outage_contact_ms(n), .grace_ms = n->outage.grace_ms
+    };
     if (!all_are_here(n) || resync_is_pending(n) || resync_awaits_peer(n)) return false;
     bool is_alike = true;
     t->stable[REPLICA_NONE] = 0;
@@ -307,13 +309,12 @@ void tidy_step(struct node *n)
     if (!n->config.tidies) return;
     cut_begin(n);
     if (n->now_ms < t->at_ms || n->splits_due || n->failed) return;
-    if (!keyspace_is_untidy(n->keyspace) && t->excusal == n->outage.excusal) return;
+    if (!keyspace_is_untidy(n->keyspace)) return;
     if (keyspace_writes_refused(n->keyspace) != ERR_OK) return;
     if (n->commits.synced < t->awaited_append) return; /* each rewritten entry holds a working copy until then */
     const uint64_t pause_ms = (uint64_t)n->links_count * replicas_count(n->replicas) / CLAIMS_PER_MS;
     t->at_ms = n->now_ms + TIDY_MS + pause_ms;
-    t->excusal = n->outage.excusal;
-    struct tidying work = { .excusal = t->excusal, .cells_max = TIDY_CELLS };
+    struct tidying work = { .cells_max = TIDY_CELLS };
     work.may_drop = tidy_find_spread(n, &work.spread) && n->commits.merged >= t->mended_append;
     /* A snapshot says up to where entries had gone when it began, and one that failed is tried again before the same
      * segment: what is in the journal before that must still be in the keyspace. */

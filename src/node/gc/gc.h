@@ -54,7 +54,6 @@ struct tidy {
     uint64_t own_all;       /* all members have this node's entries up to there ... */
     uint64_t members;       /* ... these */
     uint64_t mended_append; /* a block that may hold old entries is joined with that append */
-    uint64_t excusal;       /* that the keyspace was last told (gc/outage.h) */
     bool more;
     bool hurries;            /* ... and it is worth it */
     uint64_t awaited_append; /* takes the many entries that the last step rewrote */

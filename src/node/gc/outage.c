@@ -69,7 +69,6 @@ static void end_absence(struct node *n, struct absence *a)
         a->ended_append = n->commits.appended + 1;
     }
     n->outage.version += a->is_overdue;
-    a->excused_contact_ms = 0;
     a->is_absent = a->is_overdue = a->is_excused = a->is_verified = false;
 }
 
@@ -138,20 +137,6 @@ static void excuse_overdue(struct node *n)
         a->reports = 0;
         if (a->is_excused || !a->is_overdue || !has_new_peer) show(n, m);
     }
-}
-
-static void count_excusals(struct node *n)
-{
-    bool awaits_return = false;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        struct absence *a = &n->members.members[i].absence;
-        if (a->is_excused && a->excused_contact_ms != a->contact_ms) {
-            a->excused_contact_ms = a->contact_ms;
-            n->outage.excusals++;
-        }
-        awaits_return |= a->excused_contact_ms > 0;
-    }
-    n->outage.excusal = awaits_return ? n->outage.excusals : 0;
 }
 
 /* --- Progress and probation --- */
@@ -234,7 +219,6 @@ void outage_step(struct node *n)
             continue_probation(n, l);
     }
     excuse_overdue(n);
-    count_excusals(n);
 }
 
 uint64_t outage_contact_ms(const struct node *n)

@@ -11,9 +11,7 @@
  *      returning member gets no entries until a record without its absence is on disk.
  *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
  *      verified member may be skipped (finalize.h).
- *  (5) An excusal is new if the member may have received entries since the previous one: it has returned, or its
- *      contact time has risen. GC then pins the resets that it may have (keyspace/gc/outage.h).
- *  (6) Whatever a member receives has to be kept for it, until GC has run with it. So if its last link was too brief
+ *  (5) Whatever a member receives has to be kept for it, until GC has run with it. So if its last link was too brief
  *      for that, a member that restarts after its grace period is on probation: it gets no entries, and counts as
  *      absent, until the link has lasted long enough. Meanwhile its own entries are accepted, and its clients wait
  *      (replication/catch_up.h). A barrier for one of them ends the probation, as does a peer that awaits it. */
@@ -28,9 +26,7 @@
 struct outage {
     uint32_t grace_ms; /* 0: every member is waited for */
     uint64_t version;  /* of this node's report */
-    uint64_t excusals; /* (5): how many there have been */
-    uint64_t excusal;  /* the same, or 0 if all those members have returned */
-    bool is_hurried;   /* (6): GC runs more often while a link is new, so that a few rounds fit */
+    bool is_hurried;   /* (5): GC runs more often while a link is new, so that a few rounds fit */
 };
 
 struct outage_link {
@@ -51,7 +47,7 @@ void outage_step(struct node *n);
 uint64_t outage_contact_ms(const struct node *n);
 
 void outage_link_up(struct node *n, struct peer_link *l);
-/* Rules (3) and (6): nothing but control frames may be sent on the link yet. */
+/* Rules (3) and (5): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
 /* Sends the report if it has changed. Call before stability watermarks are sent, which are judged by it. */
 void outage_send(struct node *n, struct peer_link *l);
