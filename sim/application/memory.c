@@ -59,9 +59,10 @@ static void count_counter(void *count, const struct visit *visit)
     *(uint32_t *)count += visit->name.len > 0;
 }
 
-static void check_node(struct sim *s, uint32_t node, uint32_t created)
+static void check_node(struct sim *s, uint32_t node, uint32_t created, uint32_t live_keys)
 {
-    const uint32_t limit = KEYS_STORED_MAX + KEYS_STORED_MAX / USE_COUNT; /* a hash has a counter for its TTL too */
+    /* A hash has a counter for its TTL too. */
+    const uint32_t limit = live_keys + KEYS_STORED_MAX + KEYS_STORED_MAX / USE_COUNT;
     uint32_t stored = 0;
     struct walk walk = { 0 };
     while (keyspace_walk(node_keyspace(sim_node(s, node)), &walk, 64, count_counter, &stored)) continue;
@@ -91,6 +92,6 @@ void memory_expect_bounded(struct client *c, const struct lasting_fault *fault)
         create_key(&t, number);
         if (number >= SECOND_WRITE_AFTER_KEYS) write_again(&t, number - SECOND_WRITE_AFTER_KEYS);
         for (uint32_t i = 0; i < t.nodes_count && (number + 1) % CHECK_EVERY_KEYS == 0; i++)
-            check_node(s, t.nodes[i], number + 1);
+            check_node(s, t.nodes[i], number + 1, fault->live_keys);
     }
 }

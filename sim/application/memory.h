@@ -13,6 +13,7 @@ struct lasting_fault {
     fault_step *step; /* NULL if the fault is in place and needs no steps, like a cut link */
     void *context;
     uint32_t failing_nodes; /* one bit each; they get no writes and are not checked */
+    uint32_t live_keys;     /* that the fault itself writes */
 };
 
 /* Runs such traffic for a few simulated minutes, and ends the process if a node stores too much. The nodes must have

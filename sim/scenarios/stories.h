@@ -100,6 +100,8 @@ void story_random_outages(uint64_t seed, struct tally *tally);
 
 /* stories_crash_loop.c */
 void story_memory_in_a_crash_loop(uint64_t seed, struct tally *tally);
+void story_memory_with_a_lasting_backlog(uint64_t seed, struct tally *tally);
+void story_catching_up_in_several_runs(uint64_t seed, struct tally *tally);
 void story_clients_on_probation(uint64_t seed, struct tally *tally);
 void story_applications_in_a_crash_loop(uint64_t seed, struct tally *tally);
 

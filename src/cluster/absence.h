@@ -9,12 +9,14 @@
 #include <stdint.h>
 
 struct absence {
-    uint64_t contact_ms;    /* (2), wall clock */
-    uint64_t overdue_at_ms; /* (1), monotonic; 0 while the member makes progress */
-    uint64_t ended_append;  /* (3): the append that records the member's return */
-    uint64_t brief_nonce;   /* (5): the incarnation whose link was the last to get entries, if it was brief; else 0 */
-    link_id probation_link; /* (5); 0: none */
-    uint32_t reports;       /* (1): connected peers that report it */
+    uint64_t contact_ms;           /* (2), wall clock */
+    uint64_t overdue_at_ms;        /* (1), monotonic; 0 while the member makes progress */
+    uint64_t ended_append;         /* (3): the append that records the member's return */
+    uint64_t run_nonce;            /* (5): the member's last incarnation that got entries */
+    uint64_t backlog, backlog_min; /* (5): 1 + the entries that it lacked, and the least of earlier runs; 0: unknown */
+    uint64_t probation_ms;         /* (5): for a later incarnation; 0: none */
+    link_id probation_link;        /* (5); 0: none */
+    uint32_t reports;              /* (1): connected peers that report it */
     bool is_absent, is_overdue, is_excused;
     bool is_verified; /* (4) */
     bool is_shown;    /* as is_excused, but stays set while the report of a new peer is awaited */

@@ -71,11 +71,12 @@ bool want_next(struct reader *items, struct want *ret_want);
 /* A want of the replica zero asks for nothing. It says which of these the sender understands; who knows none of them
  * passes it over, as any replica that it does not know. */
 #define OPTION_TIDY 1u
-#define OPTION_LEAVING 2u    /* it is about to go for good: nothing may be left to it */
-#define OPTION_DISKLESS 8u   /* what it calls durable is in its memory alone */
-#define OPTION_SCRIPTS 64u   /* it takes FRAME_SCRIPTS */
-#define OPTION_FORMAT_4 256u /* required: the sender reads format version 4, and takes lock requests */
-#define OPTION_RELAY 512u    /* it takes and forwards FRAME_RELAY */
+#define OPTION_LEAVING 2u      /* it is about to go for good: nothing may be left to it */
+#define OPTION_DISKLESS 8u     /* what it calls durable is in its memory alone */
+#define OPTION_SCRIPTS 64u     /* it takes FRAME_SCRIPTS */
+#define OPTION_FORMAT_4 256u   /* required: the sender reads format version 4, and takes lock requests */
+#define OPTION_RELAY 512u      /* it takes and forwards FRAME_RELAY */
+#define OPTION_PROBATION 1024u /* it sends the receiver no entries yet (node/gc/outage.h) */
 /* Release 0.4.0 also sends 4, 16 and 128, which must not get a new meaning. */
 void options_put(struct buffer *out, uint64_t options);
 /* Whether the want is one; its `from` has the options. */

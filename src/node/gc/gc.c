@@ -254,9 +254,10 @@ void tidy_tell_options(struct node *n, struct peer_link *l)
     const uint64_t leaving = n->leave != LEAVE_NONE ? OPTION_LEAVING : 0;
     const uint64_t diskless = n->config.is_diskless ? OPTION_DISKLESS : 0;
     const uint64_t scripts = sharing_is_enabled(n) ? OPTION_SCRIPTS : 0;
+    const uint64_t probation = l->stage == LINK_TALKING && !link_is_present(n, l) ? OPTION_PROBATION : 0;
     struct buffer options = { 0 };
     options_put(&options, OPTION_FORMAT_4 | (n->config.relays ? OPTION_RELAY : 0) | leaving | diskless | scripts |
-                              (n->config.tidies ? OPTION_TIDY : 0));
+                              probation | (n->config.tidies ? OPTION_TIDY : 0));
     node_send_body(n, l, FRAME_WANT, &options);
 }
 

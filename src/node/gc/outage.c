@@ -7,12 +7,14 @@
 #include "node/gc/horizon.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
+#include "node/peers/readiness.h"
 #include "node/peers/skew.h"
 
 /* Covers the error in what heartbeats tell of the peers' clocks. */
 #define CONTACT_MARGIN_MS 2000u
 #define PROGRESS_ROUNDS 3u
-#define PROBATION_MS_MAX (READY_AFTER_MS / 2) /* the member must not report ready without its peers' entries */
+#define PROBATION_BASE_MS_MAX (READY_AFTER_MS / 2)
+#define CRASH_LOOP_RUN_MS_MAX 300000u /* a member that stays up longer is not in a crash loop */
 #define MARKER_TAG "absence"
 #define MARKER_TAG_BYTES (sizeof MARKER_TAG - 1)
 
@@ -76,7 +78,7 @@ static void end_absence(struct node *n, struct absence *a)
 static void end_membership(struct node *n, struct absence *a)
 {
     end_absence(n, a);
-    a->overdue_at_ms = a->brief_nonce = 0;
+    a->overdue_at_ms = a->probation_ms = a->backlog = a->backlog_min = 0;
 }
 
 bool outage_holds_link(const struct node *n, const struct peer_link *l)
@@ -141,19 +143,60 @@ static void excuse_overdue(struct node *n)
 
 /* --- Progress and probation --- */
 
-/* Leaves the member time to catch up before its clients stop waiting. */
-static uint64_t probation_ms(const struct node *n)
+/* The shortest probation. It leaves the member time to catch up before its clients stop waiting. */
+static uint64_t base_probation_ms(const struct node *n)
 {
     const uint64_t ms = (uint64_t)(CATCH_UP_TIMEOUTS - 2) * n->config.barrier_timeout_ms;
-    return ms < PROBATION_MS_MAX ? ms : PROBATION_MS_MAX;
+    return ms < PROBATION_BASE_MS_MAX ? ms : PROBATION_BASE_MS_MAX;
+}
+
+/* Sums up the version vectors: all that this node has, and how much of it the peer lacks. */
+struct backlog {
+    uint64_t total, missing;
+};
+
+static struct backlog backlog_of(const struct node *n, const struct peer_link *l)
+{
+    struct backlog backlog = { 0 };
+    for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
+        const struct claim claim = digest_claim(&l->digest, i);
+        const uint64_t here = replicas_known(n->replicas, i)->durable;
+        backlog.total += here;
+        if (here > claim.durable && claim_fits(&claim)) backlog.missing += here - claim.durable;
+    }
+    return backlog;
+}
+
+static bool has_caught_up(const struct node *n, const struct peer_link *l)
+{
+    const struct backlog backlog = backlog_of(n, l);
+    return n->members.members[l->member].checked && backlog.total - backlog.missing >= l->outage.awaited_total &&
+           resync_peer_is_current(n, l);
+}
+
+/* Rule (5): sets the probation that the member gets if it crashes now. */
+static void judge_run(const struct node *n, const struct peer_link *l, struct absence *a)
+{
+    const uint64_t base_ms = base_probation_ms(n), run_ms = l->heard_ms - l->talking_ms;
+    const bool has_collected = l->outage.caught_up_ms > 0 && l->heard_ms >= l->outage.caught_up_ms + base_ms / 2;
+    if (run_ms < base_ms) {
+        a->probation_ms = base_ms;
+    } else if (has_collected || run_ms > CRASH_LOOP_RUN_MS_MAX) {
+        a->probation_ms = a->backlog = a->backlog_min = 0;
+    } else {
+        a->backlog = 1 + backlog_of(n, l).missing;
+        a->probation_ms = a->backlog_min == 0 || a->backlog < a->backlog_min ? 0 : 2 * run_ms;
+    }
 }
 
 static void admit(struct node *n, struct peer_link *l)
 {
     struct absence *a = &n->members.members[l->member].absence;
+    if (a->run_nonce != l->nonce && (a->backlog_min == 0 || a->backlog < a->backlog_min)) a->backlog_min = a->backlog;
+    a->run_nonce = l->nonce;
     a->probation_link = 0;
-    a->brief_nonce = n->now_ms < l->talking_ms + probation_ms(n) ? l->nonce : 0;
-    l->outage.awaited_seq = replicas_known(n->replicas, n->own)->durable;
+    l->outage.awaited_total = backlog_of(n, l).total;
+    judge_run(n, l, a);
     end_absence(n, a);
 }
 
@@ -163,37 +206,51 @@ void outage_link_up(struct node *n, struct peer_link *l)
     struct absence *a = &m->absence;
     if (n->outage.grace_ms == 0) return;
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + n->outage.grace_ms; /* it may replace a silent link */
-    const bool has_crashed_early = a->brief_nonce != 0 && a->brief_nonce != l->nonce;
+    const bool has_crashed_early = a->probation_ms > 0 && a->run_nonce != l->nonce;
     n->wake.tick_ms = n->now_ms;
     if (!has_crashed_early || n->now_ms < a->overdue_at_ms || !n->config.tidies) {
         admit(n, l);
         return;
     }
     a->probation_link = l->id;
-    node_notice(n, NOTICE_PROBATION, m->name, probation_ms(n), "");
+    node_notice(n, NOTICE_PROBATION, m->name, a->probation_ms, "");
 }
 
-/* It serves no purpose unless the member is excused, but the peers' reports may take a moment. */
+static uint64_t probation_length_ms(const struct node *n, const struct member *m)
+{
+    /* It serves no purpose unless the member is excused, but the peers' reports may take a moment. */
+    if (!m->absence.is_excused) return base_probation_ms(n) / 4;
+    return readiness_of(m).is_ready ? base_probation_ms(n) : m->absence.probation_ms;
+}
+
 static void continue_probation(struct node *n, struct peer_link *l)
 {
-    const struct absence *a = &n->members.members[l->member].absence;
-    const uint64_t length_ms = a->is_excused ? probation_ms(n) : probation_ms(n) / 4;
+    const uint64_t length_ms = probation_length_ms(n, &n->members.members[l->member]);
     if (l->heard_ms < l->talking_ms + length_ms && !barrier_is_awaited(&l->barrier)) {
         if (node_may_answer(l)) heartbeat_send(n, l); /* its clients wait only while it hears this node */
         return;
     }
     admit(n, l);
+    tidy_tell_options(n, l);
     if (l->is_greeted && l->options & OPTION_TIDY) horizons_send(n, l); /* they have risen since the greeting */
+}
+
+bool outage_is_on_probation(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->links_count; i++) {
+        if (n->links[i]->stage == LINK_TALKING && n->links[i]->options & OPTION_PROBATION) return true;
+    }
+    return false;
 }
 
 static void track_progress(struct node *n, struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
     struct outage_link *link = &l->outage;
-    if (l->heard_ms >= l->talking_ms + probation_ms(n)) m->absence.brief_nonce = 0;
-    n->outage.is_hurried |= n->now_ms < l->talking_ms + probation_ms(n);
-    if (link->caught_up_ms == 0 && m->checked && m->confirmed >= link->awaited_seq && resync_peer_is_current(n, l))
-        link->caught_up_ms = n->now_ms;
+    if (link->caught_up_ms == 0 && has_caught_up(n, l)) link->caught_up_ms = n->now_ms;
+    judge_run(n, l, &m->absence);
+    const uint64_t new_since_ms = link->caught_up_ms > 0 ? link->caught_up_ms : l->talking_ms;
+    n->outage.is_hurried |= n->now_ms < new_since_ms + base_probation_ms(n);
     const uint64_t round_ms = n->config.heartbeat_ms > CUT_MS ? n->config.heartbeat_ms : CUT_MS;
     if (link->caught_up_ms > 0 && l->heard_ms >= link->caught_up_ms + PROGRESS_ROUNDS * round_ms)
         m->absence.overdue_at_ms = 0;

@@ -11,10 +11,12 @@
  *      returning member gets no entries until a record without its absence is on disk.
  *  (4) A member is verified if it cannot hold writes of this node's replica that this disk lacks. Only the vote of a
  *      verified member may be skipped (finalize.h).
- *  (5) Whatever a member receives has to be kept for it, until GC has run with it. So if its last link was too brief
- *      for that, a member that restarts after its grace period is on probation: it gets no entries, and counts as
- *      absent, until the link has lasted long enough. Meanwhile its own entries are accepted, and its clients wait
- *      (replication/catch_up.h). A barrier for one of them ends the probation, as does a peer that awaits it. */
+ *  (5) Whatever a member receives has to be kept for it, until GC has run with it. So a member that restarts after its
+ *      grace period is on probation if its last run was too brief for that, or ended while it was catching up and not
+ *      gaining. It gets no entries, and counts as absent, until the link has lasted long enough. Meanwhile its own
+ *      entries are accepted. A read barrier ends the probation, as does a peer that awaits the member.
+ *  (6) A member that reports ready has only the shortest probation, during which its clients wait (catch_up.h). It is
+ *      told of a probation (OPTION_PROBATION), and then becomes ready only by catching up. */
 #ifndef QUIPU_NODE_OUTAGE_H
 #define QUIPU_NODE_OUTAGE_H
 
@@ -33,8 +35,8 @@ struct outage_link {
     uint32_t *overdue; /* the peer's report, as member indexes */
     uint32_t overdue_count;
     uint64_t version_sent;
-    uint64_t awaited_seq;  /* (1): this node's last entry when the link began to get entries */
-    uint64_t caught_up_ms; /* (1): when the peer had that, and held nothing that is collected here; 0: not yet */
+    uint64_t awaited_total; /* (1): the sum of this node's version vector when the link began to get entries */
+    uint64_t caught_up_ms;  /* (1): when the peer had that, and held nothing that is collected here; 0: not yet */
 };
 
 struct member;
@@ -47,6 +49,8 @@ void outage_step(struct node *n);
 uint64_t outage_contact_ms(const struct node *n);
 
 void outage_link_up(struct node *n, struct peer_link *l);
+/* Rule (6): whether a peer has put this node on probation. */
+bool outage_is_on_probation(const struct node *n);
 /* Rules (3) and (5): nothing but control frames may be sent on the link yet. */
 bool outage_holds_link(const struct node *n, const struct peer_link *l);
 /* Sends the report if it has changed. Call before stability watermarks are sent, which are judged by it. */

@@ -179,7 +179,7 @@ static void judge_readiness(struct node *n)
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
     }
-    bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS;
+    bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS && !outage_is_on_probation(n);
     if (n->ready || n->commits.synced < 1 || !(alone || n->readiness->caught_up || waited)) return;
     n->ready = true;
     n->view_version++;
