@@ -240,8 +240,8 @@ MUTANTS = (
         "base_goes_early",
         "a base for another's share goes when all have heard its owner say the same",
         "src/crdt/gc/rules.c",
-        "if (!share || !spread_has_entry(spread, share)) return",
-        "if (!share || share->replica >= spread->count) return"),
+        "share && spread_has_entry(spread, share) &&",
+        "share && share->replica < spread->count &&"),
     Mutant(
         "none_goes_early",
         "\"none\" stays while somebody may write what it has to beat",

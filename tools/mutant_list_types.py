@@ -106,9 +106,9 @@ TYPE_MUTANTS = (
     Mutant(
         "sketch_deletion_not_pinned",
         "GC keeps the DEL of a HyperLogLog that an excused member knows",
-        "src/keyspace/gc/outage.c",
-        "(shard_cell(s, number), contact_ms)) return true;",
-        "(shard_cell(s, number), contact_ms * 0)) return true;",
+        "src/keyspace/gc/collect.c",
+        "is_chunk_from_before(c, spread.contact_ms)",
+        "is_chunk_from_before(c, 0)",
         scenario="SIM-82b"),
     Mutant(
         "merge_during_script",
@@ -141,7 +141,7 @@ TYPE_MUTANTS = (
     Mutant(
         "parked_counters_stay",
         "GC resumes for the counters that waited for an excused member",
-        "src/keyspace/gc/outage.c",
+        "src/keyspace/gc/collect.c",
         "u->parked_ms != t->spread.contact_ms || ",
         "",
         scenario="SIM-82b"),

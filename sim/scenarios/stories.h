@@ -94,6 +94,7 @@ void story_wait_for_a_collected_delete(uint64_t seed, struct tally *tally);
 void story_leave_after_a_collected_delete(uint64_t seed, struct tally *tally);
 void story_reset_again_in_an_outage(uint64_t seed, struct tally *tally);
 void story_collected_on_the_other_side(uint64_t seed, struct tally *tally);
+void story_reset_collected_beside_a_live_entry(uint64_t seed, struct tally *tally);
 void story_overwritten_before_an_outage(uint64_t seed, struct tally *tally);
 void story_expired_and_collected_on_the_other_side(uint64_t seed, struct tally *tally);
 void story_random_outages(uint64_t seed, struct tally *tally);
@@ -130,6 +131,7 @@ void story_random_retirement(uint64_t seed, struct tally *tally);
 void story_retired_owner_returns(uint64_t seed, struct tally *tally);
 
 /* stories_resync.c */
+void story_horizons_rise_during_a_query(uint64_t seed, struct tally *tally);
 void story_corruption_destroys_a_delete(uint64_t seed, struct tally *tally);
 void story_last_copy_returns(uint64_t seed, struct tally *tally);
 void story_incomplete_nodes_keep_tombstones(uint64_t seed, struct tally *tally);

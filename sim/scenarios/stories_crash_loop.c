@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A member that keeps restarting (docs/internals/OUTAGES.md). */
+/* A member that keeps restarting (docs/internals/GC.md). */
 #include "node/context.h"
 #include "node/counters.h"
 #include "sim/application/application.h"

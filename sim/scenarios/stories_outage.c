@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Garbage collection and restarts while a member is absent (docs/internals/OUTAGES.md). */
+/* Garbage collection and restarts while a member is absent (docs/internals/GC.md). */
 #include "sim/scenarios/stories_outage.h"
 
 #include "crdt/replicas.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Deleted counts stay deleted when an excused member returns (docs/internals/OUTAGES.md). */
+/* Deleted counts stay deleted when an excused member returns (docs/internals/GC.md). */
 #include "sim/application/typed.h"
 #include "sim/dump.h"
 #include "sim/scenarios/stories_outage.h"
@@ -147,6 +147,29 @@ void story_overwritten_before_an_outage(uint64_t seed, struct tally *tally)
     write_member(&c, 0, &key, VERB_REMOVE);
     sim_run_ms(s, SETTLE_MS);
     story_expect(s, sim_stores_nothing(s), "the key and the copied reset are freed afterwards");
+    story_end(s);
+}
+
+/* Node 2 leaves with node 0's reset. Node 0 then collects its whole entry, while node 1 counts again. */
+void story_reset_collected_beside_a_live_entry(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = outage_story_begin(3, seed, tally);
+    struct client c = { .sim = s, .nodes_count = 3 };
+    const struct client_key key = write_typed(&c, 0);
+    leave_with_the_reset(&c, &key);
+    for (uint32_t round = 0; round < 2; round++) {
+        sim_run_ms(s, PHASE_MS);
+        write_member(&c, 1, &key, VERB_ADD);
+        sim_run_ms(s, 500);
+        if (round == 0) write_member(&c, 0, &key, VERB_REMOVE);
+    }
+    sim_mend_all(s);
+    sim_cut_both(s, 1, 2);
+    sim_run_ms(s, PHASE_MS); /* the oracle STAYS_CLEARED watches node 2 */
+    story_expect(s, sim_notices(s, 2, NOTICE_RECONCILED) > 0, "node 2 has removed the collected entry");
+    sim_mend_all(s);
+    sim_run_ms(s, PHASE_MS);
+    story_expect(s, sim_value(s, 2, key.name) == sim_value(s, 0, key.name), "the copied reset changes no value");
     story_end(s);
 }
 

@@ -2,6 +2,7 @@
 /* Reconciliation after a missed garbage collection (docs/internals/COUNTERS.md, "Stale nodes"). */
 #include "sim/scenarios/stories.h"
 
+#include "node/gc/reconcile.h"
 #include "sim/cell.h"
 #include "sim/world/lives.h"
 #include "sim/world/world.h"
@@ -184,5 +185,63 @@ void story_writes_during_a_resync(uint64_t seed, struct tally *tally)
     sim_run_ms(s, 5000);
     for (uint32_t i = 0; i < 3 * REUSED; i++)
         story_expect(s, sim_value(s, i % 3, reused_name(i / 3, name)) == 110, "only the stale versions are removed");
+    story_end(s);
+}
+
+/* Nodes 0 and 1 collect without the node. */
+static void remove_and_collect(struct sim *s, uint32_t node)
+{
+    sim_isolate(s, node);
+    sim_run_ms(s, 30000);
+    sim_forget(s, 0, sim_machine(s, node)->name);
+    story_add(s, 1, "garbage", 1);
+    story_delete(s, 1, "garbage");
+    sim_run_ms(s, 60000);
+}
+
+/* Node 3 reconciles with node 2, whose horizons cover node 1's TTL of "k" but not node 0's increment. While the query
+ * is delayed, node 2 learns that both were collected. */
+void story_horizons_rise_during_a_query(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 4,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .tidies = true,
+                                         .skew_ms = 30000,
+                                         .latency_ms_min = 20,
+                                         .latency_ms_max = 20,
+                                         .backoff_ms_max = 1000,
+                                         .heartbeat_ms = 2000 };
+    struct sim *s = story_begin(&options, tally);
+    sim_run_ms(s, 60000);
+    story_add(s, 0, "k", 5);
+    story_add(s, 1, "garbage", 1);
+    sim_run_ms(s, 1000);
+    const struct change expire = { .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = sim_judged_ms(s, 1) + 110000 };
+    story_expect(s, sim_change(s, 1, "k", &expire) == ERR_OK, "the TTL is accepted");
+    sim_run_ms(s, 1000);
+    remove_and_collect(s, 3);
+    remove_and_collect(s, 2);
+    story_expect(s, !sim_stores(s, 0, "k") && sim_stores(s, 2, "k"), "the removed nodes have missed the collection");
+    sim_mend_all(s);
+    for (uint32_t i = 0; i < 4; i++) sim_cut_both(s, i / 2, 2 + i % 2);
+    for (uint32_t ms = 0; !resync_is_pending(sim_node(s, 3)); ms++) {
+        story_expect(s, ms < 60000, "node 3 reconciles");
+        sim_run_ms(s, 1);
+    }
+    sim_mend_all(s);
+    for (uint32_t i = 0; i < 2; i++) sim_cut_both(s, i, 3);
+    sim_cut(s, 3, 2);
+    for (uint32_t ms = 0; sim_notices(s, 2, NOTICE_RECONCILED) == 0; ms += 10) {
+        story_expect(s, ms < 10000, "node 2 reconciles");
+        sim_run_ms(s, 10);
+    }
+    story_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) == 0, "the query is still delayed");
+    sim_mend_all(s);
+    for (uint32_t ms = 0; ms < 10000; ms++) {
+        story_expect(s, sim_value(s, 3, "k") == 0, "a TTL is not removed without the increments that it has ended");
+        sim_run_ms(s, 1);
+    }
+    story_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) > 0, "node 3 has reconciled");
     story_end(s);
 }

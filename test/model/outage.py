@@ -111,8 +111,8 @@ def collect(state: State, replica: int) -> Entry:
     is_final = (own.has_ttl or other.has_ttl) and not is_excused and is_stable
     is_superseded = other.stamp > own.stamp and is_replicated(state, 1 - replica)
     is_recorded = is_replicated(state, 1 - replica) and all(at > own.baselines[1 - replica] for at in other.increments)
-    own = own._replace(increments=tuple(at for at in own.increments if at > baseline(counter, replica) and not is_final),
-                       has_value=own.has_value and not is_superseded and not is_final)
+    increments = tuple(at for at in own.increments if at > baseline(counter, replica) and not is_final)
+    own = own._replace(increments=increments, has_value=own.has_value and not is_superseded and not is_final)
     if is_recorded and not is_kept:
         own = own._replace(baselines=(0, 0))
     if not own.has_value and not is_kept and (is_superseded or is_stable and not other.has_value):
@@ -197,6 +197,9 @@ def search(limit: int, variant: str) -> tuple[int, list[str]]:
 
 
 if __name__ == "__main__":
-    states, found = search(int(sys.argv[1]) if len(sys.argv) > 1 else 3, sys.argv[2] if len(sys.argv) > 2 else "receiver")
+    arguments = sys.argv[1:] + ["3", "receiver"][len(sys.argv) - 1:]
+    if len(arguments) != 2 or arguments[1] not in VARIANTS:
+        sys.exit(f"usage: outage.py [commands] [{' | '.join(VARIANTS)}]")
+    states, found = search(int(arguments[0]), arguments[1])
     print(f"{states} states: {'; '.join(found) or 'no counterexample'}")
     sys.exit(bool(found))

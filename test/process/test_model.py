@@ -11,6 +11,7 @@ MODELS = Path(__file__).resolve().parents[1] / "model"
 sys.path.append(str(MODELS))
 
 import lifetime  # noqa: E402
+import outage  # noqa: E402
 import values  # noqa: E402
 
 
@@ -47,3 +48,9 @@ def test_the_sketch_model_fails_only_without_a_rule(removed):
     run = subprocess.run([sys.executable, MODELS / "sketch.py", "100", *removed], capture_output=True, text=True,
                          check=False)
     assert (run.stdout == "100 histories, 0 wrong\n", run.stderr) == (not removed, "")
+
+
+@pytest.mark.parametrize("variant", outage.VARIANTS)
+def test_a_returning_member_revives_nothing_under_the_implemented_rules_only(variant):
+    _, counterexample = outage.search(3, variant)
+    assert bool(counterexample) == (variant != "receiver"), counterexample

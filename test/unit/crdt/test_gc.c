@@ -2,6 +2,7 @@
 /* What garbage collection removes from an entry, and what it waits for. */
 #include "test/unit/crdt/counter_fixture.h"
 
+#include "crdt/gc/receiver.h"
 #include "crdt/gc/rules.h"
 
 static const uint64_t all_stable[SHARES + 1] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX };
@@ -13,14 +14,14 @@ static struct spread spread_to(uint64_t past_ms)
 }
 
 /* One pass by one owner, which must not change a read. */
-static struct gc_plan collect_with(struct counter *c, uint32_t replica, enum gc_role role, uint64_t now_ms,
-                                   struct spread spread, bool is_pinned)
+static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_role role, uint64_t now_ms,
+                                 struct spread spread)
 {
     struct entry *own = entry_of(c, replica);
     if (own->seq == 0) return (struct gc_plan){ 0 };
     const struct evaluation before = read_at(c, now_ms);
     const struct lifetime l = lifetime_at(c, now_ms);
-    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &spread, is_pinned };
+    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &spread, false };
     const struct gc_plan plan = gc_plan(&subject, SHARES - 1);
     if (!plan.is_due) return plan;
     assert_ok(gc_rewrite(&subject, &plan, own->seq + 1));
@@ -29,25 +30,6 @@ static struct gc_plan collect_with(struct counter *c, uint32_t replica, enum gc_
     assert_true(after.value == before.value);
     assert_int_equal(after.survey.last_end_ms, before.survey.last_end_ms);
     return plan;
-}
-
-static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_role role, uint64_t now_ms,
-                                 struct spread spread)
-{
-    return collect_with(c, replica, role, now_ms, spread, false);
-}
-
-static struct gc_plan collect_pinned(struct counter *c, uint32_t replica)
-{
-    struct spread spread = spread_to(100);
-    spread.contact_ms = 21;
-    return collect_with(c, replica, GC_HOLDS_DATA, 100, spread, true);
-}
-
-static bool has_pending_reset(struct counter *c, uint32_t replica)
-{
-    (void)entry_of(c, replica); /* makes its share the last */
-    return gc_has_pending_reset(c->replicas, view_of(c), SHARES - 1);
 }
 
 static struct gc_plan collect(struct counter *c, uint32_t replica, uint64_t now_ms, struct spread spread)
@@ -179,46 +161,85 @@ static void test_a_baseline_for_a_reassigned_incarnation_is_collected(void **sta
     assert_true(is_collected(c));
 }
 
-static void test_a_pinned_deletion_is_kept(void **state)
+static struct spread excused_at(uint32_t ms)
+{
+    struct spread spread = spread_to(100);
+    spread.contact_ms = 1;
+    spread.grace_ms = ms - 1;
+    return spread;
+}
+
+static void test_a_deletion_from_before_an_excusal_is_kept_with_its_baselines(void **state)
 {
     struct counter *c = *state;
-    add(c, A, born_at(1), 7);
-    assert_false(has_pending_reset(c, A));
+    add(c, B, born_at(1), 7);
     del(c, A, SEES_ALL, 20);
-    assert_true(has_pending_reset(c, A));
-    assert_false(collect_pinned(c, A).drops_stamp);
-    assert_true(collect_pinned(c, A).awaits_return);
-    assert_false(is_collected(c));
-    struct spread spread = spread_to(100);
-    spread.contact_ms = 20;
-    collect_all(c, 100, spread);
+    collect_all(c, 100, excused_at(21));
+    assert_true(entry_is_bare(entry_of(c, B)));
+    assert_int_equal(entry_of(c, A)->extras->bases.count, 1);
+    assert_true(extras_assign(entry_of(c, A)->extras));
+    assert_true(collect(c, A, 100, excused_at(21)).awaits_return);
+    collect_all(c, 100, excused_at(20));
     assert_true(is_collected(c));
 }
 
-static void test_a_pinned_deletion_keeps_its_baselines_after_another_deletion(void **state)
+/* C learns that A's entry was collected. Returns whether it has copied a reset. */
+static bool lose_entry_of_a(struct counter *c)
+{
+    const struct counter_view removal = { &(struct share){ .replica = A }, 1 };
+    struct entry *own = entry_of(c, C);
+    const bool loses = gc_loses_needed_reset(c->replicas, view_of(c), C, removal);
+    if (loses) {
+        assert_ok(entry_renew(own, own->seq + 1));
+        assert_ok(gc_copy_needed_resets(c->replicas, view_of(c), removal));
+    }
+    struct entry *lost = entry_of(c, A);
+    extras_free(lost->extras);
+    *lost = (struct entry){ 0 };
+    return loses;
+}
+
+static void test_a_lost_baseline_is_copied(void **state)
+{
+    struct counter *c = *state;
+    add(c, B, born_at(1), 7);
+    del(c, A, SEES_ALL, 20);
+    add(c, B, born_at(30), 2);
+    add(c, C, born_at(30), 100);
+    assert_true(lose_entry_of_a(c));
+    assert_value(c, 50, 102);
+}
+
+static void test_a_baseline_that_its_target_has_recorded_is_not_copied(void **state)
 {
     struct counter *c = *state;
     add(c, B, born_at(1), 7);
     del(c, A, SEES_ALL, 20);
     (void)collect(c, B, 100, spread_to(100));
-    assert_true(entry_is_bare(entry_of(c, B)));
-    del(c, A, SEES_ALL, 50);
-    assert_false(collect_pinned(c, A).drops_bases);
-    assert_int_equal(entry_of(c, A)->extras->bases.count, 1);
-    collect_all(c, 100, spread_to(100));
-    assert_true(is_collected(c));
+    assert_false(lose_entry_of_a(c));
 }
 
-static void test_a_set_is_pending_while_it_hides_a_value(void **state)
+static void test_a_copied_reset_hides_an_old_value_and_spares_a_later_one(void **state)
 {
     struct counter *c = *state;
     set(c, B, SEES_OWN, 1, 100);
-    set(c, A, SEES_OWN, 10, 7);
-    assert_true(has_pending_reset(c, A));
-    assert_true(collect(c, A, 100, spread_to(100)).waits);
-    assert_false(has_pending_reset(c, B));
+    del(c, A, SEES_OWN, 10);
+    set_nx(c, C, 20, 7);
+    assert_true(lose_entry_of_a(c));
+    assert_value(c, 50, 7);
+}
+
+static void test_a_lost_reset_still_hides_the_own_value(void **state)
+{
+    struct counter *c = *state;
+    set_nx(c, C, 1, 7);
+    set_nx(c, B, 2, 8);
+    del(c, A, SEES_OWN, 10);
+    assert_true(lose_entry_of_a(c));
+    const struct evaluation e = read_at(c, 50);
+    assert_false(survey_has_live(&e.survey));
     collect_all(c, 100, spread_to(100));
-    assert_false(has_pending_reset(c, A));
+    assert_true(is_collected(c));
 }
 
 static void test_a_head_keeps_its_record_while_the_collection_has_members(void **state)
@@ -255,9 +276,11 @@ int main(void)
         counter_test(test_an_expired_value_hides_an_older_one_until_that_has_gone),
         counter_test(test_a_baseline_stays_until_all_members_have_its_target_cleared),
         counter_test(test_a_baseline_for_a_reassigned_incarnation_is_collected),
-        counter_test(test_a_pinned_deletion_is_kept),
-        counter_test(test_a_pinned_deletion_keeps_its_baselines_after_another_deletion),
-        counter_test(test_a_set_is_pending_while_it_hides_a_value),
+        counter_test(test_a_deletion_from_before_an_excusal_is_kept_with_its_baselines),
+        counter_test(test_a_lost_baseline_is_copied),
+        counter_test(test_a_baseline_that_its_target_has_recorded_is_not_copied),
+        counter_test(test_a_copied_reset_hides_an_old_value_and_spares_a_later_one),
+        counter_test(test_a_lost_reset_still_hides_the_own_value),
         counter_test(test_a_head_keeps_its_record_while_the_collection_has_members),
         counter_test(test_tombstones_go_once_they_are_everywhere_and_settled),
     };

@@ -199,7 +199,6 @@ static uint32_t tidy_in_outage(struct node *n, uint64_t contact_ms)
 {
     const uint64_t stable[] = { 0, a->seq, b->seq, c.nodes[2].seq };
     struct tidying t = { { stable, 4, n->seq, .past_ms = UINT64_MAX, .contact_ms = contact_ms },
-                         .excusal = contact_ms > 0,
                          .round = ++n->rounds,
                          .cells_max = UINT32_MAX,
                          .may_drop = true };
@@ -220,10 +219,11 @@ static uint32_t stored_members(const struct node *n)
 static void test_an_outage_keeps_only_the_absent_node_s_members_and_stops_looking_at_them(void **state)
 {
     (void)state;
-    for (uint32_t member = 0; member < 90; member++) change(&c.nodes[member % 3], CHANGE_SET, member, 1);
+    for (uint32_t member = 0; member < 30; member++) change(&c.nodes[2], CHANGE_SET, member, 1);
     cluster_sync(&c);
     const uint64_t contact_ms = c.now_us / 1000 + 2000;
     c.now_us += 5000000;
+    for (uint32_t member = 30; member < 90; member++) change(member % 2 > 0 ? a : b, CHANGE_SET, member, 1);
     (void)tidy_in_outage(a, contact_ms);
     for (uint32_t member = 0; member < 90; member++) change(a, CHANGE_DELETE, member, 0);
     for (uint32_t round = 0; round < 20; round++) (void)tidy_in_outage(round % 2 > 0 ? a : b, contact_ms);
@@ -236,12 +236,13 @@ static void test_an_outage_keeps_only_the_absent_node_s_members_and_stops_lookin
 static void test_an_outage_keeps_the_removals_that_the_absent_node_may_have(void **state)
 {
     (void)state;
-    for (uint32_t member = 0; member < 30; member++) change(b, CHANGE_SET, member, 1);
+    for (uint32_t member = 0; member < 10; member++) change(b, CHANGE_SET, member, 1);
     cluster_sync(&c);
     for (uint32_t member = 0; member < 10; member++) change(a, CHANGE_DELETE, member, 0);
     cluster_sync(&c);
     const uint64_t contact_ms = c.now_us / 1000 + 2000;
     c.now_us += 5000000;
+    for (uint32_t member = 10; member < 30; member++) change(b, CHANGE_SET, member, 1);
     (void)tidy_in_outage(a, contact_ms);
     for (uint32_t member = 10; member < 30; member++) change(a, CHANGE_DELETE, member, 0);
     for (uint32_t round = 0; round < 10; round++) {
