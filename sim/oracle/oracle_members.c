@@ -219,7 +219,7 @@ static void check_return(struct sim *s, uint32_t node, uint32_t peer)
         oracle_fail(s, node, "RETURN_BY_CONTACT", "%s is a member again, and was down all the time", m->name);
 }
 
-/* The concessions of OUTAGES.md: stale reads until the member has caught up, and a SET of its own that wins
+/* The concessions of GC.md: stale reads until the member has caught up, and a SET of its own that wins
  * over a collected DEL or expiry. */
 static void note_excused(struct sim *s, uint32_t node, uint32_t peer)
 {

@@ -127,7 +127,7 @@ static bool was_dropped_before(const struct sight *v, const struct reset *r)
 }
 
 /* What the line was given may not have been heard of when its owner was struck off. What beat or ended it went then,
- * and it holds when the owner returns (docs/internals/COUNTERS.md, "Limits of GC"). */
+ * and it holds when the owner returns (docs/internals/GC.md, "Limits of GC"). */
 static bool may_return(const struct sight *v, uint32_t line)
 {
     return v->s->options.tidies && v->s->registry.lines[line].is_unheard;

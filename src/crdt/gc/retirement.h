@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* retirement: when the entries of replicas without an owner can be removed from a counter (docs/internals/COUNTERS.md).
+/* retirement: when the entries of replicas without an owner can be removed from a counter (docs/internals/GC.md).
  *
  * Only an owner can write a tombstone, so these entries are removed outright, all together. That changes no value:
  *  (1) The counter does not exist, every member holds all its entries, and no extension of its TTL can still arrive.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* gc: what an owner can remove from its entry without changing any read, now or later (docs/internals/COUNTERS.md).
+/* gc: what an owner can remove from its entry without changing any read, now or later (docs/internals/GC.md).
  *
  *  (1) A generation is final once it has ended and no member can still report that it extended the TTL in time. Its
  *      parts are then discarded, and its value becomes "none".

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* outage: which absent members garbage collection and finalization no longer wait for (docs/internals/OUTAGES.md).
+/* outage: which absent members garbage collection and finalization no longer wait for (docs/internals/GC.md).
  *
  *  (1) A member's grace period starts when its link ends, and only progress ends it: the member has caught up, and has
  *      then stayed for a few rounds of GC. After that period, a node reports the member as overdue whenever it has no

@@ -5,7 +5,7 @@
  * forgotten) every member does. Votes only rise, so concurrent rounds agree. history.c records and answers the votes.
  *
  * With a grace period (gc/outage.h), the owner does not wait for absent members that are verified, and a node
- * without members votes alone. docs/internals/OUTAGES.md gives the reasons and what this gives up. */
+ * without members votes alone. docs/internals/GC.md gives the reasons and what this gives up. */
 #ifndef QUIPU_NODE_FINALIZE_H
 #define QUIPU_NODE_FINALIZE_H
 
