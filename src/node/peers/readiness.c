@@ -10,9 +10,10 @@
 #define STALL_SLACK_MS 200u /* an idle node steps once per heartbeat, and up to this much later */
 
 struct readiness {
-    uint64_t step_ms;      /* of the last step */
-    uint64_t resumed_us;   /* the end of the last stall */
-    uint64_t view_version; /* for which status.primary was computed */
+    uint64_t timeout_at_ms; /* a probation restarts the wait after which a node is ready without catching up */
+    uint64_t step_ms;       /* of the last step */
+    uint64_t resumed_us;    /* the end of the last stall */
+    uint64_t view_version;  /* for which status.primary was computed */
     bool has_majority;
     bool caught_up;                     /* with the peers, once since the start */
     bool awaits_first_peer, is_refused; /* see membership.h */
@@ -179,7 +180,8 @@ static void judge_readiness(struct node *n)
         n->readiness->caught_up = true;
         node_notice(n, NOTICE_CAUGHT_UP, n->name, n->now_ms - n->started_ms, "");
     }
-    bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS && !outage_is_on_probation(n);
+    if (outage_is_on_probation(n)) n->readiness->timeout_at_ms = n->now_ms + READY_AFTER_MS;
+    bool waited = n->now_ms - n->started_ms >= READY_AFTER_MS && n->now_ms >= n->readiness->timeout_at_ms;
     if (n->ready || n->commits.synced < 1 || !(alone || n->readiness->caught_up || waited)) return;
     n->ready = true;
     n->view_version++;
