@@ -263,13 +263,6 @@ GC_MUTANTS = (
         "was_hidden && stays_hidden && view.count == 0 &&",
         scenario="SIM-50v"),
     Mutant(
-        "discard_loses_reset",
-        "a reconciliation copies the resets that it would lose",
-        "src/keyspace/gc/discard.c",
-        "by, removed) != ERR_OK",
-        "by, (struct counter_view){ 0 }) != ERR_OK",
-        scenario="SIM-50z"),
-    Mutant(
         "stale_peer_acknowledges",
         "WAIT does not count a peer that still holds collected entries",
         "src/node/replication/acks.c",
@@ -289,7 +282,7 @@ GC_MUTANTS = (
         "src/node/gc/pending.c",
         "if (!link_is_present(n, l) || l->resync.is_peer_current) continue;",
         "if (l->stage != LINK_TALKING || l->id > 0) continue;",
-        scenario="SIM-50w"),
+        scenario="SIM-50z"),
     Mutant(
         "peer_not_awaited_after_removal",
         "GC waits until the peers have removed what a reconciliation removed here",
@@ -393,7 +386,7 @@ GC_MUTANTS = (
         "ready_on_probation",
         "a member on probation becomes ready only by catching up",
         "src/node/peers/readiness.c",
-        " && !outage_is_on_probation(n)",
+        " && n->now_ms >= n->readiness->timeout_at_ms",
         "",
         scenario="SIM-50x"),
 )

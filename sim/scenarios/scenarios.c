@@ -147,7 +147,7 @@ static const struct scenario scenarios[] = {
     { "SIM-50x", "a member that restarts before it has caught up holds no memory back",
       story_memory_with_a_lasting_backlog },
     { "SIM-50y", "... but catches up if it gains in each run", story_catching_up_in_several_runs },
-    { "SIM-50z", "a reset holds when a reconciliation removes its entry", story_reset_collected_beside_a_live_entry },
+    { "SIM-50z", "a TTL from before an outage holds while the member catches up", story_expired_before_an_outage },
     { "SIM-60", "corruption destroys a collected DEL while the only healthy member is away",
       story_corruption_destroys_a_delete },
     { "SIM-60b", "a node returns with the last copy of an entry that its peers lost", story_last_copy_returns },

@@ -94,7 +94,7 @@ void story_wait_for_a_collected_delete(uint64_t seed, struct tally *tally);
 void story_leave_after_a_collected_delete(uint64_t seed, struct tally *tally);
 void story_reset_again_in_an_outage(uint64_t seed, struct tally *tally);
 void story_collected_on_the_other_side(uint64_t seed, struct tally *tally);
-void story_reset_collected_beside_a_live_entry(uint64_t seed, struct tally *tally);
+void story_expired_before_an_outage(uint64_t seed, struct tally *tally);
 void story_overwritten_before_an_outage(uint64_t seed, struct tally *tally);
 void story_expired_and_collected_on_the_other_side(uint64_t seed, struct tally *tally);
 void story_random_outages(uint64_t seed, struct tally *tally);

@@ -66,8 +66,14 @@ void story_memory_with_a_lasting_backlog(uint64_t seed, struct tally *tally)
     for (uint32_t i = 0; i < 4; i++) sim_run_ms(s, crash_with_a_backlog(s, &loop)); /* its first runs get entries */
     memory_expect_bounded(&c, &fault);
     s->options.link_bytes_per_ms = 0;
-    sim_start_all(s);
-    sim_run_ms(s, SETTLE_MS);
+    if (sim_is_up(s, 2)) sim_kill(s, 2);
+    const uint64_t catch_ups = sim_notices(s, 2, NOTICE_CAUGHT_UP);
+    sim_start(s, 2);
+    for (uint32_t ms = 0; ms < SETTLE_MS; ms += 10) {
+        story_expect(s, !sim_node(s, 2)->ready || sim_notices(s, 2, NOTICE_CAUGHT_UP) > catch_ups,
+                     "a member on probation is not ready before it has caught up");
+        sim_run_ms(s, 10);
+    }
     story_expect(s, has_caught_up(s) && !sim_stores(s, 0, "brief:2000"), "all is well once the member stays up");
     story_end(s);
 }

@@ -150,27 +150,30 @@ void story_overwritten_before_an_outage(uint64_t seed, struct tally *tally)
     story_end(s);
 }
 
-/* Node 2 leaves with node 0's reset. Node 0 then collects its whole entry, while node 1 counts again. */
-void story_reset_collected_beside_a_live_entry(uint64_t seed, struct tally *tally)
+static void expire_on_node_0(struct client *c, const struct client_key *key)
+{
+    const struct client_command expire = { .change = {
+                                               .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 2 * PHASE_MS } };
+    struct request request = client_begin(c, 0);
+    bool is_done;
+    story_expect(c->sim, client_write(c, &request, key, &expire, &is_done) == ERR_OK && is_done, "the TTL is set");
+    client_end(c, &request);
+}
+
+/* Node 2 sees node 1's write expire by node 0's TTL, and leaves before it gets node 1's tombstone. */
+void story_expired_before_an_outage(uint64_t seed, struct tally *tally)
 {
     struct sim *s = outage_story_begin(3, seed, tally);
     struct client c = { .sim = s, .nodes_count = 3 };
     const struct client_key key = write_typed(&c, 0);
-    leave_with_the_reset(&c, &key);
-    for (uint32_t round = 0; round < 2; round++) {
-        sim_run_ms(s, PHASE_MS);
-        write_member(&c, 1, &key, VERB_ADD);
-        sim_run_ms(s, 500);
-        if (round == 0) write_member(&c, 0, &key, VERB_REMOVE);
-    }
-    sim_mend_all(s);
-    sim_cut_both(s, 1, 2);
-    sim_run_ms(s, PHASE_MS); /* the oracle STAYS_CLEARED watches node 2 */
-    story_expect(s, sim_notices(s, 2, NOTICE_RECONCILED) > 0, "node 2 has removed the collected entry");
-    sim_mend_all(s);
+    expire_on_node_0(&c, &key);
+    sim_run_ms(s, 2 * PHASE_MS - 100);
+    sim_hold_disk(s, 1, true);
+    sim_run_ms(s, 2500);
+    sim_isolate(s, 2);
+    sim_hold_disk(s, 1, false);
     sim_run_ms(s, PHASE_MS);
-    story_expect(s, sim_value(s, 2, key.name) == sim_value(s, 0, key.name), "the copied reset changes no value");
-    story_end(s);
+    expect_no_revival(&c, &key);
 }
 
 /* Node 1 deletes and collects its write alone, while it expires on the other side. Node 0 has the TTL record, and
@@ -180,14 +183,8 @@ void story_expired_and_collected_on_the_other_side(uint64_t seed, struct tally *
     struct sim *s = outage_story_begin(3, seed, tally);
     struct client c = { .sim = s, .nodes_count = 3 };
     const struct client_key key = write_typed(&c, 0);
-    struct request request = client_begin(&c, 0);
-    const struct client_command expire = { .change = {
-                                               .kind = CHANGE_LIFE, .life = LIFE_LASTS, .at_ms = 2 * PHASE_MS } };
-    bool is_done;
-    story_expect(s, client_write(&c, &request, &key, &expire, &is_done) == ERR_OK && is_done, "the TTL is set");
-    client_end(&c, &request);
-    sim_run_ms(s, 1000);
     sim_isolate(s, 1);
+    expire_on_node_0(&c, &key);
     sim_run_ms(s, PHASE_MS);
     write_member(&c, 1, &key, VERB_REMOVE);
     sim_run_ms(s, 2 * PHASE_MS);

@@ -95,6 +95,25 @@ static void test_discarding_the_last_entry_does_not_grow_a_counter(void **state)
     fixture_release(&f);
 }
 
+static void test_a_discarded_reset_still_clears_the_entry_that_stays(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct extras *reset = calloc(1, sizeof *reset);
+    assert_non_null(reset);
+    assert_ok(base_list_add(&reset->bases, &(struct replica_base){ .replica = FORMER, .base = { 3, 10 } }, 1));
+    assert_ok(fixture_new(1, &f));
+    keyspace_end_recovery(f.keyspace);
+    join(&f, FORMER, "a", 3, 10);
+    assert_ok(try_join(&f, OTHER, "a", 7, 0, reset));
+    assert_ok(keyspace_discard(f.keyspace, &(struct counter_versions){ bytes_of_text("a"), 1, { { OTHER, 7 } } }));
+    assert_false(get(&f, "a").exists);
+    assert_true(keyspace_is_dirty(f.keyspace));
+    join(&f, FORMER, "a", 4, 12);
+    assert_int_equal(get(&f, "a").value, 2);
+    fixture_release(&f);
+}
+
 static enum err story_without_memory(void *context)
 {
     (void)context;
@@ -124,6 +143,7 @@ int main(void)
         cmocka_unit_test(test_entries_that_do_not_stay_are_taken_out),
         cmocka_unit_test(test_what_stays_ends_with_its_window),
         cmocka_unit_test(test_discarding_the_last_entry_does_not_grow_a_counter),
+        cmocka_unit_test(test_a_discarded_reset_still_clears_the_entry_that_stays),
         cmocka_unit_test(test_any_allocation_may_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
