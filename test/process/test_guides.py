@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import subprocess
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
@@ -41,13 +42,15 @@ def test_examples_print_what_the_guide_shows(cluster, redis_port, guide):
     needs("curl")
     if "from limits import" in guide.read_text():
         needs_module("limits")
-    nodes = cluster.start(3)
+    # Late on 31 January and 31 August, the previous month began just over the default of 62 days ago.
+    nodes = cluster.start(3, "--meter-hour-retention", "63d")
     for node in nodes:
         node.wait_ready()
     text = re.sub(r"\b800([012])\b", lambda port: str(nodes[int(port[1])].port), guide.read_text())
     if guide.name == "README.md":  # test_readme.py runs the quick start
         text = text[text.index("## Examples"):].replace("build/quipu", "quipu")
     text = text.replace("localhost:6379", f"localhost:{redis_port}")
+    text = text.replace("2026-11", f"{datetime.now(timezone.utc).replace(day=1) - timedelta(days=1):%Y-%m}")
     names = {"shell": lambda command: shell(command, nodes[0])}
     examples = doctest.DocTestParser().get_doctest(BLOCK.sub(as_doctest, text), names, guide.stem,
                                                    str(guide), 0)
