@@ -113,6 +113,14 @@ def test_rows_without_ids_count_once_in_any_order_and_spelling(node):
         assert node.redis().execute_command("QUIPU.RECORD", "m", 1, "AT", MS, "ID", derived) == 0
 
 
+def test_a_run_after_the_id_window_changes_nothing(cluster):
+    node = cluster.new("--data-dir", "none", "--id-window-ms", 1000).start()
+    text = f"name,amount,time,id\nm,1,{AT},a\nm,1,{MS + 1},a\nm,10,{AT},\nm,10,{AT},\n"
+    assert load(node, text)[0] == (3, 0, 1)
+    eventually(lambda: node.metric("quipu_ids") == 0, 30)
+    assert load(node, text)[0] == (0, 3, 1) and total(node) == 21
+
+
 def test_report_names_lines_and_causes_and_a_dry_run_predicts_it(node, tmp_path):
     node.redis().set("counter", 5)
     path = tmp_path / "events.csv"
