@@ -3,6 +3,7 @@
 
 #include "keyspace/keys/key_job.h"
 #include "node/context.h"
+#include "node/ids/handover_round.h"
 #include "sim/meters/recording.h"
 #include "sim/scenarios/retry_faults.h"
 #include "sim/scenarios/stories_ids.h"
@@ -43,7 +44,7 @@ static void send_some(struct billing *b, uint32_t node, uint32_t meter)
 static void await_handover(struct sim *s)
 {
     for (uint32_t ms = 0; ms < IDS_WINDOW_MS / 2 && is_running(s, 0); ms += 10) {
-        if (sim_node(s, 0)->corrector.handover.state == HANDOVER_POLLING) break;
+        if (handover_round_state(sim_node(s, 0)) == HANDOVER_POLLING) break;
         sim_run_ms(s, 10);
     }
     sim_run_ms(s, draw(s, 2 * s->options.latency_ms_max));

@@ -14,9 +14,6 @@
 #include "cluster/membership.h"
 #include "crdt/replicas.h"
 #include "node/gc/retire.h"
-#include "node/ids/corrector.h"
-#include "node/meters/confirmation.h"
-#include "node/meters/sweeper.h"
 #include "node/node.h"
 #include "node/peers/peer_link.h"
 
@@ -30,7 +27,8 @@
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(rotation) X(salvage) /* the journal */ \
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(orders) X(queries) X(skew) X(readiness) /* peers */ \
     X(fresh) X(chase) X(initial_sync) X(merge_queue) X(history) X(forks) /* replication */ \
-    X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */
+    X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */ \
+    X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
 /* clang-format on */
 
 #define X(name) extern const struct node_part name##_part;
@@ -125,9 +123,6 @@ struct node {
     struct tidy tidy;
     struct resync resync;
     struct retire retire;
-    struct corrector corrector;
-    struct confirmations confirmations;
-    struct sweeper sweeper;
 
 #define X(name) struct name *name;
     NODE_PARTS(X)

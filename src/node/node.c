@@ -4,9 +4,13 @@
 #include "node/node.h"
 
 #include "base/invariant.h"
+#include "keyspace/receipts/receipts.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
 #include "node/identity.h"
+#include "node/ids/corrector.h"
+#include "node/meters/confirmation.h"
+#include "node/meters/sweeper.h"
 #include "node/peers/orders.h"
 #include "node/peers/query.h"
 #include "node/peers/removal.h"
@@ -112,9 +116,6 @@ void node_free(struct node *n)
 #undef X
     tidy_release(&n->tidy);
     retire_release(&n->retire);
-    buffer_release(&n->confirmations.waiters);
-    sweeper_release(&n->sweeper);
-    corrector_release(&n->corrector);
     sync_release_all(n);
     membership_release(&n->members);
     keyspace_free(n->keyspace);
@@ -373,7 +374,7 @@ uint64_t node_wake_at_ms(const struct node *n)
     wake = earlier(wake, n->wake.gossip_ms);
     wake = earlier(wake, corrector_wake_at_ms(n));
     wake = earlier(wake, sweeper_wake_at_ms(n));
-    if (n->confirmations.polled > 0) wake = earlier(wake, n->now_ms + FULL_POLL_RETRY_MS);
+    wake = earlier(wake, confirmation_wake_at_ms(n));
     wake = earlier(wake, acks_wake_at_ms(n));
     wake = earlier(wake, barrier_wake_at_ms(n));
     wake = earlier(wake, sharing_deadline_ms(n));

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/ids/corrector.h"
 
+#include "keyspace/receipts/duplicates.h"
 #include "node/context.h"
+#include "node/ids/handover_round.h"
 #include "node/replication/salvage.h"
 
 #define ROUND_MS 250u
@@ -10,6 +12,15 @@
 #define SUSPECTS_PER_PAUSE_MS 64u /* keeps passes to a small share of the node's time */
 #define CHUNKS_PER_STEP 16u
 #define CLOCK_ERROR_MS 60000u
+
+struct corrector {
+    uint64_t round_at_ms, pass_at_ms;
+    bool is_active; /* the node or a peer held receipts at the last round */
+    bool is_polling, is_passing, is_expiring;
+    struct barrier_poll poll;
+    uint64_t poll_clock_ms; /* the earliest clock before the poll */
+    struct duplicate_pass pass;
+};
 
 void corrector_start(struct node *n)
 {
@@ -22,11 +33,6 @@ void corrector_start(struct node *n)
     spinlock_give(&r->lock);
 }
 
-void corrector_release(struct corrector *c)
-{
-    handover_round_release(&c->handover);
-}
-
 static bool is_replicated(const void *context, uint32_t replica, uint64_t seq)
 {
     return receipt_sync_replicated_seq(context, replica) >= seq;
@@ -37,10 +43,10 @@ static bool is_elected(const struct node *n, uint64_t *ret_clock_ms)
 {
     uint32_t missing = 0;
     *ret_clock_ms = keyspace_clock_ms(n->keyspace);
-    for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct receipt_link *link = &n->links[i]->receipts;
-        if (n->links[i]->stage != LINK_TALKING || !link->elects_this_node) continue;
+    FOR_EACH_MEMBER (n, m) missing += member_counts(m);
+    FOR_EACH_PEER (n, l) {
+        const struct receipt_link *link = &l->receipts;
+        if (!link->elects_this_node) continue;
         missing--;
         if (link->clock_ms < *ret_clock_ms) *ret_clock_ms = link->clock_ms;
     }
@@ -50,13 +56,13 @@ static bool is_elected(const struct node *n, uint64_t *ret_clock_ms)
 /* Rule (3). */
 static uint64_t window_start_ms(const struct node *n)
 {
-    const uint64_t clock_ms = n->corrector.poll_clock_ms;
+    const uint64_t clock_ms = n->corrector->poll_clock_ms;
     return clock_ms > n->receipts->window_ms ? clock_ms - n->receipts->window_ms : 0;
 }
 
 static void start_pass(struct node *n, bool corrects)
 {
-    struct corrector *c = &n->corrector;
+    struct corrector *c = n->corrector;
     c->is_passing = true;
     c->pass = (struct duplicate_pass){ corrects, is_replicated, n, .horizon_ms = handover_round_horizon_ms(n) };
     if (window_start_ms(n) < c->pass.horizon_ms) c->pass.horizon_ms = window_start_ms(n);
@@ -64,7 +70,7 @@ static void start_pass(struct node *n, bool corrects)
 
 static void continue_pass(struct node *n)
 {
-    struct corrector *c = &n->corrector;
+    struct corrector *c = n->corrector;
     if (c->pass.corrects && barrier_poll_state(n, c->poll) == POLL_VOID) c->pass.corrects = false;
     c->is_passing = !duplicate_pass_step(n->keyspace, &c->pass, SUSPECTS_PER_STEP);
     c->pass_at_ms = n->now_ms + c->pass.next / SUSPECTS_PER_PAUSE_MS;
@@ -72,7 +78,7 @@ static void continue_pass(struct node *n)
 
 static void start_round(struct node *n)
 {
-    struct corrector *c = &n->corrector;
+    struct corrector *c = n->corrector;
     struct receipts *r = n->receipts;
     const uint64_t clock_ms = keyspace_clock_ms(n->keyspace);
     spinlock_take(&r->lock);
@@ -82,9 +88,8 @@ static void start_round(struct node *n)
     spinlock_give(&r->lock);
     c->round_at_ms = n->now_ms + ROUND_MS + (uint64_t)ROUND_MS_PER_LINK * n->links_count;
     c->is_active = c->is_expiring = has_receipts;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || !(has_receipts || l->receipts.wants_report)) continue;
+    FOR_EACH_PEER (n, l) {
+        if (!(has_receipts || l->receipts.wants_report)) continue;
         c->is_active = true;
         if (node_may_answer(l)) receipt_sync_report(n, l);
     }
@@ -100,7 +105,7 @@ static void start_round(struct node *n)
 
 void corrector_step(struct node *n)
 {
-    struct corrector *c = &n->corrector;
+    struct corrector *c = n->corrector;
     struct receipts *r = n->receipts;
     if (r->logs_count == 0) return;
     receipt_sync_locate(n);
@@ -121,7 +126,9 @@ void corrector_step(struct node *n)
 
 uint64_t corrector_wake_at_ms(const struct node *n)
 {
-    const struct corrector *c = &n->corrector;
-    if (c->is_passing || c->is_expiring || c->handover.state == HANDOVER_PASSING) return n->now_ms + 1;
+    const struct corrector *c = n->corrector;
+    if (c->is_passing || c->is_expiring || handover_round_state(n) == HANDOVER_PASSING) return n->now_ms + 1;
     return c->is_active ? c->round_at_ms : UINT64_MAX;
 }
+
+const struct node_part corrector_part = { .size = sizeof(struct corrector) };

@@ -8,8 +8,22 @@
 #define RETRY_MS 1000u
 #define STEP_PAUSE_MS 2u
 
-void handover_round_release(struct handover_round *round)
+struct handover_round {
+    enum handover_state state;
+    struct handover *pass; /* the running or the latest; NULL before the first */
+    struct buffer settled; /* its seqs */
+    struct barrier_poll poll;
+    uint64_t due_ms, earliest_ms; /* for the next pass: as planned, and if the horizon waits for it */
+    uint64_t step_at_ms;
+    uint64_t append; /* that holds the latest writes */
+    uint64_t seq;    /* that covers them once that is synced */
+    uint32_t replica;
+    uint64_t stored_ms; /* rule (2) */
+};
+
+static void release(struct node *n)
 {
+    struct handover_round *round = n->handover_round;
     if (round->pass) handover_release(round->pass);
     mem_free(round->pass);
     buffer_release(&round->settled);
@@ -25,12 +39,12 @@ static bool has_trailers(const struct node *n)
 
 uint64_t handover_round_horizon_ms(const struct node *n)
 {
-    return has_trailers(n) ? n->corrector.handover.stored_ms : UINT64_MAX;
+    return has_trailers(n) ? n->handover_round->stored_ms : UINT64_MAX;
 }
 
 void handover_round_begin(struct node *n, struct barrier_poll poll, uint64_t clock_ms, uint64_t horizon_ms)
 {
-    struct handover_round *round = &n->corrector.handover;
+    struct handover_round *round = n->handover_round;
     if (round->stored_ms > clock_ms) round->stored_ms = 0; /* a clock was set back */
     const bool is_due = n->now_ms >= (horizon_ms > round->stored_ms ? round->earliest_ms : round->due_ms);
     if (round->state != HANDOVER_IDLE || !is_due || !has_trailers(n)) return;
@@ -70,7 +84,7 @@ static void end_round(const struct node *n, struct handover_round *round)
 
 void handover_round_step(struct node *n)
 {
-    struct handover_round *round = &n->corrector.handover;
+    struct handover_round *round = n->handover_round;
     if (round->state == HANDOVER_IDLE) return;
     const enum poll_state poll = barrier_poll_state(n, round->poll);
     if (round->state == HANDOVER_POLLING && poll == POLL_COMPLETE) {
@@ -90,3 +104,10 @@ void handover_round_step(struct node *n)
         end_round(n, round);
     }
 }
+
+enum handover_state handover_round_state(const struct node *n)
+{
+    return n->handover_round->state;
+}
+
+const struct node_part handover_round_part = { .size = sizeof(struct handover_round), .release = release };

@@ -17,26 +17,11 @@ enum handover_state {
     HANDOVER_REPLICATING /* ... and then on every member's */
 };
 
-struct handover;
-
-struct handover_round {
-    enum handover_state state;
-    struct handover *pass; /* the running or the latest; NULL before the first */
-    struct buffer settled; /* its seqs */
-    struct barrier_poll poll;
-    uint64_t due_ms, earliest_ms; /* for the next pass: as planned, and if the horizon waits for it */
-    uint64_t step_at_ms;
-    uint64_t append; /* that holds the latest writes */
-    uint64_t seq;    /* that covers them once that is synced */
-    uint32_t replica;
-    uint64_t stored_ms; /* rule (2) */
-};
-
 /* The corrector starts a poll, after which it would raise the horizon to horizon_ms. */
 void handover_round_begin(struct node *n, struct barrier_poll poll, uint64_t clock_ms, uint64_t horizon_ms);
 void handover_round_step(struct node *n);
 /* After a complete poll: the highest horizon that rule (2) allows. */
 uint64_t handover_round_horizon_ms(const struct node *n);
-void handover_round_release(struct handover_round *round);
+enum handover_state handover_round_state(const struct node *n);
 
 #endif

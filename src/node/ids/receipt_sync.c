@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/ids/receipt_sync.h"
 
-#include "base/alloc.h"
 #include "keyspace/receipts/batch.h"
 #include "node/context.h"
 
@@ -10,8 +9,7 @@
 const char *receipt_sync_corrector(const struct node *n)
 {
     const char *lowest = n->name;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         if (member_counts(m) && strcmp(m->name, lowest) < 0) lowest = m->name;
     }
     return lowest;
@@ -21,10 +19,10 @@ uint64_t receipt_sync_replicated_seq(const struct node *n, uint32_t replica)
 {
     uint64_t seq = replicas_known(n->replicas, replica)->durable;
     uint32_t missing = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
-        if (n->links[i]->stage != LINK_TALKING || claim.gone) continue;
+    FOR_EACH_MEMBER (n, m) missing += member_counts(m);
+    FOR_EACH_PEER (n, l) {
+        const struct claim claim = digest_claim(&l->digest, replica);
+        if (claim.gone) continue;
         missing--;
         if (claim.durable < seq) seq = claim.durable;
     }
@@ -123,11 +121,9 @@ void receipt_sync_report(struct node *n, struct peer_link *l)
     buffer_u8(&body, RECEIPTS_REPORT);
     buffer_u8(&body, receipt_sync_corrector(n) == n->members.members[l->member].name);
     buffer_u64(&body, keyspace_clock_ms(n->keyspace));
-    for (uint32_t i = 0; i < n->links_count; i++) linked += n->links[i]->stage == LINK_TALKING;
+    FOR_EACH_PEER (n, other) linked++;
     buffer_u32(&body, linked);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING) buffer_u64(&body, n->links[i]->nonce);
-    }
+    FOR_EACH_PEER (n, other) buffer_u64(&body, other->nonce);
     spinlock_take(&r->lock);
     buffer_u64(&body, r->horizon_ms);
     for (uint32_t i = 0; i < r->logs_count; i++) {
@@ -160,8 +156,7 @@ static enum err grow_cursors(struct receipt_link *link, uint32_t count)
 static bool is_fed_by_writer(const struct node *n, const struct peer_link *l, uint64_t nonce)
 {
     bool is_linked = false;
-    for (uint32_t i = 0; i < n->links_count; i++)
-        is_linked |= n->links[i]->stage == LINK_TALKING && n->links[i]->nonce == nonce;
+    FOR_EACH_PEER (n, other) is_linked |= other->nonce == nonce;
     if (!is_linked || !l->receipts.has_report || nonce == l->nonce) return is_linked;
     for (size_t at = 0; at < l->receipts.linked.len; at += sizeof nonce) {
         if (little_endian_load(l->receipts.linked.ptr + at, sizeof nonce) == nonce) return true;

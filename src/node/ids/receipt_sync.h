@@ -8,8 +8,7 @@
 #ifndef QUIPU_NODE_RECEIPT_SYNC_H
 #define QUIPU_NODE_RECEIPT_SYNC_H
 
-#include "base/alloc.h"
-#include "base/bytes.h"
+#include "node/part.h"
 
 enum receipt_message { RECEIPTS_BATCH, RECEIPTS_REPORT };
 
@@ -22,9 +21,6 @@ struct receipt_link {
     uint64_t clock_ms;
     struct buffer linked; /* the nonces of its peers, as sent */
 };
-
-struct node;
-struct peer_link;
 
 static inline void receipt_link_release(struct receipt_link *link)
 {

@@ -2,22 +2,21 @@
 #include "node/meters/confirmation.h"
 
 #include "node/context.h"
+#include "node/meters/full_poll.h"
 #include "node/peers/skew.h"
 
 #define TIMEOUT_MS 2000u
 #define NEW_NODE_MS 1900u
 
+struct confirmations {
+    struct buffer waiters; /* oldest first */
+    size_t polled;         /* how many of them the running poll serves; 0: none is running */
+    struct full_poll poll;
+};
+
 struct waiter {
     uint64_t ticket, deadline_ms;
 };
-
-static void answer(struct node *n, uint64_t ticket, enum order_result result)
-{
-    struct action *a = node_act(n, ACTION_ORDERED);
-    if (!a) return;
-    a->as.ordered.ticket = ticket;
-    a->as.ordered.result = result;
-}
 
 /* A peer whose clock is far behind most others goes by their time (skew.h). A heartbeat understates a clock. */
 static enum order_result judge_time(const struct node *n, uint64_t time_ms)
@@ -25,10 +24,9 @@ static enum order_result judge_time(const struct node *n, uint64_t time_ms)
     const int64_t own_ms = (int64_t)keyspace_clock_ms(n->keyspace);
     if (keyspace_deadlines_refused(n->keyspace) && !skew_status(n).is_corrected) return ORDER_RESULT_SKEWED;
     int64_t earliest_ms = own_ms;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
+    FOR_EACH_PEER (n, l) {
         const int64_t peer_ms = l->wall_lead_ms + (int64_t)n->now_ms;
-        if (l->stage != LINK_TALKING || !l->tells_wall || own_ms - peer_ms > SKEW_MS_MAX) continue;
+        if (!l->tells_wall || own_ms - peer_ms > SKEW_MS_MAX) continue;
         if (peer_ms < earliest_ms) earliest_ms = peer_ms;
     }
     return earliest_ms >= (int64_t)time_ms ? ORDER_RESULT_DONE : ORDER_RESULT_NOT_YET;
@@ -41,10 +39,10 @@ void confirmation_take(struct node *n, const struct event *event)
     REQUIRE(bytes_to_int64(event->as.order.name, &time_ms) == ERR_OK && time_ms >= 0);
     const enum order_result result = judge_time(n, (uint64_t)time_ms);
     if (result == ORDER_RESULT_DONE)
-        buffer_bytes(&n->confirmations.waiters, bytes_of(&waiter, sizeof waiter));
+        buffer_bytes(&n->confirmations->waiters, bytes_of(&waiter, sizeof waiter));
     else
-        answer(n, waiter.ticket, result);
-    node_fail(n, buffer_end(&n->confirmations.waiters));
+        node_answer_order(n, waiter.ticket, result);
+    node_fail(n, buffer_end(&n->confirmations->waiters));
 }
 
 static const struct waiter *waiter_at(const struct confirmations *c, size_t index)
@@ -59,8 +57,8 @@ static size_t waiter_count(const struct confirmations *c)
 
 static void answer_oldest(struct node *n, size_t count, enum order_result result)
 {
-    struct confirmations *c = &n->confirmations;
-    for (size_t i = 0; i < count; i++) answer(n, waiter_at(c, i)->ticket, result);
+    struct confirmations *c = n->confirmations;
+    for (size_t i = 0; i < count; i++) node_answer_order(n, waiter_at(c, i)->ticket, result);
     buffer_drop(&c->waiters, count * sizeof(struct waiter));
     c->polled -= count < c->polled ? count : c->polled;
 }
@@ -73,7 +71,7 @@ static bool awaits_unknown_peers(const struct node *n)
 
 void confirmation_step(struct node *n)
 {
-    struct confirmations *c = &n->confirmations;
+    struct confirmations *c = n->confirmations;
     if (waiter_count(c) == 0) return;
     const enum order_result obstacle = n->stopping ? ORDER_RESULT_STOPPING : full_poll_obstacle(n);
     if (obstacle != ORDER_RESULT_DONE) answer_oldest(n, waiter_count(c), obstacle);
@@ -91,3 +89,15 @@ void confirmation_step(struct node *n)
     }
     buffer_release(&c->waiters);
 }
+
+uint64_t confirmation_wake_at_ms(const struct node *n)
+{
+    return n->confirmations->polled > 0 ? n->now_ms + FULL_POLL_RETRY_MS : UINT64_MAX;
+}
+
+static void release(struct node *n)
+{
+    buffer_release(&n->confirmations->waiters);
+}
+
+const struct node_part confirmations_part = { .size = sizeof(struct confirmations), .release = release };

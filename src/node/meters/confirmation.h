@@ -6,17 +6,10 @@
 #ifndef QUIPU_NODE_CONFIRMATION_H
 #define QUIPU_NODE_CONFIRMATION_H
 
-#include "node/meters/full_poll.h"
-
-struct event;
-
-struct confirmations {
-    struct buffer waiters; /* oldest first */
-    size_t polled;         /* how many of them the running poll serves; 0: none is running */
-    struct full_poll poll;
-};
+#include "node/part.h"
 
 void confirmation_take(struct node *n, const struct event *event);
 void confirmation_step(struct node *n);
+uint64_t confirmation_wake_at_ms(const struct node *n);
 
 #endif

@@ -6,11 +6,10 @@
 enum order_result full_poll_obstacle(const struct node *n)
 {
     uint32_t missing = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) missing += member_counts(&n->members.members[i]);
+    FOR_EACH_MEMBER (n, m) missing += member_counts(m);
     if (missing == 0 && !membership_is_alone(&n->members)) return ORDER_RESULT_UNREACHABLE;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage == LINK_TALKING && member_counts(&n->members.members[l->member])) missing--;
+    FOR_EACH_PEER (n, l) {
+        if (member_counts(&n->members.members[l->member])) missing--;
     }
     return missing > 0 ? ORDER_RESULT_UNREACHABLE : ORDER_RESULT_DONE;
 }
@@ -26,10 +25,9 @@ struct full_poll full_poll_start(struct node *n)
 static bool peers_hold_the_same(const struct node *n, uint32_t replica)
 {
     const struct known *known = replicas_known(n->replicas, replica);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
+    FOR_EACH_PEER (n, l) {
         const struct claim claim = digest_claim(&l->digest, replica);
-        if (l->stage == LINK_TALKING && (claim.known != known->known || claim.print != known->print)) return false;
+        if (claim.known != known->known || claim.print != known->print) return false;
     }
     return true;
 }

@@ -4,6 +4,7 @@
 #include "cluster/quorum.h"
 #include "keyspace/meter/sweep.h"
 #include "node/context.h"
+#include "node/meters/full_poll.h"
 #include "node/peers/skew.h"
 
 #define STEP_PAUSE_MS 4u
@@ -13,10 +14,23 @@
 #define CLOCK_MARGIN_MS (2 * MINUTE_MS) /* for the skew of the node that stored an id */
 #define STEADY_CLOCK_MS (10 * MINUTE_MS)
 
-void sweeper_release(struct sweeper *s)
+enum sweeper_state { SWEEPER_IDLE, SWEEPER_POLLING, SWEEPER_SWEEPING };
+
+struct sweeper {
+    enum sweeper_state state;
+    struct meter_sweep *sweep; /* the running or the latest pass; NULL before the first */
+    struct buffer settled;     /* its seqs */
+    struct full_poll poll;
+    uint64_t step_at_ms, pass_at_ms, days_at_ms;
+    uint64_t append; /* that holds the latest writes; 0 once it is synced */
+    uint64_t seq;    /* that covers them from then on */
+    uint32_t replica;
+};
+
+static void release(struct node *n)
 {
-    mem_free(s->sweep);
-    buffer_release(&s->settled);
+    mem_free(n->sweeper->sweep);
+    buffer_release(&n->sweeper->settled);
 }
 
 static bool has_retention(const struct member_usage *usage)
@@ -27,7 +41,7 @@ static bool has_retention(const struct member_usage *usage)
 /* Rule (4). It is waived if the node has changed its replica ID since. */
 static bool has_last_pass(const struct node *n, const struct peer_link *l)
 {
-    const struct sweeper *s = &n->sweeper;
+    const struct sweeper *s = n->sweeper;
     if (s->seq == 0 || s->replica != n->own) return true;
     return digest_claim(&l->digest, s->replica).durable >= s->seq;
 }
@@ -35,9 +49,7 @@ static bool has_last_pass(const struct node *n, const struct peer_link *l)
 /* Rules (1) and (4). */
 static bool may_sweep(const struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+    FOR_EACH_PEER (n, l) {
         const struct member *m = &n->members.members[l->member];
         if (strcmp(m->name, n->name) < 0 || !l->tells_wall || !readiness_has_report(m)) return false;
         if (!has_retention(&m->status.usage) || !has_last_pass(n, l)) return false;
@@ -60,8 +72,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
     uint64_t ids_ms = n->status.usage.settings[SHARED_METER_IDS];
     bool knows_all = true;
     lengthen(&retention, &n->status.usage);
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         if (!member_counts(m)) continue;
         lengthen(&retention, &m->status.usage);
         knows_all &= has_retention(&m->status.usage);
@@ -69,9 +80,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
     }
     int64_t clock_ms = (int64_t)keyspace_clock_ms(n->keyspace);
     uint32_t peers = 0, voters = 0;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING) continue;
+    FOR_EACH_PEER (n, l) {
         peers++;
         voters += member_is_voter(&n->members.members[l->member]);
         if (l->wall_lead_ms + (int64_t)n->now_ms < clock_ms) clock_ms = l->wall_lead_ms + (int64_t)n->now_ms;
@@ -81,7 +90,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
     const uint64_t steady_since_ms = jumped_ms > n->started_ms ? jumped_ms : n->started_ms;
     const bool trusts_clock = peers > 0 || n->now_ms >= steady_since_ms + STEADY_CLOCK_MS;
     if (!trusts_clock || !knows_all || !quorum_is_majority(&n->members, voters)) limits.ms[RESOLUTION_HOUR] = 0;
-    if (!trusts_clock || full_poll_obstacle(n) != ORDER_RESULT_DONE || n->now_ms < n->sweeper.days_at_ms)
+    if (!trusts_clock || full_poll_obstacle(n) != ORDER_RESULT_DONE || n->now_ms < n->sweeper->days_at_ms)
         limits.ms[RESOLUTION_DAY] = 0;
     const bool frees_ids =
         limits.ms[RESOLUTION_HOUR] > 0 && ids_ms > 0 && (uint64_t)clock_ms > ids_ms + CLOCK_MARGIN_MS;
@@ -91,7 +100,7 @@ static struct meter_times choose_limits(const struct node *n, uint64_t *ret_ids_
 
 static bool is_due(const struct node *n, const struct meter_times *limits)
 {
-    const struct sweeper *s = &n->sweeper;
+    const struct sweeper *s = n->sweeper;
     for (enum resolution r = 0; s->sweep && r < RESOLUTION_DAY; r++) {
         if (limits->ms[r] != s->sweep->limits.ms[r]) return true;
     }
@@ -100,7 +109,7 @@ static bool is_due(const struct node *n, const struct meter_times *limits)
 
 static void start_poll(struct node *n)
 {
-    struct sweeper *s = &n->sweeper;
+    struct sweeper *s = n->sweeper;
     buffer_clear(&s->settled);
     for (uint32_t replica = 0; replica < replicas_count(n->replicas); replica++) {
         const uint64_t seq = replica == REPLICA_NONE ? 0 : replicas_known(n->replicas, replica)->known;
@@ -114,7 +123,7 @@ static void start_poll(struct node *n)
 
 static void start_pass(struct node *n, bool has_polled)
 {
-    struct sweeper *s = &n->sweeper;
+    struct sweeper *s = n->sweeper;
     if (!s->sweep) s->sweep = mem_alloc(sizeof *s->sweep);
     n->failed |= !s->sweep;
     if (!s->sweep) return;
@@ -127,7 +136,7 @@ static void start_pass(struct node *n, bool has_polled)
 
 static void step_idle(struct node *n)
 {
-    struct sweeper *s = &n->sweeper;
+    struct sweeper *s = n->sweeper;
     if (!may_sweep(n)) return;
     uint64_t ids_from_ms;
     const struct meter_times limits = choose_limits(n, &ids_from_ms);
@@ -143,16 +152,16 @@ static void step_idle(struct node *n)
 static void step_polling(struct node *n)
 {
     if (!may_sweep(n) || full_poll_obstacle(n) != ORDER_RESULT_DONE)
-        n->sweeper.state = SWEEPER_IDLE;
-    else if (full_poll_has_ended(n, &n->sweeper.poll))
+        n->sweeper->state = SWEEPER_IDLE;
+    else if (full_poll_has_ended(n, &n->sweeper->poll))
         start_pass(n, true);
-    else if (n->now_ms >= n->sweeper.pass_at_ms + REPOLL_MS)
+    else if (n->now_ms >= n->sweeper->pass_at_ms + REPOLL_MS)
         start_pass(n, false);
 }
 
 static void step_sweeping(struct node *n)
 {
-    struct sweeper *s = &n->sweeper;
+    struct sweeper *s = n->sweeper;
     struct meter_sweep *sweep = s->sweep;
     const bool has_polled = sweep->settled.count > 0;
     /* Another node may take over the repairs, or entries may change their replica. */
@@ -169,7 +178,7 @@ static void step_sweeping(struct node *n)
 
 void sweeper_step(struct node *n)
 {
-    struct sweeper *s = &n->sweeper;
+    struct sweeper *s = n->sweeper;
     if (n->now_ms < s->step_at_ms) return;
     s->step_at_ms = n->now_ms + (s->state == SWEEPER_SWEEPING ? STEP_PAUSE_MS : FULL_POLL_RETRY_MS);
     if (n->stopping || !has_retention(&n->status.usage) || !keyspace_has_collections(n->keyspace)) return;
@@ -187,5 +196,7 @@ void sweeper_step(struct node *n)
 
 uint64_t sweeper_wake_at_ms(const struct node *n)
 {
-    return n->sweeper.state == SWEEPER_IDLE ? UINT64_MAX : n->sweeper.step_at_ms;
+    return n->sweeper->state == SWEEPER_IDLE ? UINT64_MAX : n->sweeper->step_at_ms;
 }
+
+const struct node_part sweeper_part = { .size = sizeof(struct sweeper), .release = release };

@@ -11,26 +11,9 @@
 #ifndef QUIPU_NODE_SWEEPER_H
 #define QUIPU_NODE_SWEEPER_H
 
-#include "keyspace/meter/bucket.h"
-#include "node/meters/full_poll.h"
-
-enum sweeper_state { SWEEPER_IDLE, SWEEPER_POLLING, SWEEPER_SWEEPING };
-
-struct meter_sweep;
-
-struct sweeper {
-    enum sweeper_state state;
-    struct meter_sweep *sweep; /* the running or the latest pass; NULL before the first */
-    struct buffer settled;     /* its seqs */
-    struct full_poll poll;
-    uint64_t step_at_ms, pass_at_ms, days_at_ms;
-    uint64_t append; /* that holds the latest writes; 0 once it is synced */
-    uint64_t seq;    /* that covers them from then on */
-    uint32_t replica;
-};
+#include "node/part.h"
 
 void sweeper_step(struct node *n);
 uint64_t sweeper_wake_at_ms(const struct node *n);
-void sweeper_release(struct sweeper *s);
 
 #endif

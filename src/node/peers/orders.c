@@ -8,6 +8,7 @@
 
 #include "node/commit.h"
 #include "node/context.h"
+#include "node/meters/confirmation.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/query.h"
 #include "node/peers/roster.h"

@@ -72,12 +72,14 @@ struct peer_link {
     /* Written by lanes.c. */
     uint64_t cursor; /* own entries up to this seq were sent; reset from the peer's digest and wants */
 
+    /* Written by receipt_sync.c. */
+    struct receipt_link receipts;
+
     /* Written by barrier.c, lock.c. */
     struct barrier_link barrier;
 
     /* Written by any part. */
     struct digest digest;
-    struct receipt_link receipts;
     struct outage_link outage;
     struct resync_link resync;
     struct heard_cuts cuts;

@@ -6,6 +6,7 @@
  * heard of lately may be gone. */
 #include "node/replication/acks.h"
 
+#include "keyspace/receipts/receipts.h"
 #include "node/context.h"
 #include "node/peers/heartbeat.h"
 
