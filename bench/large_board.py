@@ -13,7 +13,7 @@ from servers import BenchError, Config, Product, Server, running
 
 PROBES = [("ZCARD", "board"), ("GET", "other")]
 PROBE_PERIOD_S = 0.002
-SOURCE_PREFIXES = {"Other members": "new", "The same members": "old"}
+SOURCES = {"One source with other members": ["new"], "Seven sources with the same members": ["old"] * 7}
 
 
 def longest_wait_ms(server: Server, probe: tuple[str, ...], over: threading.Event) -> float:
@@ -25,13 +25,15 @@ def longest_wait_ms(server: Server, probe: tuple[str, ...], over: threading.Even
     return 1000 * longest
 
 
-def measure(product: Product, prefix: str, members: int) -> list[float]:
+def measure(product: Product, prefixes: list[str], members: int) -> list[float]:
     """Returns the longest wait of each probe, and the server's CPU time, in ms."""
     with running(product, Config()) as (server,):
-        for key, name, factor in ("board", "old", 7919), ("source", prefix, 104729):
+        sources = [f"source:{i}" for i in range(len(prefixes))]
+        for i, (key, prefix) in enumerate(zip(["board", *sources], ["old", *prefixes])):
             for start in range(0, members, FILL_BATCH):
                 numbers = range(start, min(start + FILL_BATCH, members))
-                server.call("ZADD", key, *(word for n in numbers for word in (n * factor % members, f"{name}:{n}")))
+                server.call("ZADD", key, *(word for n in numbers for word in (n * 7919 ** (i + 1) % members,
+                                                                            f"{prefix}:{n}")))
         over = threading.Event()
         with ThreadPoolExecutor(len(PROBES)) as pool:
             server.run_for(1)
@@ -39,7 +41,7 @@ def measure(product: Product, prefix: str, members: int) -> list[float]:
             try:
                 server.run_for(0.05)
                 cpu_before = server.cpu_seconds()
-                if server.call("ZUNIONSTORE", "board", 1, "source") != members:
+                if server.call("ZUNIONSTORE", "board", len(sources), *sources) != members:
                     raise server.failure("stored a wrong result")
                 cpu_ms = 1000 * (server.cpu_seconds() - cpu_before)
             finally:
@@ -58,10 +60,10 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=5)
     options = parser.parse_args()
     products = [Product("Quipu", [options.program], is_quipu=True), Product("Redis", ["redis-server"], is_quipu=False)]
-    print("| The result has | Server | Reader of the key, ms | Reader of another key, ms | CPU time, ms |")
+    print("| Union of | Server | Reader of the key, ms | Reader of another key, ms | CPU time, ms |")
     print("|---|---|--:|--:|--:|")
-    for label, prefix in SOURCE_PREFIXES.items():
-        runs = [[measure(product, prefix, options.members) for product in products] for _ in range(options.runs)]
+    for label, prefixes in SOURCES.items():
+        runs = [[measure(product, prefixes, options.members) for product in products] for _ in range(options.runs)]
         for product, results in zip(products, zip(*runs)):
             print(f"| {label} | {product.name} | {' | '.join(map(summary, zip(*results)))} |", flush=True)
 

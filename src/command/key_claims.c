@@ -34,6 +34,7 @@ static bool has_key(const struct key_claim *claim, uint64_t key)
 static bool claims_conflict(const struct key_claim *a, const struct key_claim *b)
 {
     if (!a->has_exclusive && !b->has_exclusive) return false;
+    if ((a->is_computing && !b->has_writes) || (b->is_computing && !a->has_writes)) return false;
     if (a->keys.failed || b->keys.failed) return true;
     const struct key_claim *shorter = key_count(a) < key_count(b) ? a : b, *longer = shorter == a ? b : a;
     const uint64_t *keys = (const void *)shorter->keys.ptr;
@@ -59,10 +60,11 @@ void command_claim_key(struct command_context *c, struct bytes name, enum claim_
     struct key_claim *claim = &c->claim;
     REQUIRE(claim->state == CLAIM_NONE);
     const struct key key = command_key(c, name);
-    if (claim->has_begun && mode == CLAIM_SHARED && is_too_large(c, key)) return; /* a job checks its own keys */
+    if (claim->has_begun && mode != CLAIM_EXCLUSIVE && is_too_large(c, key)) return; /* a job checks its own keys */
     const uint64_t entry = mode == CLAIM_EXCLUSIVE ? key.hash | EXCLUSIVE_BIT : key.hash & ~EXCLUSIVE_BIT;
     buffer_bytes(&claim->keys, bytes_of(&entry, sizeof entry));
     claim->has_exclusive |= mode == CLAIM_EXCLUSIVE;
+    claim->has_writes |= mode != CLAIM_READ;
 }
 
 /* False if the request has none. */
@@ -109,10 +111,11 @@ static void dequeue(const struct service *service, struct key_claim *claim)
     spinlock_give(&claims->lock);
 }
 
-bool command_claim_is_first(const struct command_context *c)
+bool command_claim_is_first(struct command_context *c)
 {
     struct key_claims *claims = c->service->claims;
     spinlock_take(&claims->lock);
+    c->claim.is_computing = c->claim.is_computing && key_job_is_computing(c->jobs);
     const bool is_first = !find_blocker(claims, &c->claim);
     spinlock_give(&claims->lock);
     return is_first;
@@ -133,6 +136,7 @@ void command_hold_keys(struct command_context *c, claim_lister *list, const void
     struct key_claim *claim = &c->claim;
     command_release_keys(c);
     claim->has_begun = true;
+    claim->is_computing = c->jobs && key_job_is_computing(c->jobs);
     if (!claims || !list_keys(c, list, request)) {
         command_release_keys(c);
         return;

@@ -11,6 +11,8 @@
  *      changed its keys yet.
  *  (5) Under `exact`, a command that holds its claim also keeps the region lock.
  *  (6) Keys above KEY_CLAIM_MEMBERS_MAX are not held, because their clients would wait for seconds.
+ *  (7) While a job only computes its result, requests that only read do not conflict with it. Before its first change,
+ *      (3) applies again.
  *
  * A claim covers a name in every database. */
 #ifndef QUIPU_COMMAND_KEY_CLAIMS_H
@@ -38,6 +40,7 @@ struct key_claim {
     enum claim_state state;          /* only for its own worker */
     struct buffer keys;              /* sorted hashes; bit 0 means exclusive. If it has failed, it covers every key */
     bool has_exclusive, has_begun;   /* has_begun: CLAIM_HELD, for other workers */
+    bool has_writes, is_computing;   /* rule (7) */
     const struct key_claim *blocker; /* whose release calls the waker */
     void *waker;
 };
@@ -56,7 +59,7 @@ static inline bool key_claims_exist(const struct service *service)
     return service->claims && atomic_load_explicit(&service->claims->count, memory_order_acquire) > 0;
 }
 
-enum claim_mode { CLAIM_SHARED, CLAIM_EXCLUSIVE };
+enum claim_mode { CLAIM_READ, CLAIM_UPDATE, CLAIM_EXCLUSIVE };
 
 /* Calls command_claim_key for each key of a request. */
 typedef void claim_lister(struct command_context *c, const void *request);
@@ -69,7 +72,7 @@ MUST_USE enum err command_await_keys(struct command_context *c, claim_lister *li
 void command_hold_keys(struct command_context *c, claim_lister *list, const void *request);
 /* Does nothing if the client has no claim. */
 void command_release_keys(struct command_context *c);
-/* Rule (3). Call with the key locks held, before each step of a job. */
-bool command_claim_is_first(const struct command_context *c);
+/* Rules (3) and (7). Call with the key locks held, before each step of a job. */
+bool command_claim_is_first(struct command_context *c);
 
 #endif

@@ -285,7 +285,8 @@ static bool read_claimed_key(struct exchange *x, struct claimed_key *ret_key)
 {
     const enum method method = x->request->method;
     const bool replaces = (method == METHOD_PUT || method == METHOD_DELETE) && x->field_segment.len == 0;
-    ret_key->mode = replaces || x->context->jobs ? CLAIM_EXCLUSIVE : CLAIM_SHARED;
+    const enum claim_mode shared = method == METHOD_GET || method == METHOD_HEAD ? CLAIM_READ : CLAIM_UPDATE;
+    ret_key->mode = replaces || x->context->jobs ? CLAIM_EXCLUSIVE : shared;
     const bool was_observer = x->is_observer;
     x->is_observer = true; /* the handler counts the request */
     const bool is_valid = exchange_counter(x, x->segment, false, &ret_key->name);

@@ -372,7 +372,7 @@ static void list_keys(struct command_context *context, const void *transaction)
         request_claim_keys(context, &q, t->kept[i].run);
     }
     for (uint32_t i = 0; i < t->watched_count; i++)
-        command_claim_key(context, watched_name(t, &t->watched[i]), CLAIM_SHARED);
+        command_claim_key(context, watched_name(t, &t->watched[i]), CLAIM_READ);
 }
 
 /* --- Executing --- */

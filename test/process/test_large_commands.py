@@ -418,10 +418,34 @@ def test_the_largest_whole_board_delays_only_its_own_clients(cluster):
     writer.socket.sendall(encode(["INCR", "begun"]) + encode(["ZUNIONSTORE", "board", 1, "source"]) +
                           encode(["INCR", "ended"]))
     eventually(lambda: other.ask("EXISTS", "begun") == b":1\r\n", 30)
-    reader.socket.sendall(encode(["ZCARD", "board"]) + encode(["ZRANGE", "board", 0, 0]))
+    reader.socket.sendall(encode(["ZREM", "board", "none"]) + encode(["ZCARD", "board"]) +
+                          encode(["ZRANGE", "board", 0, 0]))
     assert in_transaction(other, [("ZINCRBY", "source", 1, "b-1"), ("EXPIRE", "source", 600), ("EXISTS", "ended")]
                           ).endswith(b":1\r\n:0\r\n")
-    assert (integer(reader.read()), reader.read()) == (count, b"*1\r\n$3\r\nb-0\r\n")
+    assert [reader.read() for _ in range(3)] == [b":0\r\n", b":%d\r\n" % count, b"*1\r\n$3\r\nb-0\r\n"]
+
+
+@pytest.mark.parametrize("kind, store, update", [("KEY_SET", ("SUNIONSTORE", "board"), ("SADD", "board", "late")),
+                                                 ("KEY_SORTED_SET", ("ZUNIONSTORE", "board", 101),
+                                                  ("ZADD", "board", 1, "late"))])
+def test_only_writers_wait_while_a_result_is_computed(cluster, kind, store, update):
+    node = cluster.new("--workers", 1).start()
+    writer, reader, updater = connect(node), connect(node), connect(node)
+    fill(writer, kind, "source", names(5000))
+
+    def reads_the_old_board():
+        writer.ask("DEL", "board", "begun")
+        fill(writer, kind, "board", ["old"])
+        writer.socket.sendall(encode(["INCR", "begun"]) + encode([*store, "board", *["source"] * 100]))
+        eventually(lambda: reader.ask("EXISTS", "begun") == b":1\r\n", 30)
+        updater.send(*update)
+        seen.append(TYPES[kind].count(reader, "board"))
+        replies.add((writer.read(), writer.read(), updater.read(), TYPES[kind].count(reader, "board")))
+        return seen[-1] == 1
+    seen, replies = [], set()
+    eventually(reads_the_old_board, 30)  # a reader that is slow finds the new one
+    assert set(seen) <= {1, 5001, 5002}
+    assert replies == {(b":1\r\n", b":5001\r\n", b":1\r\n", 5002)}
 
 
 def test_a_client_that_disconnects_while_it_waits_blocks_nobody(cluster):

@@ -321,24 +321,28 @@ struct scored_member combiner_member(const struct combiner *c, uint32_t index)
 
 static enum err store(struct combiner *c, struct step *step)
 {
-    enum err err = gather(c, step);
-    if (err != ERR_OK) return err;
-    if (step->budget <= 0) return ERR_PARTIAL;
     c->page->count = combiner_count(c);
     struct open_key target = key_open(c->k, &c->target, step->by);
-    err = replacement_step(&c->replacement, &target, step->budget < UINT32_MAX ? (uint32_t)step->budget : UINT32_MAX);
+    const uint32_t members_max = step->budget < UINT32_MAX ? (uint32_t)step->budget : UINT32_MAX;
+    const enum err err = replacement_step(&c->replacement, &target, members_max);
     struct seen seen;
     key_read(&target, &seen);
     if (seen.commit > step->commit) step->commit = seen.commit;
     return err;
 }
 
+static bool job_is_computing(const void *state)
+{
+    return !is_gathered(state);
+}
+
 static enum err job_step(void *state, uint32_t members_max, uint64_t *commit)
 {
     struct step step = step_begin(state, members_max);
-    const enum err err = store(state, &step);
+    const bool computes = job_is_computing(state);
+    const enum err err = computes ? gather(state, &step) : store(state, &step);
     step_end(state, &step, commit);
-    return err;
+    return err == ERR_OK && computes ? ERR_PARTIAL : err;
 }
 
 static void job_free(void *state)
@@ -350,7 +354,7 @@ static void job_free(void *state)
 static enum err start_store(struct combiner *c, const struct combination *what, struct combine_outcome *outcome,
                             struct key_job **ret_job)
 {
-    static const struct job_work work = { job_step, job_free };
+    static const struct job_work work = { job_step, job_free, job_is_computing };
     bool is_large = false;
     struct step step = step_begin(c, INT64_MAX);
     enum err err = plan(c, what, &step, &outcome->sources_found, &is_large);
@@ -360,7 +364,8 @@ static enum err start_store(struct combiner *c, const struct combination *what, 
         *ret_job = key_job_new(c->k, &c->target, &work, c);
         if (!*ret_job) err = ERR_NOMEM;
     } else if (err == ERR_OK) {
-        err = store(c, &step);
+        err = gather(c, &step);
+        if (err == ERR_OK) err = store(c, &step);
     }
     step_end(c, &step, &outcome->commit);
     return err;

@@ -259,6 +259,11 @@ enum err key_job_step(struct key_job *job)
     return err;
 }
 
+bool key_job_is_computing(const struct key_job *job)
+{
+    return job->work && job->work->is_computing && job->work->is_computing(job->state);
+}
+
 static uint64_t length_of(const struct open_key *o)
 {
     return o->collection > 0 ? key_collection(o)->length : 0;

@@ -21,6 +21,8 @@ enum job_state key_job_state(struct key_job *job);
 /* About a millisecond of work. ERR_NOMEM ends the job, with a part of it done. ERR_NOT_FOUND ends a copy whose
  * source has gone before the first step. */
 MUST_USE enum err key_job_step(struct key_job *job);
+/* Whether its next step is certain to change nothing, like all before it. */
+bool key_job_is_computing(const struct key_job *job);
 /* The present length of the key that it writes, or of the one that it copies if that is longer. */
 uint64_t key_job_members(const struct key_job *job);
 /* What the reply waits for. */
@@ -48,6 +50,7 @@ struct job_work {
     /* Takes the locks that it needs, and raises *commit. ERR_PARTIAL: there is more to do. */
     enum err (*step)(void *state, uint32_t members_max, uint64_t *commit);
     void (*free)(void *state);
+    bool (*is_computing)(const void *state); /* NULL: never */
 };
 /* NULL without memory; otherwise it owns the state, which must keep the key's name alive. */
 struct key_job *key_job_new(struct keyspace *k, const struct key_ref *key, const struct job_work *work, void *state);

@@ -76,7 +76,7 @@ static void pop_free(void *state)
 enum err keyspace_set_pop(struct keyspace *k, const struct key_ref *key, const struct set_pop *pop,
                           uint64_t *ret_commit, struct key_job **ret_job)
 {
-    static const struct job_work work = { pop_step, pop_free };
+    static const struct job_work work = { pop_step, pop_free, NULL };
     struct seen set;
     enum err err = keyspace_set_contains(k, key, NULL, 0, &set);
     *ret_commit = set.commit;

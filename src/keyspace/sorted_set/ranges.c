@@ -250,7 +250,7 @@ static void removal_free(void *state)
 /* Takes over the snapshot. */
 static enum err start_removal(const struct removal *r, struct open_key *o, uint64_t *commit, struct key_job **ret_job)
 {
-    static const struct job_work work = { removal_step, removal_free };
+    static const struct job_work work = { removal_step, removal_free, NULL };
     enum err err = ERR_NOMEM;
     if (r->snapshot->count <= KEY_ATOMIC_MEMBERS_MAX) {
         err = remove_some(r, o, UINT32_MAX, commit);
