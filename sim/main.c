@@ -5,6 +5,7 @@
  * that a crash in the core names its seed as well. */
 #include "sim/application/application.h"
 #include "sim/application/bad_link_run.h"
+#include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
@@ -87,6 +88,7 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
     if (crash_loop_has_seed(seed)) story_applications_in_a_crash_loop(seed, tally);
     if (types_has_seed(seed)) types_run(seed, ROUNDS_OF_ANY_KIND, tally);
     if (types_has_stores_seed(seed)) types_run(seed, ROUNDS_WITH_STORES, tally);
+    if (boards_has_seed(seed)) story_boards(seed, tally);
     return tally->trace;
 }
 

@@ -62,6 +62,35 @@ TYPE_MUTANTS = (
         "    if (type == KEY_SET) return key_member_add(",
         scenario="SIM-82d"),
     Mutant(
+        "smove_skips_a_present_member",
+        "a member that SMOVE adds survives a concurrent SREM",
+        "src/keyspace/set/set.c",
+        "        if (err == ERR_OK) err = write_member(&pair.to, &add, &added, ret_commit);\n",
+        "        (void)look_up(&pair.to, &added, ret_commit);\n"
+        "        if (err == ERR_OK && !added.exists) err = write_member(&pair.to, &add, &added, ret_commit);\n",
+        scenario="SIM-82d"),
+    Mutant(
+        "readers_pass_a_writing_job",
+        "readers wait once a STORE command changes its target",
+        "src/command/key_claims.c",
+        "    c->claim.is_computing = c->claim.is_computing && key_job_is_computing(c->jobs);\n",
+        "",
+        scenario="SIM-82e"),
+    Mutant(
+        "writers_pass_a_computing_job",
+        "an update waits while a STORE command computes its result",
+        "src/command/key_claims.c",
+        "    claim->has_writes |= mode != CLAIM_READ;\n",
+        "    claim->has_writes |= mode == CLAIM_EXCLUSIVE;\n",
+        scenario="SIM-82e"),
+    Mutant(
+        "job_ignores_earlier_claims",
+        "a job waits for a listing that has begun",
+        "src/command/jobs.c",
+        "    return !command_claim_is_first(c);\n",
+        "    (void)command_claim_is_first(c);\n    return false;\n",
+        scenario="SIM-82e"),
+    Mutant(
         "hset_forgets_the_position",
         "HSET keeps a field's place",
         "src/keyspace/store/position.c",

@@ -2,6 +2,8 @@
 sim_sources += files(
   'application.c',
   'bad_link_run.c',
+  'board_client.c',
+  'boards.c',
   'client.c',
   'cluster.c',
   'crash_loop.c',

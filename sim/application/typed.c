@@ -144,6 +144,21 @@ enum err typed_store(struct client *c, struct request *request, const struct cli
     return ERR_OK;
 }
 
+enum err typed_move(struct client *c, struct request *request, const struct client_key *from,
+                    const struct client_key *to, const char *member, bool *ret_done)
+{
+    const struct target t = target_of(c, request, from);
+    const struct key_ref to_ref = client_key_ref(t.k, to);
+    struct member_value moved = { .name = bytes_of_text(member) };
+    uint64_t commit;
+    const enum err err = keyspace_set_move(t.k, &t.ref, &to_ref, &moved, &commit);
+    if (err != ERR_OK) return err;
+    c->sim->tally->commands++;
+    request_wait_for(request, commit);
+    *ret_done = moved.exists;
+    return ERR_OK;
+}
+
 /* Reading */
 
 static void expect(const struct target *t, bool holds, const char *check, const char *problem)
@@ -159,6 +174,24 @@ static struct typed_member *append_member(const struct target *t, struct typed_v
     *member = (struct typed_member){ 0 };
     if (name.len > 0) memcpy(member->name, name.ptr, name.len);
     return member;
+}
+
+enum err typed_pop(struct client *c, struct request *request, const struct client_key *key, uint32_t count,
+                   struct random *random, struct typed_view *ret_popped)
+{
+    const struct target t = target_of(c, request, key);
+    struct member_page page = { 0 };
+    struct key_job *job;
+    uint64_t commit;
+    enum err err = keyspace_set_pop(t.k, &t.ref, &(struct set_pop){ count, random, &page }, &commit, &job);
+    if (err == ERR_OK) err = key_job_finish(job, &commit);
+    *ret_popped = (struct typed_view){ 0 };
+    for (struct member_value m; member_page_next(&page, &m);) append_member(&t, ret_popped, m.name);
+    buffer_release(&page.bytes);
+    if (err != ERR_OK) return err;
+    c->sim->tally->commands++;
+    request_wait_for(request, commit);
+    return ERR_OK;
 }
 
 static void take_value(struct typed_member *member, enum value_form form, int64_t integer, struct bytes text)

@@ -4,6 +4,7 @@
 #ifndef QUIPU_SIM_APPLICATION_TYPED_H
 #define QUIPU_SIM_APPLICATION_TYPED_H
 
+#include "base/random.h"
 #include "keyspace/algebra/algebra.h"
 #include "keyspace/hyperloglog/registers.h"
 #include "sim/application/client.h"
@@ -54,6 +55,12 @@ MUST_USE enum err typed_write(struct client *c, struct request *request, const s
  * a ZRANGESTORE of all of `source` instead. */
 MUST_USE enum err typed_store(struct client *c, struct request *request, const struct client_key *key,
                               enum combination_kind kind, const struct client_key *source, uint32_t *ret_count);
+/* SPOP. The view has only the members. */
+MUST_USE enum err typed_pop(struct client *c, struct request *request, const struct client_key *key, uint32_t count,
+                            struct random *random, struct typed_view *ret_popped);
+/* SMOVE. */
+MUST_USE enum err typed_move(struct client *c, struct request *request, const struct client_key *from,
+                             const struct client_key *to, const char *member, bool *ret_done);
 /* Ends the run if the key's size, ranks or order contradict its members. */
 void typed_read(struct client *c, struct request *request, const struct client_key *key, struct typed_view *ret_view);
 /* NULL if the view has no such member. */

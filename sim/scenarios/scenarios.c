@@ -2,6 +2,7 @@
 #include "sim/scenarios/scenarios.h"
 
 #include "sim/application/bad_link_run.h"
+#include "sim/application/boards.h"
 #include "sim/application/crash_loop.h"
 #include "sim/exact/exact.h"
 #include "sim/meters/metering.h"
@@ -181,7 +182,8 @@ static const struct scenario scenarios[] = {
       story_types_in_any_faults },
     { "SIM-82b", "... and after outages", story_types_in_outages },
     { "SIM-82c", "... and after disks were copied or rolled back", story_types_in_divergence },
-    { "SIM-82d", "... and with the storing commands of sets and sorted sets", story_types_with_stores },
+    { "SIM-82d", "... and with the storing commands of sets and sorted sets, SPOP and SMOVE", story_types_with_stores },
+    { "SIM-82e", "the clients of a node see a large key whole while others rebuild or rename it", story_boards },
 };
 _Static_assert(sizeof scenarios / sizeof *scenarios <= SCENARIOS_MAX, "the tally has a place for each");
 

@@ -323,6 +323,59 @@ static bool has_room(const struct key *k)
     return true;
 }
 
+static bool is_locked(const struct traffic *t, const struct key *k, uint32_t node)
+{
+    for (const struct script *s = t->scripts; s < t->scripts + SCRIPTS_MAX; s++) {
+        if (s->key == k && s->node == node) return true;
+    }
+    return false;
+}
+
+/* SPOP is a removal of each member that it returns, and leaves the others. */
+static void pop_members(struct transaction *x)
+{
+    const uint32_t count = 1 + draw(x->t, x->k->members_count), length = x->view.count;
+    struct typed_view popped;
+    const enum err err = typed_pop(x->t->client, &x->request, &x->k->key, count, &x->t->random, &popped);
+    if (is_refusal(err)) return;
+    if (err != ERR_OK) fail(x, 0, "WRITES", err_text(err));
+    if (popped.count != (count < length ? count : length)) fail(x, 0, "AS_REDIS", "SPOP returns a wrong number");
+    for (uint32_t i = 0; i < x->k->members_count; i++) {
+        if (!typed_find(&popped, member_name(x->k, i))) continue;
+        if (!read_member(x, i).exists) fail(x, i, "AS_REDIS", "SPOP returns a member that the set did not have");
+        record(x, i, STEP_REMOVE);
+    }
+    read_key(x);
+    for (const struct typed_member *m = popped.members; m < popped.members + popped.count; m++) {
+        if (typed_find(&x->view, m->name)) fail(x, 0, "AS_REDIS", "SPOP leaves a member that it returns");
+    }
+    if (x->view.count != length - popped.count) fail(x, 0, "AS_REDIS", "SPOP removes other members than it returns");
+}
+
+/* SMOVE is a removal from one set and an insertion into another, in one commit. */
+static void move_member(struct transaction *x, uint32_t member)
+{
+    struct traffic *t = x->t;
+    struct key *k = &t->keys[draw(t, KEYS)];
+    while (k->key.type != KEY_SET || member >= k->members_count) k = &t->keys[(k - t->keys + 1) % KEYS];
+    if (k == x->k || !has_room(k) || is_locked(t, k, x->request.node)) return;
+    struct transaction y;
+    begin(&y, t, k, x->request.node);
+    struct transaction *from = draw(t, 3) == 0 ? x : &y, *to = from == x ? &y : x;
+    bool is_done;
+    const enum err err =
+        typed_move(t->client, &x->request, &from->k->key, &to->k->key, member_name(k, member), &is_done);
+    if (is_refusal(err)) return;
+    if (err != ERR_OK) fail(from, member, "WRITES", err_text(err));
+    if (is_done != read_member(from, member).exists) fail(from, member, "AS_REDIS", "SMOVE miscounts");
+    if (!is_done) return;
+    y.request = x->request;
+    record(from, member, STEP_REMOVE);
+    record(to, member, STEP_INSERT);
+    expect_own_write(from, member, &(struct reading){ 0 });
+    expect_own_write(to, member, &(struct reading){ 0 });
+}
+
 /* One write in `delete_one_in` deletes the key. */
 static void write_key(struct transaction *x, uint32_t member, uint32_t delete_one_in)
 {
@@ -333,6 +386,10 @@ static void write_key(struct transaction *x, uint32_t member, uint32_t delete_on
         add_elements(x);
     else if (x->t->has_stores && removal_kind(k) == STEP_REMOVE && draw(x->t, 3) == 0)
         store_members(x);
+    else if (x->t->has_stores && k->key.type == KEY_SET && draw(x->t, 5) == 0)
+        pop_members(x);
+    else if (x->t->has_stores && k->key.type == KEY_SET && draw(x->t, 3) == 0)
+        move_member(x, member);
     else
         write_member(x, member);
     if (draw(x->t, k->ttl_ms == LONG_TTL_MS ? 4 : 2) == 0)
@@ -345,14 +402,6 @@ static void write_key(struct transaction *x, uint32_t member, uint32_t delete_on
 static struct merge_gate *gate_of(const struct traffic *t, uint32_t node)
 {
     return keyspace_merge_gate(node_keyspace(sim_node(t->client->sim, node)));
-}
-
-static bool is_locked(const struct traffic *t, const struct key *k, uint32_t node)
-{
-    for (const struct script *s = t->scripts; s < t->scripts + SCRIPTS_MAX; s++) {
-        if (s->key == k && s->node == node) return true;
-    }
-    return false;
 }
 
 static bool begin_script(const struct transaction *x, uint32_t member)

@@ -11,7 +11,7 @@ enum types_rounds {
     ROUNDS_OF_ANY_KIND,
     ROUNDS_OF_OUTAGES,
     ROUNDS_OF_DIVERGENCE,
-    ROUNDS_WITH_STORES, /* of any kind, and clients also store unions, intersections, differences and ranges */
+    ROUNDS_WITH_STORES, /* of any kind, and clients also run the STORE commands, SPOP and SMOVE */
 };
 
 /* Ends the process with an explanation when a check fails. */

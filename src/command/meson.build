@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-command_sources = files(
+# The simulator runs these too.
+claim_sources = files('audit.c', 'blocked.c', 'jobs.c', 'key_claims.c', 'key_locks.c')
+command_sources = claim_sources + files(
   'activity.c',
   'admin.c',
   'algebra.c',
   'atomic.c',
-  'audit.c',
-  'blocked.c',
   'bucket_text.c',
   'consistency.c',
   'context.c',
@@ -15,9 +15,6 @@ command_sources = files(
   'glob.c',
   'herald.c',
   'hyperloglog.c',
-  'jobs.c',
-  'key_claims.c',
-  'key_locks.c',
   'key_ranking.c',
   'listing.c',
   'loading.c',
