@@ -32,8 +32,8 @@ def measure(product: Product, prefixes: list[str], members: int) -> list[float]:
         for i, (key, prefix) in enumerate(zip(["board", *sources], ["old", *prefixes])):
             for start in range(0, members, FILL_BATCH):
                 numbers = range(start, min(start + FILL_BATCH, members))
-                server.call("ZADD", key, *(word for n in numbers for word in (n * 7919 ** (i + 1) % members,
-                                                                            f"{prefix}:{n}")))
+                pairs = [(n * 7919 ** (i + 1) % members, f"{prefix}:{n}") for n in numbers]
+                server.call("ZADD", key, *(word for pair in pairs for word in pair))
         over = threading.Event()
         with ThreadPoolExecutor(len(PROBES)) as pool:
             server.run_for(1)
