@@ -18,7 +18,8 @@ void alloc_guard_leave(void);
 
 /* For callers that allocate in many small pieces. */
 bool alloc_guard_allows(size_t bytes);
-/* As mem_resize. Above 64 KiB, it also returns NULL if the guard refuses. */
+/* As mem_resize. Above 64 KiB, it also returns NULL if the guard refuses. The server bounds the sum of
+ * smaller buffers (server/worker/client_memory.h). */
 MUST_USE void *mem_resize_guarded(void *memory, size_t bytes);
 
 #endif

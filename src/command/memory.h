@@ -11,7 +11,13 @@ static inline bool command_is_capped(const struct command_context *c)
     return keyspace_is_capped(c->service->keyspace);
 }
 
-/* Whether it has that, or --max-memory. */
+/* After ERR_NOMEM: whether that cap was the cause. */
+static inline bool command_was_refused_by_cap(void)
+{
+    return thread_was_refused_by_cap;
+}
+
+/* Whether it has a cap, or --max-memory. */
 static inline bool command_has_memory_limit(const struct command_context *c)
 {
     return command_is_capped(c) || keyspace_bytes_limit(c->service->keyspace) > 0;

@@ -42,7 +42,7 @@
     X(VERSION, 505, "version-not-supported", "Unsupported HTTP version")                                               \
     X(DISK_FULL, 507, "disk-full", "No space is left on the disk")                                                     \
     X(IDS_FULL, 507, "out-of-memory", "No room for more ids: --id-memory or, in an outage, --max-memory is reached")   \
-    X(MEMORY, 507, "out-of-memory", "Out of memory: --max-memory is reached, or an allocation failed")
+    X(MEMORY, 507, "out-of-memory", "Out of memory: --max-memory is reached, or an allocation failed (ulimit -v)")
 
 #define X(name, status, code, title) FAULT_##name,
 enum fault { FAULT_NONE, FAULT_LIST(X) FAULT_COUNT };

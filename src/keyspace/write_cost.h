@@ -4,7 +4,8 @@
  *  (1) What a large write stores has to fit under the memory limit. A small one only needs the limit not to be reached.
  *  (2) If the process has a cap on its memory, the write's working memory has to fit under that, also for a removal.
  *      Most of it is allocated by the commit, which cannot refuse anything. So it stays reserved until then.
- *  (3) An admitted write is not refused later. A section is admitted as a whole, by its caller. */
+ *  (3) An admitted write is not refused later. A section is admitted as a whole, by its caller.
+ *  (4) Small writes reserve nothing. When they have used up the room under the cap, the keyspace is full. */
 #ifndef QUIPU_KEYSPACE_WRITE_COST_H
 #define QUIPU_KEYSPACE_WRITE_COST_H
 
@@ -50,6 +51,11 @@ bool keyspace_is_capped(const struct keyspace *k);
 /* Rules (1) and (2), also inside a section. */
 bool keyspace_can_store(const struct keyspace *k, uint64_t stored_bytes);
 bool keyspace_reserve(struct keyspace *k, uint64_t working_bytes);
+
+/* Rule (4), before a write that stores about so many bytes. */
+bool keyspace_may_grow(const struct keyspace *k, uint64_t bytes);
+/* Whether this thread's latest refusal was due to the cap, and not to the memory limit. */
+extern _Thread_local bool thread_was_refused_by_cap;
 
 extern _Thread_local uint64_t thread_reserved_bytes; /* private, like the next function */
 void keyspace_pass_reservation(struct keyspace *k);

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A large command is refused whole or applied whole, and other clients see a key whole while one replaces it."""
 import re
+import resource
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -9,12 +11,14 @@ from typing import Callable, NamedTuple, Optional
 
 import pytest
 
+from certificates import Authority, Visitor
 from cluster import QUIPU, ROOT
 from raw_resp import Raw, encode
 from waiting import SLOW, eventually
 
 MIB = 1 << 20
 MINUTE = 60_000
+NOW_MS = int(time.time()) * 1000
 CAP_BYTES = 512_000_000
 CAP = ("prlimit", f"--as={CAP_BYTES}")
 
@@ -309,6 +313,116 @@ def test_client_buffers_leave_a_capped_process_room_to_commit(cluster, occupy):
     for client in clients:
         client.close()
     eventually(lambda: writer.ask("SET", "text", "y" * 10_000) == b"+OK\r\n", 30)
+    assert node.stop() == 0
+
+
+def leave_room(node, room):
+    """Lowers the cap to what the process has mapped, its margin of 64 MiB, and `room`."""
+    mapped = int(Path(f"/proc/{node.pid}/statm").read_text().split()[0]) * resource.getpagesize()
+    resource.prlimit(node.pid, resource.RLIMIT_AS, (mapped + 64 * MIB + room, CAP_BYTES))
+
+
+def is_cap_refusal(reply):
+    return is_refusal(reply) and b"ulimit -v" in reply and b"maxmemory" not in reply
+
+
+@pytest.mark.parametrize("kind", LISTED)
+def test_a_refusal_names_the_limit_that_caused_it(cluster, kind):
+    node = capped(cluster)
+    client, read = connect(node), TYPES[kind].read
+    fill(client, kind, "k", names(20_000, width=1000))
+    leave_room(node, -16 * MIB)
+    assert is_cap_refusal(client.ask(read[0], "k", *read[1:]))
+    client.ask("CONFIG", "SET", "maxmemory", 1)
+    assert client.ask("INCR", "new") == b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
+
+
+@pytest.mark.parametrize("kind, pop", [("KEY_SET", "SPOP"), ("KEY_SORTED_SET", "ZPOPMIN")])
+def test_a_pop_that_is_refused_removes_nothing(cluster, kind, pop):
+    node = capped(cluster)
+    client, count = connect(node), 12_000
+    fill(client, kind, "k", names(count, width=1000))
+    for room in range(-8, 200, 8):
+        leave_room(node, room * MIB)
+        if not is_refusal(reply := client.ask(pop, "k", count)):
+            break
+        assert TYPES[kind].count(client, "k") == count
+    assert room > -8 and (reply.count(b"m-"), TYPES[kind].count(client, "k")) == (count, 0)
+
+
+@pytest.mark.parametrize("kind", ["KEY_COUNTER", *LISTED])
+def test_a_script_that_fills_a_capped_process_stops_between_two_commands(cluster, kind):
+    node = capped(cluster, "--script-timeout-ms", 60_000)
+    client, (command,) = connect(node), TYPES[kind].add("k", names(1000, "@", width=100))
+    script = """for batch = 1, 1e9 do
+                    local words = {}
+                    for i, word in ipairs(ARGV) do words[i] = word:gsub('@', batch) end
+                    local reply = redis.pcall(unpack(words))
+                    if type(reply) == 'table' and reply.err then return {batch - 1, reply.err} end
+                end"""
+    leave_room(node, 16 * MIB)
+    reply = client.ask("EVAL", script, 0, *command)
+    assert b"(ulimit -v); the script's writes so far remain" in reply
+    assert TYPES[kind].count(client, "k") == 1000 * integer(reply.split()[1]) > 0
+    assert node.stop() == 0
+
+
+SMALL_WRITES = {kind: lambda name, row=row: row.add(name, ["m"])[0] for kind, row in TYPES.items()} | {
+    "id": lambda name: ("INCREX", "k", "BYINT", 1, "ID", name[-30:]),
+    "bucket": lambda name: ("QUIPU.RECORD", "meter", 1, "AT", NOW_MS - int(name.split("-")[1]) * MINUTE)}
+
+
+@pytest.mark.parametrize("kind", SMALL_WRITES)
+def test_small_writes_end_when_a_capped_process_has_no_room(cluster, kind):
+    node = capped(cluster, "--workers", 1, "--meter-minute-retention", "7d")
+    client, writes = connect(node), [SMALL_WRITES[kind](name) for name in names(1000)]
+    assert client.ask_all([("INCR", "k"), writes[0]])[1][:1] != b"-"
+    leave_room(node, -16 * MIB)
+    assert all(map(is_cap_refusal, client.ask_all(writes[1:500])[300:]))
+    assert integer(client.ask("INCR", "k")) > 1
+    leave_room(node, 16 * MIB)
+    assert not any(map(is_refusal, client.ask_all(writes[500:])))
+
+
+def test_a_capped_process_without_room_serves_only_a_few_new_connections(cluster, tmp_path):
+    authority = Authority(tmp_path)
+    pair, context = authority.vouch("node"), Visitor(authority).context
+    context.check_hostname = False
+    node = capped(cluster, "--tls-cert", pair.cert, "--tls-key", pair.key)
+    silent = [connect(node) for _ in range(40)]
+    assert connect(node).ask("PING") == b"+PONG\r\n"
+    leave_room(node, -16 * MIB)
+    with pytest.raises((ConnectionError, EOFError)):
+        connect(node).ask("PING")
+    with pytest.raises(OSError):
+        context.wrap_socket(silent[0].socket)
+    for client in silent:
+        client.close()
+    eventually(lambda: is_served(node, context), 30)
+
+
+def is_served(node, tls=None):
+    with suppress(EOFError):
+        return Raw(node.host, node.port, tls=tls).ask("PING") == b"+PONG\r\n"
+
+
+def test_many_small_clients_do_not_end_a_capped_process(cluster):
+    node = capped(cluster)
+    writer, clients = connect(node), []
+    unfinished = [("MULTI",), ("ECHO", "x" * 60_000)], encode(["ECHO", "x" * 40_000])[:-1]
+    writer.ask("INCR", "k")
+    leave_room(node, 8 * MIB)
+    for _ in range(500):
+        with suppress(OSError, EOFError):
+            clients.append(connect(node))
+            clients[-1].ask_all(unfinished[0])
+            clients[-1].socket.sendall(unfinished[1])
+    assert writer.ask("INCR", "k") == b":2\r\n"
+    peak_kib = int(re.search(r"VmPeak:\s*(\d+)", Path(f"/proc/{node.pid}/status").read_text())[1])
+    assert peak_kib * 1024 < resource.prlimit(node.pid, resource.RLIMIT_AS)[0] - 32 * MIB
+    for client in clients:
+        client.close()
+    eventually(lambda: is_served(node) and writer.ask("INCR", "new")[:1] == b":", 30)
     assert node.stop() == 0
 
 

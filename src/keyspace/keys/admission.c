@@ -100,6 +100,13 @@ enum err key_admit_removal(const struct open_key *o, uint64_t count)
     return held_reserve(o->k, cost.working) ? ERR_OK : ERR_NOMEM;
 }
 
+enum err key_admit_pop(struct keyspace *k, struct buffer *page, uint64_t count, size_t bytes)
+{
+    if (bytes > 0 && !buffer_reserve(page, bytes)) return ERR_NOMEM;
+    const uint64_t reply_bytes = bytes + 32 * count; /* a buffer that doubles takes up to three times its length */
+    return held_reserve(k, 3 * reply_bytes) ? ERR_OK : ERR_NOMEM;
+}
+
 enum err key_admit_replacement(const struct open_key *target, uint64_t count, struct write_cost cost, bool is_move,
                                struct job_budget *ret_budget)
 {

@@ -20,6 +20,10 @@ MUST_USE enum err key_admit_members(const struct open_key *o, const struct membe
 /* For a removal of so many members that the request does not name. ERR_NOMEM. */
 MUST_USE enum err key_admit_removal(const struct open_key *o, uint64_t count);
 
+/* For one that also returns them on a page, which has to grow by so many bytes. Failing later would lose the members.
+ * ERR_NOMEM. */
+MUST_USE enum err key_admit_pop(struct keyspace *k, struct buffer *page, uint64_t count, size_t bytes);
+
 /* The cost of writing all members of `from` to a key with a name of this length, from a sample. */
 struct write_cost key_copy_cost(const struct open_key *from, size_t key_len);
 

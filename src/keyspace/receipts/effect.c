@@ -9,6 +9,7 @@
 #include "keyspace/receipts/trailers.h"
 #include "keyspace/store/cell_name.h"
 #include "keyspace/store/table.h"
+#include "keyspace/write_cost.h"
 
 struct receipts *keyspace_receipts(const struct keyspace *k)
 {
@@ -160,6 +161,7 @@ static enum err add_receipt(struct keyspace *k, struct counter_name name, struct
 {
     const struct receipt_data data = { .id = id, .delta = decimal_whole(amount), .fraction = decimal_fraction(amount) };
     if (!receipts_make_room(k->receipts, keyspace_clock_ms(k)) || !may_keep_more(k, name.name)) return ERR_IDS_FULL;
+    if (!keyspace_in_section() && !keyspace_may_grow(k, 0)) return ERR_NOMEM;
     return receipts_add_pending(k->receipts, name, &data, ret_ref);
 }
 

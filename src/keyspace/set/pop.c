@@ -57,9 +57,10 @@ static enum err pop_step(void *state, uint32_t members_max, uint64_t *commit)
     struct pop *p = state;
     if (p->phase == POP_SAMPLING) {
         struct seen set;
-        const enum err err = keyspace_sample_members(p->k, &p->key, &p->sample, &p->chosen, &set);
+        enum err err = keyspace_sample_members(p->k, &p->key, &p->sample, &p->chosen, &set);
         if (set.commit > *commit) *commit = set.commit;
         if (err == ERR_WRONG_TYPE) return ERR_OK; /* another client has replaced the set */
+        if (err == ERR_OK) err = key_admit_pop(p->k, &p->popped->bytes, p->chosen.count, p->chosen.bytes.len);
         if (err != ERR_OK) return err;
         p->phase = POP_REMOVING;
     }

@@ -247,14 +247,24 @@ static void removal_free(void *state)
     mem_free(r);
 }
 
+static bool has_room_to_pop(const struct removal *r, const struct shard *s)
+{
+    if (!r->pops || !keyspace_is_capped(s->keyspace)) return true;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < r->snapshot->count; i++)
+        bytes += sizeof(struct page_record) + cell_stored_bytes(shard_cell(s, r->snapshot->items[i].id)).len;
+    return key_admit_pop(r->snapshot->k, &r->page->bytes, r->snapshot->count, bytes) == ERR_OK;
+}
+
 /* Takes over the snapshot. */
 static enum err start_removal(const struct removal *r, struct open_key *o, uint64_t *commit, struct key_job **ret_job)
 {
     static const struct job_work work = { removal_step, removal_free, NULL };
     enum err err = ERR_NOMEM;
-    if (r->snapshot->count <= KEY_ATOMIC_MEMBERS_MAX) {
+    const bool has_room = has_room_to_pop(r, o->s);
+    if (has_room && r->snapshot->count <= KEY_ATOMIC_MEMBERS_MAX) {
         err = remove_some(r, o, UINT32_MAX, commit);
-    } else {
+    } else if (has_room) {
         struct removal *state = mem_alloc(sizeof *state);
         if (state) *ret_job = key_job_new(o->k, &r->snapshot->key, &work, memcpy(state, r, sizeof *state));
         if (*ret_job) return ERR_OK;

@@ -83,6 +83,26 @@ bool keyspace_can_store(const struct keyspace *k, uint64_t stored_bytes)
 _Thread_local uint64_t thread_reserved_bytes;
 static _Thread_local uint64_t unchecked_bytes; /* small writes share a probe, which is a system call */
 
+_Thread_local bool thread_was_refused_by_cap;
+
+static bool fits_under_cap(const struct held *held, uint64_t bytes)
+{
+    const bool fits = atomic_load_explicit(&held->probe, memory_order_relaxed)(bytes);
+    thread_was_refused_by_cap |= !fits;
+    return fits;
+}
+
+bool keyspace_may_grow(const struct keyspace *k, uint64_t bytes)
+{
+    static _Thread_local uint64_t grown_bytes; /* since the last probe that found room */
+    if (!keyspace_is_capped(k)) return true;
+    grown_bytes += cost_of_members(1, 0, bytes).working;
+    if (grown_bytes < SMALL_WRITE_WORKING_BYTES) return true;
+    if (!fits_under_cap(k->held, SMALL_WRITE_WORKING_BYTES)) return false;
+    grown_bytes = 0;
+    return true;
+}
+
 /* Under held->lock. */
 static uint64_t reserved_bytes(struct held *held)
 {
@@ -110,15 +130,14 @@ void keyspace_pass_reservation(struct keyspace *k)
 static bool reserve(struct keyspace *k, uint64_t working_bytes, bool is_covered)
 {
     struct held *held = k->held;
-    memory_probe *probe = atomic_load_explicit(&held->probe, memory_order_relaxed);
-    if (!probe) return true;
+    if (!keyspace_is_capped(k)) return true;
     working_bytes += unchecked_bytes;
     unchecked_bytes = working_bytes < SMALL_WRITE_WORKING_BYTES ? working_bytes : 0;
     if (working_bytes < SMALL_WRITE_WORKING_BYTES) return true;
     if (!is_covered) keyspace_end_write(k);
     spinlock_take(&held->lock);
     const uint64_t others = (is_covered ? 0 : reserved_bytes(held)) + 2 * atomic_load(&held->job_bytes);
-    const bool fits = probe(others + working_bytes);
+    const bool fits = fits_under_cap(held, others + working_bytes);
     if (fits && !is_covered) {
         held->writing_bytes += working_bytes;
         thread_reserved_bytes = working_bytes;
@@ -142,14 +161,13 @@ bool held_reserve(struct keyspace *k, uint64_t working_bytes)
 static bool allows_buffer(void *keyspace, uint64_t bytes, uint64_t pending_bytes)
 {
     struct held *held = ((struct keyspace *)keyspace)->held;
-    memory_probe *probe = atomic_load_explicit(&held->probe, memory_order_relaxed);
     uint64_t reserved = 0;
     if (bytes > ORDINARY_BUFFER_BYTES_MAX && thread_reserved_bytes == 0) {
         spinlock_take(&held->lock);
         reserved = reserved_bytes(held);
         spinlock_give(&held->lock);
     }
-    return probe(reserved + pending_bytes + bytes);
+    return fits_under_cap(held, reserved + pending_bytes + bytes);
 }
 
 void keyspace_cap_memory(struct keyspace *k, memory_probe *probe)

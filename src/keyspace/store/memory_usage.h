@@ -36,7 +36,10 @@ void held_note_published(struct keyspace *k, uint64_t commit);
 static inline bool held_is_below_limit(const struct keyspace *k, uint64_t bytes)
 {
     const uint64_t max = atomic_load_explicit(&k->held->bytes_max, memory_order_relaxed);
-    return max == 0 || atomic_load_explicit(&k->held->bytes, memory_order_relaxed) + bytes < max;
+    if (max == 0 || atomic_load_explicit(&k->held->bytes, memory_order_relaxed) + bytes < max)
+        return keyspace_may_grow(k, bytes);
+    thread_was_refused_by_cap = false;
+    return false;
 }
 static inline bool held_has_room(const struct keyspace *k, uint64_t bytes)
 {

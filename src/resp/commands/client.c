@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* CLIENT: what is known of connections. */
-#include "resp/handler.h"
+#include "resp/commands/counter.h"
 #include "resp/pubsub/ears.h"
 #include "resp/shared.h"
 #include "resp/transaction.h"
@@ -24,7 +24,7 @@ bool client_introduce(struct resp_session *s, struct buffer *text, struct bytes 
     buffer_bytes(&fresh, value);
     if (fresh.failed) {
         buffer_release(&fresh);
-        reply_error(&s->reply, "OOM command not allowed when used memory > 'maxmemory'.");
+        reply_refused(s, ERR_NOMEM);
         return false;
     }
     clients_introduce(&s->service->resp->clients, text, &fresh);

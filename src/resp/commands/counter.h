@@ -22,6 +22,7 @@ MUST_USE static inline enum err await_jobs(struct resp_session *s, enum err err)
 }
 /* In Redis's words, without the ERR that it begins with, unless it has a code of its own. */
 const char *refusal_text(enum err err);
+#define CAP_REFUSAL_TEXT "OOM the node has too little free address space for this command (ulimit -v)"
 
 /* wait.c: pauses until what this connection has written and seen is where `wanted` says. */
 void ack_wait(struct resp_session *s, struct ack_wanted *wanted, resp_finish *finish);

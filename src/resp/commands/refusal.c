@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The error replies for refused commands on keys. */
+#include "command/memory.h"
 #include "resp/commands/counter.h"
 #include "resp/consistency.h"
 
@@ -17,7 +18,8 @@ const char *refusal_text(enum err err)
     case ERR_RANGE:
         return "increment or decrement would overflow";
     case ERR_NOMEM:
-        return "OOM command not allowed when used memory > 'maxmemory'.";
+        return command_was_refused_by_cap() ? CAP_REFUSAL_TEXT
+                                            : "OOM command not allowed when used memory > 'maxmemory'.";
     case ERR_ID_REUSED:
         return "IDREUSED this id was used with another amount";
     case ERR_IDS_FULL:

@@ -90,7 +90,8 @@ void set_smove(struct resp_session *s, const struct request *q)
     if (succeeded(s, command_set_move(c, from, to, &member))) reply_integer(&s->reply, member.exists);
 }
 
-/* Collects the members that SPOP has removed so far. Without a header, it replies with the only one. */
+/* Collects the members that SPOP has removed so far. Without a header, it replies with the only one. A reply that
+ * lacks memory closes the connection, since an error would say that nothing was removed. */
 static bool write_popped(struct resp_session *s, void (*header)(struct reply *r, uint64_t members))
 {
     struct chore *c = &s->chore;
@@ -100,7 +101,6 @@ static bool write_popped(struct resp_session *s, void (*header)(struct reply *r,
     struct reply held = { .out = &c->reply, .version = s->reply.version };
     for (struct member_value member; member_page_next(popped, &member);) write_name(&held, &member);
     if (err == ERR_PARTIAL) return false;
-    if (!succeeded(s, buffer_end(&c->reply))) return true;
     if (header)
         header(&s->reply, popped->count);
     else if (popped->count == 0)

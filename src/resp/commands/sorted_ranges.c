@@ -108,11 +108,11 @@ static bool scored_slice(struct resp_session *s)
 {
     struct chore *c = &s->chore;
     write_page(&(struct reply){ .out = &c->reply, .version = s->reply.version }, c->layout, &c->scored);
+    if (c->scored.rest && !succeeded(s, buffer_end(&c->reply))) return true; /* an error would hide a removal */
     if (s->context.jobs || c->scored.rest) {
         const enum err err = s->context.jobs ? command_step_jobs(&s->context) : scored_page_turn(&c->scored);
         return err != ERR_PARTIAL && !succeeded(s, err);
     }
-    if (!succeeded(s, buffer_end(&c->reply))) return true;
     write_header(&s->reply, c->layout, c->scored.count);
     buffer_move(s->reply.out, &c->reply);
     return true;

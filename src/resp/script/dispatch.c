@@ -43,8 +43,11 @@ static bool begin_writes(struct script_run *run, const struct request *q)
 /* False as in begin_writes. */
 static bool admit_write(struct script_run *run, const struct request *q)
 {
-    if (!run->has_written && !begin_writes(run, q)) return false;
-    return succeeded(run->session, script_write_is_admitted(run->session, q, &run->budget) ? ERR_OK : ERR_NOMEM);
+    const bool is_first = !run->has_written;
+    if (is_first && !begin_writes(run, q)) return false;
+    if (script_write_is_admitted(run->session, q, &run->budget)) return true;
+    reply_errorf(&run->session->reply, CAP_REFUSAL_TEXT "%s", is_first ? "" : "; the script's writes so far remain");
+    return false;
 }
 
 const struct command *script_resolve(const struct request *q)

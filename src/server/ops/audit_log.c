@@ -25,7 +25,7 @@ static struct audit_channel {
                          { .place = "refused ids" } },
     [AUDIT_OUT_OF_MEMORY] = { LOG_WARN,
                               "out_of_memory",
-                              "write refused: out of memory; raise --max-memory or delete counters",
+                              "write refused: out of memory; raise --max-memory or ulimit -v, or delete keys",
                               { .place = "refused writes" } },
     [AUDIT_METER_RESERVE] = { LOG_WARN,
                               "meter_reserve",

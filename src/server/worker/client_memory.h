@@ -7,11 +7,14 @@
  *  (2) Clients are ranked by size class: 0 below CLIENT_MEMORY_STEP, then one class per power of two. A worker evicts a
  *      client only if no worker has one in a higher class.
  *  (3) Until a busy worker has evicted its largest client, the others' clients may grow by a quarter of the limit.
- *      Beyond that, any client above class 0 that grows is evicted. */
+ *      Beyond that, any client above class 0 that grows is evicted.
+ *  (4) When a cap on address space leaves no room, the limit drops to just below what clients hold, until there is room
+ *      again. Far enough beyond that, any client that grows is evicted. */
 #ifndef QUIPU_SERVER_CLIENT_MEMORY_H
 #define QUIPU_SERVER_CLIENT_MEMORY_H
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,6 +28,7 @@ struct connections;
 struct client_memory {
     uint64_t bytes_max;
     atomic_uint_fast64_t bytes;
+    atomic_uint_fast64_t lowered_bytes_max;        /* rule (4); 0: none */
     atomic_uint class_counts[CLIENT_SIZE_CLASSES]; /* class 0 is not counted */
 };
 
@@ -32,6 +36,8 @@ enum charge_result { CHARGE_OK, CHARGE_EVICT_THIS, CHARGE_EVICT_OTHERS };
 
 /* Records the connection's new size. */
 enum charge_result client_memory_charge(struct connection *c, size_t bytes);
+/* Before allocating a connection or its TLS session, which are not charged. A few are always allowed. */
+bool client_memory_admits_connection(const struct connections *set);
 /* The connection that this worker must close next, or NULL. */
 struct connection *client_memory_victim(const struct connections *set);
 /* If the limit is still exceeded, makes every worker look for a victim. */

@@ -13,7 +13,7 @@
 
 bool connection_begin_tls(struct connection *c)
 {
-    if (tls_door_accept(c->set->options.tls, &c->tls) == ERR_OK) return true;
+    if (client_memory_admits_connection(c->set) && tls_door_accept(c->set->options.tls, &c->tls) == ERR_OK) return true;
     log_closed(LOG_WARN, c, "out of memory");
     connection_close(c);
     return false;

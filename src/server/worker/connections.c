@@ -187,7 +187,7 @@ void connections_unlink(struct connection *c)
 
 void connections_take(struct connections *set, int fd, const struct sockaddr_storage *from)
 {
-    struct connection *c = connection_new(set);
+    struct connection *c = client_memory_admits_connection(set) ? connection_new(set) : NULL;
     if (!c || uv_tcp_init(set->options.loop, &c->tcp) != 0) {
         log_line(LOG_WARN, "connection rejected: out of memory");
         if (c) connection_recycle(c);
@@ -387,7 +387,7 @@ static void evict(struct connection *c)
 {
     log_event(LOG_WARN,
               "connection from {address} closed: all clients together exceed --max-client-memory ({limit_bytes} bytes) "
-              "and this one holds {bytes}; send shorter pipelines or raise the limit",
+              "or the free address space, and this one holds {bytes}; send shorter pipelines or raise the limit",
               log_kind("client_evicted"), log_text("address", c->peer.address),
               log_number("limit_bytes", (int64_t)c->set->options.traffic->memory.bytes_max),
               log_number("bytes", (int64_t)c->charged_bytes));
