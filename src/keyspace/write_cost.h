@@ -13,6 +13,7 @@
 
 #define SMALL_WRITE_STORED_BYTES (64u << 10)
 #define SMALL_WRITE_WORKING_BYTES (256u << 10)
+#define SMALL_WRITES_ROOM_BYTES (8u << 20) /* under the cap, which large writes and client buffers leave free */
 
 struct write_cost {
     uint64_t stored;  /* that the keyspace grows by */

@@ -6,7 +6,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#define MARGIN_BYTES (64u << 20) /* half of it for the stacks of libuv's pool */
+#define MARGIN_BYTES (56u << 20) /* 32 MiB of it for the stacks of libuv's pool */
 
 /* jemalloc's; NULL with another allocator. */
 __attribute__((weak)) int mallctl(const char *name, void *old, size_t *old_len, void *new, size_t new_len);

@@ -102,9 +102,12 @@ enum err key_admit_removal(const struct open_key *o, uint64_t count)
 
 enum err key_admit_pop(struct keyspace *k, struct buffer *page, uint64_t count, size_t bytes)
 {
-    if (bytes > 0 && !buffer_reserve(page, bytes)) return ERR_NOMEM;
+    if (count == 0) return ERR_OK;
+    if (!buffer_reserve(page, bytes)) return ERR_NOMEM;
+    const uint64_t uncommitted = at_most(count, KEY_ATOMIC_MEMBERS_MAX);
+    const uint64_t working_bytes = cost_of_members(uncommitted, 0, bytes / count * uncommitted).working;
     const uint64_t reply_bytes = bytes + 32 * count; /* a buffer that doubles takes up to three times its length */
-    return held_reserve(k, 3 * reply_bytes) ? ERR_OK : ERR_NOMEM;
+    return held_reserve(k, working_bytes + 3 * reply_bytes) ? ERR_OK : ERR_NOMEM;
 }
 
 enum err key_admit_replacement(const struct open_key *target, uint64_t count, struct write_cost cost, bool is_move,

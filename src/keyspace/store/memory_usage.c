@@ -137,7 +137,7 @@ static bool reserve(struct keyspace *k, uint64_t working_bytes, bool is_covered)
     if (!is_covered) keyspace_end_write(k);
     spinlock_take(&held->lock);
     const uint64_t others = (is_covered ? 0 : reserved_bytes(held)) + 2 * atomic_load(&held->job_bytes);
-    const bool fits = fits_under_cap(held, others + working_bytes);
+    const bool fits = fits_under_cap(held, SMALL_WRITES_ROOM_BYTES + others + working_bytes);
     if (fits && !is_covered) {
         held->writing_bytes += working_bytes;
         thread_reserved_bytes = working_bytes;
@@ -167,7 +167,7 @@ static bool allows_buffer(void *keyspace, uint64_t bytes, uint64_t pending_bytes
         reserved = reserved_bytes(held);
         spinlock_give(&held->lock);
     }
-    return fits_under_cap(held, reserved + pending_bytes + bytes);
+    return fits_under_cap(held, SMALL_WRITES_ROOM_BYTES + reserved + pending_bytes + bytes);
 }
 
 void keyspace_cap_memory(struct keyspace *k, memory_probe *probe)

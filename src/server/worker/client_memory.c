@@ -34,14 +34,14 @@ static uint64_t excess_bytes(const struct client_memory *m)
     return bytes > limit ? bytes - limit : 0;
 }
 
-static bool lacks_address_space(const struct connections *set)
+static bool lacks_address_space(const struct connections *set, uint64_t bytes)
 {
-    return keyspace_is_capped(set->options.service.keyspace) && !address_space_has_room(1);
+    return keyspace_is_capped(set->options.service.keyspace) && !address_space_has_room(bytes);
 }
 
 bool client_memory_admits_connection(const struct connections *set)
 {
-    return atomic_load(&set->options.traffic->open) <= ADMITTED_CONNECTIONS_MIN || !lacks_address_space(set);
+    return atomic_load(&set->options.traffic->open) <= ADMITTED_CONNECTIONS_MIN || !lacks_address_space(set, 1);
 }
 
 /* Rule (4). */
@@ -50,7 +50,7 @@ static void adapt_limit(const struct connections *set, struct client_memory *m)
     const uint64_t bytes = atomic_load(&m->bytes);
     const uint64_t below =
         bytes > LOWERED_BYTES_MIN + CLIENT_MEMORY_STEP ? bytes - CLIENT_MEMORY_STEP : LOWERED_BYTES_MIN;
-    if (!lacks_address_space(set))
+    if (!lacks_address_space(set, SMALL_WRITES_ROOM_BYTES))
         atomic_store(&m->lowered_bytes_max, 0);
     else if (below < limit_bytes(m))
         atomic_store(&m->lowered_bytes_max, below);
