@@ -232,7 +232,7 @@ MUTANTS = (
     Mutant(
         "tidy_without_the_absent",
         "while a member is away nothing goes that it may not have",
-        "src/node/gc/gc.c",
+        "src/node/gc/watermarks.c",
         "    return here == members;\n",
         "    return here <= members;\n",
         quick=True),
@@ -240,14 +240,14 @@ MUTANTS = (
         "base_goes_early",
         "a base for another's share goes when all have heard its owner say the same",
         "src/crdt/gc/rules.c",
-        "share && spread_has_entry(spread, share) &&",
-        "share && share->replica < spread->count &&"),
+        "share && gc_is_replicated(marks, share) &&",
+        "share && share->replica < marks->count &&"),
     Mutant(
         "none_goes_early",
         "\"none\" stays while somebody may write what it has to beat",
         "src/crdt/gc/rules.c",
-        "r->are_everywhere && g->view.shares[which].entry.seq <= g->spread->settled;",
-        "r->are_everywhere && which < g->view.count;",
+        ".entry.seq <= g->marks->stable && !g->may_be_reverted",
+        ".entry.seq > 0",
         nodes=2),
 
     Mutant(

@@ -136,7 +136,7 @@ TYPE_MUTANTS = (
         "sketch_deletion_not_pinned",
         "GC keeps the DEL of a HyperLogLog that an excused member knows",
         "src/keyspace/gc/collect.c",
-        "is_chunk_from_before(c, spread.contact_ms)",
+        "is_chunk_from_before(c, pass->marks.contact_ms)",
         "is_chunk_from_before(c, 0)",
         scenario="SIM-82b"),
     Mutant(
@@ -171,7 +171,7 @@ TYPE_MUTANTS = (
         "parked_counters_stay",
         "GC resumes for the counters that waited for an excused member",
         "src/keyspace/gc/collect.c",
-        "u->parked_ms != t->spread.contact_ms || ",
+        "queue->parked_ms != pass->marks.contact_ms || ",
         "",
         scenario="SIM-82b"),
 )

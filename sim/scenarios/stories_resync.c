@@ -2,7 +2,7 @@
 /* Reconciliation after a missed garbage collection (docs/internals/COUNTERS.md, "Stale nodes"). */
 #include "sim/scenarios/stories.h"
 
-#include "node/gc/reconcile.h"
+#include "node/gc/resync.h"
 #include "sim/cell.h"
 #include "sim/world/lives.h"
 #include "sim/world/world.h"

@@ -8,7 +8,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum absence_state {
+    ABSENCE_NONE,
+    ABSENCE_IN_GRACE, /* the member has no link that gets entries */
+    ABSENCE_OVERDUE,  /* and its grace period has passed */
+    ABSENCE_EXCUSED,  /* and all connected peers report that too */
+};
+
 struct absence {
+    enum absence_state state;
     uint64_t contact_ms;           /* (2), wall clock */
     uint64_t overdue_at_ms;        /* (1), monotonic; 0 while the member makes progress */
     uint64_t ended_append;         /* (3): the append that records the member's return */
@@ -17,9 +25,8 @@ struct absence {
     uint64_t probation_ms;         /* (5): for a later incarnation; 0: none */
     link_id probation_link;        /* (5); 0: none */
     uint32_t reports;              /* (1): connected peers that report it */
-    bool is_absent, is_overdue, is_excused;
-    bool is_verified; /* (4) */
-    bool is_shown;    /* as is_excused, but stays set while the report of a new peer is awaited */
+    bool is_verified;              /* (4) */
+    bool is_shown;                 /* as excused, and stays set while the report of a new peer is awaited */
 };
 
 #endif

@@ -153,7 +153,7 @@ static inline bool entry_has_open_part(const struct entry *entry)
     return extras_have_boundary(x) ? x->after : x->add_seq > 0;
 }
 
-/* A tombstone: it adds nothing, says so itself as of its own seq, and says nothing else (gc.h). */
+/* A tombstone: it adds nothing, says so itself as of its own seq, and says nothing else (gc/rules.h). */
 bool entry_is_bare(const struct entry *entry);
 
 /* --- Over all shares of one counter, in any order and each replica at most once --- */

@@ -28,10 +28,10 @@
 
 struct known {
     uint64_t known, durable, nonce, print, unclaimed;
-    uint64_t bare;     /* as print, of bare entries (gc.h). These are not in print, since they go sooner or later */
-    uint64_t floor;    /* the GC horizon: entries up to here may have been collected (node/gc/horizon.h) */
+    uint64_t bare;  /* as print, of bare entries (gc/rules.h). These are not in print, since they go sooner or later */
+    uint64_t floor; /* the GC horizon: entries up to here may have been collected (node/gc/horizon.h) */
     uint64_t complete; /* up to here, an absent entry is a collected one (node/gc/checkpoint.h) */
-    bool is_tracked;   /* false while all entries stem from releases without `complete` (node/resync/legacy.h) */
+    bool is_tracked;   /* false while all entries stem from releases without `complete` (node/gc/checkpoint.c) */
     uint32_t filling;  /* blocks of entries below `known` that are held, and not on disk yet */
     uint64_t fork_end; /* one past what replicas_note_fork was told; 0: nothing */
 };

@@ -169,7 +169,7 @@ static void emit_append(struct node *n, struct commit *c, const struct record *r
     uint32_t count = 0;
     for (uint32_t i = 0; i < held; i++) records[count++] = n->commit_queue->held[i];
     n->commit_queue->held_count = 0;
-    if (n->tidy.floors_due) records[count++] = records_floors(n);
+    if (staging_take_request(n, RECORD_VECTOR)) records[count++] = records_floors(n);
     const bool has_identity = staging_take_request(n, RECORD_IDENTITY) || c->number == 1;
     const bool has_members = staging_take_request(n, RECORD_MEMBERS);
     if (has_identity || has_members) members_record(n, has_identity, records, &count);
@@ -233,7 +233,7 @@ struct commit *commit_prepare(struct node *n, enum commit_demand demand)
 {
     struct commit_queue *c = n->commit_queue;
     if (n->failed || !append_may_begin(n) || demand == COMMIT_PAUSED) return NULL;
-    const bool is_due = demand == COMMIT_NOW || c->held_count > 0 || !staging_is_empty(n) || n->tidy.floors_due ||
+    const bool is_due = demand == COMMIT_NOW || c->held_count > 0 || !staging_is_empty(n) ||
                         keyspace_is_dirty(n->keyspace) || receipt_sync_needs_append(n);
     if (!is_due) return NULL;
     if (c->count == c->cap && commits_grow(c) != ERR_OK) {

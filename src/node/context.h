@@ -13,7 +13,6 @@
 #include "cluster/frame.h"
 #include "cluster/membership.h"
 #include "crdt/replicas.h"
-#include "node/gc/retire.h"
 #include "node/node.h"
 #include "node/peers/peer_link.h"
 
@@ -27,6 +26,7 @@
     X(commit_queue) X(staging) X(snapshots) X(recovery) X(rotation) X(salvage) /* the journal */ \
     X(link_table) X(tunnels) X(roster) X(merge_guard) X(orders) X(queries) X(skew) X(readiness) /* peers */ \
     X(fresh) X(chase) X(initial_sync) X(merge_queue) X(history) X(forks) /* replication */ \
+    X(gc) X(stability) X(outage) X(checkpoints) X(resync) X(reconcile) X(retire) /* garbage collection */ \
     X(acks) X(barrier) X(catch_up) X(lock) X(sharing) /* waiting clients */ \
     X(corrector) X(handover_round) X(confirmations) X(sweeper) /* ids and meters */
 /* clang-format on */
@@ -38,6 +38,7 @@ NODE_PARTS(X)
 /* The options that several parts need. */
 struct node_config {
     uint32_t heartbeat_ms, barrier_timeout_ms;
+    uint32_t grace_ms;          /* until an absent member is excused; 0: never */
     uint32_t barrier_period_ms; /* between the steps of a node that waits for a peer, or makes one wait */
     bool durability_sync, is_diskless, tidies, relays;
 };
@@ -119,10 +120,6 @@ struct node {
     uint32_t links_count, syncs_count;
 
     /* Written by any part. */
-    struct outage outage;
-    struct tidy tidy;
-    struct resync resync;
-    struct retire retire;
 
 #define X(name) struct name *name;
     NODE_PARTS(X)

@@ -295,7 +295,7 @@ static enum err settle_recovered(struct node *n)
 enum err identity_finish_recovery(struct node *n)
 {
     const bool may_be_outdated = rotation_is_copy(n) || salvage_is_damaged(n);
-    if (may_be_outdated || n->outage.grace_ms == 0) outage_discard(n);
+    if (may_be_outdated || n->config.grace_ms == 0) outage_discard(n);
     enum err err = salvage_is_damaged(n) ? salvage_finish(n) : take_identity(n);
     if (err == ERR_OK) err = check_own(n);
     if (err == ERR_OK) checkpoint_finish_recovery(n, salvage_is_damaged(n));

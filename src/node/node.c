@@ -7,6 +7,8 @@
 #include "keyspace/receipts/receipts.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
+#include "node/gc/gc.h"
+#include "node/gc/reconcile.h"
 #include "node/identity.h"
 #include "node/ids/corrector.h"
 #include "node/meters/confirmation.h"
@@ -26,7 +28,7 @@
 #define TICK_MS 100u
 #define PAUSE_MS 1000u          /* a step this much later than a heartbeat shows that the process was paused */
 #define EXPIRIES_PER_STEP 4096u /* a few milliseconds; a million keys may expire in the same second */
-#define TIDY_TICK_MS 10u        /* while there is much to tidy: a node may forget as many counters as it makes */
+#define GC_TICK_MS 10u          /* for GC_PACE_URGENT */
 
 static enum err options_check(const struct node_options *o)
 {
@@ -53,9 +55,8 @@ static void take_options(struct node *n, const struct node_options *o)
                                       .durability_sync = o->durability_sync,
                                       .is_diskless = o->is_diskless,
                                       .tidies = o->tidies,
+                                      .grace_ms = o->grace_ms,
                                       .relays = !o->no_relay };
-    n->outage.grace_ms = o->grace_ms;
-    n->retire.retention_ms = o->retention_ms;
     n->nonce = o->nonce;
     n->stats = o->stats;
     n->wake.relay_ms = UINT64_MAX;
@@ -114,8 +115,6 @@ void node_free(struct node *n)
     mem_free(n->name);
     NODE_PARTS(X)
 #undef X
-    tidy_release(&n->tidy);
-    retire_release(&n->retire);
     sync_release_all(n);
     membership_release(&n->members);
     keyspace_free(n->keyspace);
@@ -137,7 +136,7 @@ static void begin_append(struct node *n, enum commit_demand demand)
 {
     struct commit *next = commit_prepare(n, demand);
     if (!next) return;
-    if (!n->failed) tidy_commit_taken(n, next);
+    if (!n->failed) watermarks_append_began(n);
     if (!n->failed) commit_emit(n, next);
 }
 
@@ -206,7 +205,7 @@ static void take_synced(struct node *n, uint64_t append)
     while (commit_next_synced(n, append)) continue;
     merge_queue_step(n);
     history_synced(n, append);
-    tidy_synced(n);
+    watermarks_synced(n);
     finish_sync(n);
 }
 
@@ -292,9 +291,9 @@ static void pump_links(struct node *n, const struct event *event)
 static uint64_t next_tick_ms(const struct node *n)
 {
     uint64_t soon = n->now_ms + TICK_MS, at = n->now_ms + n->config.heartbeat_ms;
-    if (n->tidy.hurries || n->retire.is_scanning) return n->now_ms + TIDY_TICK_MS;
-    if (sharing_deadline_ms(n) != UINT64_MAX || queries_are_open(n) || n->outage.is_hurried) return soon;
-    if (!n->ready || initial_sync_blocks(n) || n->stopping || orders_are_pending(n) || n->tidy.more) return soon;
+    if (gc_pace(n) == GC_PACE_URGENT) return n->now_ms + GC_TICK_MS;
+    if (sharing_deadline_ms(n) != UINT64_MAX || queries_are_open(n) || gc_pace(n) == GC_PACE_STEADY) return soon;
+    if (!n->ready || initial_sync_blocks(n) || n->stopping || orders_are_pending(n)) return soon;
     FOR_EACH_LINK (n, l) {
         if (!link_is_present(n, l) || l->members_told != n->members.told_as) return soon;
         if (l->ping_ms + n->config.heartbeat_ms < at) at = l->ping_ms + n->config.heartbeat_ms;
@@ -308,14 +307,12 @@ static void follow_up(struct node *n, const struct event *event, bool timed)
     if (timed) removal_step(n);
     if (timed || !n->ready) skew_judge(n);
     if (timed) snapshots_tick(n);
-    if (timed) outage_step(n);
-    if (timed) tidy_step(n);
-    if (timed) retire_step(n);
+    if (timed) gc_tick(n);
     chase_step(n);
     if (roster_tell_changes(n, timed)) n->wake.tick_ms = next_tick_ms(n);
     finalize_step(n);
     const enum commit_demand demand = fork_step(n);
-    if (n->resync.is_requested) reconcile_step(n);
+    reconcile_step(n);
     initial_sync_step(n, timed);
     corrector_step(n);
     sweeper_step(n);
@@ -368,7 +365,7 @@ static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
 
 uint64_t node_wake_at_ms(const struct node *n)
 {
-    if (n->wake.has_due_keys || n->resync.run.can_continue || merge_queue_is_merging(n)) return n->now_ms;
+    if (n->wake.has_due_keys || reconcile_can_continue(n) || merge_queue_is_merging(n)) return n->now_ms;
     uint64_t wake = earlier(n->wake.tick_ms, earlier(n->wake.pump_ms, n->wake.relay_ms));
     if (!n->stopping) wake = earlier(wake, n->wake.members_ms); /* else it dials and judges nobody any more */
     wake = earlier(wake, n->wake.gossip_ms);

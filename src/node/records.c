@@ -33,7 +33,6 @@ struct record records_floors(struct node *n)
         if (item.print > 0 || item.durable > 0 || item.pledged == COMPLETE_TRACKED || carries_marker)
             digest_put(&out, &item);
     }
-    n->tidy.floors_due = false;
     return record_from(n, RECORD_VECTOR, &out);
 }
 
@@ -62,7 +61,7 @@ static void write_members(const struct node *n, struct buffer *out)
 {
     FOR_EACH_MEMBER (n, m) {
         struct member_item item = { bytes_of_text(m->name), outage_marker(m), m->epoch, !member_counts(m) };
-        if (m->absence.is_absent) member_put(out, &item);
+        if (m->absence.state != ABSENCE_NONE) member_put(out, &item);
         item.replica = m->replica;
         member_put(out, &item);
     }

@@ -102,7 +102,7 @@ static bool is_due(const struct node *n)
  * backup with configured peers is reassigned when it meets one (fork_restored). */
 static bool is_lone_copy(const struct node *n)
 {
-    if (n->outage.grace_ms == 0 || n->has_new_id || membership_has_members(&n->members)) return false;
+    if (n->config.grace_ms == 0 || n->has_new_id || membership_has_members(&n->members)) return false;
     return n->rotation->restored.replica == n->own ? membership_is_alone(&n->members) : n->rotation->is_copy;
 }
 

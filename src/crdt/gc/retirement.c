@@ -3,7 +3,7 @@
 
 bool retirement_covers(const struct retirement_rules *rules, const struct share *share)
 {
-    return share->replica < rules->spread.count && rules->ownerless_since_ms[share->replica] > 0 &&
+    return share->replica < rules->marks.count && rules->ownerless_since_ms[share->replica] > 0 &&
            share->entry.seq > 0 && !entry_is_bare(&share->entry);
 }
 
@@ -12,7 +12,7 @@ static bool is_finished(const struct gc_subject *g)
 {
     if (g->role == GC_HEAD_IN_USE) return false;
     for (uint32_t i = 0; i < g->view.count; i++) {
-        if (!spread_has_entry(g->spread, &g->view.shares[i])) return false;
+        if (!gc_is_replicated(g->marks, &g->view.shares[i])) return false;
     }
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; g->role == GC_HOLDS_DATA && contents_next(&contents, &h);) {

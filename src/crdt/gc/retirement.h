@@ -6,14 +6,14 @@
  *  (2) Each entry with an owner is empty by itself, so it needs no baseline, assignment or TTL of the removed ones.
  *  (3) An owner may return with a newer version of its entry. If only another node's DEL cleared the entry, that
  *      version restores the deleted amount, so the entry is kept for the retention time. */
-#ifndef QUIPU_CRDT_RETIREMENT_H
-#define QUIPU_CRDT_RETIREMENT_H
+#ifndef QUIPU_CRDT_GC_RETIREMENT_H
+#define QUIPU_CRDT_GC_RETIREMENT_H
 
 #include "crdt/gc/rules.h"
 
 struct retirement_rules {
-    struct spread spread;
-    const uint64_t *ownerless_since_ms; /* by replica, spread.count of them; 0: it has an owner */
+    struct watermarks marks;
+    const uint64_t *ownerless_since_ms; /* by replica, marks.count of them; 0: it has an owner */
     uint64_t deleted_before_ms;         /* older deletions have been retained long enough */
 };
 
@@ -25,7 +25,7 @@ enum retirement_verdict {
 
 /* Whether the share is one of those that retirement removes. Tombstones are collected as usual. */
 bool retirement_covers(const struct retirement_rules *rules, const struct share *share);
-/* The subject's spread is that of the rules. */
+/* The subject's watermarks are those of the rules. */
 enum retirement_verdict retirement_judge(const struct gc_subject *g, uint32_t own,
                                          const struct retirement_rules *rules);
 

@@ -5,15 +5,15 @@
 #include "crdt/replicas.h"
 #include "crdt/reset.h"
 
-bool spread_has_entry(const struct spread *spread, const struct share *share)
+bool gc_is_replicated(const struct watermarks *marks, const struct share *share)
 {
-    return share->replica < spread->count && share->entry.seq <= spread->stable[share->replica];
+    return share->replica < marks->count && share->entry.seq <= marks->replicated[share->replica];
 }
 
 /* An excused member may have seen what happened at this HLC time. */
-static bool predates_outage(const struct spread *spread, uint64_t time)
+static bool predates_outage(const struct watermarks *marks, uint64_t time)
 {
-    return time / 1000 < spread->contact_ms;
+    return time / 1000 < marks->contact_ms;
 }
 
 /* Rule (1): ended generations */
@@ -21,72 +21,62 @@ static bool predates_outage(const struct spread *spread, uint64_t time)
 bool gc_is_final(const struct gc_subject *g, generation_id generation)
 {
     const uint64_t end_ms = lifetime_end_ms(g->lifetime, generation);
-    return end_ms <= g->lifetime->now_ms && end_ms <= g->spread->past_ms &&
-           !predates_outage(g->spread, generation_born(generation));
+    return end_ms <= g->lifetime->now_ms && end_ms <= g->marks->delivered_ms &&
+           !predates_outage(g->marks, generation_born(generation));
 }
+
+enum age { AGE_LIVE = 1, AGE_ENDED = 2, AGE_FINAL = 4, AGE_NOT_FINAL = AGE_LIVE | AGE_ENDED };
 
 /* What the counter holds, seen from one share. */
 struct census {
-    bool exists, others_hold;
-    bool holds_value;                  /* the share's own value is held */
-    bool keeps_parts, keeps_value;     /* of its holdings, some are not final */
-    bool has_final_parts, has_waiting; /* some are final; some have ended and are not */
-    uint64_t until_ms;
+    unsigned parts, value, others; /* sets of enum age: the share's increments and value, and all of other shares */
+    bool exists;
+    uint64_t until_ms; /* as in struct gc_plan */
 };
-
-static void count_own(struct census *c, const struct gc_subject *g, const struct holding *h, uint64_t end_ms)
-{
-    const bool has_ended = end_ms <= g->lifetime->now_ms, is_final = has_ended && gc_is_final(g, h->generation);
-    if (h->kind == HOLDING_VALUE) {
-        c->holds_value = true;
-        c->keeps_value = !is_final;
-    } else {
-        c->keeps_parts |= !is_final;
-        c->has_final_parts |= is_final;
-    }
-    c->has_waiting |= has_ended && !is_final;
-    if (has_ended && end_ms > g->spread->past_ms && end_ms > c->until_ms) c->until_ms = end_ms;
-}
 
 static struct census census_of(const struct gc_subject *g, uint32_t which)
 {
     struct census c = { 0 };
     struct contents contents = contents_of(g->replicas, g->view);
     for (struct holding h; contents_next(&contents, &h);) {
-        const bool is_own = h.share == which;
         if (g->role != GC_HOLDS_DATA) { /* a legacy value, which is part of the TTL */
-            c.holds_value |= is_own;
-            c.keeps_value |= is_own && g->role == GC_HEAD_IN_USE;
+            if (h.share == which) c.value = g->role == GC_HEAD_IN_USE ? AGE_LIVE : AGE_FINAL;
             continue;
         }
         const uint64_t end_ms = lifetime_end_ms(g->lifetime, h.generation);
-        c.exists |= end_ms > g->lifetime->now_ms;
-        c.others_hold |= !is_own;
-        if (is_own) count_own(&c, g, &h, end_ms);
+        const enum age age = end_ms > g->lifetime->now_ms ? AGE_LIVE : AGE_ENDED;
+        if (h.share != which) {
+            c.others |= age;
+            continue;
+        }
+        *(h.kind == HOLDING_VALUE ? &c.value : &c.parts) |=
+            age == AGE_ENDED && gc_is_final(g, h.generation) ? AGE_FINAL : age;
+        if (age == AGE_ENDED && end_ms > g->marks->delivered_ms && end_ms > c.until_ms) c.until_ms = end_ms;
     }
-    c.exists |= g->role == GC_HEAD_IN_USE;
+    c.exists = (c.parts | c.value | c.others) & AGE_LIVE || g->role == GC_HEAD_IN_USE;
     return c;
 }
 
 /* Rule (2): baselines and hidden values */
 
-/* The target's owner says the same on all members, and no incarnation that was observed can be reassigned any more. */
+/* The target's owner has recorded it on all members, and no incarnation that was observed can be reassigned any more.
+ */
 static bool is_spare_base(const struct gc_subject *g, const struct base_list *bases, uint32_t at)
 {
     const struct replica_base *item = &bases->items[at];
-    const struct spread *spread = g->spread;
+    const struct watermarks *marks = g->marks;
     if (!base_list_is_plain(bases, at)) return false;
     const struct share *share = view_find(g->view, item->replica);
-    if (!share && spread->floors && item->replica < spread->count)
-        return item->base.seq <= spread->floors[item->replica] && item->base.seq <= spread->stable[item->replica];
-    return share && spread_has_entry(spread, share) && entry_records_reset(&share->entry, item->base);
+    if (!share && marks->horizons && item->replica < marks->count)
+        return item->base.seq <= marks->horizons[item->replica] && item->base.seq <= marks->replicated[item->replica];
+    return share && gc_is_replicated(marks, share) && entry_records_reset(&share->entry, item->base);
 }
 
 /* A step names an incarnation that has been reassigned. Any rewrite turns it into a plain baseline, which can go. */
-static bool has_reassigned_step(const struct spread *spread, const struct base_list *bases)
+static bool has_reassigned_step(const struct watermarks *marks, const struct base_list *bases)
 {
     for (uint32_t i = 0; i < bases->count && bases->has_parts; i++) {
-        if (bases->items[i].part != REPLICA_NONE && bases->items[i].part < spread->count) return true;
+        if (bases->items[i].part != REPLICA_NONE && bases->items[i].part < marks->count) return true;
     }
     return false;
 }
@@ -97,28 +87,28 @@ static bool is_none(const struct assignment *a)
     return a->stamp.time > 0 && (!a->has_value || a->created > 0);
 }
 
-/* What the other entries' resets mean for a share's assignment. */
+/* What the other entries mean for a share's assignment. */
 struct rivals {
     bool hide_value, supersede_stamp; /* by an entry that all members have */
     bool have_hidden_value;           /* which the share's stamp hides */
     bool assign;                      /* some entry has a value or "none" */
-    bool are_everywhere;              /* all entries are on all members */
+    bool are_stable;                  /* all members have all entries, and no concurrent write can still arrive */
 };
 
 static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
 {
     const struct assignment *own = &g->view.shares[which].entry.extras->assigned;
     const struct assignment none = { .stamp = own->stamp };
-    struct rivals r = { .are_everywhere = true };
+    struct rivals r = { .are_stable = g->view.shares[which].entry.seq <= g->marks->stable && !g->may_be_reverted };
     for (uint32_t i = 0; i < g->view.count; i++) {
         if (i == which) continue;
         const struct extras *x = g->view.shares[i].entry.extras;
-        const bool is_everywhere = spread_has_entry(g->spread, &g->view.shares[i]);
-        r.are_everywhere &= is_everywhere;
+        const bool is_replicated = gc_is_replicated(g->marks, &g->view.shares[i]);
+        r.are_stable &= is_replicated;
         if (!extras_assign(x)) continue;
         r.assign = true;
         r.have_hidden_value |= assignment_hides(g->replicas, &none, &x->assigned);
-        if (!is_everywhere || x->assigned.stamp.time == 0) continue;
+        if (!is_replicated || x->assigned.stamp.time == 0) continue;
         r.hide_value |= assignment_hides(g->replicas, &x->assigned, own);
         r.supersede_stamp |= own->stamp.time > 0 && stamp_is_later(g->replicas, x->assigned.stamp, own->stamp);
     }
@@ -129,101 +119,96 @@ static struct rivals rivals_of(const struct gc_subject *g, uint32_t which)
  * on release 0.4.0, which does not copy resets (receiver.h). */
 static bool keeps_reset(const struct gc_subject *g, const struct extras *x)
 {
-    const struct spread *spread = g->spread;
+    const struct watermarks *marks = g->marks;
     const uint64_t time = x->assigned.stamp.time;
     const bool predates_excusal =
-        spread->contact_ms > 0 && time > 0 && time / 1000 < spread->contact_ms + spread->grace_ms;
+        marks->contact_ms > 0 && time > 0 && time / 1000 < marks->contact_ms + marks->grace_ms;
     return g->is_pinned || (predates_excusal && (is_none(&x->assigned) || x->bases.count > 0));
 }
 
 /* Rules (3) and (4): "none" and the TTL record */
 
-static bool is_settled(const struct gc_subject *g, uint32_t which, const struct rivals *r)
-{
-    return r->are_everywhere && g->view.shares[which].entry.seq <= g->spread->settled;
-}
-
-static bool is_spare_none(const struct gc_subject *g, uint32_t which, const struct census *c, const struct rivals *r)
+static bool is_spare_none(const struct gc_subject *g, const struct census *c, const struct rivals *r)
 {
     if (r->supersede_stamp) return true;
     /* An excused member may yet bring a value that this has to hide. Keeping it for live counters takes bounded
      * memory. */
-    if (g->spread->contact_ms > 0 && c->exists) return false;
-    return is_settled(g, which, r) && !r->have_hidden_value;
+    if (g->marks->contact_ms > 0 && c->exists) return false;
+    return r->are_stable && !r->have_hidden_value;
 }
 
 /* An excused member may have added to a generation that they cover. */
-static bool ttls_predate_outage(const struct spread *spread, const struct extras *x)
+static bool ttls_predate_outage(const struct watermarks *marks, const struct extras *x)
 {
     const struct ttl_record *t = &x->ttls;
-    return (x->legacy.set.time > 0 && predates_outage(spread, 0)) ||
-           (t->current.stamp > 0 && predates_outage(spread, generation_born(t->current.since))) ||
-           (t->ended.stamp > 0 && predates_outage(spread, generation_born(t->ended.since)));
+    return (x->legacy.set.time > 0 && predates_outage(marks, 0)) ||
+           (t->current.stamp > 0 && predates_outage(marks, generation_born(t->current.since))) ||
+           (t->ended.stamp > 0 && predates_outage(marks, generation_born(t->ended.since)));
 }
 
-/* Planning */
+/* Planning. These two add to p->removals, and return whether the entry has more that GC will remove later. */
 
-static void plan_assignment(struct gc_plan *p, const struct gc_subject *g, uint32_t which, const struct census *c,
-                            const struct rivals *r)
+static bool plan_reset(struct gc_plan *p, const struct gc_subject *g, const struct extras *x, const struct census *c,
+                       const struct rivals *r)
 {
-    const struct extras *x = g->view.shares[which].entry.extras;
     const struct assignment *a = &x->assigned;
     const bool is_kept = keeps_reset(g, x);
     uint32_t spare_bases = 0;
     for (uint32_t i = 0; i < x->bases.count && !is_kept; i++) spare_bases += is_spare_base(g, &x->bases, i);
-    p->drops_bases = spare_bases > 0;
-    p->drops_value = a->has_value && (c->holds_value ? !c->keeps_value : r->hide_value);
-    const bool leaves_none = is_none(a) || (a->stamp.time > 0 && p->drops_value);
+    if (spare_bases > 0) p->removals |= GC_BASELINES;
+    if (a->has_value && (c->value ? c->value == AGE_FINAL : r->hide_value)) p->removals |= GC_VALUE;
+    const bool leaves_none = is_none(a) || (a->stamp.time > 0 && p->removals & GC_VALUE);
     /* Retiring a replica without an owner needs the time of the reset that the remaining baselines are from. */
     const bool dates_bases = spare_bases < x->bases.count && !c->exists && !r->hide_value;
-    p->drops_stamp = leaves_none && !is_kept && !dates_bases && is_spare_none(g, which, c, r);
-    p->is_due |= p->drops_bases || p->drops_value || p->drops_stamp || has_reassigned_step(g->spread, &x->bases);
-    p->waits |= x->bases.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->holds_value);
+    if (leaves_none && !is_kept && !dates_bases && is_spare_none(g, c, r)) p->removals |= GC_STAMP;
+    return x->bases.count > 0 || leaves_none || r->have_hidden_value || (a->has_value && !c->value);
 }
 
 /* Another entry's "none" stays until the writes that were concurrent with its DEL are on all members. */
-static void plan_ttls(struct gc_plan *p, const struct gc_subject *g, uint32_t which, const struct census *c,
+static bool plan_ttls(struct gc_plan *p, const struct gc_subject *g, const struct extras *x, const struct census *c,
                       const struct rivals *r)
 {
-    const struct extras *x = g->view.shares[which].entry.extras;
-    if (!extras_have_ttl(x) || c->exists || c->others_hold || c->keeps_parts || r->assign) return;
-    const bool keeps_assignment =
-        (x->assigned.has_value && !p->drops_value) || (x->assigned.stamp.time > 0 && !p->drops_stamp);
-    p->drops_ttls = !keeps_assignment && is_settled(g, which, r) && !ttls_predate_outage(g->spread, x);
-    p->is_due |= p->drops_ttls;
-    p->waits = true;
+    if (!extras_have_ttl(x) || c->exists || c->others || c->parts & AGE_NOT_FINAL || r->assign) return false;
+    const bool keeps_assignment = (x->assigned.has_value && !(p->removals & GC_VALUE)) ||
+                                  (x->assigned.stamp.time > 0 && !(p->removals & GC_STAMP));
+    if (!keeps_assignment && r->are_stable && !ttls_predate_outage(g->marks, x)) p->removals |= GC_TTL_RECORD;
+    return true;
 }
 
-/* Whether the entry itself says that it has no increments, in the way that leaves nothing behind. */
-static bool is_zeroed(const struct entry *own, struct base foreign)
+/* Whether the entry has yet to record that other replicas' resets cleared its increments, or that it has none left. */
+static bool is_outdated(struct counter_view view, const struct share *share, bool is_empty)
 {
-    const struct extras *x = own->extras;
-    return x && own->net == 0 && x->self_base.seq > 0 && x->self_base.net == 0 && x->self_base.seq >= foreign.seq &&
-           x->parts.count == 0 && !x->after;
+    const struct extras *x = share->entry.extras;
+    const struct base foreign = shares_foreign_base(view.shares, view.count, share);
+    if (!is_empty) return foreign.seq > 0 && !entry_covers(&share->entry, foreign);
+    const bool is_zeroed = x && share->entry.net == 0 && x->self_base.net == 0 && x->self_base.seq >= foreign.seq &&
+                           x->parts.count == 0 && !x->after;
+    const bool has_metadata = x && (x->bases.count > 0 || extras_assign(x) || extras_have_ttl(x));
+    return (foreign.seq > 0 && !is_zeroed) || (!has_metadata && !entry_is_bare(&share->entry));
 }
 
 struct gc_plan gc_plan(const struct gc_subject *g, uint32_t which)
 {
+    REQUIRE(which < g->view.count);
     const struct share *share = &g->view.shares[which];
     const struct extras *x = share->entry.extras;
     const struct census c = census_of(g, which);
-    struct gc_plan p = { .is_due = c.has_final_parts,
-                         .waits = c.has_waiting,
-                         .until_ms = c.until_ms,
-                         .discards_parts = c.has_final_parts && c.keeps_parts,
-                         .zeroes = !c.keeps_parts };
+    const bool is_empty = !(c.parts & AGE_NOT_FINAL);
+    struct gc_plan p = { .until_ms = c.until_ms };
+    bool waits = (c.parts | c.value) & AGE_ENDED, awaits_member = false;
     if (x) {
         const struct rivals r = rivals_of(g, which);
-        plan_assignment(&p, g, which, &c, &r);
-        plan_ttls(&p, g, which, &c, &r);
-        p.awaits_return = !c.exists && c.until_ms == 0 && is_settled(g, which, &r) &&
-                          (predates_outage(g->spread, x->assigned.stamp.time) || keeps_reset(g, x));
+        waits |= plan_reset(&p, g, x, &c, &r);
+        waits |= plan_ttls(&p, g, x, &c, &r);
+        awaits_member = !c.exists && c.until_ms == 0 && r.are_stable &&
+                        (predates_outage(g->marks, x->assigned.stamp.time) || keeps_reset(g, x));
     }
-    const struct base foreign = shares_foreign_base(g->view.shares, g->view.count, share);
-    const bool says_more = x && (x->bases.count > 0 || extras_assign(x) || extras_have_ttl(x));
-    if (foreign.seq > 0)
-        p.is_due |= p.zeroes ? !is_zeroed(&share->entry, foreign) : !entry_covers(&share->entry, foreign);
-    if (p.zeroes && !says_more) p.is_due |= !entry_is_bare(&share->entry);
+    if (waits) p.verdict = awaits_member ? GC_AWAITS_MEMBER : GC_WAITS;
+    if (p.removals || c.parts & AGE_FINAL || is_outdated(g->view, share, is_empty) ||
+        (x && has_reassigned_step(g->marks, &x->bases)))
+        p.verdict = GC_REWRITE;
+    p.removals |= is_empty ? GC_ALL_INCREMENTS : c.parts & AGE_FINAL ? GC_FINAL_PARTS : 0;
+    REQUIRE(!(p.removals & GC_TTL_RECORD) || (is_empty && !c.exists)); /* rule (4) */
     return p;
 }
 
@@ -245,20 +230,21 @@ static void drop_spare_bases(const struct gc_subject *g, struct base_list *bases
 
 enum err gc_rewrite(const struct gc_subject *g, const struct gc_plan *plan, uint64_t seq_open)
 {
+    REQUIRE(plan->verdict == GC_REWRITE);
     struct share *share = &g->view.shares[g->view.count - 1];
     struct entry *own = &share->entry;
     const struct base foreign = shares_foreign_base(g->view.shares, g->view.count, share);
     enum err err = entry_renew(own, seq_open);
-    if (err == ERR_OK && plan->discards_parts) err = entry_discard(g->view, selects_final, g);
+    if (err == ERR_OK && plan->removals & GC_FINAL_PARTS) err = entry_discard(g->view, selects_final, g);
     if (err != ERR_OK) return err;
     struct extras *x = own->extras;
-    if (plan->drops_value) assignment_replace(&x->assigned, (struct assignment){ .stamp = x->assigned.stamp });
-    if (plan->drops_stamp) x->assigned.stamp = (struct stamp){ 0 };
-    if (plan->zeroes) entry_zero(own);
-    if (plan->zeroes && !x->assigned.has_value) own->position = 0;
+    if (plan->removals & GC_VALUE) assignment_replace(&x->assigned, (struct assignment){ .stamp = x->assigned.stamp });
+    if (plan->removals & GC_STAMP) x->assigned.stamp = (struct stamp){ 0 };
+    if (plan->removals & GC_ALL_INCREMENTS) entry_zero(own);
+    if (plan->removals & GC_ALL_INCREMENTS && !x->assigned.has_value) own->position = 0;
     if (foreign.seq > 0 && !entry_covers(own, foreign)) entry_adopt_base(own, foreign);
-    if (plan->drops_bases) drop_spare_bases(g, &x->bases);
-    if (!plan->drops_ttls) return ERR_OK;
+    if (plan->removals & GC_BASELINES) drop_spare_bases(g, &x->bases);
+    if (!(plan->removals & GC_TTL_RECORD)) return ERR_OK;
     mem_free(x->legacy.observed.items);
     x->legacy = (struct legacy_ttl){ 0 };
     x->ttls = (struct ttl_record){ 0 };
@@ -281,11 +267,11 @@ bool gc_is_idle(struct counter_view view)
     return view.count > 0 && assigners <= 1;
 }
 
-bool gc_may_drop_share(struct counter_view view, uint32_t which, uint32_t own, const struct spread *spread)
+bool gc_may_drop_share(struct counter_view view, uint32_t which, uint32_t own, const struct watermarks *marks)
 {
     const struct share *share = &view.shares[which], *own_share = view_find(view, own);
     const struct extras *x = own_share ? own_share->entry.extras : NULL;
-    return entry_is_bare(&share->entry) && spread_has_entry(spread, share) &&
+    return entry_is_bare(&share->entry) && gc_is_replicated(marks, share) &&
            !(x && base_list_find(&x->bases, share->replica));
 }
 
@@ -297,12 +283,12 @@ bool gc_has_only_tombstones(const struct share *shares, uint32_t count)
     return true;
 }
 
-bool gc_may_drop_counter(struct counter_view view, uint32_t own, const struct spread *spread)
+bool gc_may_drop_counter(struct counter_view view, uint32_t own, const struct watermarks *marks)
 {
     for (uint32_t i = 0; i < view.count; i++) {
         const struct share *share = &view.shares[i];
-        if (share->entry.seq > 0 && !spread_has_entry(spread, share)) return false;
-        if (share->replica == own && share->entry.seq > spread->settled) return false;
+        if (share->entry.seq > 0 && !gc_is_replicated(marks, share)) return false;
+        if (share->replica == own && share->entry.seq > marks->stable) return false;
     }
     return gc_has_only_tombstones(view.shares, view.count);
 }

@@ -6,7 +6,7 @@
  * These functions derive from that when an entry expires, and that time is its generation (generation.h).
  *
  *  (1) Nothing is converted or written, so nodes that upgrade at different times agree on every value.
- *  (2) Other entries depend on a legacy TTL, so its owner keeps it until the counter holds nothing (gc.h). */
+ *  (2) Other entries depend on a legacy TTL, so its owner keeps it until the counter holds nothing (gc/rules.h). */
 #ifndef QUIPU_CRDT_LEGACY_TTL_H
 #define QUIPU_CRDT_LEGACY_TTL_H
 

@@ -9,14 +9,14 @@
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"
 
-bool keyspace_is_untidy(const struct keyspace *k)
+bool keyspace_has_garbage(const struct keyspace *k)
 {
-    return atomic_load_explicit(&k->has_untidy, memory_order_relaxed);
+    return atomic_load_explicit(&k->has_garbage, memory_order_relaxed);
 }
 
 /* Dropping */
 
-static void note_gone(struct keyspace *k, const struct shard *s, uint32_t number, const struct share *share)
+static void note_dropped(struct keyspace *k, const struct shard *s, uint32_t number, const struct share *share)
 {
     const struct entry nothing = { 0 };
     const bool is_own = share->replica == atomic_load_explicit(&k->own, memory_order_relaxed);
@@ -28,9 +28,9 @@ static void note_gone(struct keyspace *k, const struct shard *s, uint32_t number
     older_retain(keyspace_older(k, s), number, share->replica, NULL, 0);
 }
 
-/* Of a counter that stays, what others have nothing to say in. Returns how many of their bare entries must wait. */
-static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own, struct reader_view by,
-                          const struct tidying *t)
+/* Drops other replicas' tombstones from a counter that stays. Returns how many have to wait. */
+static uint32_t drop_tombstones(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own,
+                                struct reader_view by, const struct gc_pass *pass)
 {
     struct counter_edit edit = shard_begin_edit(s, number);
     const uint32_t count = edit.view.count;
@@ -38,10 +38,10 @@ static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, 
     for (uint32_t i = edit.view.count; i-- > 0;) {
         const struct share share = edit.view.shares[i];
         if (share.replica == own || !entry_is_bare(&share.entry)) continue;
-        const bool goes = t->may_drop && gc_may_drop_share(edit.view, i, own, &t->spread);
+        const bool goes = pass->may_drop && gc_may_drop_share(edit.view, i, own, &pass->marks);
         waiting += !goes;
         if (!goes) continue;
-        note_gone(k, s, number, &share);
+        note_dropped(k, s, number, &share);
         shard_edit_remove(s, number, &edit, share.replica);
         extras_free(share.entry.extras);
     }
@@ -49,7 +49,7 @@ static uint32_t cell_shed(struct keyspace *k, struct shard *s, uint32_t number, 
     return waiting;
 }
 
-/* An empty shard is as it was in the beginning, but for its commit's number. */
+/* Frees the tables of a shard without counters. It keeps its commit number. */
 static void shard_empty(const struct keyspace *k, struct shard *s)
 {
     REQUIRE(s->dirty == 0 && s->taken == 0 && s->existing == 0);
@@ -57,24 +57,24 @@ static void shard_empty(const struct keyspace *k, struct shard *s)
     table_init(s);
 }
 
-/* False: not yet. */
-static bool shard_drop(struct keyspace *k, struct shard *s, uint32_t number, void **ret_retired)
+/* False: the hash table cannot erase it yet. */
+static bool drop_counter(struct keyspace *k, struct shard *s, uint32_t number, void **ret_retired)
 {
     if (!table_erase(s, shard_cell_hash(s, shard_cell(s, number)), number, ret_retired)) return false;
     struct counter_room room;
     const struct counter_view view = shard_view(s, number, &room);
-    for (uint32_t i = 0; i < view.count; i++) note_gone(k, s, number, &view.shares[i]);
+    REQUIRE(gc_has_only_tombstones(view.shares, view.count));
+    for (uint32_t i = 0; i < view.count; i++) note_dropped(k, s, number, &view.shares[i]);
     shard_free_counter(k, s, number);
     return true;
 }
 
-/* Looking at one */
+/* Visiting a counter */
 
-enum outcome { OUTCOME_DONE, OUTCOME_WAITS, OUTCOME_PARKED, OUTCOME_GONE, OUTCOME_AGAIN };
+enum outcome { OUTCOME_DONE, OUTCOME_WAITS, OUTCOME_PARKED, OUTCOME_DROPPED, OUTCOME_AGAIN };
 
-/* The own share. */
-static enum err cell_rewrite(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
-                             struct gc_subject *subject, struct gc_room *room, const struct gc_plan *plan)
+static enum err rewrite_own(struct keyspace *k, struct shard *s, uint32_t number, struct reader_view by,
+                            struct gc_subject *subject, struct gc_room *room, const struct gc_plan *plan)
 {
     struct own_change own;
     enum err err = shard_begin_own(k, s, number, by, &own);
@@ -87,7 +87,7 @@ static enum err cell_rewrite(struct keyspace *k, struct shard *s, uint32_t numbe
     return err;
 }
 
-static enum err cell_doubt(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
+static enum err verify_baselines(struct keyspace *k, struct shard *s, uint32_t number, uint32_t own)
 {
     const struct counter_edit edit = shard_begin_edit(s, number);
     const enum err err = ends_reserve(keyspace_ends(k, s));
@@ -95,20 +95,13 @@ static enum err cell_doubt(struct keyspace *k, struct shard *s, uint32_t number,
     return err;
 }
 
-/* The counter was there when a boot began that may be split off, and then it is there again. */
-static bool cell_has_older(const struct keyspace *k, const struct shard *s, uint32_t number, uint32_t own)
-{
-    struct entry versions[BLOCK_OLDER_MAX];
-    return older_find(keyspace_older(k, s), number, own, UINT64_MAX, versions) > 0;
-}
-
-/* The own entry had a SET, a DEL or a deadline when a boot began that may be split off. A split brings that back, so
- * whatever ended it must stay known, and later writes must get a later stamp. */
-static bool cell_had_more(const struct keyspace *k, const struct shard *s, uint32_t number, const struct share *own)
+/* Whether the own entry had a SET, DEL or TTL before a provisional incarnation. A reassignment would restore that, so
+ * whatever ended it must stay, and later writes must get a later timestamp. */
+static bool may_be_reverted(const struct keyspace *k, const struct shard *s, uint32_t number, const struct share *own)
 {
     struct entry versions[BLOCK_OLDER_MAX + 1];
     uint32_t count = older_find(keyspace_older(k, s), number, own->replica, UINT64_MAX, versions);
-    /* If the current version predates such a boot, the next commit makes it a before-image. */
+    /* If the current version predates such an incarnation, the next commit makes it a before-image. */
     if (trail_is_loose(replicas_trail(k->replicas, own->replica), own->entry.seq, UINT64_MAX))
         versions[count++] = own->entry;
     for (uint32_t i = 0; i < count; i++) {
@@ -126,7 +119,7 @@ static bool is_chunk_from_before(const struct cell *c, uint64_t contact_ms)
     return row->member_generation && generation_born(row->member_generation(cell_stored_bytes(c))) / 1000 < contact_ms;
 }
 
-/* Whether cell_doubt or cell_shed has anything to look at. */
+/* Whether other replicas have a baseline to verify or a tombstone to drop. */
 static bool view_needs_edit(struct counter_view view, uint32_t own)
 {
     for (uint32_t i = 0; i < view.count; i++) {
@@ -137,131 +130,131 @@ static bool view_needs_edit(struct counter_view view, uint32_t own)
     return false;
 }
 
-static enum err cell_tidy(struct keyspace *k, struct shard *s, uint32_t number, struct tidying *t,
-                          enum outcome *ret_outcome, void **ret_retired)
+static enum err visit(struct keyspace *k, struct shard *s, uint32_t number, struct gc_pass *pass,
+                      enum outcome *ret_outcome, void **ret_retired)
 {
     struct cell *c = shard_cell(s, number);
     const struct reader_view by = keyspace_view(k, s);
     struct seen seen;
     *ret_outcome = OUTCOME_WAITS;
     if (c->open) return ERR_OK;
-    shard_see(k, s, number, by, &seen); /* as it is now, should a deadline have passed */
+    shard_see(k, s, number, by, &seen); /* applies a TTL that has just passed */
     struct gc_room room;
-    struct spread spread = t->spread;
-    struct gc_subject subject = shard_gc_subject(s, number, by, &spread, &room);
+    struct gc_subject subject = shard_gc_subject(s, number, by, &pass->marks, &room);
     const uint32_t own = atomic_load_explicit(&k->own, memory_order_relaxed);
     if (gc_has_only_tombstones(subject.view.shares, subject.view.count)) {
-        const bool may_go = t->may_drop && gc_may_drop_counter(subject.view, own, &spread) &&
-                            !(spread.is_nobody_else && cell_has_older(k, s, number, own));
-        if (may_go) *ret_outcome = shard_drop(k, s, number, ret_retired) ? OUTCOME_GONE : OUTCOME_AGAIN;
+        struct entry older[BLOCK_OLDER_MAX]; /* a reassignment would restore the counter from these */
+        const bool may_go =
+            pass->may_drop && gc_may_drop_counter(subject.view, own, &pass->marks) &&
+            !(pass->marks.is_alone && older_find(keyspace_older(k, s), number, own, UINT64_MAX, older) > 0);
+        if (may_go) *ret_outcome = drop_counter(k, s, number, ret_retired) ? OUTCOME_DROPPED : OUTCOME_AGAIN;
         return ERR_OK;
     }
     uint32_t waiting = 0;
     if (view_needs_edit(subject.view, own)) {
-        if (shard_expand(s, number) != ERR_OK || cell_doubt(k, s, number, own) != ERR_OK) return ERR_NOMEM;
-        waiting = cell_shed(k, s, number, own, by, t);
-        subject = shard_gc_subject(s, number, by, &spread, &room);
+        if (shard_expand(s, number) != ERR_OK || verify_baselines(k, s, number, own) != ERR_OK) return ERR_NOMEM;
+        waiting = drop_tombstones(k, s, number, own, by, pass);
+        subject = shard_gc_subject(s, number, by, &pass->marks, &room);
     }
     const struct share *share = view_find(subject.view, own);
     *ret_outcome = waiting > 0 ? OUTCOME_WAITS : OUTCOME_DONE;
     if (!share || share->entry.seq == 0) return ERR_OK;
-    if (cell_had_more(k, s, number, share)) spread.settled = 0;
-    subject.is_pinned = is_chunk_from_before(c, spread.contact_ms);
+    subject.may_be_reverted = may_be_reverted(k, s, number, share);
+    subject.is_pinned = is_chunk_from_before(c, pass->marks.contact_ms);
     const struct gc_plan plan = gc_plan(&subject, (uint32_t)(share - subject.view.shares));
-    if (plan.until_ms > t->until_ms) t->until_ms = plan.until_ms;
-    if (plan.is_due || plan.waits) *ret_outcome = OUTCOME_WAITS;
-    const bool is_inert = !plan.is_due && !cell_exists(c) && !view_has_doubtful_base(subject.view);
-    if (plan.waits && plan.awaits_return && is_inert) *ret_outcome = OUTCOME_PARKED;
-    if (!plan.is_due || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
-    const enum err err = cell_rewrite(k, s, number, by, &subject, &room, &plan);
-    if (c->open || err != ERR_OK) *ret_outcome = OUTCOME_WAITS;
-    t->written += c->open != 0;
+    if (plan.until_ms > pass->until_ms) pass->until_ms = plan.until_ms;
+    if (plan.verdict != GC_DONE) *ret_outcome = OUTCOME_WAITS;
+    if (plan.verdict == GC_AWAITS_MEMBER && !cell_exists(c) && !view_has_doubtful_base(subject.view))
+        *ret_outcome = OUTCOME_PARKED;
+    if (plan.verdict != GC_REWRITE || keyspace_writes_refused(k) != ERR_OK) return ERR_OK;
+    const enum err err = rewrite_own(k, s, number, by, &subject, &room, &plan);
+    pass->written += c->open != 0;
     return err;
 }
 
-/* First those that wait, if more may have spread, then those that have changed, and then it is the next shard's turn:
- * there may always be some of both. */
-static void list_choose(struct untidy_cells *u, uint64_t round)
+/* A shard visits its waiting counters if the round is new, then its changed ones, and then yields to the next shard,
+ * because neither list need ever be empty. */
+static void choose_list(struct gc_queue *queue, uint64_t round)
 {
-    if (u->round != round && !u->is_changed_next) {
-        u->now = u->waiting;
-        u->waiting = 0;
-        u->round = round;
-        u->is_changed_next = u->now > 0;
+    if (queue->round != round && !queue->is_changed_next) {
+        queue->now = queue->waiting;
+        queue->waiting = 0;
+        queue->round = round;
+        queue->is_changed_next = queue->now > 0;
     }
-    if (u->now > 0) return;
-    u->now = u->changed;
-    u->changed = 0;
-    u->is_changed_next = false;
+    if (queue->now > 0) return;
+    queue->now = queue->changed;
+    queue->changed = 0;
+    queue->is_changed_next = false;
 }
 
-static void unpark_slice(struct shard *s, struct untidy_cells *u)
+static void unpark_slice(struct shard *s, struct gc_queue *queue)
 {
-    for (uint32_t i = 0; i < SLICE_ITEMS && u->unparked < s->cells.used; i++) {
-        const struct cell *c = shard_cell(s, ++u->unparked);
-        if (!cell_is_free(c) && !cell_exists(c)) gc_queue_add(s, u->unparked);
+    for (uint32_t i = 0; i < SLICE_ITEMS && queue->unparked < s->cells.used; i++) {
+        const struct cell *c = shard_cell(s, ++queue->unparked);
+        if (!cell_is_free(c) && !cell_exists(c)) gc_queue_add(s, queue->unparked);
     }
-    if (u->unparked >= s->cells.used) u->parked_ms = u->unparked = 0;
+    if (queue->unparked >= s->cells.used) queue->parked_ms = queue->unparked = 0;
 }
 
-/* The slice of one shard. */
-static enum err shard_tidy(struct keyspace *k, struct shard *s, struct tidying *t, uint32_t cells_max,
-                           void **ret_retired)
+static enum err collect_shard(struct keyspace *k, struct shard *s, struct gc_pass *pass, uint32_t cells_max,
+                              void **ret_retired)
 {
-    struct untidy_cells *u = shard_untidy(k, s);
-    t->more = u->parked_ms > 0 && (u->parked_ms != t->spread.contact_ms || u->unparked > 0);
-    if (t->more) {
-        t->cells_max--; /* a slice takes about as long as one counter */
-        unpark_slice(s, u);
+    struct gc_queue *queue = shard_gc_queue(k, s);
+    pass->more = queue->parked_ms > 0 && (queue->parked_ms != pass->marks.contact_ms || queue->unparked > 0);
+    if (pass->more) {
+        pass->cells_max--; /* a slice takes about as long as one counter */
+        unpark_slice(s, queue);
         return ERR_OK;
     }
     enum err err = ERR_OK;
-    if (cells_max > t->cells_max) cells_max = t->cells_max;
-    if (u->now == 0) list_choose(u, t->round);
-    const uint64_t round = u->round;
-    for (; err == ERR_OK && u->now > 0 && cells_max > 0 && !*ret_retired; cells_max--, t->cells_max--) {
-        const uint32_t number = gc_queue_pop(s, &u->now);
+    if (cells_max > pass->cells_max) cells_max = pass->cells_max;
+    if (queue->now == 0) choose_list(queue, pass->round);
+    const uint64_t round = queue->round;
+    for (; err == ERR_OK && queue->now > 0 && cells_max > 0 && !*ret_retired; cells_max--, pass->cells_max--) {
+        const uint32_t number = gc_queue_pop(s, &queue->now);
         enum outcome outcome;
         OBSERVE(s, number, false);
-        err = cell_tidy(k, s, number, t, &outcome, ret_retired);
+        err = visit(k, s, number, pass, &outcome, ret_retired);
         OBSERVE(s, number, true);
-        t->dropped += outcome == OUTCOME_GONE;
-        if (outcome == OUTCOME_WAITS) gc_queue_push(s, &u->waiting, number);
+        pass->dropped += outcome == OUTCOME_DROPPED;
+        if (outcome == OUTCOME_WAITS) gc_queue_push(s, &queue->waiting, number);
         if (outcome == OUTCOME_WAITS) shard_fold(k, s, number);
-        if (outcome == OUTCOME_PARKED) u->parked_ms = t->spread.contact_ms;
+        REQUIRE(outcome != OUTCOME_PARKED || pass->marks.contact_ms > 0); /* or nothing would unpark it */
+        if (outcome == OUTCOME_PARKED) queue->parked_ms = pass->marks.contact_ms;
         if (outcome == OUTCOME_DONE || outcome == OUTCOME_PARKED) gc_queue_dismiss(k, s, number);
         if (outcome != OUTCOME_AGAIN) continue;
-        gc_queue_push(s, &u->now, number);
-        t->cells_max--; /* it took as long */
+        gc_queue_push(s, &queue->now, number);
+        pass->cells_max--; /* the attempt took as long as a visit */
         break;
     }
-    u->round = round; /* what was changed here needs no other look at those that wait */
-    if (u->free_count > 0 && u->free_count == s->cells.used) shard_empty(k, s);
-    u->is_changed_next &= u->now > 0 || u->changed > 0;
-    t->more = u->now > 0 || u->is_changed_next;
-    if (t->more || u->changed > 0 || u->waiting > 0 || u->parked_ms > 0)
-        atomic_store_explicit(&k->has_untidy, true, memory_order_relaxed);
+    queue->round = round; /* the rewrites above are no reason to visit the waiting counters again */
+    if (queue->free_count > 0 && queue->free_count == s->cells.used) shard_empty(k, s);
+    queue->is_changed_next &= queue->now > 0 || queue->changed > 0;
+    pass->more = queue->now > 0 || queue->is_changed_next;
+    if (pass->more || queue->changed > 0 || queue->waiting > 0 || queue->parked_ms > 0)
+        atomic_store_explicit(&k->has_garbage, true, memory_order_relaxed);
     return err;
 }
 
-enum err keyspace_tidy(struct keyspace *k, struct tidying *t)
+enum err keyspace_collect(struct keyspace *k, struct gc_pass *pass)
 {
     enum err err = ERR_OK;
-    uint32_t shards = 0; /* that were looked through */
-    t->dropped = t->written = t->until_ms = 0;
-    atomic_store_explicit(&k->has_untidy, false, memory_order_relaxed);
-    while (err == ERR_OK && shards < k->count && t->cells_max > 0) {
-        struct shard *s = &k->shards[k->untidy_shard];
+    uint32_t shards = 0; /* finished */
+    pass->dropped = pass->written = pass->until_ms = 0;
+    atomic_store_explicit(&k->has_garbage, false, memory_order_relaxed);
+    while (err == ERR_OK && shards < k->count && pass->cells_max > 0) {
+        struct shard *s = &k->shards[k->gc_shard];
         void *retired = NULL;
         spinlock_take(&s->lock);
-        err = shard_tidy(k, s, t, t->cells_max < SLICE_ITEMS ? t->cells_max : SLICE_ITEMS, &retired);
+        err = collect_shard(k, s, pass, pass->cells_max < SLICE_ITEMS ? pass->cells_max : SLICE_ITEMS, &retired);
         spinlock_give(&s->lock);
         mem_free(retired);
-        if (t->more) continue;
-        k->untidy_shard = (k->untidy_shard + 1) % k->count;
+        if (pass->more) continue;
+        k->gc_shard = (k->gc_shard + 1) % k->count;
         shards++;
     }
-    t->more = shards < k->count;
-    if (t->more) atomic_store_explicit(&k->has_untidy, true, memory_order_relaxed);
+    pass->more = shards < k->count;
+    if (pass->more) atomic_store_explicit(&k->has_garbage, true, memory_order_relaxed);
     return err;
 }

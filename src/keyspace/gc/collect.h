@@ -1,32 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace, tidying: the replica thread's slow work that lets entries, and counters that do not exist, go when nobody
- * needs them any more. crdt/gc/rules.h has the rule for one counter.
+/* collect: applies the rules of crdt/gc/rules.h to the stored counters.
  *
- * Each shard has a list of those counters that may have something to tidy: one is put on it when it changes, and stays
- * while waiting for entries to spread. So at rest nothing is looked at, however many counters there are. */
-#ifndef QUIPU_COUNT_KEYSPACE_TIDY_H
-#define QUIPU_COUNT_KEYSPACE_TIDY_H
+ * Each shard queues a counter when a change may have left garbage in it, and keeps it queued while it waits for the
+ * watermarks. So an idle node visits nothing, however many counters it has. A counter that waits for an excused member
+ * is *parked*: it leaves the queue, and a scan finds it again once the contact time has changed. */
+#ifndef QUIPU_KEYSPACE_GC_COLLECT_H
+#define QUIPU_KEYSPACE_GC_COLLECT_H
 
 #include "crdt/gc/rules.h"
 #include "keyspace/keyspace.h"
 
-struct tidying {
-    struct spread spread;
-    uint64_t round;     /* another number whenever entries may have spread further: all that wait are looked at again */
-    uint32_t cells_max; /* to look at in this call */
-    bool may_drop;      /* counters may go. False: entries are written anew, and that is all */
-    /* What came of it: */
+struct gc_pass {
+    struct watermarks marks;
+    uint64_t round;     /* above 0; when it changes, the waiting counters are visited again */
+    uint32_t cells_max; /* to visit in this call */
+    bool may_drop;      /* false: own entries are rewritten, but no tombstone is dropped */
+    /* Results */
     uint64_t dropped;  /* counters */
-    uint64_t written;  /* own entries, anew */
-    uint64_t until_ms; /* some wait for spread.past_ms to be there; 0: none does */
-    bool more;         /* some were not looked at */
+    uint64_t written;  /* own entries */
+    uint64_t until_ms; /* some counter waits for marks.delivered_ms to reach this; 0: none does */
+    bool more;         /* some counters were not visited */
 };
 
-/* Looks at some counters. Own entries that are written anew wait for the next commit like any other change.
- * ERR_NOMEM: call it again. */
-MUST_USE enum err keyspace_tidy(struct keyspace *k, struct tidying *t);
-
-/* False: there is nothing to look at, now or later. */
-bool keyspace_is_untidy(const struct keyspace *k);
+/* Rewritten entries wait for the next commit like any other change. ERR_NOMEM: call it again. */
+MUST_USE enum err keyspace_collect(struct keyspace *k, struct gc_pass *pass);
+/* False: no counter is queued or parked. */
+bool keyspace_has_garbage(const struct keyspace *k);
 
 #endif

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Removing entries without a tombstone: after a hole in the journal, or because peers have collected them. */
-#ifndef QUIPU_COUNT_KEYSPACE_DROP_H
-#define QUIPU_COUNT_KEYSPACE_DROP_H
+/* discard: removes entries without a tombstone: after a hole in the journal, or because peers have collected them. */
+#ifndef QUIPU_KEYSPACE_GC_DISCARD_H
+#define QUIPU_KEYSPACE_GC_DISCARD_H
 
 #include "keyspace/keyspace.h"
 
-/* Whether the replica's entry of this seq stays. It may be asked more than once, and is not to call the keyspace. */
+/* Whether the replica's entry of this seq stays. It may be asked repeatedly, and must not call the keyspace. */
 typedef bool entry_stays(void *context, uint32_t replica, uint64_t seq);
 
-/* Takes out every entry that does not stay, with its older versions. None of them is the own replica's. ERR_NOMEM: a
+/* Removes every entry that does not stay, with its before-images. None of them may be the own replica's. ERR_NOMEM: a
  * part is done. */
 MUST_USE enum err keyspace_drop(struct keyspace *k, entry_stays *stays, void *context);
 

@@ -50,7 +50,7 @@ static enum err examine(struct keyspace *k, struct shard *s, uint32_t number, co
     shard_see(k, s, number, by, &seen);
     if (cell_is_free(c) || seen.exists || c->open) return ERR_OK;
     struct gc_room room;
-    const struct gc_subject subject = shard_gc_subject(s, number, by, &scan->rules.spread, &room);
+    const struct gc_subject subject = shard_gc_subject(s, number, by, &scan->rules.marks, &room);
     const enum retirement_verdict verdict = retirement_judge(&subject, atomic_load(&k->own), &scan->rules);
     if (verdict == RETIREMENT_DUE) report(k, s, number, subject.view, scan);
     return verdict == RETIREMENT_NEEDS_OWN_REWRITE ? empty_own_entry(k, s, number, by) : ERR_OK;

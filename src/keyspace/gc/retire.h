@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace_retire: scans the keyspace for entries that crdt/gc/retirement.h allows to remove. */
-#ifndef QUIPU_KEYSPACE_RETIRE_H
-#define QUIPU_KEYSPACE_RETIRE_H
+/* retire: scans the keyspace for entries that crdt/gc/retirement.h allows to remove. */
+#ifndef QUIPU_KEYSPACE_GC_RETIRE_H
+#define QUIPU_KEYSPACE_GC_RETIRE_H
 
 #include "crdt/gc/retirement.h"
 #include "keyspace/gc/discard.h"

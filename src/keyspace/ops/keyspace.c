@@ -25,14 +25,14 @@ enum err keyspace_new(const struct keyspace_options *options, struct keyspace **
     k->memory = mem_alloc_zero(options->shards + 1, sizeof(struct shard)); /* one more, to align the others */
     k->olders = mem_alloc_zero(options->shards, sizeof *k->olders);
     k->ends = mem_alloc_zero(options->shards, sizeof *k->ends);
-    k->untidy = mem_alloc_zero(options->shards, sizeof *k->untidy);
+    k->gc_queues = mem_alloc_zero(options->shards, sizeof *k->gc_queues);
     k->indexes = mem_alloc_zero(options->shards, sizeof *k->indexes);
     k->held = held_new(options);
     k->feed = mem_alloc_zero(1, sizeof *k->feed);
     k->marks = mem_alloc_zero(marks_words(options->shards), sizeof *k->marks);
     k->drained.shards = mem_alloc(options->shards * sizeof *k->drained.shards);
     k->receipts = receipts_new(options->hash_seed);
-    if (!k->memory || !k->olders || !k->ends || !k->untidy || !k->indexes || !k->held || !k->feed || !k->marks ||
+    if (!k->memory || !k->olders || !k->ends || !k->gc_queues || !k->indexes || !k->held || !k->feed || !k->marks ||
         !k->drained.shards || !k->receipts) {
         keyspace_free(k); /* it has no shards yet */
         return ERR_NOMEM;
@@ -64,7 +64,7 @@ void keyspace_free(struct keyspace *k)
     mem_free(k->feed);
     mem_free(k->marks);
     mem_free(k->held);
-    mem_free(k->untidy);
+    mem_free(k->gc_queues);
     mem_free(k->ends);
     mem_free(k->indexes);
     mem_free(k->olders);

@@ -30,7 +30,7 @@ struct tombstones keyspace_tombstones(const struct keyspace *k)
     for (struct shard *s = k->shards; s < k->shards + k->count; s++) {
         spinlock_take(&s->lock);
         const uint64_t here =
-            s->cells.used - shard_untidy(k, s)->free_count - s->existing - shard_index(k, s)->live_heads;
+            s->cells.used - shard_gc_queue(k, s)->free_count - s->existing - shard_index(k, s)->live_heads;
         if (here > 0) sample_shard(s, &sample);
         spinlock_give(&s->lock);
         count += here;

@@ -124,7 +124,7 @@ static bool free_list_is_valid(const struct shard *s, uint32_t left)
     return number == 0;
 }
 
-static bool gc_queue_is_valid(const struct shard *s, const struct untidy_cells *u, uint32_t left)
+static bool gc_queue_is_valid(const struct shard *s, const struct gc_queue *u, uint32_t left)
 {
     const uint32_t heads[] = { u->changed, u->now, u->waiting };
     for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
@@ -153,8 +153,8 @@ static const char *shard_check(const struct keyspace *k, const struct shard *s)
         return "a dirty list is broken";
     if (s->dirty > 0 && !(atomic_load(&k->marks[at / 64]) >> at % 64 & 1))
         return "the next commit would skip a dirty shard";
-    if (t.free != shard_untidy(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
-    if (!gc_queue_is_valid(s, shard_untidy(k, s), t.queued)) return "the GC queue is broken";
+    if (t.free != shard_gc_queue(k, s)->free_count || !free_list_is_valid(s, t.free)) return "the free list is broken";
+    if (!gc_queue_is_valid(s, shard_gc_queue(k, s), t.queued)) return "the GC queue is broken";
     return keyspace_ends(k, s)->count == t.expiring ? index_check(s) : "the number of expiring counters is wrong";
 }
 

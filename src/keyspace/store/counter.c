@@ -77,12 +77,13 @@ bool shard_has_local_counts(const struct shard *s, uint32_t number, struct reade
     return shares_local(by.replicas, view, shard_own(s), &lifetime).exists;
 }
 
-struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by, const struct spread *spread,
-                                   struct gc_room *room)
+struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by,
+                                   const struct watermarks *marks, struct gc_room *room)
 {
     const struct cell *c = shard_cell(s, number);
-    struct gc_subject subject = { by.replicas, cell_view(s, c, &room->own), GC_HOLDS_DATA, &room->lifetime, spread,
-                                  false };
+    struct gc_subject subject = {
+        by.replicas, cell_view(s, c, &room->own), GC_HOLDS_DATA, &room->lifetime, marks, false, false
+    };
     if (!cell_is_in_collection(c)) {
         room->lifetime = counter_lifetime(by.replicas, subject.view, view_ms(by));
     } else if (cell_is_member(c)) {
@@ -257,7 +258,7 @@ void shard_free_counter(const struct keyspace *k, struct shard *s, uint32_t numb
     cell_release(s, c);
     *c = (struct cell){ .net = s->cells_free };
     s->cells_free = number;
-    shard_untidy(k, s)->free_count++;
+    shard_gc_queue(k, s)->free_count++;
 }
 
 void shard_release(const struct keyspace *k, struct shard *s)
@@ -275,7 +276,7 @@ void shard_release_empty(const struct keyspace *k, struct shard *s)
     index_release(shard_index(k, s));
     ends_release(keyspace_ends(k, s));
     older_release(keyspace_older(k, s));
-    s->cells_free = shard_untidy(k, s)->free_count = 0;
+    s->cells_free = shard_gc_queue(k, s)->free_count = 0;
 }
 
 size_t shard_counter_bytes(const struct shard *s, uint32_t number)

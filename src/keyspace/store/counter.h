@@ -28,8 +28,8 @@ struct gc_room {
     struct counter_room own, head;
     struct lifetime lifetime;
 };
-struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by, const struct spread *spread,
-                                   struct gc_room *room);
+struct gc_subject shard_gc_subject(struct shard *s, uint32_t number, struct reader_view by,
+                                   const struct watermarks *marks, struct gc_room *room);
 /* The same after shard_begin_own, which moves the shares. */
 void gc_subject_move(struct gc_subject *subject, struct gc_room *room, struct counter_view view);
 /* Sets the durable shares in *visit and calls the visitor. */
@@ -174,7 +174,7 @@ void shard_tell_joined(const struct keyspace *k, struct shard *s, uint32_t numbe
 /* ... while nobody listens: keeps the books for later. */
 void shard_tell_nobody(const struct shard *s, uint32_t number);
 
-/* --- The queue for garbage collection (gc_queue.c). `list` is one of struct untidy_cells. --- */
+/* --- The queue for garbage collection (gc_queue.c). `list` is one of struct gc_queue. --- */
 
 /* Queues a cell that is not compact, or has those that wait looked at again. */
 void gc_queue_add(struct shard *s, uint32_t number);

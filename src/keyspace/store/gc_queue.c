@@ -16,11 +16,11 @@ void gc_queue_add(struct shard *s, uint32_t number)
     const struct cell *c = shard_cell(s, number);
     REQUIRE(!cell_is_compact(c));
     if (c->kind & CELL_QUEUED)
-        shard_untidy(k, s)->round = 0; /* it may wait for what has happened now: a deadline passed */
+        shard_gc_queue(k, s)->round = 0; /* it may be waiting for this change, such as an expiry */
     else
-        gc_queue_push(s, &shard_untidy(k, s)->changed, number);
-    if (!atomic_load_explicit(&k->has_untidy, memory_order_relaxed))
-        atomic_store_explicit((atomic_bool *)&k->has_untidy, true, memory_order_relaxed);
+        gc_queue_push(s, &shard_gc_queue(k, s)->changed, number);
+    if (!atomic_load_explicit(&k->has_garbage, memory_order_relaxed))
+        atomic_store_explicit((atomic_bool *)&k->has_garbage, true, memory_order_relaxed);
 }
 
 uint32_t gc_queue_pop(struct shard *s, uint32_t *list)

@@ -21,7 +21,7 @@ void held_weigh(const struct keyspace *k, const struct shard *s)
 {
     uint64_t *weighed = &k->held->shards[s - k->shards];
     /* Cells that were given back are room for new counters, though their shard keeps the memory. */
-    const uint64_t vacant = k->untidy[s - k->shards].free_count;
+    const uint64_t vacant = k->gc_queues[s - k->shards].free_count;
     const uint64_t spare = vacant * (sizeof(struct cell) + sizeof(uint32_t));
     const uint64_t bytes = slab_bytes(&s->cells) + pool_bytes(&s->opens) + table_bytes(s) + s->heap_bytes +
                            older_bytes(keyspace_older(k, s)) + ends_bytes(keyspace_ends(k, s)) +

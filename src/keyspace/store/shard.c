@@ -227,7 +227,7 @@ static uint32_t shard_take_cell(const struct keyspace *k, struct shard *s)
     const uint32_t number = s->cells_free;
     if (number == 0) return slab_take(&s->cells);
     s->cells_free = (uint32_t)shard_cell(s, number)->net;
-    k->untidy[s - k->shards].free_count--;
+    k->gc_queues[s - k->shards].free_count--;
     return number;
 }
 

@@ -73,20 +73,20 @@ struct drained {
 
 struct keyspace {
     struct shard *shards;
-    void *memory;                /* shards before alignment */
-    struct older *olders;        /* by shard */
-    struct ends *ends;           /* by shard */
-    struct key_index *indexes;   /* by shard */
-    struct untidy_cells *untidy; /* by shard */
-    uint32_t untidy_shard;       /* where keyspace_tidy goes on */
-    atomic_bool has_untidy;      /* some list may not be empty */
-    atomic_uint foreseen;        /* a shard will have so many sixteenths of its cells; 0: nobody knows */
-    bool has_steps;              /* there may be some behind bases; the replica thread's (provenance.h) */
-    bool has_doubts;             /* see keyspace_ignores_baselines; the replica thread's too */
-    bool has_recovered;          /* the replica thread's too */
-    struct held *held;           /* memory_usage.h */
-    struct feed *feed;           /* feed.h */
-    struct receipts *receipts;   /* receipts/receipts.h */
+    void *memory;               /* shards before alignment */
+    struct older *olders;       /* by shard */
+    struct ends *ends;          /* by shard */
+    struct key_index *indexes;  /* by shard */
+    struct gc_queue *gc_queues; /* by shard */
+    uint32_t gc_shard;          /* where keyspace_collect goes on */
+    atomic_bool has_garbage;    /* some list may not be empty */
+    atomic_uint foreseen;       /* a shard will have so many sixteenths of its cells; 0: nobody knows */
+    bool has_steps;             /* there may be some behind bases; the replica thread's (provenance.h) */
+    bool has_doubts;            /* see keyspace_ignores_baselines; the replica thread's too */
+    bool has_recovered;         /* the replica thread's too */
+    struct held *held;          /* memory_usage.h */
+    struct feed *feed;          /* feed.h */
+    struct receipts *receipts;  /* receipts/receipts.h */
     struct replicas *replicas;
     uint64_t hash_seed;
     uint32_t count;
@@ -191,8 +191,8 @@ MUST_USE enum err shard_create_empty(const struct keyspace *k, struct shard *s, 
  * shard_mark_dirty, or shard_settle if nothing came of it. */
 MUST_USE enum err shard_open_full(const struct keyspace *k, struct shard *s, uint32_t number, struct cell *c,
                                   uint32_t own);
-/* The seq that an own entry begins at. Others may still speak of one that was dropped (gc.h), and what is pending is
- * later than that. */
+/* The seq that an own entry begins at. Others may still speak of one that was dropped (gc/rules.h), and what is pending
+ * is later than that. */
 static inline uint64_t keyspace_seq_before(const struct keyspace *k, uint64_t seq)
 {
     return seq > 0 ? seq : atomic_load_explicit(&k->given, memory_order_relaxed);
@@ -237,9 +237,9 @@ MUST_USE static inline enum err keyspace_may_write(const struct keyspace *k)
     return refused != ERR_OK && keyspace_in_section() ? ERR_OK : refused;
 }
 
-static inline struct untidy_cells *shard_untidy(const struct keyspace *k, const struct shard *s)
+static inline struct gc_queue *shard_gc_queue(const struct keyspace *k, const struct shard *s)
 {
-    return &k->untidy[s - k->shards];
+    return &k->gc_queues[s - k->shards];
 }
 
 #endif

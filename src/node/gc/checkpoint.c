@@ -4,7 +4,10 @@
 #include "node/context.h"
 #include "node/gc/horizon.h"
 
-#define TRANSFER_PAUSE_MS 3000u /* a transfer without a block for this long no longer counts as running */
+struct checkpoints {
+    bool is_unsaved;  /* recovery would find a lower `complete` */
+    bool is_recorded; /* recovery has found values of `complete` */
+};
 
 /* --- Sending --- */
 
@@ -41,8 +44,8 @@ void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only)
 static void announce_complete(struct node *n, uint32_t replica)
 {
     horizon_publish(n, replica);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->digest.heard_whole) checkpoint_send(n, n->links[i], replica);
+    FOR_EACH_PEER (n, l) {
+        if (l->digest.heard_whole) checkpoint_send(n, l, replica);
     }
 }
 
@@ -52,44 +55,67 @@ static void raise_complete(struct node *n, uint32_t replica, uint64_t complete)
     const bool was_partial = known_is_partial(known);
     if (complete <= known->complete) return;
     replicas_raise_complete(n->replicas, replica, complete);
-    n->resync.is_unsaved = true;
+    n->checkpoints->is_unsaved = true;
     if (was_partial && !known_is_partial(known)) announce_complete(n, replica);
 }
 
-static void note_mismatch(struct node *n, struct peer_link *l, uint32_t replica, const struct checkpoint *theirs)
+enum source { SOURCE_OWNER, SOURCE_WITHOUT_OWNER, SOURCE_BESIDE_OWNER };
+enum repair { REPAIR_RECONCILE = 1, REPAIR_REFETCH = 2, REPAIR_ASK_PEER = 4 };
+
+static uint64_t checkpoint_collected(const struct checkpoint *c)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    const uint64_t collected = l->digest.claims[replica].collected;
-    const bool is_owner = link_replica(n, l) == replica;
-    const bool is_ownerless = !link_of_owner(n, replica);
-    if (is_ownerless && n->now_ms < n->resync.retiring_until_ms) return;
-    if (collected == 0 || l->resync.futile > 0) {
-        n->syncs[replica].lacks_entries |= is_owner;
-        l->resync.is_request_due |= (is_owner || is_ownerless) && known_collected(known) > 0;
-    }
+    return c->floor < c->complete ? c->floor : c->complete;
+}
+
+/* What to do, as a set of enum repair, about a checkpoint that does not match the local entries. */
+static unsigned choose_repair(const struct known *here, const struct checkpoint *theirs, enum source source,
+                              bool was_futile)
+{
+    const uint64_t collected = checkpoint_collected(theirs);
+    const bool has_missed_gc = collected > here->complete;
+    if (theirs->known < known_reach(here)) /* the fingerprints are not comparable, but no owner will send a later one */
+        return has_missed_gc && source == SOURCE_WITHOUT_OWNER ? REPAIR_RECONCILE : 0;
+    if (source == SOURCE_BESIDE_OWNER) /* the owner may be sending one of the two nodes the rest */
+        return has_missed_gc ? REPAIR_RECONCILE : 0;
     /* A peer that is catching up explains the difference by itself. */
-    const bool is_peer_settled = theirs->complete >= theirs->floor && (is_owner || is_ownerless);
-    if (collected > known->complete || (collected > 0 && is_peer_settled)) reconcile_request(n, l, replica);
+    unsigned repair = has_missed_gc || (collected > 0 && theirs->complete >= theirs->floor) ? REPAIR_RECONCILE : 0;
+    if (collected > 0 && !was_futile) return repair;
+    /* This node has nothing to remove. So it lacks entries, or the peer holds some that were retired here. */
+    if (source == SOURCE_OWNER) repair |= REPAIR_REFETCH;
+    return known_collected(here) > 0 ? repair | REPAIR_ASK_PEER : repair;
+}
+
+static bool is_comparable(const struct node *n, const struct peer_link *l, uint32_t replica,
+                          const struct checkpoint *theirs)
+{
+    const struct claim *claim = &l->digest.claims[replica];
+    if (theirs->known == 0 || theirs->known > replicas_known(n->replicas, replica)->known) return false;
+    if (l->stage != LINK_TALKING || claim->gone || claim->alarmed || n->splits_due || n->journal_full) return false;
+    return !nonces_differ(theirs->nonce, trail_nonce_at(replicas_trail(n->replicas, replica), theirs->known));
 }
 
 static void compare(struct node *n, struct peer_link *l, uint32_t replica, const struct checkpoint *theirs)
 {
-    const struct known *known = replicas_known(n->replicas, replica);
-    struct claim *claim = &l->digest.claims[replica];
-    if (theirs->known == 0 || theirs->known > known->known) return;
-    if (l->stage != LINK_TALKING || claim->gone || claim->alarmed || n->splits_due || n->journal_full) return;
-    if (nonces_differ(theirs->nonce, trail_nonce_at(replicas_trail(n->replicas, replica), theirs->known))) return;
-    claim->collected = theirs->floor < theirs->complete ? theirs->floor : theirs->complete;
+    if (!is_comparable(n, l, replica, theirs)) return;
+    REQUIRE(theirs->complete <= theirs->known);
+    l->digest.claims[replica].collected = checkpoint_collected(theirs);
     if (replica == n->own) return;
-    horizon_inherit(n, replica, claim->collected);
-    if (theirs->known < known_reach(known)) {
-        if (claim->collected > known->complete && !link_of_owner(n, replica)) reconcile_request(n, l, replica);
-    } else if (theirs->print != known->print) {
-        note_mismatch(n, l, replica, theirs);
-    } else {
+    horizon_inherit(n, replica, checkpoint_collected(theirs));
+    const struct known *known = replicas_known(n->replicas, replica);
+    const bool is_same_version = theirs->known == known_reach(known);
+    if (is_same_version && theirs->print == known->print) {
         n->syncs[replica].lacks_entries = false;
         raise_complete(n, replica, theirs->complete);
+        return;
     }
+    const enum source source = link_replica(n, l) == replica ? SOURCE_OWNER
+                               : link_of_owner(n, replica)   ? SOURCE_BESIDE_OWNER
+                                                             : SOURCE_WITHOUT_OWNER;
+    if (is_same_version && source == SOURCE_WITHOUT_OWNER && resync_is_retiring(n)) return;
+    const unsigned repair = choose_repair(known, theirs, source, l->resync.futile > 0);
+    if (repair & REPAIR_REFETCH) n->syncs[replica].lacks_entries = true;
+    if (repair & REPAIR_ASK_PEER) l->resync.is_request_due = true;
+    if (repair & REPAIR_RECONCILE) resync_request(n, l);
 }
 
 void checkpoint_compare_all(struct node *n, struct peer_link *l)
@@ -137,10 +163,10 @@ void checkpoint_block_accepted(struct node *n, const struct peer_link *l, uint32
     const struct known *known = replicas_known(n->replicas, replica);
     if (!known->is_tracked && n->config.tidies) {
         replicas_set_tracked(n->replicas, replica, true);
-        n->tidy.floors_due = true;
+        staging_request(n, RECORD_VECTOR);
     }
     horizon_inherit(n, replica, digest_claim(&l->digest, replica).floor);
-    if (known_is_partial(known)) n->resync.transfer_until_ms = n->now_ms + TRANSFER_PAUSE_MS;
+    if (known_is_partial(known)) resync_note_transfer(n);
 }
 
 void checkpoint_block_merged(struct node *n, const struct incoming *item)
@@ -166,9 +192,8 @@ static bool is_untracked_and_agreed(const struct node *n, uint32_t replica)
 {
     const struct known *known = replicas_known(n->replicas, replica);
     if (known->is_tracked || known->complete == known->known || known_is_partial(known)) return false;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct claim claim = digest_claim(&n->links[i]->digest, replica);
-        if (n->links[i]->stage != LINK_TALKING) continue;
+    FOR_EACH_PEER (n, l) {
+        const struct claim claim = digest_claim(&l->digest, replica);
         if (claim.is_part || claim.known != known->known || claim.print != known->print) return false;
     }
     return n->ready && !membership_is_somebody_away(&n->members);
@@ -177,8 +202,7 @@ static bool is_untracked_and_agreed(const struct node *n, uint32_t replica)
 void checkpoint_round(struct node *n)
 {
     if (!n->config.tidies || n->journal_full || n->stopping) return;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         l->resync.is_checkpoint_due = true;
         checkpoint_compare_all(n, l);
         if (l->resync.is_request_due && node_may_answer(l)) resync_send(n, l, RESYNC_REQUEST, (struct bytes){ 0 });
@@ -187,8 +211,8 @@ void checkpoint_round(struct node *n)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         if (is_untracked_and_agreed(n, i)) raise_complete(n, i, replicas_known(n->replicas, i)->known);
     }
-    n->tidy.floors_due |= n->resync.is_unsaved;
-    n->resync.is_unsaved = false;
+    if (n->checkpoints->is_unsaved) staging_request(n, RECORD_VECTOR);
+    n->checkpoints->is_unsaved = false;
 }
 
 /* --- Recovery --- */
@@ -201,7 +225,7 @@ void checkpoint_recover(struct node *n, uint32_t replica, const struct digest_it
         replicas_set_tracked(n->replicas, replica, item->nonce != 0); /* a partial copy gets no benefit of the doubt */
         return;
     }
-    n->resync.is_recorded = true;
+    n->checkpoints->is_recorded = true;
     replicas_set_tracked(n->replicas, replica, item->pledged == COMPLETE_TRACKED);
     replicas_raise_complete(n->replicas, replica, item->durable);
 }
@@ -211,9 +235,22 @@ void checkpoint_finish_recovery(struct node *n, bool is_damaged)
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
         const struct known *known = replicas_known(n->replicas, i);
         /* Release 0.2.0 trusts a copy up to its horizon. */
-        if (!n->resync.is_recorded && !known->is_tracked) replicas_raise_complete(n->replicas, i, known->floor);
+        if (!n->checkpoints->is_recorded && !known->is_tracked) replicas_raise_complete(n->replicas, i, known->floor);
         if (is_damaged) replicas_reset_complete(n->replicas, i);
         if (i == n->own) replicas_raise_complete(n->replicas, i, known->known);
-        n->resync.is_unsaved |= !n->resync.is_recorded && known->complete > 0;
+        n->checkpoints->is_unsaved |= !n->checkpoints->is_recorded && known->complete > 0;
     }
 }
+
+static const char *check(const struct node *n)
+{
+    for (uint32_t i = 1; i < n->syncs_count; i++) {
+        const struct known *known = replicas_known(n->replicas, i);
+        const uint64_t append = n->syncs[i].discards_append;
+        if (known->complete > known->known) return "checkpoint.h (1): only claimed entries count as complete";
+        if (append != 0 && append <= n->commits.synced) return "synced discards have been reported";
+    }
+    return NULL;
+}
+
+const struct node_part checkpoints_part = { .size = sizeof(struct checkpoints), .check = check };

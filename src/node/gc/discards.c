@@ -66,9 +66,8 @@ void discards_synced(struct node *n, uint64_t append)
         if (sync->discards_append == 0 || sync->discards_append > append) continue;
         sync->discards_append = 0;
         replicas_note_filling(n->replicas, replica, true);
-        for (uint32_t i = 0; i < n->links_count; i++) {
-            struct peer_link *l = n->links[i];
-            if (l->stage != LINK_TALKING || !l->digest.told_whole) continue;
+        FOR_EACH_PEER (n, l) {
+            if (!l->digest.told_whole) continue;
             sync_send_digest(n, l, replica);
             checkpoint_send(n, l, replica);
         }

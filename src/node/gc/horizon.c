@@ -20,12 +20,12 @@ void horizons_send(struct node *n, struct peer_link *l)
 
 void horizon_publish(struct node *n, uint32_t replica)
 {
-    n->tidy.floors_due = true;
-    for (uint32_t i = 0; i < n->links_count; i++) {
+    staging_request(n, RECORD_VECTOR);
+    FOR_EACH_PEER (n, l) {
         struct buffer body = { 0 };
-        if (n->links[i]->stage != LINK_TALKING || !(n->links[i]->options & OPTION_TIDY)) continue;
+        if (!(l->options & OPTION_TIDY)) continue;
         horizon_put(n, replica, &body);
-        node_send_body(n, n->links[i], FRAME_FLOORS, &body);
+        node_send_body(n, l, FRAME_FLOORS, &body);
     }
 }
 

@@ -5,7 +5,8 @@ node_sources += files(
   'gc.c',
   'horizon.c',
   'outage.c',
-  'pending.c',
   'reconcile.c',
+  'resync.c',
   'retire.c',
+  'watermarks.c',
 )

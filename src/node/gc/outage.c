@@ -18,6 +18,11 @@
 #define MARKER_TAG "absence"
 #define MARKER_TAG_BYTES (sizeof MARKER_TAG - 1)
 
+struct outage {
+    uint64_t version; /* of this node's report */
+    bool is_hurried;
+};
+
 /* --- The members record --- */
 
 struct id128 outage_marker(const struct member *m)
@@ -32,14 +37,14 @@ void outage_recover(struct member *m, const struct id128 *id)
 {
     if (memcmp(id->bytes, MARKER_TAG, MARKER_TAG_BYTES) != 0) return;
     m->absence =
-        (struct absence){ .is_absent = true,
+        (struct absence){ .state = ABSENCE_IN_GRACE,
                           .is_verified = id->bytes[MARKER_TAG_BYTES] == 1,
                           .contact_ms = little_endian_load(id->bytes + MARKER_TAG_BYTES + 1, sizeof(uint64_t)) };
 }
 
 void outage_discard(struct node *n)
 {
-    for (uint32_t i = 0; i < n->members.members_count; i++) n->members.members[i].absence = (struct absence){ 0 };
+    FOR_EACH_MEMBER (n, m) m->absence = (struct absence){ 0 };
 }
 
 /* --- Tracking absences --- */
@@ -48,8 +53,7 @@ void outage_discard(struct node *n)
 static uint64_t latest_clock_ms(const struct node *n)
 {
     int64_t lead_ms = 0;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         if (!l->tells_wall) continue;
         const int64_t ahead_ms = l->wall_lead_ms + (int64_t)n->now_ms - (int64_t)n->clock_ms;
         if (ahead_ms > lead_ms && ahead_ms <= SKEW_MS_MAX) lead_ms = ahead_ms;
@@ -66,12 +70,13 @@ static void note_contact(struct absence *a, uint64_t clock_ms)
 
 static void end_absence(struct node *n, struct absence *a)
 {
-    if (a->is_absent) {
+    if (a->state != ABSENCE_NONE) {
         staging_request(n, RECORD_MEMBERS);
         a->ended_append = n->commits.appended + 1;
     }
-    n->outage.version += a->is_overdue;
-    a->is_absent = a->is_overdue = a->is_excused = a->is_verified = false;
+    n->outage->version += a->state >= ABSENCE_OVERDUE;
+    a->state = ABSENCE_NONE;
+    a->is_verified = false;
 }
 
 /* Should the member join again, it has a whole grace period. */
@@ -91,31 +96,33 @@ bool outage_holds_link(const struct node *n, const struct peer_link *l)
 static uint64_t remaining_grace_ms(const struct node *n, const struct absence *a, uint64_t clock_ms)
 {
     const uint64_t elapsed_ms = clock_ms > a->contact_ms ? clock_ms - a->contact_ms : 0;
-    return elapsed_ms < n->outage.grace_ms ? n->outage.grace_ms - elapsed_ms : 0;
+    return elapsed_ms < n->config.grace_ms ? n->config.grace_ms - elapsed_ms : 0;
 }
 
 static void track(struct node *n, struct member *m, uint64_t clock_ms)
 {
     struct absence *a = &m->absence;
-    if (!a->is_absent) note_contact(a, clock_ms);
+    if (a->state == ABSENCE_NONE) note_contact(a, clock_ms);
     if (m->link != 0 && m->link != a->probation_link) return;
-    if (!a->is_absent) staging_request(n, RECORD_MEMBERS);
-    a->is_absent = true;
+    if (a->state == ABSENCE_NONE) {
+        a->state = ABSENCE_IN_GRACE;
+        staging_request(n, RECORD_MEMBERS);
+    }
     if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + remaining_grace_ms(n, a, clock_ms);
     const bool is_finalized = replicas_trail(n->replicas, n->own)->firm > n->boot_start;
     if (!a->is_verified && (m->checked || is_finalized || n->has_new_id)) {
         a->is_verified = true;
         staging_request(n, RECORD_MEMBERS);
     }
-    if (a->is_overdue || n->now_ms < a->overdue_at_ms || !n->ready) return;
-    a->is_overdue = true;
-    n->outage.version++;
+    if (a->state >= ABSENCE_OVERDUE || n->now_ms < a->overdue_at_ms || !n->ready) return;
+    a->state = ABSENCE_OVERDUE;
+    n->outage->version++;
 }
 
 static void show(struct node *n, struct member *m)
 {
-    if (m->absence.is_shown == m->absence.is_excused) return;
-    m->absence.is_shown = m->absence.is_excused;
+    if (m->absence.is_shown == (m->absence.state == ABSENCE_EXCUSED)) return;
+    m->absence.is_shown = !m->absence.is_shown;
     n->view_version++;
     if (member_counts(m)) node_notice(n, m->absence.is_shown ? NOTICE_EXCUSED : NOTICE_AWAITED, m->name, 0, "");
 }
@@ -124,20 +131,18 @@ static void excuse_overdue(struct node *n)
 {
     uint32_t peers = 0;
     bool has_new_peer = false;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        const struct peer_link *l = n->links[i];
+    FOR_EACH_LINK (n, l) {
         if (!link_is_present(n, l)) continue;
         peers++;
         has_new_peer |= n->now_ms - l->talking_ms < n->members.peer_timeout_ms;
         for (uint32_t k = 0; k < l->outage.overdue_count; k++)
             n->members.members[l->outage.overdue[k]].absence.reports++;
     }
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        struct member *m = &n->members.members[i];
+    FOR_EACH_MEMBER (n, m) {
         struct absence *a = &m->absence;
-        a->is_excused = a->is_overdue && a->reports >= peers;
+        if (a->state >= ABSENCE_OVERDUE) a->state = a->reports >= peers ? ABSENCE_EXCUSED : ABSENCE_OVERDUE;
         a->reports = 0;
-        if (a->is_excused || !a->is_overdue || !has_new_peer) show(n, m);
+        if (a->state != ABSENCE_OVERDUE || !has_new_peer) show(n, m);
     }
 }
 
@@ -192,6 +197,7 @@ static void judge_run(const struct node *n, const struct peer_link *l, struct ab
 static void admit(struct node *n, struct peer_link *l)
 {
     struct absence *a = &n->members.members[l->member].absence;
+    REQUIRE(l->stage == LINK_TALKING);
     if (a->run_nonce != l->nonce && (a->backlog_min == 0 || a->backlog < a->backlog_min)) a->backlog_min = a->backlog;
     a->run_nonce = l->nonce;
     a->probation_link = 0;
@@ -204,8 +210,8 @@ void outage_link_up(struct node *n, struct peer_link *l)
 {
     struct member *m = &n->members.members[l->member];
     struct absence *a = &m->absence;
-    if (n->outage.grace_ms == 0) return;
-    if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + n->outage.grace_ms; /* it may replace a silent link */
+    if (n->config.grace_ms == 0) return;
+    if (a->overdue_at_ms == 0) a->overdue_at_ms = n->now_ms + n->config.grace_ms; /* it may replace a silent link */
     const bool has_crashed_early = a->probation_ms > 0 && a->run_nonce != l->nonce;
     n->wake.tick_ms = n->now_ms;
     if (!has_crashed_early || n->now_ms < a->overdue_at_ms || !n->config.tidies) {
@@ -219,7 +225,7 @@ void outage_link_up(struct node *n, struct peer_link *l)
 static uint64_t probation_length_ms(const struct node *n, const struct member *m)
 {
     /* It serves no purpose unless the member is excused, but the peers' reports may take a moment. */
-    if (!m->absence.is_excused) return base_probation_ms(n) / 4;
+    if (m->absence.state != ABSENCE_EXCUSED) return base_probation_ms(n) / 4;
     return readiness_of(m).is_ready ? base_probation_ms(n) : m->absence.probation_ms;
 }
 
@@ -231,14 +237,14 @@ static void continue_probation(struct node *n, struct peer_link *l)
         return;
     }
     admit(n, l);
-    tidy_tell_options(n, l);
+    sync_send_options(n, l);
     if (l->is_greeted && l->options & OPTION_TIDY) horizons_send(n, l); /* they have risen since the greeting */
 }
 
 bool outage_is_on_probation(const struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING && n->links[i]->options & OPTION_PROBATION) return true;
+    FOR_EACH_PEER (n, l) {
+        if (l->options & OPTION_PROBATION) return true;
     }
     return false;
 }
@@ -250,7 +256,7 @@ static void track_progress(struct node *n, struct peer_link *l)
     if (link->caught_up_ms == 0 && has_caught_up(n, l)) link->caught_up_ms = n->now_ms;
     judge_run(n, l, &m->absence);
     const uint64_t new_since_ms = link->caught_up_ms > 0 ? link->caught_up_ms : l->talking_ms;
-    n->outage.is_hurried |= n->now_ms < new_since_ms + base_probation_ms(n);
+    n->outage->is_hurried |= n->now_ms < new_since_ms + base_probation_ms(n);
     const uint64_t round_ms = n->config.heartbeat_ms > CUT_MS ? n->config.heartbeat_ms : CUT_MS;
     if (link->caught_up_ms > 0 && l->heard_ms >= link->caught_up_ms + PROGRESS_ROUNDS * round_ms)
         m->absence.overdue_at_ms = 0;
@@ -258,7 +264,7 @@ static void track_progress(struct node *n, struct peer_link *l)
 
 void outage_step(struct node *n)
 {
-    if (n->outage.grace_ms == 0) return;
+    if (n->config.grace_ms == 0) return;
     const uint64_t clock_ms = latest_clock_ms(n);
     for (uint32_t i = 0; i < n->members.members_count && !n->stopping; i++) {
         struct member *m = &n->members.members[i];
@@ -267,23 +273,21 @@ void outage_step(struct node *n)
         else
             end_membership(n, &m->absence);
     }
-    n->outage.is_hurried = false;
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (link_is_present(n, l))
-            track_progress(n, l);
-        else if (l->stage == LINK_TALKING)
-            continue_probation(n, l);
-    }
+    n->outage->is_hurried = false;
+    FOR_EACH_PEER (n, l) (link_is_present(n, l) ? track_progress : continue_probation)(n, l);
     excuse_overdue(n);
+}
+
+bool outage_is_hurried(const struct node *n)
+{
+    return n->outage->is_hurried;
 }
 
 uint64_t outage_contact_ms(const struct node *n)
 {
     uint64_t latest_ms = 0;
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct absence *a = &n->members.members[i].absence;
-        if (a->is_excused && a->contact_ms > latest_ms) latest_ms = a->contact_ms;
+    FOR_EACH_MEMBER (n, m) {
+        if (m->absence.state == ABSENCE_EXCUSED && m->absence.contact_ms > latest_ms) latest_ms = m->absence.contact_ms;
     }
     return latest_ms;
 }
@@ -292,18 +296,17 @@ uint64_t outage_contact_ms(const struct node *n)
 
 void outage_send(struct node *n, struct peer_link *l)
 {
-    if (l->outage.version_sent == n->outage.version || l->stage != LINK_TALKING) return;
+    if (l->outage.version_sent == n->outage->version || l->stage != LINK_TALKING) return;
     if (!node_may_answer(l)) return;
     struct buffer body = { 0 };
-    for (uint32_t i = 0; i < n->members.members_count; i++) {
-        const struct member *m = &n->members.members[i];
-        if (!m->absence.is_overdue) continue;
+    FOR_EACH_MEMBER (n, m) {
+        if (m->absence.state < ABSENCE_OVERDUE) continue;
         buffer_string(&body, bytes_of_text(m->name));
         buffer_u64(&body, m->absence.contact_ms);
         buffer_u8(&body, FORMAT_3); /* unused, but release 0.4.0 expects the byte */
     }
     node_send_body(n, l, FRAME_OVERDUE, &body);
-    l->outage.version_sent = n->outage.version;
+    l->outage.version_sent = n->outage->version;
 }
 
 static void merge_report(struct node *n, struct member *m, uint64_t contact_ms)
@@ -311,8 +314,8 @@ static void merge_report(struct node *n, struct member *m, uint64_t contact_ms)
     struct absence *a = &m->absence;
     if (contact_ms <= a->contact_ms) return;
     a->contact_ms = contact_ms;
-    if (a->is_absent) staging_request(n, RECORD_MEMBERS);
-    n->outage.version += a->is_overdue;
+    if (a->state != ABSENCE_NONE) staging_request(n, RECORD_MEMBERS);
+    n->outage->version += a->state >= ABSENCE_OVERDUE;
 }
 
 void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
@@ -340,3 +343,14 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
         merge_report(n, &n->members.members[member], contact_ms);
     }
 }
+
+static const char *check(const struct node *n)
+{
+    FOR_EACH_PEER (n, l) {
+        const struct absence *a = &n->members.members[l->member].absence;
+        if (link_is_present(n, l) && a->state != ABSENCE_NONE) return "outage.h (1): an absent member gets no entries";
+    }
+    return NULL;
+}
+
+const struct node_part outage_part = { .size = sizeof(struct outage), .check = check };

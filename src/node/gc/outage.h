@@ -25,12 +25,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct outage {
-    uint32_t grace_ms; /* 0: every member is waited for */
-    uint64_t version;  /* of this node's report */
-    bool is_hurried;   /* (5): GC runs more often while a link is new, so that a few rounds fit */
-};
-
 struct outage_link {
     uint32_t *overdue; /* the peer's report, as member indexes */
     uint32_t overdue_count;
@@ -43,8 +37,9 @@ struct member;
 struct node;
 struct peer_link;
 
-/* Call on every tick, before anything that reads `absence.is_excused` of a member. */
 void outage_step(struct node *n);
+/* Rule (5): a link is new, so GC runs more often, to fit a few rounds into a brief one. */
+bool outage_is_hurried(const struct node *n);
 /* The latest contact time of an excused member; 0 if none is excused. */
 uint64_t outage_contact_ms(const struct node *n);
 

@@ -12,20 +12,17 @@
 #define PAUSE_MS 1000u /* doubles with each futile run */
 #define PAUSE_DOUBLINGS_MAX 5u
 #define DELTAS_WAIT_MS 10000u
-#define RETIRING_MS 3000u /* for all members to journal a list of retired entries and report it */
+
+/* The active run. */
+struct reconcile {
+    link_id link; /* 0: there is none */
+    struct walk walk;
+    uint32_t unanswered;
+    uint64_t append; /* journals the last removal; 0: there was none */
+    bool is_walked, can_continue;
+};
 
 /* --- Starting and ending --- */
-
-static struct peer_link *next_link(const struct node *n)
-{
-    struct peer_link *next = NULL;
-    for (uint32_t i = 0; n->resync.is_requested && i < n->links_count; i++) {
-        struct peer_link *l = n->links[i];
-        if (l->stage != LINK_TALKING || l->resync.differs == REPLICA_NONE) continue;
-        if (!next || l->resync.not_before_ms < next->resync.not_before_ms) next = l;
-    }
-    return next;
-}
 
 bool reconcile_may_remove(const struct node *n)
 {
@@ -45,28 +42,25 @@ static bool awaits_deltas(struct node *n, struct peer_link *l)
     return false;
 }
 
-static void run_begin(struct node *n)
+static void run_clear(struct node *n)
 {
-    struct peer_link *l = next_link(n);
-    n->resync.is_requested = l != NULL;
-    if (!l || n->now_ms < l->resync.not_before_ms || awaits_deltas(n, l)) return;
-    n->resync.run.link = l->id;
+    *n->reconcile = (struct reconcile){ 0 };
+    resync_set_removing(n, false);
 }
 
 static void run_end(struct node *n, struct peer_link *l)
 {
-    struct reconcile_run *run = &n->resync.run;
-    const bool has_removed = run->append > 0;
-    *run = (struct reconcile_run){ 0 };
-    l->resync.differs = REPLICA_NONE;
+    REQUIRE(n->reconcile->unanswered == 0);
+    const bool has_removed = n->reconcile->append > 0;
+    run_clear(n);
+    l->resync.differs = false;
     l->resync.futile = has_removed ? 0 : l->resync.futile + (l->resync.futile < PAUSE_DOUBLINGS_MAX);
     l->resync.not_before_ms = n->now_ms + (has_removed ? 0 : PAUSE_MS << l->resync.futile);
     if (!has_removed) return;
     node_notice(n, NOTICE_RECONCILED, link_name(n, l), 0, "");
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        struct peer_link *other = n->links[i];
-        if (other->stage != LINK_TALKING || !other->digest.told_whole) continue;
-        other->resync.differs = REPLICA_NONE; /* probably the same difference; if not, it is found again */
+    FOR_EACH_PEER (n, other) {
+        if (!other->digest.told_whole) continue;
+        other->resync.differs = false; /* probably the same difference; if not, it is found again */
         checkpoint_compare_all(n, other);
         sync_send_digest(n, other, REPLICA_NONE);
         checkpoint_send(n, other, REPLICA_NONE);
@@ -77,8 +71,8 @@ static void run_remove(struct node *n, struct bytes list)
 {
     if (list.len == 0) return;
     staging_add_discards(n, list);
-    n->resync.run.append = n->commits.appended + 1;
-    for (uint32_t i = 0; i < n->links_count; i++) n->links[i]->resync.is_peer_current = false;
+    n->reconcile->append = n->commits.appended + 1;
+    resync_set_removing(n, true);
 }
 
 /* --- Asking --- */
@@ -106,8 +100,8 @@ static bool may_have_collected_entry(const struct query *q, const struct visit *
     return false;
 }
 
-/* Lists all entries of the counter. The peer's horizons may have risen by the time it answers, and a reset must not be
- * removed without the entries that it clears. */
+/* Lists all entries of the counter. The peer's horizons may have risen by the time it answers, and a TTL must not be
+ * removed without the increments that it has ended. */
 static void query_visit(void *context, const struct visit *visit)
 {
     struct query *q = context;
@@ -133,7 +127,7 @@ static struct bytes list_of(struct bytes body)
 
 static void query_next(struct node *n, struct peer_link *l)
 {
-    struct reconcile_run *run = &n->resync.run;
+    struct reconcile *run = n->reconcile;
     struct query q = { .node = n, .link = l };
     const size_t goal = FORCE(FRAME_CUT) ? 2 : FRAME_BODY_BYTES_GOAL;
     buffer_u8(&q.body, RESYNC_QUERY);
@@ -147,7 +141,7 @@ static void query_next(struct node *n, struct peer_link *l)
     buffer_release(&q.body);
 }
 
-static bool may_query(const struct reconcile_run *run, const struct peer_link *l)
+static bool may_query(const struct reconcile *run, const struct peer_link *l)
 {
     if (run->is_walked || run->unanswered >= UNANSWERED_MAX || l->stage != LINK_TALKING) return false;
     /* One query is always allowed, or a link that is full of deltas would never carry any. */
@@ -156,18 +150,24 @@ static bool may_query(const struct reconcile_run *run, const struct peer_link *l
 
 void reconcile_step(struct node *n)
 {
-    struct reconcile_run *run = &n->resync.run;
-    if (run->link == 0 && reconcile_may_remove(n)) run_begin(n);
+    struct reconcile *run = n->reconcile;
+    struct peer_link *next = run->link == 0 && reconcile_may_remove(n) ? resync_next_link(n) : NULL;
+    if (next && n->now_ms >= next->resync.not_before_ms && !awaits_deltas(n, next)) run->link = next->id;
     if (run->link == 0) return;
     struct peer_link *l = link_find(n, run->link);
     if (!l || l->stage != LINK_TALKING) {
-        *run = (struct reconcile_run){ 0 };
+        run_clear(n);
         return;
     }
     if (!reconcile_may_remove(n)) run->is_walked = true;
     if (may_query(run, l)) query_next(n, l);
     run->can_continue = may_query(run, l);
     if (run->is_walked && run->unanswered == 0 && n->commits.merged >= run->append) run_end(n, l);
+}
+
+bool reconcile_can_continue(const struct node *n)
+{
+    return n->reconcile->can_continue;
 }
 
 /* --- Retired entries --- */
@@ -188,15 +188,13 @@ static bool names_own_entry(const struct node *n, struct bytes list)
 static void remove_retired(struct node *n, struct bytes retired)
 {
     staging_add_discards(n, retired);
-    n->resync.retiring_until_ms = n->now_ms + RETIRING_MS;
+    resync_note_retirement(n);
 }
 
 void reconcile_retire(struct node *n, struct bytes list)
 {
     remove_retired(n, list);
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->stage == LINK_TALKING) resync_send(n, n->links[i], RESYNC_RETIRED, list);
-    }
+    FOR_EACH_PEER (n, l) resync_send(n, l, RESYNC_RETIRED, list);
 }
 
 /* --- Answering --- */
@@ -217,14 +215,14 @@ static void answer(struct node *n, struct peer_link *l, struct bytes query)
 
 void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
 {
-    struct reconcile_run *run = &n->resync.run;
+    struct reconcile *run = n->reconcile;
     if (body.len == 0 || body.ptr[0] > RESYNC_LAST || body.ptr[0] == RESYNC_UNUSED ||
         !discards_are_valid(n, list_of(body))) {
         link_broken(n, l, "malformed resync message");
     } else if (body.ptr[0] == RESYNC_QUERY) {
         answer(n, l, list_of(body));
     } else if (body.ptr[0] == RESYNC_REQUEST) {
-        if (n->own < l->digest.count) reconcile_request(n, l, n->own);
+        if (n->own < l->digest.count) resync_request(n, l);
     } else if (body.ptr[0] == RESYNC_RETIRED) {
         if (reconcile_may_remove(n) && !names_own_entry(n, list_of(body))) remove_retired(n, list_of(body));
     } else if (run->link != l->id || run->unanswered == 0) {
@@ -238,3 +236,11 @@ void reconcile_receive(struct node *n, struct peer_link *l, struct bytes body)
             run_remove(n, list_of(body));
     }
 }
+
+static const char *check(const struct node *n)
+{
+    const struct reconcile *run = n->reconcile;
+    return run->unanswered > (run->link != 0 ? UNANSWERED_MAX : 0) ? "only an active run has queries, and few" : NULL;
+}
+
+const struct node_part reconcile_part = { .size = sizeof(struct reconcile), .check = check };

@@ -1,20 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "node/gc/retire.h"
 
+#include "keyspace/gc/retire.h"
 #include "node/commit.h"
 #include "node/context.h"
 #include "node/gc/discards.h"
+#include "node/gc/reconcile.h"
 #include "node/replication/finalize.h"
 
 #define SCAN_EVERY_MS 15000u
 #define STEP_SLICES 512u
 #define LIST_BYTES_GOAL (64u << 10)
 
-void retire_release(struct retire *r)
-{
-    buffer_release(&r->stable);
-    buffer_release(&r->ownerless_since_ms);
-}
+struct retire {
+    uint64_t retention_ms; /* of deleted entries; 0: nothing is retired */
+    uint64_t scan_at_ms;
+    bool is_scanning;
+    struct retirement_scan scan;
+    struct buffer replicated, ownerless_since_ms; /* uint64_t by replica, as of the start of the scan */
+};
 
 /* An absent member may own any replica, since it can have changed its id. */
 static bool may_retire(const struct node *n)
@@ -27,7 +31,7 @@ static bool may_retire(const struct node *n)
 /* Returns whether a replica without an owner has entries. */
 static bool update_owners(struct node *n)
 {
-    struct buffer *list = &n->retire.ownerless_since_ms;
+    struct buffer *list = &n->retire->ownerless_since_ms;
     const uint32_t count = replicas_count(n->replicas);
     while (list->len < count * sizeof(uint64_t) && !list->failed) buffer_u64(list, 0);
     node_fail(n, buffer_end(list));
@@ -41,21 +45,23 @@ static bool update_owners(struct node *n)
     return has_entries;
 }
 
-/* The scan keeps a copy of the stability vector, because its own removals suspend stability. */
+/* The scan keeps a copy of the watermarks, because its own removals make them unknown. */
 static bool scan_begin(struct node *n)
 {
-    struct retire *r = &n->retire;
+    struct retire *r = n->retire;
     const uint64_t wall_ms = n->clock_ms;
-    struct spread spread;
+    struct watermarks marks;
     r->scan_at_ms = n->now_ms + random_jitter(&n->random, SCAN_EVERY_MS, GOSSIP_JITTER_PERCENT);
     if (!update_owners(n)) return false;
-    if (n->tidy.until_ms < wall_ms) n->tidy.until_ms = wall_ms; /* the members' answers serve the next scan */
-    if (!tidy_find_spread(n, &spread)) return false;
-    r->stable.len = 0;
-    buffer_bytes(&r->stable, bytes_of(spread.stable, spread.count * sizeof *spread.stable));
-    node_fail(n, buffer_end(&r->stable));
+    watermarks_await(n, wall_ms); /* the members' answers serve the next scan */
+    if (!watermarks_find(n, &marks)) return false;
+    r->replicated.len = 0;
+    buffer_bytes(&r->replicated, bytes_of(marks.replicated, marks.count * sizeof *marks.replicated));
+    node_fail(n, buffer_end(&r->replicated));
     r->scan = (struct retirement_scan){
-        .rules = { .spread = { .stable = (uint64_t *)r->stable.ptr, .count = spread.count, .past_ms = spread.past_ms },
+        .rules = { .marks = { .replicated = (uint64_t *)r->replicated.ptr,
+                              .count = marks.count,
+                              .delivered_ms = marks.delivered_ms },
                    .ownerless_since_ms = (uint64_t *)r->ownerless_since_ms.ptr,
                    .deleted_before_ms = wall_ms > r->retention_ms ? wall_ms - r->retention_ms : 0 },
     };
@@ -75,16 +81,16 @@ static void batch_add(void *context, const struct counter_versions *counter)
 
 static bool is_backlogged(const struct node *n)
 {
-    for (uint32_t i = 0; i < n->links_count; i++) {
-        if (n->links[i]->outstanding >= LINK_WINDOW_BYTES) return true;
+    FOR_EACH_LINK (n, l) {
+        if (l->outstanding >= LINK_WINDOW_BYTES) return true;
     }
     return commit_holds_split(n);
 }
 
 void retire_step(struct node *n)
 {
-    struct retire *r = &n->retire;
-    if (r->retention_ms == 0 || !n->config.tidies || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
+    struct retire *r = n->retire;
+    if (r->retention_ms == 0 || (!r->is_scanning && n->now_ms < r->scan_at_ms)) return;
     r->is_scanning = may_retire(n) && (r->is_scanning || scan_begin(n));
     if (!r->is_scanning || is_backlogged(n)) return;
     struct retired_batch batch = { .node = n };
@@ -98,3 +104,21 @@ void retire_step(struct node *n)
     if (batch.list.len > 0 && !n->failed) reconcile_retire(n, buffer_view(&batch.list));
     buffer_release(&batch.list);
 }
+
+bool retire_is_scanning(const struct node *n)
+{
+    return n->retire->is_scanning;
+}
+
+static void init(struct node *n, const struct node_options *options)
+{
+    n->retire->retention_ms = options->retention_ms;
+}
+
+static void release(struct node *n)
+{
+    buffer_release(&n->retire->replicated);
+    buffer_release(&n->retire->ownerless_since_ms);
+}
+
+const struct node_part retire_part = { .size = sizeof(struct retire), .init = init, .release = release };

@@ -7,20 +7,11 @@
 #ifndef QUIPU_NODE_RETIRE_H
 #define QUIPU_NODE_RETIRE_H
 
-#include "keyspace/gc/retire.h"
-
-struct retire {
-    uint64_t retention_ms; /* of deleted entries; 0: nothing is retired */
-    uint64_t scan_at_ms;
-    bool is_scanning;
-    struct retirement_scan scan;
-    struct buffer stable, ownerless_since_ms; /* uint64_t by replica, as of the start of the scan */
-};
+#include <stdbool.h>
 
 struct node;
 
-/* Call on every tick. */
 void retire_step(struct node *n);
-void retire_release(struct retire *r);
+bool retire_is_scanning(const struct node *n);
 
 #endif

@@ -42,7 +42,10 @@ static void set_state(struct node *n, enum sync_state state)
 static void set_marker(struct node *n, bool is_unfinished)
 {
     struct initial_sync *s = n->initial_sync;
-    if (s->is_unfinished != is_unfinished) s->marker_due = n->tidy.floors_due = true;
+    if (s->is_unfinished != is_unfinished) {
+        s->marker_due = true;
+        staging_request(n, RECORD_VECTOR);
+    }
     s->is_unfinished = is_unfinished;
 }
 

@@ -129,7 +129,7 @@ static void leave_tell(struct node *n)
 {
     n->orders->leave_us = n->now_us;
     FOR_EACH_PEER (n, l) {
-        tidy_tell_options(n, l);
+        sync_send_options(n, l);
         heartbeat_send(n, l);
     }
 }

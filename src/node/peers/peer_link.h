@@ -4,9 +4,9 @@
 #define QUIPU_NODE_PEER_LINK_H
 
 #include "cluster/digest.h"
-#include "node/gc/gc.h"
 #include "node/gc/outage.h"
-#include "node/gc/reconcile.h"
+#include "node/gc/resync.h"
+#include "node/gc/watermarks.h"
 #include "node/ids/receipt_sync.h"
 #include "node/peers/link_monitor.h"
 #include "node/peers/peering.h"
@@ -82,8 +82,6 @@ struct peer_link {
     struct digest digest;
     struct outage_link outage;
     struct resync_link resync;
-    struct heard_cuts cuts;
-    struct spreading spreading;
 
     /* Private to the part that declares the type. */
     struct peering_link peering;
@@ -91,6 +89,7 @@ struct peer_link {
     struct lanes_link lanes;
     struct confirm_link confirm;
     struct acks_link acks;
+    struct watermarks_link watermarks;
     struct script_link scripts;
 };
 

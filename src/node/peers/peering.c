@@ -14,6 +14,7 @@
 #include "base/force.h"
 #include "node/context.h"
 #include "node/gc/horizon.h"
+#include "node/gc/reconcile.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
 #include "node/peers/merge_guard.h"
@@ -183,7 +184,7 @@ static void adopt(struct node *n, struct peer_link *l)
     if (membership_linked(&n->members, l->member, l->id, n->now_ms))
         node_notice(n, NOTICE_PEER_UP, member->name, 0, "");
     heartbeat_send(n, l);      /* before the digest: who is ready knows whether its clock is right */
-    tidy_tell_options(n, l);   /* before the digest, which is answered with entries */
+    sync_send_options(n, l);   /* before the digest, which is answered with entries */
     roster_tell_members(n, l); /* before the digest: who has heard both knows whom else to ask (finalize.h) */
 }
 
@@ -288,9 +289,9 @@ static frame_handler *handler_of(enum frame_kind kind)
     case FRAME_LEAVE:
         return roster_leave;
     case FRAME_CUT:
-        return tidy_cut;
+        return watermarks_receive_cut;
     case FRAME_SPREAD:
-        return tidy_spread;
+        return watermarks_receive_spread;
     case FRAME_BARRIER:
         return barrier_receive;
     case FRAME_RECEIPTS:

@@ -60,7 +60,7 @@ static void mend(struct node *n, uint32_t replica)
     sync->chase.seen_print = known->print;
     if (!is_still) sync->chase.compared = false;
     if (!is_still || sync->chase.compared || known->known == 0) return;
-    if (n->now_ms < sync->chase.mend_ms || n->now_ms < n->resync.retiring_until_ms || resync_is_pending(n)) return;
+    if (n->now_ms < sync->chase.mend_ms || resync_is_retiring(n) || resync_is_pending(n)) return;
     uint32_t start = n->links_count ? (uint32_t)random_below(&n->random, n->links_count) : 0;
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[(start + i) % n->links_count];
@@ -100,7 +100,7 @@ static bool is_time_to_ask(struct node *n, struct replica_sync *sync, bool owner
 }
 
 /* It came to its end, or will not come any more. This cannot wait until the replica stands still, as mend does: as long
- * as old entries may be coming nothing is dropped (tidy.c). */
+ * as old entries may be coming nothing is dropped (watermarks.c). */
 static void mend_end(struct node *n, struct replica_sync *sync)
 {
     if (sync->mending == 0 || (n->now_ms < sync->chase.mend_ms && link_find(n, sync->mending))) return;

@@ -24,7 +24,7 @@ static uint64_t vote_through(const struct trail *trail, uint64_t end)
 
 static bool is_busy(const struct node *n)
 {
-    return n->outage.grace_ms > 0 && n->own_seq - n->boot_start >= FINALIZE_BUSY_ENTRIES;
+    return n->config.grace_ms > 0 && n->own_seq - n->boot_start >= FINALIZE_BUSY_ENTRIES;
 }
 
 /* Whether the running incarnation has given unknown members time to connect. */
@@ -42,7 +42,7 @@ static void finalize_own(struct node *n, uint64_t vote)
     const bool is_running = vote > n->boot_start;
     bool have_all_voted = true;
     FOR_EACH_MEMBER (n, m) {
-        const bool is_skipped = m->absence.is_verified && (m->absence.is_excused || !is_running);
+        const bool is_skipped = m->absence.is_verified && (m->absence.state == ABSENCE_EXCUSED || !is_running);
         if (!member_counts(m) || is_skipped) continue;
         if (!m->checked) return;
         have_all_voted &= m->pledged >= vote;
@@ -57,7 +57,7 @@ static void finalize_own(struct node *n, uint64_t vote)
 static bool may_vote_alone(const struct node *n, uint32_t replica)
 {
     const struct restore_point restored = rotation_restore_point(n);
-    if (n->outage.grace_ms == 0) return false;
+    if (n->config.grace_ms == 0) return false;
     if (replica != restored.replica) return true;
     return replica != n->own && replicas_known(n->replicas, replica)->known == restored.seq;
 }
@@ -71,7 +71,7 @@ static bool is_vote_open(const struct node *n)
 /* Earlier incarnations wait neither for unknown members nor for the grace period, or quick restarts would pile up. */
 void finalize_step(struct node *n)
 {
-    if (n->outage.grace_ms == 0 || !is_vote_open(n)) return;
+    if (n->config.grace_ms == 0 || !is_vote_open(n)) return;
     const struct trail *trail = replicas_trail(n->replicas, n->own);
     if (trail_is_loose(trail, 0, n->boot_start))
         finalize_own(n, vote_through(trail, n->boot_start));
@@ -98,10 +98,10 @@ static bool needs_new_id(const struct node *n)
 {
     if (n->stopping || n->journal_full) return false;
     if (may_have_missed_finalization(n)) return true;
-    if (!n->config.tidies || !keyspace_is_untidy(n->keyspace)) return false;
+    if (!n->config.tidies || !keyspace_has_garbage(n->keyspace)) return false;
     for (uint32_t i = 0; i < n->members.members_count && !n->has_new_id; i++) {
         const struct absence *a = &n->members.members[i].absence;
-        if (a->is_excused && !a->is_verified) return is_busy(n) || FORCE(NEW_REPLICA_ID);
+        if (a->state == ABSENCE_EXCUSED && !a->is_verified) return is_busy(n) || FORCE(NEW_REPLICA_ID);
     }
     return false;
 }

@@ -9,6 +9,7 @@
 #include "node/replication/gossip.h"
 #include "crdt/bases.h"
 #include "node/context.h"
+#include "node/gc/gc.h"
 #include "node/gc/horizon.h"
 #include "node/peers/format.h"
 #include "node/peers/relay.h"
@@ -48,7 +49,7 @@ static enum err block_inspect(struct node *n, struct bytes block, struct incomin
 
 /* While the owner is linked it sends all that is new itself. What another was asked for before may leave out what was
  * written anew since the owner sent it: if that were here first the owner's own blocks would be passed over as known,
- * and what it says behind them (tidy.c), or concludes from what is claimed here (acks.c), would not be true. */
+ * and what it says behind them (watermarks.c), or concludes from what is claimed here (acks.c), would not be true. */
 static bool is_owners_to_send(const struct node *n, struct peer_link *l, uint32_t replica)
 {
     return link_replica(n, l) != replica && link_of_owner(n, replica);
@@ -110,7 +111,7 @@ void gossip_block(struct node *n, struct peer_link *l, struct bytes body)
     if (n->failed) return;
     checkpoint_block_accepted(n, l, item.replica);
     if (item.replica == link_replica(n, l)) l->entries_ms = n->now_ms;
-    if (item.head.from < sync->accepted) n->tidy.mended_append = n->commits.appended + 1;
+    if (item.head.from < sync->accepted) gc_note_refetch(n);
     if (item.head.to > sync->accepted) sync->accepted = item.head.to;
 }
 

@@ -77,8 +77,7 @@ void lanes_serve(struct node *n, struct peer_link *l, uint32_t replica, uint64_t
         l->cursor = from;
         l->lanes.end_due = true;
         acks_link_rewound(l);
-        l->spreading.told = (struct spread_to){ 0 };
-        l->cuts.told = (struct cut){ 0 };
+        watermarks_link_rewound(l);
     }
     if (from >= sync->recent.top) return;
     if (from < sync->recent.floor || FORCE(SERVE_BY_SWEEP))
@@ -252,8 +251,7 @@ static void own_sent(struct node *n, struct peer_link *l)
     l->resync.is_checkpoint_due = false;
     acks_sent_all(n, l);
     barrier_reply(n, l);
-    tidy_tell_spread(n, l, l->cursor);
-    tidy_tell_cut(n, l, l->cursor);
+    watermarks_send(n, l);
     if (!l->lanes.end_due || l->cursor == 0)
         return; /* who was linked before the first entry is to hear of its end, too */
     l->lanes.end_due = false;

@@ -55,6 +55,17 @@ struct peer_link *sync_best_source(struct node *n, uint32_t replica, uint64_t ab
     return best;
 }
 
+void sync_send_options(struct node *n, struct peer_link *l)
+{
+    const bool is_on_probation = l->stage == LINK_TALKING && !link_is_present(n, l);
+    struct buffer body = { 0 };
+    options_put(&body, OPTION_FORMAT_4 | (n->config.tidies ? OPTION_TIDY : 0) | (n->config.relays ? OPTION_RELAY : 0) |
+                           (n->leave != LEAVE_NONE ? OPTION_LEAVING : 0) |
+                           (n->config.is_diskless ? OPTION_DISKLESS : 0) |
+                           (sharing_is_enabled(n) ? OPTION_SCRIPTS : 0) | (is_on_probation ? OPTION_PROBATION : 0));
+    node_send_body(n, l, FRAME_WANT, &body);
+}
+
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only)
 {
     struct buffer body = { 0 };

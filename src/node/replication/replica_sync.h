@@ -67,6 +67,8 @@ void sync_release_all(struct node *n);
 
 /* The established link whose peer claims most of the replica, if that is more than `above`; ties by chance. */
 struct peer_link *sync_best_source(struct node *n, uint32_t replica, uint64_t above);
+/* Tells the peer which OPTION_* apply. */
+void sync_send_options(struct node *n, struct peer_link *l);
 /* Sends the claims that changed since the last digest: for one replica, or for all if `only` is REPLICA_NONE. */
 void sync_send_digest(struct node *n, struct peer_link *l, uint32_t only);
 void sync_send_want(struct node *n, struct peer_link *l, uint32_t replica, uint64_t from, uint64_t nonce);

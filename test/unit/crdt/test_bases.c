@@ -293,8 +293,8 @@ static void test_an_owner_is_never_behind_its_own_share(void **state)
     assert_ok(base_list_add(&x->bases, items, 3));
     assert_ok(try_join(&f, A, "visits", 1, 0, x));
     assert_shows(&f, 0);
-    struct tidying tidying = { .cells_max = 10 };
-    assert_ok(keyspace_tidy(f.keyspace, &tidying)); /* it says the same of its share */
+    struct gc_pass tidying = { .cells_max = 10 };
+    assert_ok(keyspace_collect(f.keyspace, &tidying)); /* it says the same of its share */
     add(&f, "visits", 1);
     commit_all(&f);
     assert_shows(&f, 1);

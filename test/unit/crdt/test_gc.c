@@ -8,22 +8,24 @@
 static const uint64_t all_stable[SHARES + 1] = { 0, UINT64_MAX, UINT64_MAX, UINT64_MAX };
 
 /* Every member has everything, and has reported all that it did before past_ms. */
-static struct spread spread_to(uint64_t past_ms)
+static struct watermarks delivered_to(uint64_t past_ms)
 {
-    return (struct spread){ .stable = all_stable, .count = SHARES + 1, .settled = UINT64_MAX, .past_ms = past_ms };
+    return (struct watermarks){
+        .replicated = all_stable, .count = SHARES + 1, .stable = UINT64_MAX, .delivered_ms = past_ms
+    };
 }
 
 /* One pass by one owner, which must not change a read. */
 static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_role role, uint64_t now_ms,
-                                 struct spread spread)
+                                 struct watermarks marks)
 {
     struct entry *own = entry_of(c, replica);
     if (own->seq == 0) return (struct gc_plan){ 0 };
     const struct evaluation before = read_at(c, now_ms);
     const struct lifetime l = lifetime_at(c, now_ms);
-    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &spread, false };
+    const struct gc_subject subject = { c->replicas, view_of(c), role, &l, &marks, false, false };
     const struct gc_plan plan = gc_plan(&subject, SHARES - 1);
-    if (!plan.is_due) return plan;
+    if (plan.verdict != GC_REWRITE) return plan;
     assert_ok(gc_rewrite(&subject, &plan, own->seq + 1));
     entry_seal(own, own->seq, own->seq);
     const struct evaluation after = read_at(c, now_ms);
@@ -32,17 +34,17 @@ static struct gc_plan collect_as(struct counter *c, uint32_t replica, enum gc_ro
     return plan;
 }
 
-static struct gc_plan collect(struct counter *c, uint32_t replica, uint64_t now_ms, struct spread spread)
+static struct gc_plan collect(struct counter *c, uint32_t replica, uint64_t now_ms, struct watermarks marks)
 {
-    return collect_as(c, replica, GC_HOLDS_DATA, now_ms, spread);
+    return collect_as(c, replica, GC_HOLDS_DATA, now_ms, marks);
 }
 
 /* Until no owner has anything to do. */
-static void collect_all(struct counter *c, uint64_t now_ms, struct spread spread)
+static void collect_all(struct counter *c, uint64_t now_ms, struct watermarks marks)
 {
     for (uint32_t pass = 0, idle = 0; idle < SHARES; pass++) {
         assert_true(pass < 10 * SHARES);
-        idle = collect(c, A + pass % SHARES, now_ms, spread).is_due ? 0 : idle + 1;
+        idle = collect(c, A + pass % SHARES, now_ms, marks).verdict == GC_REWRITE ? 0 : idle + 1;
     }
 }
 
@@ -64,8 +66,8 @@ static void test_a_live_counter_needs_no_collection(void **state)
     struct counter *c = *state;
     one_window(c);
     add(c, C, born_at(10), 1);
-    const struct gc_plan plan = collect(c, A, 99, spread_to(99));
-    assert_false(plan.is_due || plan.waits);
+    const struct gc_plan plan = collect(c, A, 99, delivered_to(99));
+    assert_int_equal(plan.verdict, GC_DONE);
     assert_true(gc_is_idle(view_of(c)));
     set_nx(c, A, 12, 1);
     set_nx(c, B, 13, 1);
@@ -76,10 +78,10 @@ static void test_an_ended_part_stays_while_an_extension_may_be_in_transit(void *
 {
     struct counter *c = *state;
     one_window(c);
-    const struct gc_plan plan = collect(c, B, 200, spread_to(99));
-    assert_true(!plan.is_due && plan.waits);
+    const struct gc_plan plan = collect(c, B, 200, delivered_to(99));
+    assert_true(plan.verdict == GC_WAITS);
     assert_int_equal(plan.until_ms, 100);
-    collect_all(c, 200, spread_to(99));
+    collect_all(c, 200, delivered_to(99));
     edit(c, C)->ttls.current = ttl_of(born_at(10), 99, 300);
     assert_value(c, 200, 12);
 }
@@ -88,13 +90,13 @@ static void test_the_ttl_record_goes_after_all_parts(void **state)
 {
     struct counter *c = *state;
     one_window(c);
-    assert_false(collect(c, A, 100, spread_to(100)).drops_ttls);
+    assert_false(collect(c, A, 100, delivered_to(100)).removals & GC_TTL_RECORD);
     assert_true(extras_have_ttl(entry_of(c, A)->extras));
-    assert_true(collect(c, B, 100, spread_to(100)).zeroes);
-    struct spread unsettled = spread_to(100);
-    unsettled.settled = 0;
-    assert_false(collect(c, A, 100, unsettled).is_due);
-    assert_true(collect(c, A, 100, spread_to(100)).drops_ttls);
+    assert_true(collect(c, B, 100, delivered_to(100)).removals & GC_ALL_INCREMENTS);
+    struct watermarks unsettled = delivered_to(100);
+    unsettled.stable = 0;
+    assert_false(collect(c, A, 100, unsettled).verdict == GC_REWRITE);
+    assert_true(collect(c, A, 100, delivered_to(100)).removals & GC_TTL_RECORD);
     assert_true(is_collected(c));
 }
 
@@ -103,7 +105,7 @@ static void test_final_parts_go_and_live_ones_stay(void **state)
     struct counter *c = *state;
     one_window(c);
     add(c, B, born_at(150), 2);
-    collect_all(c, 200, spread_to(200));
+    collect_all(c, 200, delivered_to(200));
     assert_int_equal(entry_of(c, B)->extras->parts.count, 0);
     assert_value(c, 200, 2);
 }
@@ -114,9 +116,9 @@ static void test_an_excused_member_keeps_only_generations_that_it_may_have_seen(
     one_window(c);
     add(c, A, born_at(150), 200);
     expire(c, A, born_at(150), 151, 250);
-    struct spread spread = spread_to(300);
-    spread.contact_ms = 50;
-    collect_all(c, 300, spread);
+    struct watermarks marks = delivered_to(300);
+    marks.contact_ms = 50;
+    collect_all(c, 300, marks);
     edit(c, C)->ttls.current = ttl_of(born_at(10), 299, 400);
     assert_value(c, 300, 12);
 }
@@ -127,9 +129,9 @@ static void test_an_expired_value_hides_an_older_one_until_that_has_gone(void **
     set(c, B, SEES_OWN, 1, 100);
     set(c, A, SEES_OWN, 10, 7);
     expire(c, A, born_at(10), 11, 100);
-    const struct gc_plan plan = collect(c, A, 100, spread_to(100));
-    assert_true(plan.drops_value && !plan.drops_stamp);
-    collect_all(c, 100, spread_to(100));
+    const struct gc_plan plan = collect(c, A, 100, delivered_to(100));
+    assert_true((plan.removals & (GC_VALUE | GC_STAMP)) == GC_VALUE);
+    collect_all(c, 100, delivered_to(100));
     assert_true(is_collected(c));
 }
 
@@ -139,10 +141,10 @@ static void test_a_baseline_stays_until_all_members_have_its_target_cleared(void
     add(c, B, born_at(1), 7);
     del(c, A, SEES_ALL, 2);
     const uint64_t stable[SHARES + 1] = { [A] = 1, [B] = 1 };
-    collect_all(c, 3, (struct spread){ .stable = stable, .count = SHARES + 1 });
+    collect_all(c, 3, (struct watermarks){ .replicated = stable, .count = SHARES + 1 });
     assert_true(entry_is_bare(entry_of(c, B)));
     assert_int_equal(entry_of(c, A)->extras->bases.count, 1);
-    collect_all(c, 3, spread_to(3));
+    collect_all(c, 3, delivered_to(3));
     assert_true(is_collected(c));
 }
 
@@ -157,16 +159,16 @@ static void test_a_baseline_for_a_reassigned_incarnation_is_collected(void **sta
     assert_ok(base_list_add(bases, &(struct replica_base){ .replica = B, .boot = 9, .base.seq = 1 }, 1));
     bases->items[1].part = C;
     bases->has_parts = true;
-    collect_all(c, 3, spread_to(3));
+    collect_all(c, 3, delivered_to(3));
     assert_true(is_collected(c));
 }
 
-static struct spread excused_at(uint32_t ms)
+static struct watermarks excused_at(uint32_t ms)
 {
-    struct spread spread = spread_to(100);
-    spread.contact_ms = 1;
-    spread.grace_ms = ms - 1;
-    return spread;
+    struct watermarks marks = delivered_to(100);
+    marks.contact_ms = 1;
+    marks.grace_ms = ms - 1;
+    return marks;
 }
 
 static void test_a_deletion_from_before_an_excusal_is_kept_with_its_baselines(void **state)
@@ -178,7 +180,7 @@ static void test_a_deletion_from_before_an_excusal_is_kept_with_its_baselines(vo
     assert_true(entry_is_bare(entry_of(c, B)));
     assert_int_equal(entry_of(c, A)->extras->bases.count, 1);
     assert_true(extras_assign(entry_of(c, A)->extras));
-    assert_true(collect(c, A, 100, excused_at(21)).awaits_return);
+    assert_true(collect(c, A, 100, excused_at(21)).verdict == GC_AWAITS_MEMBER);
     collect_all(c, 100, excused_at(20));
     assert_true(is_collected(c));
 }
@@ -215,7 +217,7 @@ static void test_a_baseline_that_its_target_has_recorded_is_not_copied(void **st
     struct counter *c = *state;
     add(c, B, born_at(1), 7);
     del(c, A, SEES_ALL, 20);
-    (void)collect(c, B, 100, spread_to(100));
+    (void)collect(c, B, 100, delivered_to(100));
     assert_false(lose_entry_of_a(c));
 }
 
@@ -238,7 +240,7 @@ static void test_a_lost_reset_still_hides_the_own_value(void **state)
     assert_true(lose_entry_of_a(c));
     const struct evaluation e = read_at(c, 50);
     assert_false(survey_has_live(&e.survey));
-    collect_all(c, 100, spread_to(100));
+    collect_all(c, 100, delivered_to(100));
     assert_true(is_collected(c));
 }
 
@@ -246,23 +248,23 @@ static void test_a_head_keeps_its_record_while_the_collection_has_members(void *
 {
     struct counter *c = *state;
     expire(c, A, born_at(10), 11, 100);
-    assert_false(collect_as(c, A, GC_HEAD_IN_USE, 200, spread_to(200)).drops_ttls);
-    assert_true(collect_as(c, A, GC_HEAD_NOT_IN_USE, 200, spread_to(200)).drops_ttls);
+    assert_false(collect_as(c, A, GC_HEAD_IN_USE, 200, delivered_to(200)).removals & GC_TTL_RECORD);
+    assert_true(collect_as(c, A, GC_HEAD_NOT_IN_USE, 200, delivered_to(200)).removals & GC_TTL_RECORD);
     assert_true(is_collected(c));
 }
 
 static void test_tombstones_go_once_they_are_everywhere_and_settled(void **state)
 {
     struct counter *c = *state;
-    struct spread spread = spread_to(100);
+    struct watermarks marks = delivered_to(100);
     one_window(c);
-    assert_false(gc_may_drop_counter(view_of(c), A, &spread));
-    collect_all(c, 100, spread);
-    assert_true(gc_may_drop_counter(view_of(c), A, &spread));
-    spread.settled = entry_of(c, A)->seq - 1;
-    assert_false(gc_may_drop_counter(view_of(c), A, &spread));
-    assert_true(gc_may_drop_share(view_of(c), SHARES - 1, B, &spread));
-    assert_false(gc_may_drop_share(view_of(c), SHARES - 1, B, &(struct spread){ 0 }));
+    assert_false(gc_may_drop_counter(view_of(c), A, &marks));
+    collect_all(c, 100, marks);
+    assert_true(gc_may_drop_counter(view_of(c), A, &marks));
+    marks.stable = entry_of(c, A)->seq - 1;
+    assert_false(gc_may_drop_counter(view_of(c), A, &marks));
+    assert_true(gc_may_drop_share(view_of(c), SHARES - 1, B, &marks));
+    assert_false(gc_may_drop_share(view_of(c), SHARES - 1, B, &(struct watermarks){ 0 }));
 }
 
 int main(void)

@@ -125,10 +125,10 @@ void cluster_ask(const struct cluster *c, struct node *n, const struct node *oth
 void cluster_tidy(const struct cluster *c, struct node *n)
 {
     uint64_t stable[NODES_MAX + 1] = { 0 };
-    struct tidying t = { .spread = { .stable = stable,
-                                     .count = NODES_MAX + 1,
-                                     .settled = known_seq(c, n, n->index),
-                                     .past_ms = UINT64_MAX },
+    struct gc_pass t = { .marks = { .replicated = stable,
+                                    .count = NODES_MAX + 1,
+                                    .stable = known_seq(c, n, n->index),
+                                    .delivered_ms = UINT64_MAX },
                          .round = ++n->rounds,
                          .may_drop = true };
     for (uint32_t i = 0; i < c->count; i++) stable[i + 1] = known_seq(c, n, i);
@@ -139,14 +139,14 @@ void cluster_tidy(const struct cluster *c, struct node *n)
         }
         const uint32_t count = n->told[other] < n->heard[other] ? n->told[other] : n->heard[other];
         const struct block nothing = { 0 }, *last = count > 0 ? c->nodes[other].published[count - 1] : &nothing;
-        if (last->seen[n->index] < t.spread.settled) t.spread.settled = last->seen[n->index];
-        if (last->at_ms < t.spread.past_ms) t.spread.past_ms = last->at_ms;
+        if (last->seen[n->index] < t.marks.stable) t.marks.stable = last->seen[n->index];
+        if (last->at_ms < t.marks.delivered_ms) t.marks.delivered_ms = last->at_ms;
     }
     enum err err;
     mem_fail_at(n->fails);
     do {
         t.cells_max = 10;
-        err = keyspace_tidy(n->keyspace, &t);
+        err = keyspace_collect(n->keyspace, &t);
     } while (err == ERR_NOMEM || (err == ERR_OK && t.more));
     mem_fail_at(0);
     assert_ok(err);

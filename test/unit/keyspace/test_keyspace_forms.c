@@ -73,7 +73,7 @@ static void check_sums(const struct keyspace *k)
     assert_int_equal(heap, s->heap_bytes);
     assert_int_equal(existing, s->existing);
     assert_int_equal(opens, s->opens.held * (POOL_CHUNK_PLACES - 1));
-    assert_int_equal(vacant, k->untidy[0].free_count);
+    assert_int_equal(vacant, k->gc_queues[0].free_count);
 }
 
 /* --- A restart --- */

@@ -392,7 +392,7 @@ static void ask(const struct world *w, struct node *n, const struct node *other)
 static void step_tidy(struct world *w, struct node *n)
 {
     uint64_t stable[NODES_MAX + 1] = { 0 };
-    struct tidying t = { .spread = { .stable = stable, .count = NODES_MAX + 1, .settled = n->seq },
+    struct gc_pass t = { .marks = { .replicated = stable, .count = NODES_MAX + 1, .stable = n->seq },
                          .round = ++n->rounds,
                          .may_drop = draw(w, 4) > 0 };
     for (uint32_t i = 0; i < w->count; i++) stable[n->replica_of[i]] = known_seq(w, n, i);
@@ -404,12 +404,12 @@ static void step_tidy(struct world *w, struct node *n)
         }
         const uint32_t count = n->told[other] < n->heard[other] ? n->told[other] : n->heard[other];
         const uint64_t settled = count > 0 ? w->nodes[other].published[count - 1]->seen[n->index] : 0;
-        if (settled < t.spread.settled) t.spread.settled = settled;
+        if (settled < t.marks.stable) t.marks.stable = settled;
     }
     if (w->rests) t.may_drop = true;
     do {
         t.cells_max = w->rests ? 100 : draw(w, 2 * NAMES);
-    } while (!went(keyspace_tidy(n->keyspace, &t)));
+    } while (!went(keyspace_collect(n->keyspace, &t)));
     check_node(w, n);
 }
 

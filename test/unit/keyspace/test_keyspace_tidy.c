@@ -16,15 +16,15 @@ static uint64_t tidy(struct fixture *f, uint64_t own, uint64_t foreign, uint64_t
 {
     static uint64_t round;
     const uint64_t stable[] = { 0, own, foreign, 0, 0 };
-    struct tidying t = {
-        .spread = { .stable = stable, .count = REPLICAS + 1, .settled = settled, .past_ms = UINT64_MAX },
+    struct gc_pass t = {
+        .marks = { .replicated = stable, .count = REPLICAS + 1, .stable = settled, .delivered_ms = UINT64_MAX },
         .round = ++round,
         .may_drop = true
     };
     uint64_t dropped = 0;
     do {
         t.cells_max = 1000;
-        assert_ok(keyspace_tidy(f->keyspace, &t));
+        assert_ok(keyspace_collect(f->keyspace, &t));
         dropped += t.dropped;
     } while (t.more);
     return dropped;
@@ -132,12 +132,12 @@ static void test_live_counters_leave_the_gc_queue_until_they_expire(void **state
     (void)change(&f, "set", set);
     add(&f, "counted", 5);
     (void)tidy_alone(&f);
-    assert_false(keyspace_is_untidy(f.keyspace));
+    assert_false(keyspace_has_garbage(f.keyspace));
 
     (void)change(&f, "set", set);
     (void)change(&f, "counted", expire);
     commit_all(&f);
-    assert_false(keyspace_is_untidy(f.keyspace));
+    assert_false(keyspace_has_garbage(f.keyspace));
     const struct seen seen = add(&f, "counted", 1);
     assert_int_equal(seen.value, 6);
     assert_int_equal(seen.expires_ms, 3000);
@@ -168,11 +168,11 @@ static void test_expired_increments_stay_while_an_extension_can_arrive(void **st
     keyspace_set_clock(f.keyspace, 3000000);
     assert_false(get(&f, "a").exists);
     const uint64_t stable[] = { 0, f.seq, 1 };
-    struct tidying t = { .spread = { .stable = stable, .count = 3, .settled = f.seq, .past_ms = 1999 },
+    struct gc_pass t = { .marks = { .replicated = stable, .count = 3, .stable = f.seq, .delivered_ms = 1999 },
                          .round = 1,
                          .cells_max = 10,
                          .may_drop = true };
-    assert_ok(keyspace_tidy(f.keyspace, &t));
+    assert_ok(keyspace_collect(f.keyspace, &t));
     assert_int_equal(t.written + t.dropped, 0);
     assert_int_equal(t.until_ms, 2000);
     join_ttl(&f, 2, EXPIRY_NEVER);
@@ -418,8 +418,8 @@ static void test_those_that_wait_for_good_keep_no_others_from_going(void **state
     uint64_t dropped = 0;
     for (uint64_t round = 1000; round < 1100; round++) {
         const uint64_t stable[] = { 0, f.seq, UINT64_MAX, 0, 0 };
-        struct tidying t = {
-            .spread = { .stable = stable, .count = REPLICAS + 1, .settled = f.seq, .past_ms = UINT64_MAX },
+        struct gc_pass t = {
+            .marks = { .replicated = stable, .count = REPLICAS + 1, .stable = f.seq, .delivered_ms = UINT64_MAX },
             .round = round, /* others write all the time */
             .cells_max = 100,
             .may_drop = true
@@ -428,7 +428,7 @@ static void test_those_that_wait_for_good_keep_no_others_from_going(void **state
         add(&f, name, 1);
         remove_counter(&f, name);
         commit_all(&f);
-        assert_ok(keyspace_tidy(f.keyspace, &t));
+        assert_ok(keyspace_collect(f.keyspace, &t));
         dropped += t.dropped;
     }
     assert_true(dropped > 50);

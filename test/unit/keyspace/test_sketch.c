@@ -284,7 +284,7 @@ static void test_garbage_collection_is_idle_until_the_sketch_expires(void **stat
         (void)pfadd(&cluster.nodes[turn % 3], turn * 1000, turn * 1000 + 1000, 10, &all);
     }
     assert_int_equal(collect_garbage(), 0);
-    for (struct node *n = a; n <= c; n++) assert_false(keyspace_is_untidy(n->keyspace));
+    for (struct node *n = a; n <= c; n++) assert_false(keyspace_has_garbage(n->keyspace));
     assert_everywhere(&all);
     const uint64_t live_bytes = keyspace_bytes(a->keyspace) - cluster.empty_bytes;
     cluster.now_us += 200 * SECOND_US;

@@ -198,12 +198,12 @@ static void test_a_range_waits_for_the_commit_of_an_increment(void **state)
 static uint32_t tidy_in_outage(struct node *n, uint64_t contact_ms)
 {
     const uint64_t stable[] = { 0, a->seq, b->seq, c.nodes[2].seq };
-    struct tidying t = { { stable, 4, n->seq, .past_ms = UINT64_MAX, .contact_ms = contact_ms },
+    struct gc_pass t = { { stable, 4, n->seq, .delivered_ms = UINT64_MAX, .contact_ms = contact_ms },
                          .round = ++n->rounds,
                          .cells_max = UINT32_MAX,
                          .may_drop = true };
     cluster_sync_pair(&c, a, b);
-    assert_ok(keyspace_tidy(n->keyspace, &t));
+    assert_ok(keyspace_collect(n->keyspace, &t));
     return UINT32_MAX - t.cells_max;
 }
 
@@ -229,7 +229,7 @@ static void test_an_outage_keeps_only_the_absent_node_s_members_and_stops_lookin
     for (uint32_t round = 0; round < 20; round++) (void)tidy_in_outage(round % 2 > 0 ? a : b, contact_ms);
     assert_int_equal(stored_members(a), 30);
     assert_int_equal(tidy_in_outage(a, contact_ms), 0);
-    assert_true(keyspace_is_untidy(a->keyspace));
+    assert_true(keyspace_has_garbage(a->keyspace));
     assert_true(tidy_in_outage(a, 0) >= 30);
 }
 

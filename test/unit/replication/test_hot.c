@@ -4,6 +4,7 @@
 #include "test/unit/node/sim_stage.h"
 
 /* For its private state. */
+#include "node/gc/gc.h"
 #include "node/replication/acks.c" /* NOLINT(bugprone-suspicious-include) */
 
 #define MUCH 1000000
@@ -355,7 +356,7 @@ static void test_who_was_struck_off_leaves_no_work_that_never_ends(void **state)
     for (uint32_t i = 0; i < 300; i++) {
         assert_ok(sim_add(s, 0, "hot", 1));
         sim_run_ms(s, 10);
-        hurried += sim_node(s, 0)->tidy.hurries;
+        hurried += gc_pace(sim_node(s, 0)) == GC_PACE_URGENT;
     }
     assert_true(hurried < 10);
     sim_free(s);

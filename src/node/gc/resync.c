@@ -1,18 +1,60 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The reconciliations that are pending, here or on a peer. reconcile.c carries them out. */
+#include "node/gc/resync.h"
+
 #include "node/context.h"
 
-#define FUTILE_RESET_MS 32000u /* a difference after such a quiet time is a new one */
+#define FUTILE_RESET_MS 32000u  /* a difference after such a quiet time is a new one */
+#define TRANSFER_PAUSE_MS 3000u /* a transfer without a block for this long no longer counts as running */
+#define RETIRING_MS 3000u       /* for all members to journal a list of retired entries and report it */
 
-void reconcile_request(struct node *n, struct peer_link *l, uint32_t replica)
+struct resync {
+    bool is_requested; /* some link may differ; saves a search in each step */
+    bool is_removing;
+    uint64_t transfer_until_ms, retiring_until_ms;
+};
+
+const struct node_part resync_part = { .size = sizeof(struct resync) };
+
+void resync_request(struct node *n, struct peer_link *l)
 {
     struct resync_link *link = &l->resync;
-    if (link->differs == REPLICA_NONE) {
+    if (!link->differs) {
         link->requested_ms = n->now_ms;
         if (n->now_ms > link->not_before_ms + FUTILE_RESET_MS) link->futile = 0;
     }
-    link->differs = replica;
-    n->resync.is_requested = true;
+    link->differs = n->resync->is_requested = true;
+}
+
+struct peer_link *resync_next_link(struct node *n)
+{
+    struct peer_link *next = NULL;
+    if (!n->resync->is_requested) return NULL;
+    FOR_EACH_PEER (n, l) {
+        if (l->resync.differs && (!next || l->resync.not_before_ms < next->resync.not_before_ms)) next = l;
+    }
+    n->resync->is_requested = next != NULL;
+    return next;
+}
+
+void resync_note_transfer(struct node *n)
+{
+    n->resync->transfer_until_ms = n->now_ms + TRANSFER_PAUSE_MS;
+}
+
+void resync_set_removing(struct node *n, bool is_removing)
+{
+    n->resync->is_removing = is_removing;
+    FOR_EACH_LINK (n, l) l->resync.is_peer_current &= !is_removing;
+}
+
+void resync_note_retirement(struct node *n)
+{
+    n->resync->retiring_until_ms = n->now_ms + RETIRING_MS;
+}
+
+bool resync_is_retiring(const struct node *n)
+{
+    return n->now_ms < n->resync->retiring_until_ms;
 }
 
 void resync_send(struct node *n, struct peer_link *l, enum resync_message type, struct bytes list)
@@ -25,11 +67,11 @@ void resync_send(struct node *n, struct peer_link *l, enum resync_message type, 
 
 bool resync_is_pending(const struct node *n)
 {
-    for (uint32_t i = 0; n->resync.is_requested && i < n->links_count; i++) {
+    for (uint32_t i = 0; n->resync->is_requested && i < n->links_count; i++) {
         const struct peer_link *l = n->links[i];
-        if (l->stage == LINK_TALKING && l->resync.differs != REPLICA_NONE && l->resync.futile == 0) return true;
+        if (l->stage == LINK_TALKING && l->resync.differs && l->resync.futile == 0) return true;
     }
-    for (uint32_t i = 1; n->now_ms < n->resync.transfer_until_ms && i < n->syncs_count; i++) {
+    for (uint32_t i = 1; n->now_ms < n->resync->transfer_until_ms && i < n->syncs_count; i++) {
         if (known_is_partial(replicas_known(n->replicas, i))) return true;
     }
     return false;
@@ -63,7 +105,7 @@ bool resync_awaits_peer(struct node *n)
     for (uint32_t i = 0; i < n->links_count; i++) {
         struct peer_link *l = n->links[i];
         if (!link_is_present(n, l) || l->resync.is_peer_current) continue;
-        l->resync.is_peer_current = n->resync.run.append == 0 && has_reached_horizons(n, l);
+        l->resync.is_peer_current = !n->resync->is_removing && has_reached_horizons(n, l);
         awaits |= !l->resync.is_peer_current;
     }
     return awaits;

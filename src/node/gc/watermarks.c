@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "node/gc/watermarks.h"
+
+#include "base/alloc.h"
+#include "crdt/gc/rules.h"
+#include "node/context.h"
+
+enum cut_stage {
+    CUT_NONE,
+    CUT_AWAITS_APPEND, /* the next append takes the writes that precede it */
+    CUT_AWAITS_SYNC,
+};
+
+struct stability {
+    enum cut_stage stage;
+    uint64_t next_cut_ms, cut_append, cut_clock_ms;
+    uint32_t cut_count, cap;
+    uint64_t *cut_seen, *replicated, *horizons; /* by replica, each with room for `cap` */
+    struct spread_to spread;                    /* of this node's entries, as of the last cut */
+    uint64_t awaited_ms;
+};
+
+static bool reserve(struct node *n)
+{
+    struct stability *s = n->stability;
+    const uint32_t count = replicas_count(n->replicas);
+    if (count <= s->cap) return true;
+    uint64_t *all = mem_resize(s->cut_seen, (size_t)3 * count * sizeof *all);
+    n->failed |= !all;
+    if (!all) return false;
+    s->cut_seen = all;
+    s->replicated = all + count;
+    s->horizons = s->replicated + count;
+    s->cap = count;
+    return true;
+}
+
+/* Whether the peer's entries up to `seq` have been accepted. If not, it sends them and its watermarks again. */
+static bool has_accepted(struct node *n, struct peer_link *l, uint64_t seq)
+{
+    const uint32_t replica = link_replica(n, l);
+    const struct replica_sync *sync = replica != REPLICA_NONE ? sync_of(n, replica) : NULL;
+    return sync && sync->accepted >= seq;
+}
+
+/* --- What all members have (SPREAD) --- */
+
+static bool all_members_take_part(const struct node *n)
+{
+    uint32_t members = 0, here = 0;
+    FOR_EACH_MEMBER (n, m) members += member_counts(m) && m->absence.state != ABSENCE_EXCUSED;
+    FOR_EACH_PEER (n, l) {
+        const struct member *m = &n->members.members[l->member];
+        here += link_is_present(n, l) && member_counts(m) && m->link == l->id && m->checked && l->digest.heard_whole &&
+                l->options & OPTION_TIDY;
+    }
+    return here == members;
+}
+
+/* Identifies the running incarnations of those members. A SPREAD holds only for these: a restart can lose entries. */
+static uint64_t members_fingerprint(const struct node *n)
+{
+    uint64_t sum = n->nonce;
+    FOR_EACH_PEER (n, l) sum += link_is_present(n, l) && n->members.members[l->member].link == l->id ? l->nonce : 0;
+    return sum;
+}
+
+/* The highest sequence number that can no longer be reassigned, given that the replica is finalized up to `finalized`.
+ * Later entries have before-images, which are still sent to peers. */
+static uint64_t unassignable_seq(const struct trail *trail, uint64_t finalized)
+{
+    for (uint32_t i = 0; i < trail->count; i++) {
+        if (trail->boots[i].start >= finalized) return trail->boots[i].start;
+    }
+    return UINT64_MAX;
+}
+
+static uint64_t lesser(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static void apply_spread(const struct node *n, struct peer_link *l, uint32_t replica)
+{
+    struct watermarks_link *w = &l->watermarks;
+    if (replicas_known(n->replicas, replica)->known >= w->next_spread.to)
+        w->spread = w->next_spread;
+    else
+        w->spread.seen = lesser(w->spread.seen, w->next_spread.seen);
+}
+
+/* Up to here all members have the replica on disk, and none will send an earlier version.
+ *
+ * Equal version vectors do not prove equal entries, because a delta omits superseded ones. So the owner has to confirm
+ * it. Without the owner all fingerprints must match, or one member may have a reset that the others lack; if they do
+ * not, this clears *is_agreed. */
+static uint64_t replicated_seq(const struct node *n, uint32_t replica, bool *is_agreed)
+{
+    const struct known *known = replicas_known(n->replicas, replica);
+    const struct trail *trail = replicas_trail(n->replicas, replica);
+    struct peer_link *owner = link_of_owner(n, replica);
+    if (owner && !link_is_present(n, owner)) owner = NULL;
+    uint64_t seq = lesser(unassignable_seq(trail, trail->firm), lesser(known->durable, known->complete));
+    if (owner) {
+        apply_spread(n, owner, replica);
+        if (owner->watermarks.spread.members != members_fingerprint(n)) return 0;
+        seq = lesser(seq, owner->watermarks.spread.seen);
+    }
+    FOR_EACH_PEER (n, l) {
+        if (!link_is_present(n, l)) continue;
+        const struct claim claim = digest_claim(&l->digest, replica);
+        seq = lesser(seq, lesser(claim.durable, unassignable_seq(trail, claim.firm)));
+        *is_agreed &= owner || replica == n->own || (claim.known == known->known && claim.print == known->print);
+    }
+    return seq;
+}
+
+static void send_spread(struct node *n, struct peer_link *l)
+{
+    struct spread_to spread = n->stability->spread, *sent = &l->watermarks.sent_spread;
+    if (!(l->options & OPTION_TIDY) || (spread.seen == sent->seen && spread.members == sent->members)) return;
+    if (!node_may_answer(l)) return;
+    struct buffer body = { 0 };
+    spread.to = l->cursor;
+    spread_write(&body, &spread);
+    node_send_body(n, l, FRAME_SPREAD, &body);
+    *sent = spread;
+}
+
+void watermarks_receive_spread(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct spread_to spread;
+    if (spread_read(body, &spread) != ERR_OK) {
+        link_broken(n, l, "malformed stability watermark (SPREAD)");
+    } else if (has_accepted(n, l, spread.to)) {
+        apply_spread(n, l, link_replica(n, l));
+        l->watermarks.next_spread = spread;
+    }
+}
+
+/* --- Which concurrent writes can still arrive (CUT) --- */
+
+/* Notes the version vector and the clock. All earlier writes of this node are in that append or a previous one. */
+static void take_cut(struct node *n, uint64_t append)
+{
+    struct stability *s = n->stability;
+    if (!reserve(n)) return;
+    s->cut_count = replicas_count(n->replicas);
+    for (uint32_t i = 0; i < s->cut_count; i++) s->cut_seen[i] = replicas_known(n->replicas, i)->known;
+    s->cut_clock_ms = keyspace_oldest_clock_ms(n->keyspace, n->clock_ms);
+    s->cut_append = append;
+    s->stage = CUT_AWAITS_SYNC;
+}
+
+void watermarks_append_began(struct node *n)
+{
+    if (n->stability->stage == CUT_AWAITS_APPEND) take_cut(n, n->commits.appended);
+}
+
+void watermarks_synced(struct node *n)
+{
+    struct stability *s = n->stability;
+    if (s->stage != CUT_AWAITS_SYNC || s->cut_append > n->commits.synced) return;
+    s->stage = CUT_NONE;
+    FOR_EACH_PEER (n, l) {
+        if (!(l->options & OPTION_TIDY)) continue;
+        const uint32_t replica = link_replica(n, l);
+        const uint64_t seen = replica != REPLICA_NONE && replica < s->cut_count ? s->cut_seen[replica] : 0;
+        l->watermarks.due_cut = (struct cut){ .seen = seen, .at_ms = s->cut_clock_ms };
+        l->watermarks.is_cut_due = true; /* a peer that has never written still needs the time */
+    }
+}
+
+void watermarks_step(struct node *n)
+{
+    struct stability *s = n->stability;
+    if (n->now_ms < s->next_cut_ms || s->stage == CUT_AWAITS_SYNC) return;
+    s->next_cut_ms = n->now_ms + (outage_is_hurried(n) ? GC_PASS_MS : CUT_MS);
+    s->spread.seen = all_members_take_part(n) ? replicated_seq(n, n->own, &(bool){ true }) : 0;
+    s->spread.members = members_fingerprint(n);
+    s->stage = CUT_AWAITS_APPEND;
+    if (n->commits.synced < n->commits.appended || keyspace_is_dirty(n->keyspace)) return;
+    take_cut(n, n->commits.synced);
+    watermarks_synced(n);
+}
+
+/* The peer must first know all members that this node knows, or it would not wait for their concurrent writes. An
+ * idle link carries no CUT for the time alone, unless the peer waits for it. */
+static void send_cut(struct node *n, struct peer_link *l)
+{
+    struct watermarks_link *w = &l->watermarks;
+    const struct cut cut = { w->due_cut.seen, l->cursor, w->due_cut.at_ms, n->stability->awaited_ms },
+                     *sent = &w->sent_cut;
+    if (!w->is_cut_due || l->members_told != n->members.told_as || !node_may_answer(l)) return;
+    w->is_cut_due = false;
+    const bool is_awaited = sent->at_ms < w->awaited_ms && cut.at_ms >= w->awaited_ms;
+    if (cut.seen == sent->seen && cut.to == sent->to && cut.until_ms == sent->until_ms && !is_awaited) return;
+    struct buffer body = { 0 };
+    cut_write(&body, &cut);
+    node_send_body(n, l, FRAME_CUT, &body);
+    w->sent_cut = cut;
+}
+
+static void apply_cuts(const struct node *n, struct peer_link *l)
+{
+    struct watermarks_link *w = &l->watermarks;
+    const uint32_t replica = link_replica(n, l);
+    const uint64_t known = replica != REPLICA_NONE ? replicas_known(n->replicas, replica)->known : 0;
+    for (int i = 0; i < 2 && w->next_cut.to <= known; i++) {
+        if (w->next_cut.seen > w->stable) w->stable = w->next_cut.seen;
+        if (w->next_cut.at_ms > 0) w->delivered_ms = w->next_cut.at_ms; /* the clock may have been set back */
+        w->next_cut = w->last_cut;
+        w->last_cut = (struct cut){ 0 };
+    }
+}
+
+void watermarks_receive_cut(struct node *n, struct peer_link *l, struct bytes body)
+{
+    struct watermarks_link *w = &l->watermarks;
+    struct cut cut;
+    if (cut_read(body, &cut) != ERR_OK) {
+        link_broken(n, l, "malformed stability watermark (CUT)");
+        return;
+    }
+    apply_cuts(n, l);
+    w->awaited_ms = cut.until_ms;
+    if (!has_accepted(n, l, cut.to) && cut.to > 0) return;
+    *(w->next_cut.to == 0 && w->next_cut.seen == 0 ? &w->next_cut : &w->last_cut) = cut;
+}
+
+/* --- Both --- */
+
+void watermarks_send(struct node *n, struct peer_link *l)
+{
+    REQUIRE(link_is_present(n, l));
+    send_spread(n, l);
+    send_cut(n, l);
+}
+
+void watermarks_link_rewound(struct peer_link *l)
+{
+    l->watermarks.sent_spread = (struct spread_to){ 0 };
+    l->watermarks.sent_cut = (struct cut){ 0 };
+}
+
+void watermarks_await(struct node *n, uint64_t time_ms)
+{
+    if (time_ms > n->stability->awaited_ms) n->stability->awaited_ms = time_ms;
+}
+
+uint64_t watermarks_awaited_ms(const struct node *n)
+{
+    return n->stability->awaited_ms;
+}
+
+bool watermarks_find(struct node *n, struct watermarks *marks)
+{
+    struct stability *s = n->stability;
+    *marks = (struct watermarks){ .contact_ms = outage_contact_ms(n), .grace_ms = n->config.grace_ms };
+    if (!reserve(n) || !all_members_take_part(n) || resync_is_pending(n) || resync_awaits_peer(n)) return false;
+    const uint32_t count = replicas_count(n->replicas);
+    const uint64_t durable = replicas_known(n->replicas, n->own)->durable;
+    bool is_agreed = true;
+    s->replicated[REPLICA_NONE] = s->horizons[REPLICA_NONE] = 0;
+    for (uint32_t i = 1; i < count; i++) {
+        s->replicated[i] = replicated_seq(n, i, &is_agreed);
+        s->horizons[i] = replicas_known(n->replicas, i)->floor;
+    }
+    /* A node without peers may never finalize its incarnation. It can still drop the counters without a before-image.
+     */
+    marks->is_alone = !membership_has_members(&n->members);
+    if (marks->is_alone) s->replicated[n->own] = durable;
+    for (uint32_t i = 0; i < n->syncs_count; i++) is_agreed &= n->syncs[i].mending == 0; /* older versions may arrive */
+    if (!is_agreed) return false;
+    marks->replicated = s->replicated;
+    marks->horizons = s->horizons;
+    marks->count = count;
+    marks->stable = durable;
+    marks->delivered_ms = UINT64_MAX;
+    FOR_EACH_PEER (n, l) {
+        if (!link_is_present(n, l)) continue;
+        apply_cuts(n, l);
+        marks->stable = lesser(marks->stable, l->watermarks.stable);
+        marks->delivered_ms = lesser(marks->delivered_ms, l->watermarks.delivered_ms);
+    }
+    return true;
+}
+
+static void release(struct node *n)
+{
+    mem_free(n->stability->cut_seen);
+}
+
+static const char *check(const struct node *n)
+{
+    const struct stability *s = n->stability;
+    return s->stage == CUT_AWAITS_SYNC && s->cut_append <= n->commits.synced ? "a synced cut has been released" : NULL;
+}
+
+const struct node_part stability_part = { .size = sizeof(struct stability), .release = release, .check = check };
