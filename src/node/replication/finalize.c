@@ -8,7 +8,7 @@
 #include "node/replication/fork.h"
 #include "node/rotation.h"
 
-/* Within this time all that can reach each other have met after a start: members that nobody here knew among them. */
+/* After a start, all nodes that can reach each other have connected within this time, even unknown members. */
 static uint64_t meeting_ms(const struct node *n)
 {
     return n->members.backoff_ms_max + n->members.backoff_ms_max / 4 + n->members.peer_timeout_ms;
@@ -35,10 +35,11 @@ static bool has_listened(const struct node *n)
     return n->ready && (uptime_ms >= n->members.peer_timeout_ms || membership_is_alone(&n->members));
 }
 
-/* First every member has shown what it has of this node, and it fits. Then this node votes, and so does each member
- * that hears of it. Their votes are needed if they may hold entries from before this node's. */
+/* Once every member's digest matches this node's history, this node votes, and then each member that hears of it. Their
+ * votes are needed if they may hold entries from before this node's vote. */
 static void finalize_own(struct node *n, uint64_t vote)
 {
+    REQUIRE(vote <= n->boot_start + 1);
     const bool is_running = vote > n->boot_start;
     bool have_all_voted = true;
     FOR_EACH_MEMBER (n, m) {
@@ -124,6 +125,7 @@ static void finalize_ownerless(struct node *n, uint32_t replica)
     const struct known *known = replicas_known(n->replicas, replica);
     const struct trail *trail = replicas_trail(n->replicas, replica);
     const uint64_t end = known->known;
+    REQUIRE(replica != n->own);
     if (!trail_is_loose(trail, 0, end) || known->durable < known_reach(known) || link_of_owner(n, replica)) return;
     const uint64_t vote = vote_through(trail, end);
     bool have_all_voted = trail->pledged_kept >= vote;

@@ -1,24 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* fork: two histories of one replica, and how they become two replicas.
+/* fork: separates two histories of one replica into two replicas (docs/internals/DURABILITY.md).
  *
- * A disk that went back in time (a restored backup, a snapshot of a virtual machine, a sync that lied) or was copied
- * makes a second process write on from a state of a replica from which another wrote on before. Each process life has
- * a nonce, so (seq, nonce) names a history; what a node claims, asks for and sends bears it (crdt/trail.h). Where it
- * does not fit, both sides show their trails and find the fork: the last seq that is common.
- *  (1) A boot that began exactly at the fork gives way, if it is loose: what it and each of its successors wrote is
- *      split off the replica, on every node that holds any of it, by that node alone, each boot's part under an id made
- *      of its nonce, so that all come to the same in any order. Both boots may give way. No value changes by a split,
- *      and nothing is fetched or taken back.
- *  (2) Whoever was split tells those that still hold the old form, and takes no more of it: the boot is `gone`.
- *  (3) The owner of a boot that gives way goes on under the id that was split off. What only others hold of its own
- *      replica it fetches like any replica's.
- *  (4) A boot is loose until its owner has compared notes with every member, and all have pledged not to split it off
- *      by their own judgement (finalize.h). A pledge is on disk before it is given. If neither of two boots is loose
- *      any more, nothing can be told apart: the alarm is NOTICE_HISTORIES, and both sides keep what they have. The
- *      owners go on under ids of their own, so that no more than that stays apart.
- *  (5) What a reset has seen proves a fork, too, when nobody has the rest of that boot any more.
- *  (6) A split is a record of its own in the journal, at a place where nothing else is under way: no append, no
- *      snapshot. So a replay comes to the same. */
+ * A rolled-back or copied disk lets a second process continue a replica from an earlier state. Each incarnation has a
+ * nonce, so (seq, nonce) names a history; digests, requests and blocks carry it (crdt/trail.h). On a mismatch, both
+ * nodes exchange their histories and find the fork point, the last seq that they share.
+ *  (1) A provisional incarnation that began at the fork point is reassigned, with its successors: each node that holds
+ *      their writes moves them to IDs derived from their nonces, so all reach the same result in any order. Both
+ *      branches may be reassigned. That changes no value and transfers nothing.
+ *  (2) A node that has reassigned an incarnation tells the peers that have not, and refuses its entries (`gone`).
+ *  (3) The owner continues under the new ID, and fetches the rest of its former replica like any other.
+ *  (4) An incarnation is provisional until all members have durably voted not to reassign it (finalize.h). If neither
+ *      branch is provisional, both sides report NOTICE_HISTORIES and keep what they have. The owners take new IDs, so
+ *      that their later writes replicate.
+ *  (5) A baseline also proves a fork, even if no node has the entries that it observed.
+ *  (6) A reassignment is journaled while no append or snapshot is running, so a replay has the same result. */
 #include "node/replication/fork.h"
 #include "keyspace/replica.h"
 #include "node/context.h"
@@ -26,7 +21,7 @@
 #include "node/rotation.h"
 #include "node/snapshots.h"
 
-#define FENCE_MS 100u /* for work that has begun */
+#define FENCE_MS 100u /* for running commands to finish */
 #define FENCE_AGAIN_MS 2000u
 #define FORK_ROTATION UINT64_MAX /* in place of a fork point, so that a real fork takes precedence */
 
@@ -37,15 +32,15 @@ struct forks {
     uint64_t drain;    /* the append after which no client write is pending; 0: none is planned */
 };
 
-/* How much of a replica this node has to show. */
+/* How much of a replica this node can send. */
 static uint64_t held(const struct node *n, uint32_t replica)
 {
     const struct known *known = replicas_known(n->replicas, replica);
     return replica == n->own ? known->durable : known_reach(known);
 }
 
-/* How much of it there is, with what is on its way to the disk. Of the own replica whoever copied that disk may have
- * read it there already; and an owner pledges once, perhaps before its last entries are in the journal here. */
+/* The same, with what is not on disk yet. A copy of this disk may already have such own entries; and an owner votes
+ * only once, perhaps before its last entries are in the journal here. */
 static uint64_t reach(const struct node *n, uint32_t replica)
 {
     if (replica == n->own) return n->own_seq;
@@ -53,7 +48,7 @@ static uint64_t reach(const struct node *n, uint32_t replica)
     return accepted > held(n, replica) ? accepted : held(n, replica);
 }
 
-/* What the boot wrote was split off the replica. */
+/* Whether the incarnation has been reassigned here. */
 static bool is_gone(const struct node *n, uint32_t replica, uint64_t nonce)
 {
     const struct trail *trail = replicas_trail(n->replicas, replica);
@@ -73,8 +68,9 @@ static void send_trail(struct node *n, struct peer_link *l, uint32_t replica, ui
     node_send_body(n, l, FRAME_TRAIL, &body);
 }
 
-static void give_way(struct node *n, uint32_t replica, uint64_t fork)
+static void schedule_split(struct node *n, uint32_t replica, uint64_t fork)
 {
+    REQUIRE(fork != FORK_ROTATION || replica == n->own);
     struct replica_sync *sync = sync_of(n, replica);
     if (!sync || (sync->split_due && sync->fork <= fork)) return;
     sync->split_due = n->splits_due = true;
@@ -83,33 +79,33 @@ static void give_way(struct node *n, uint32_t replica, uint64_t fork)
 
 void fork_rotate(struct node *n)
 {
-    give_way(n, n->own, FORK_ROTATION);
+    schedule_split(n, n->own, FORK_ROTATION);
 }
 
 static void alarm(struct node *n, struct peer_link *l, uint32_t replica)
 {
     struct claim *claim = replica < l->digest.count ? &l->digest.claims[replica] : NULL;
     if (claim) claim->gone = true;
-    if (claim && claim->alarmed) return; /* once a link */
+    if (claim && claim->alarmed) return; /* once per link */
     if (claim) claim->alarmed = true;
     char id[33];
     id128_hex(replicas_id(n->replicas, replica), id);
     node_notice(n, NOTICE_HISTORIES, link_name(n, l), held(n, replica), id);
-    /* What this node counts from now on shall reach everybody. */
-    if (replica == n->own) give_way(n, replica, n->own_seq);
+    /* Its later writes have to reach all nodes. */
+    if (replica == n->own) schedule_split(n, replica, n->own_seq);
 }
 
-/* The boot was split off somewhere: so it is here, if it may be. */
-static void let_go(struct node *n, struct peer_link *l, uint32_t replica, const struct boot *boot)
+/* Another node has reassigned the incarnation. This node follows, unless it is finalized here. */
+static void follow_split(struct node *n, struct peer_link *l, uint32_t replica, const struct boot *boot)
 {
     if (boot->start >= replicas_trail(n->replicas, replica)->firm)
-        give_way(n, replica, boot->start);
+        schedule_split(n, replica, boot->start);
     else
         alarm(n, l, replica);
 }
 
-/* Something does not fit. The peer may go on repeating it until it has heard. */
-static void tell_trail(struct node *n, struct peer_link *l, uint32_t replica, uint64_t gone)
+/* Reports a mismatch. The peer may repeat it until the report arrives, hence the rate limit. */
+static void report_mismatch(struct node *n, struct peer_link *l, uint32_t replica, uint64_t gone)
 {
     struct claim *claim = replica < l->digest.count ? &l->digest.claims[replica] : NULL;
     if (claim && claim->trail_told_ms > 0 && n->now_ms - claim->trail_told_ms < TRAIL_AGAIN_MS) return;
@@ -117,10 +113,9 @@ static void tell_trail(struct node *n, struct peer_link *l, uint32_t replica, ui
     send_trail(n, l, replica, gone, true);
 }
 
-/* A copy of this node's disk may have gone on as its replica, and others know from that one which of the earlier boots
- * are firm. What they say by that of the own share would else be in doubt here (base_list_doubt). Peers that
- * had forgotten this node may have finalized the running boot as well (finalize.h). */
-static void take_firm(struct node *n, const struct digest_item *item)
+/* Adopts a finalization of this node's incarnations, or it would ignore the baselines that rely on it
+ * (base_list_doubt). A clone may have obtained one, and so may peers that had removed this node (finalize.h). */
+static void adopt_finalization(struct node *n, const struct digest_item *item)
 {
     uint64_t firm = item->firm < item->known ? item->firm : item->known;
     if (firm > n->boot_start) firm = n->boot_start + 1;
@@ -136,12 +131,12 @@ bool fork_claim_fits(struct node *n, struct peer_link *l, const struct digest_it
     if (item->known <= reach(n, replica))
         fits = fits && !nonces_differ(trail_nonce_at(trail, item->known), item->nonce);
     else if (replica == n->own)
-        fits = false; /* nobody knows more of this node than it wrote */
+        fits = false; /* the peer claims more than this node wrote */
     l->digest.claims[replica].gone = gone;
-    if (!fits) tell_trail(n, l, replica, gone ? item->nonce : 0);
+    if (!fits) report_mismatch(n, l, replica, gone ? item->nonce : 0);
     if (fits && replica != n->own && item->known <= reach(n, replica))
         history_vote(n, replica, item->pledged, item->firm);
-    if (fits && replica == n->own) take_firm(n, item);
+    if (fits && replica == n->own) adopt_finalization(n, item);
     return fits;
 }
 
@@ -149,7 +144,7 @@ bool fork_want_fits(struct node *n, struct peer_link *l, const struct want *want
 {
     if (want->from > held(n, replica)) return true; /* there is nothing to send */
     bool fits = !nonces_differ(trail_nonce_at(replicas_trail(n->replicas, replica), want->from), want->nonce);
-    if (!fits) tell_trail(n, l, replica, 0);
+    if (!fits) report_mismatch(n, l, replica, 0);
     return fits;
 }
 
@@ -167,15 +162,15 @@ uint32_t fork_whole_of(const struct node *n, uint32_t part, const struct boot **
     return REPLICA_NONE;
 }
 
-/* A replica that nothing is known of yet may be a part of another, split off elsewhere. Here that is to be done before
- * anything of it is taken in, or it would count twice. */
+/* An unknown replica may stem from a reassignment on another node. That has to happen here before its entries are
+ * accepted, or they would count twice. */
 static bool is_part_of_another(struct node *n, struct peer_link *l, uint32_t part)
 {
     const struct boot *boot;
     const uint32_t whole = fork_whole_of(n, part, &boot);
     if (whole == REPLICA_NONE) return false;
     n->syncs[part].is_elsewhere = boot->start < replicas_trail(n->replicas, whole)->firm;
-    let_go(n, l, whole, boot);
+    follow_split(n, l, whole, boot);
     return true;
 }
 
@@ -185,12 +180,12 @@ bool fork_block_fits(struct node *n, struct peer_link *l, const struct incoming 
     const uint64_t here = reach(n, item->replica), common = head->to < here ? head->to : here;
     bool gone = is_gone(n, item->replica, head->nonce);
     bool fits = !gone && block_fits(head, replicas_trail(n->replicas, item->replica), common);
-    if (!fits) tell_trail(n, l, item->replica, gone ? head->nonce : 0);
+    if (!fits) report_mismatch(n, l, item->replica, gone ? head->nonce : 0);
     return fits && (common > 0 || !is_part_of_another(n, l, item->replica));
 }
 
-/* A boot that was split off here, and that the peer never will: it has heard of it, and has said so. */
-static bool keeps_what_is_gone(const struct node *n, uint32_t replica, const struct trail *theirs)
+/* Whether the peer has finalized an incarnation that was reassigned here. */
+static bool has_finalized_gone(const struct node *n, uint32_t replica, const struct trail *theirs)
 {
     for (uint32_t i = 0; i < theirs->count && theirs->boots[i].start < theirs->firm; i++) {
         if (is_gone(n, replica, theirs->boots[i].nonce)) return true;
@@ -198,9 +193,9 @@ static bool keeps_what_is_gone(const struct node *n, uint32_t replica, const str
     return false;
 }
 
-/* Who goes on writing one of two histories may not have met the other, and nothing of this one is taken there. */
-static void tell_owner(struct node *n, const struct peer_link *l, uint32_t replica, const struct trail_item *item,
-                       const struct trail *theirs)
+/* The owner may not have met the other branch, whose nodes refuse its entries. */
+static void forward_to_owner(struct node *n, const struct peer_link *l, uint32_t replica, const struct trail_item *item,
+                             const struct trail *theirs)
 {
     struct peer_link *owner = replica != n->own ? link_of_owner(n, replica) : NULL;
     const struct trail_item other = { item->replica, item->known, 0, false };
@@ -210,45 +205,45 @@ static void tell_owner(struct node *n, const struct peer_link *l, uint32_t repli
     node_send_body(n, owner, FRAME_TRAIL, &body);
 }
 
-/* The peer's trail has forgotten who wrote what this very boot did (trail.h, 2). So many boots have begun since then
- * that this one went on from an old state. */
-static bool is_long_past(const struct node *n, const struct trail *theirs, uint64_t their_known)
+/* Whether the peer's history no longer reaches back to the running incarnation (trail.h, 2). So many have followed that
+ * this one must have started from an old disk. */
+static bool is_beyond_history(const struct node *n, const struct trail *theirs, uint64_t their_known)
 {
     const bool has_written = n->own_seq > n->boot_start && their_known > n->boot_start;
     return has_written && theirs->count == TRAIL_BOOTS_MAX && trail_nonce_at(theirs, n->boot_start + 1) == 0;
 }
 
-/* The peer's trail beside this node's own. */
+/* Compares the two histories, and decides which branch is reassigned. */
 static void compare(struct node *n, struct peer_link *l, uint32_t replica, const struct trail_item *item,
                     const struct trail *theirs)
 {
     const struct trail *mine = replicas_trail(n->replicas, replica);
     uint64_t known = reach(n, replica), fork;
-    if (replica == n->own && n->boot_start >= mine->firm && is_long_past(n, theirs, item->known)) {
-        give_way(n, replica, n->boot_start);
+    if (replica == n->own && n->boot_start >= mine->firm && is_beyond_history(n, theirs, item->known)) {
+        schedule_split(n, replica, n->boot_start);
         return;
     }
-    bool parted = trail_fork(mine, known, theirs, item->known, &fork);
-    if (!parted && replica == n->own && item->known > known) {
-        give_way(n, replica, known); /* it is this node that is behind: somebody wrote on before */
+    bool has_diverged = trail_fork(mine, known, theirs, item->known, &fork);
+    if (!has_diverged && replica == n->own && item->known > known) {
+        schedule_split(n, replica, known); /* another process has continued this replica */
         return;
     }
-    if (!parted) {
-        if (item->known > known) tell_owner(n, l, replica, item, theirs); /* its disk may be older than that */
-        if (keeps_what_is_gone(n, replica, theirs)) alarm(n, l, replica);
+    if (!has_diverged) {
+        if (item->known > known) forward_to_owner(n, l, replica, item, theirs); /* the owner's disk may be older */
+        if (has_finalized_gone(n, replica, theirs)) alarm(n, l, replica);
         return;
     }
     const struct boot *here = trail_boot_from(mine, fork), *there = trail_boot_from(theirs, fork);
     bool here_can = here && fork >= mine->firm, there_can = there && fork >= theirs->firm;
     bool here_gives = here_can && fork >= mine->pledged, there_gives = there_can && fork >= theirs->pledged;
-    if (!here_gives && !there_gives) { /* the other side comes to the same */
+    if (!here_gives && !there_gives) { /* the peer reaches the same decision */
         here_gives = here_can && (!there_can || here->nonce > there->nonce);
         there_gives = there_can && !here_gives;
     }
-    if (here_gives) give_way(n, replica, fork);
+    if (here_gives) schedule_split(n, replica, fork);
     if (there_gives) send_trail(n, l, replica, there->nonce, false);
     if (here_gives || there_gives) return;
-    tell_owner(n, l, replica, item, theirs);
+    forward_to_owner(n, l, replica, item, theirs);
     alarm(n, l, replica);
 }
 
@@ -256,7 +251,7 @@ static void take_gone(struct node *n, struct peer_link *l, uint32_t replica, uin
 {
     const struct trail *mine = replicas_trail(n->replicas, replica);
     for (uint32_t i = 0; i < mine->count; i++) {
-        if (mine->boots[i].nonce == nonce) let_go(n, l, replica, &mine->boots[i]);
+        if (mine->boots[i].nonce == nonce) follow_split(n, l, replica, &mine->boots[i]);
     }
 }
 
@@ -291,11 +286,11 @@ void fork_ask(struct node *n, struct peer_link *l, uint32_t replica)
 void fork_copy_met(struct node *n, struct peer_link *l)
 {
     send_trail(n, l, n->own, 0, false);
-    /* Nothing lost by a new id, and two that have not written yet must not both begin under the old one. */
-    if (n->own_seq == n->boot_start) give_way(n, n->own, n->boot_start);
+    /* A new ID costs nothing yet, and two copies must not both start writing under the old one. */
+    if (n->own_seq == n->boot_start) schedule_split(n, n->own, n->boot_start);
 }
 
-/* The incarnations since the restore give way, also if the node has moved on to a new id before it met a member. */
+/* Reassigns the incarnations since the restore, even if the node took a new ID before it met a member. */
 void fork_restored(struct node *n)
 {
     const struct restore_point restored = rotation_restore_point(n);
@@ -306,10 +301,10 @@ void fork_restored(struct node *n)
     for (uint32_t i = trail->count; i-- > 0 && trail->boots[i].start >= restored.seq;) {
         if (trail->boots[i].start >= trail->firm) fork = trail->boots[i].start;
     }
-    if (is_own || fork < replicas_former_to(n->replicas, restored.replica)) give_way(n, restored.replica, fork);
+    if (is_own || fork < replicas_former_to(n->replicas, restored.replica)) schedule_split(n, restored.replica, fork);
 }
 
-/* --- Carrying it out --- */
+/* --- Reassignment --- */
 
 static void sync_reset(struct node *n, uint32_t replica)
 {
@@ -326,7 +321,6 @@ static enum err split_id(struct node *n, uint32_t replica, uint64_t nonce, uint3
     return replicas_intern(n->replicas, &id, ret_to);
 }
 
-/* What the last boot wrote. */
 static enum err split_last(struct node *n, uint32_t replica, struct boot last)
 {
     uint32_t to;
@@ -337,11 +331,11 @@ static enum err split_last(struct node *n, uint32_t replica, struct boot last)
     return err;
 }
 
-/* Also at recovery. own_nonce names the id under which this node goes on; 0 if the replica is not its own. */
+/* Also used at recovery. own_nonce determines this node's new ID; 0 if the replica is not its own. */
 enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t own_nonce)
 {
     REQUIRE(commits_settled(&n->commits) == n->commits.written);
-    enum err err = own_nonce != 0 ? split_id(n, replica, own_nonce, &n->own) : ERR_OK; /* sync_reset goes by it */
+    enum err err = own_nonce != 0 ? split_id(n, replica, own_nonce, &n->own) : ERR_OK; /* before sync_reset */
     const struct trail *trail = replicas_trail(n->replicas, replica);
     while (err == ERR_OK && trail->count > 0 && trail->boots[trail->count - 1].start >= fork) {
         err = split_last(n, replica, trail->boots[trail->count - 1]);
@@ -355,7 +349,7 @@ enum err fork_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t ow
     return err;
 }
 
-/* The same process goes on under the new id. */
+/* The running process continues under the new ID. */
 static void own_moved(struct node *n)
 {
     n->own_seq = replicas_known(n->replicas, n->own)->known;
@@ -370,7 +364,7 @@ static void own_moved(struct node *n)
     }
 }
 
-static void tell_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce, enum notice_kind kind)
+static void log_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t nonce, enum notice_kind kind)
 {
     char before[33], after[33], detail[80];
     struct id128 id = trail_split_id(replicas_id(n->replicas, replica), nonce);
@@ -382,9 +376,8 @@ static void tell_split(struct node *n, uint32_t replica, uint64_t fork, uint64_t
     node_notice(n, kind, n->name, fork, detail);
 }
 
-/* Somebody wrote on from where this very boot is: a copy of its disk, while this process had nothing to write, or
- * even of its machine's memory. What follows is told apart by a new boot. */
-static enum err begin_anew(struct node *n)
+/* Starts a new incarnation, because a copy of this node's disk or memory has continued from the running one. */
+static enum err begin_incarnation(struct node *n)
 {
     do n->nonce = random_u64(&n->random);
     while (n->nonce == 0);
@@ -392,10 +385,11 @@ static enum err begin_anew(struct node *n)
     return trail_extend(replicas_trail(n->replicas, n->own), n->own_seq, n->nonce);
 }
 
-static void carry_out_rotation(struct node *n)
+static void rotate(struct node *n)
 {
     const uint32_t former = n->own;
-    if (begin_anew(n) != ERR_OK || rotation_switch(n) != ERR_OK) {
+    REQUIRE(n->fenced && n->own_seq == held(n, former)); /* rule (6) */
+    if (begin_incarnation(n) != ERR_OK || rotation_switch(n) != ERR_OK) {
         n->failed = true;
         return;
     }
@@ -409,7 +403,7 @@ static void carry_out_rotation(struct node *n)
     n->view_version++;
 }
 
-static void carry_out(struct node *n, uint32_t replica)
+static void reassign(struct node *n, uint32_t replica)
 {
     uint64_t fork = n->syncs[replica].fork;
     const struct boot *boot = trail_boot_from(replicas_trail(n->replicas, replica), fork);
@@ -417,12 +411,13 @@ static void carry_out(struct node *n, uint32_t replica)
     enum err err = ERR_OK;
     n->syncs[replica].split_due = false;
     if (!boot && !is_own) return;
-    bool stays = boot && fork < replicas_trail(n->replicas, replica)->firm; /* or it became firm meanwhile */
+    bool stays = boot && fork < replicas_trail(n->replicas, replica)->firm; /* it was finalized meanwhile */
     if (stays && !is_own) return;
     if (!boot || stays) {
-        err = begin_anew(n);
+        err = begin_incarnation(n);
         fork = n->own_seq;
     }
+    REQUIRE(is_own ? n->fenced : fork >= replicas_trail(n->replicas, replica)->firm); /* rules (6) and (4) */
     uint64_t nonce = is_own ? n->nonce : boot->nonce;
     if (err == ERR_OK) err = fork_split(n, replica, fork, is_own ? nonce : 0);
     if (err == ERR_OK) err = commit_hold_split(n, replica, fork, is_own ? nonce : 0);
@@ -434,35 +429,35 @@ static void carry_out(struct node *n, uint32_t replica)
     if (is_own) own_moved(n);
     const bool was_own = is_own || fork < replicas_former_to(n->replicas, replica);
     const enum notice_kind cause = replica == rotation_restore_point(n).replica ? NOTICE_RESTORED : NOTICE_ROLLBACK;
-    tell_split(n, replica, fork, nonce, was_own ? cause : NOTICE_SPLIT);
+    log_split(n, replica, fork, nonce, was_own ? cause : NOTICE_SPLIT);
     /* A clone may have the same former ids, and two nodes must not drain the same entries. */
     for (uint32_t i = 1; was_own && i < replicas_count(n->replicas); i++) replicas_set_former_to(n->replicas, i, 0);
     n->view_version++;
 }
 
-/* Links begin anew, with whole digests: claims about a replica may fall by a split, and by nothing else. */
+/* Only a reassignment lowers a version vector, so the links restart with full digests. */
 static void close_links(struct node *n)
 {
     FOR_EACH_LINK (n, l) {
-        const bool has_said = l->stage == LINK_OPENING && l->dialled && !l->to_copy; /* its former id, in a HELLO */
-        if (l->stage == LINK_TALKING || l->stage == LINK_STANDBY || has_said)
+        const bool has_sent_hello =
+            l->stage == LINK_OPENING && l->dialled && !l->to_copy; /* its HELLO had the former ID */
+        if (l->stage == LINK_TALKING || l->stage == LINK_STANDBY || has_sent_hello)
             link_close(n, l, "writes were reassigned to a new replica ID");
     }
 }
 
-/* A reset may have seen more of a boot than anybody has any more. Then the next one went on from an older state, and
- * gives way as if the rest were here: else what was cleared would be there again on who hears of the reset late. */
-static void judge_resets(struct node *n)
+/* Rule (5). Without the reassignment, cleared increments would count on a node that receives the reset late. */
+static void follow_baselines(struct node *n)
 {
     uint64_t fork;
     for (uint32_t i; (i = replicas_take_fork(n->replicas, &fork)) != REPLICA_NONE;) {
         const struct trail *trail = replicas_trail(n->replicas, i);
-        if (trail_boot_from(trail, fork) && fork >= trail->firm) give_way(n, i, fork);
+        if (trail_boot_from(trail, fork) && fork >= trail->firm) schedule_split(n, i, fork);
     }
 }
 
-/* Whether clients are put off, and nothing of theirs is under way. Work that has begun may take minutes: others are not
- * put off for that, but for a moment now and then, as with short work there would always be some. */
+/* Refuses client writes, and returns whether no command is running. One may take minutes, so the fence is lifted and
+ * tried again later; without any fence, short commands would never leave a gap. */
 static bool fence(struct node *n)
 {
     const bool has_waited = n->now_ms >= n->forks->fence_ms;
@@ -480,27 +475,27 @@ static bool fence(struct node *n)
     return false;
 }
 
-/* (6): first nothing new begins, then nothing is under way. The own replica also has clients, who are put off for that
- * long, except that what one has begun to write is written whole. */
+/* Rule (6): stops new work, then waits for running work. For the own replica that includes client commands, which
+ * complete whole. */
 enum commit_demand fork_step(struct node *n)
 {
     struct forks *f = n->forks;
     const struct commit_progress *c = &n->commits;
     history_step(n);
-    judge_resets(n);
+    follow_baselines(n);
     fork_restored(n);
     if (!n->splits_due || snapshots_is_running(n) || c->synced < 1) return COMMIT_IF_NEEDED;
     if (n->syncs[n->own].split_due && !fence(n)) return COMMIT_IF_NEEDED;
     if (n->fenced && f->drain == 0) f->drain = c->appended + 1;
     if (c->appended < f->drain) return COMMIT_NOW;
     if (commits_settled(c) < c->appended) return COMMIT_PAUSED;
-    if (n->syncs[n->own].split_due && n->syncs[n->own].fork == FORK_ROTATION) carry_out_rotation(n);
+    if (n->syncs[n->own].split_due && n->syncs[n->own].fork == FORK_ROTATION) rotate(n);
     for (uint32_t i = 1; i < n->syncs_count && !n->failed; i++) {
-        if (n->syncs[i].split_due) carry_out(n, i);
+        if (n->syncs[i].split_due) reassign(n, i);
     }
     n->splits_due = n->fenced = false;
     *f = (struct forks){ 0 };
-    snapshots_drop_boundary(n); /* of one that failed: it lies before the split */
+    snapshots_drop_boundary(n); /* a failed snapshot's boundary precedes the reassignment */
     commit_judge_writes(n);
     close_links(n);
     return COMMIT_IF_NEEDED;
