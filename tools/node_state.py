@@ -14,7 +14,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 CONTEXT = "src/node/context.h"
-NODE_FIELDS_MAX = 42
+NODE_FIELDS_MAX = 38
 # The header of each shared struct, and the expressions other than variables that lead to one of its fields.
 SHARED = {
     "node": (CONTEXT, ()),

@@ -33,6 +33,8 @@ static const char *check_link(const struct node *n, const struct peer_link *l)
     if (member->link != l->id) return "a member has one established link";
     if (member->health.is_relayed != link_is_tunnel(l)) return "a member is relayed if its link is a tunnel";
     if (member->successor != 0) return "quorum.h (3): a reachable member is not replaced";
+    if (link_is_present(n, l) && member->absence.state != ABSENCE_NONE)
+        return "outage.h (1): an absent member gets no entries";
     if (!link_is_present(n, l) && (l->lanes.sweep || l->resync.is_peer_current))
         return "outage.h (5): a member on probation gets no entries, and is not current";
     if (l->lanes.sweep_own_to > replicas_known(n->replicas, n->own)->durable)

@@ -119,8 +119,6 @@ struct node {
     struct replica_sync *syncs; /* by replica index */
     uint32_t links_count, syncs_count;
 
-    /* Written by any part. */
-
 #define X(name) struct name *name;
     NODE_PARTS(X)
 #undef X

@@ -7,7 +7,6 @@
 #include "node/gc/horizon.h"
 #include "node/peers/format.h"
 #include "node/peers/heartbeat.h"
-#include "node/peers/readiness.h"
 #include "node/peers/skew.h"
 
 /* Covers the error in what heartbeats tell of the peers' clocks. */
@@ -226,7 +225,7 @@ static uint64_t probation_length_ms(const struct node *n, const struct member *m
 {
     /* It serves no purpose unless the member is excused, but the peers' reports may take a moment. */
     if (m->absence.state != ABSENCE_EXCUSED) return base_probation_ms(n) / 4;
-    return readiness_of(m).is_ready ? base_probation_ms(n) : m->absence.probation_ms;
+    return m->status_link != 0 && m->status.is_ready ? base_probation_ms(n) : m->absence.probation_ms;
 }
 
 static void continue_probation(struct node *n, struct peer_link *l)
@@ -344,13 +343,4 @@ void outage_receive(struct node *n, struct peer_link *l, struct bytes body)
     }
 }
 
-static const char *check(const struct node *n)
-{
-    FOR_EACH_PEER (n, l) {
-        const struct absence *a = &n->members.members[l->member].absence;
-        if (link_is_present(n, l) && a->state != ABSENCE_NONE) return "outage.h (1): an absent member gets no entries";
-    }
-    return NULL;
-}
-
-const struct node_part outage_part = { .size = sizeof(struct outage), .check = check };
+const struct node_part outage_part = { .size = sizeof(struct outage) };

@@ -201,7 +201,7 @@ static void test_retirement_frees_the_text_that_it_drops(void **state)
     cluster_sync(c);
     set(c, 1, NULL);
     cluster_sync(c);
-    struct retirement_scan scan = { .rules = { { .stable = stable, .count = 4 },
+    struct retirement_scan scan = { .rules = { { .replicated = stable, .count = 4 },
                                                .ownerless_since_ms = ownerless_since_ms } };
     while (!scan.is_done) assert_ok(keyspace_scan_retirable(c->nodes[0].keyspace, &scan));
     assert_true(keyspace_is_dirty(c->nodes[0].keyspace));
