@@ -135,10 +135,10 @@ static enum err read_end(const char *what, struct bytes word, const struct time_
     *ret_ms = time.is_local ? time_zone_to_utc_ms(zone, time.ms) : time.ms;
     if (*ret_ms < 0) return refuse(ret_detail, "%s is before 1970", what);
     if (rounds || *ret_ms % (int64_t)MINUTE_MS == 0) return ERR_OK;
-    return refuse(
-        ret_detail,
-        "%s is %s, but usage is only available by whole minutes; round the range (" ROUND_SPELLINGS("minute") ")", what,
-        calendar_format(*ret_ms, 0).text);
+    return refuse(ret_detail,
+                  "%s is %s, but usage is only available by whole minutes; round the range (" ROUND_SPELLINGS(
+                      "minute") "), or to hours if it is older than --meter-minute-retention",
+                  what, calendar_format(*ret_ms, 0).text);
 }
 
 static enum err read_step(struct bytes word, enum usage_step *ret_step, char ret_detail[METER_DETAIL_BYTES])
