@@ -79,6 +79,7 @@ enum err command_flush_step(struct command_context *c, struct flush *flush)
 {
     const enum err err = keyspace_flush(c->service->keyspace, flush, FLUSH_CELLS);
     if (err != ERR_OK || flush->has_ended) command_depend_on(c, flush->commit);
+    c->has_replaced_meter |= flush->has_deleted_meter;
     return err;
 }
 

@@ -26,6 +26,7 @@ struct command_context {
     bool is_atomic;                 /* inside an atomic section (atomic.h) that is not suspended */
     bool has_atomic_writes;         /* an atomic section with writes has begun and must run to its end */
     bool has_replay;                /* an increment of this connection was a replay */
+    bool has_replaced_meter;        /* the session has yet to call command_await_connected_peers */
     uint32_t db;                    /* the selected database */
     uint32_t tickets[SAMPLE_KINDS]; /* the last that were drawn (sample.h) */
     uint32_t merge_ticket;          /* of the atomic section (keyspace/merge_gate.h) */
@@ -95,5 +96,10 @@ static inline void command_depend_on(struct command_context *c, uint64_t commit)
 /* Blocks until wanted.commit and wait_commit are on the disks asked for, or until the timeout, and sets
  * blocked.result.acked. Inside an atomic section it reports the current state, as Redis does. ERR_NOMEM. */
 MUST_USE enum err command_await_replicas(struct command_context *c, struct ack_wanted wanted);
+/* Call before the reply to a command that has deleted or replaced a meter, or imported its ids. A peer that lacks that
+ * write would judge the client's next events by the old ids. True: the client is blocked as by command_await_replicas,
+ * for a limited time. False: there is no peer, or no memory to wait with; the write is applied, so that is not an
+ * error. */
+MUST_USE bool command_await_connected_peers(struct command_context *c, uint64_t commit);
 
 #endif

@@ -58,6 +58,8 @@ enum err command_apply_once(struct command_context *c, struct key key, const str
         stats_add(c->service->stats, ret_changed->is_replay ? STAT_replays : STAT_increments, 1);
     if (err == ERR_OK && ret_changed->is_rejected) command_record_rejection(c, name);
     c->has_replay |= ret_changed->is_replay;
+    if (ret_changed->done && ret_changed->before.type == KEY_METER)
+        c->has_replaced_meter |= change->kind == CHANGE_DELETE || !ret_changed->after.exists;
     if (!result_reveals_key(err)) return err;
     command_depend_on(c, ret_changed->before.commit);
     command_depend_on(c, ret_changed->after.commit);
@@ -110,6 +112,21 @@ enum err command_set_all(struct command_context *c, const struct named_amount *i
     return conclude_write(c, err, jobs);
 }
 
+static bool is_meter(const struct command_context *c, struct key key, uint32_t db)
+{
+    struct name_buffer room;
+    struct seen seen;
+    if (!key_name_is_valid(key.name)) return false;
+    const struct key_ref ref = key_in_db(key.name, key.hash, db);
+    keyspace_get(c->service->keyspace, ref.hash, key_stored_name(&ref, &room), &seen);
+    return seen.exists && seen.type == KEY_METER;
+}
+
+bool command_copy_has_meter(const struct command_context *c, const struct copy_request *request)
+{
+    return is_meter(c, request->from, c->db) || is_meter(c, request->to, request->to_db);
+}
+
 enum err command_copy(struct command_context *c, const struct copy_request *request)
 {
     const struct key_copy copy = { .from = command_key_ref(c, request->from),
@@ -120,7 +137,9 @@ enum err command_copy(struct command_context *c, const struct copy_request *requ
     enum err err = command_check_key(c, RIGHT_WRITE, copy.from.name);
     if (err == ERR_OK) err = command_check_key(c, RIGHT_WRITE, copy.to.name);
     struct key_job *job = NULL;
+    const bool has_meter = err == ERR_OK && command_copy_has_meter(c, request);
     if (err == ERR_OK) err = keyspace_copy(c->service->keyspace, &copy, &commit, &job);
+    c->has_replaced_meter |= has_meter && err == ERR_OK;
     command_depend_on(c, commit);
     return conclude_write(c, err, job);
 }

@@ -144,6 +144,8 @@ struct copy_request {
     bool replaces, moves;
 };
 MUST_USE enum err command_copy(struct command_context *c, const struct copy_request *request);
+/* Whether its source or its destination is a meter. */
+bool command_copy_has_meter(const struct command_context *c, const struct copy_request *request);
 /* Release the result with explanation_release. */
 MUST_USE enum err command_explain(struct command_context *c, struct key key, struct explanation *ret_explanation);
 

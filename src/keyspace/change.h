@@ -136,6 +136,7 @@ struct flush {
     uint32_t shard, cell, end;
     uint32_t uncommitted; /* cells visited since a commit last took the deletions */
     bool is_under_way, has_ended;
+    bool has_deleted_meter;
     uint64_t commit; /* what the reply waits for */
 };
 MUST_USE enum err keyspace_flush(struct keyspace *k, struct flush *flush, uint32_t cells_max);

@@ -32,6 +32,7 @@ struct pause {
     bool repeats;        /* the command stays in the input and runs again after the wait */
     bool is_silent;      /* CLIENT REPLY suppresses the reply */
     resp_finish *finish; /* writes the reply of a blocked command */
+    struct buffer held;  /* replies that wait for the peers */
     uint8_t version;     /* of the protocol, requested by a HELLO that waits for its login */
 };
 

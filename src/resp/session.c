@@ -7,6 +7,7 @@
 #include "resp/session.h"
 
 #include "base/alloc.h"
+#include "base/buffer_move.h"
 #include "command/fields.h"
 #include "command/memory.h"
 #include "resp/call.h"
@@ -92,6 +93,7 @@ void resp_session_free(struct resp_session *s)
     command_end_feed(&s->context, false);
     clients_remove(&s->service->resp->clients, &s->client);
     parser_release(&s->parser);
+    buffer_release(&s->pause.held);
     mem_free(s);
 }
 
@@ -452,6 +454,27 @@ static bool pause_is_over(struct resp_session *s)
     return true;
 }
 
+static void release_replies(struct resp_session *s)
+{
+    buffer_move(s->reply.out, &s->pause.held);
+    command_depend_on(&s->context, s->gate_last);
+}
+
+/* Holds back the replies of this feed, so that a pipeline waits once. A client that receives messages does not wait,
+ * because those would overtake its replies. */
+static void hold_replies_for_peers(struct resp_session *s, size_t out_start)
+{
+    struct buffer *out = s->reply.out;
+    if (s->close || out->failed || out->len == out_start || ears_are_open(s) || s->monitor) return;
+    if (!command_await_connected_peers(&s->context, s->gate_last)) return;
+    gate_keep(s);
+    tally_take(s);
+    buffer_bytes(&s->pause.held, bytes_of(out->ptr + out_start, out->len - out_start));
+    out->len = out_start;
+    session_block(s, ERR_OK, release_replies);
+    (void)pause_is_over(s);
+}
+
 /* A client that has been woken, but may not send for now, gives up its place among the claims. */
 static void end_holds(struct resp_session *s)
 {
@@ -495,6 +518,7 @@ void resp_session_feed(struct resp_session *s, struct bytes input, struct buffer
         goes_on = pause_is_over(s);
     }
     if (s->redirect.view) redirect_end(s);
+    if (s->context.has_replaced_meter && !s->pause.waits) hold_replies_for_peers(s, out_start);
     if (s->monitor) monitor_deliver(s);
     s->context.blocked.is_awake = false;
     barrier_note_input(&s->context.barrier, input.len - used);

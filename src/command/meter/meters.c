@@ -130,6 +130,7 @@ enum err command_add_ids(struct command_context *c, struct key key, const struct
     uint64_t commit;
     err = keyspace_meter_add_ids(c->service->keyspace, &ref, &retention, import, ret_added, &commit);
     command_depend_on(c, commit);
+    c->has_replaced_meter |= err == ERR_OK && *ret_added > 0;
     if (err != ERR_OK) command_audit_refusal(c, err);
     return err;
 }

@@ -28,6 +28,7 @@ static enum err shard_flush(struct keyspace *k, struct shard *s, struct flush *f
         if (flush->spared_dbs >> cell_name_parts(s, c).db & 1) continue;
         struct seen seen;
         shard_see(k, s, number, by, &seen);
+        flush->has_deleted_meter |= cell_exists(c) && cell_name_kind(c) == NAME_BUCKET;
         if (cell_exists(c)) err = shard_assign(k, s, number, by, &deletion);
         if (err != ERR_OK) break;
         shard_see(k, s, number, by, &seen);

@@ -4,6 +4,7 @@
 #include "command/admin.h"
 #include "command/jobs.h"
 #include "resp/commands/counter.h"
+#include "resp/consistency.h"
 
 /* DEL. It pauses between two keys, once their members have filled a slice. */
 
@@ -124,6 +125,12 @@ static struct copy_request copy_request_of(const struct resp_session *s, const s
                                   .to_db = s->context.db };
 }
 
+/* A meter that was rebuilt through a load balancer has its last events on other nodes. */
+static bool awaits_events(struct resp_session *s, const struct copy_request *request)
+{
+    return command_needs_barrier(&s->context) && command_copy_has_meter(&s->context, request) && consistency_retries(s);
+}
+
 static void refuse_copy(struct resp_session *s, enum err err)
 {
     if (err == ERR_STALE)
@@ -138,6 +145,7 @@ static void rename_key(struct resp_session *s, const struct request *q, bool rep
     struct copy_request request = copy_request_of(s, q);
     request.moves = true;
     request.replaces = replaces;
+    if (awaits_events(s, &request)) return;
     const enum err err = await_jobs(s, command_copy(&s->context, &request));
     if (err == ERR_NOT_FOUND)
         reply_error(&s->reply, "ERR no such key");
@@ -176,6 +184,7 @@ void keys_copy(struct resp_session *s, const struct request *q)
         reply_error(&s->reply, "ERR source and destination objects are the same");
         return;
     }
+    if (awaits_events(s, &request)) return;
     const enum err err = await_jobs(s, command_copy(&s->context, &request));
     if (err == ERR_OK || err == ERR_NOT_FOUND || err == ERR_EXISTS)
         reply_integer(&s->reply, err == ERR_OK);
