@@ -12,10 +12,7 @@
 #define QUIPU_NODE_CHECKPOINT_H
 
 #include "cluster/digest.h"
-#include "cluster/link.h"
-
-#include <stdbool.h>
-#include <stdint.h>
+#include "node/part.h"
 
 /* A checkpoint whose blocks are on their way to the journal. */
 struct waiting_checkpoint {
@@ -25,10 +22,6 @@ struct waiting_checkpoint {
 
 /* What a horizon item of a VECTOR record says about `complete`. */
 enum complete_state { COMPLETE_ABSENT, COMPLETE_UNTRACKED, COMPLETE_TRACKED };
-
-struct incoming;
-struct node;
-struct peer_link;
 
 /* Sends the checkpoint of one replica, or of all for REPLICA_NONE, unless the peer has it. */
 void checkpoint_send(struct node *n, struct peer_link *l, uint32_t only);

@@ -9,8 +9,7 @@
 #define QUIPU_NODE_DISCARDS_H
 
 #include "keyspace/gc/discard.h"
-
-struct node;
+#include "node/part.h"
 
 /* Appends one counter, unless it has no versions. */
 void discards_put(const struct node *n, struct buffer *list, const struct counter_versions *counter);

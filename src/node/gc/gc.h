@@ -8,13 +8,13 @@
 #ifndef QUIPU_NODE_GC_H
 #define QUIPU_NODE_GC_H
 
+#include "node/part.h"
+
 enum gc_pace {
     GC_PACE_IDLE,   /* a tick per heartbeat is enough */
     GC_PACE_STEADY, /* work is left, or a new link has to see a few rounds soon */
     GC_PACE_URGENT, /* there is so much garbage that clients might otherwise create it faster */
 };
-
-struct node;
 
 /* Call on every tick, before anything that reads the absence of a member. */
 void gc_tick(struct node *n);

@@ -7,11 +7,7 @@
 #ifndef QUIPU_NODE_HORIZON_H
 #define QUIPU_NODE_HORIZON_H
 
-#include "base/bytes.h"
-
-struct incoming;
-struct node;
-struct peer_link;
+#include "node/part.h"
 
 void horizons_send(struct node *n, struct peer_link *l);
 void horizons_receive(struct node *n, struct peer_link *l, struct bytes body);

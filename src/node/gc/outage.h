@@ -20,10 +20,7 @@
 #ifndef QUIPU_NODE_OUTAGE_H
 #define QUIPU_NODE_OUTAGE_H
 
-#include "base/bytes.h"
-
-#include <stdbool.h>
-#include <stdint.h>
+#include "node/part.h"
 
 struct outage_link {
     uint32_t *overdue; /* the peer's report, as member indexes */
@@ -32,10 +29,6 @@ struct outage_link {
     uint64_t awaited_total; /* (1): the sum of this node's version vector when the link began to get entries */
     uint64_t caught_up_ms;  /* (1): when the peer had that, and held nothing that is collected here; 0: not yet */
 };
-
-struct member;
-struct node;
-struct peer_link;
 
 void outage_step(struct node *n);
 /* Rule (5): a link is new, so GC runs more often, to fit a few rounds into a brief one. */

@@ -10,10 +10,7 @@
 #ifndef QUIPU_NODE_RECONCILE_H
 #define QUIPU_NODE_RECONCILE_H
 
-#include "base/bytes.h"
-
-struct node;
-struct peer_link;
+#include "node/part.h"
 
 bool reconcile_may_remove(const struct node *n);
 /* Removes a list of versions (discards.h) here and on all connected peers. */

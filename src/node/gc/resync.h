@@ -4,7 +4,7 @@
 #ifndef QUIPU_NODE_RESYNC_H
 #define QUIPU_NODE_RESYNC_H
 
-#include "base/bytes.h"
+#include "node/part.h"
 
 /* The first byte of a FRAME_RESYNC. */
 enum resync_message {
@@ -25,9 +25,6 @@ struct resync_link {
     bool is_request_due;    /* RESYNC_REQUEST */
     bool is_peer_current;   /* the peer holds no entry that has been collected or removed here */
 };
-
-struct node;
-struct peer_link;
 
 void resync_request(struct node *n, struct peer_link *l);
 /* The link with which to reconcile next, or NULL. */

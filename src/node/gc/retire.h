@@ -7,9 +7,7 @@
 #ifndef QUIPU_NODE_RETIRE_H
 #define QUIPU_NODE_RETIRE_H
 
-#include <stdbool.h>
-
-struct node;
+#include "node/part.h"
 
 void retire_step(struct node *n);
 bool retire_is_scanning(const struct node *n);

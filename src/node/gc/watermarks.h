@@ -10,6 +10,7 @@
 #define QUIPU_NODE_WATERMARKS_H
 
 #include "cluster/message.h"
+#include "node/part.h"
 
 #define CUT_MS 500u
 #define GC_PASS_MS 100u
@@ -24,8 +25,6 @@ struct watermarks_link {
     uint64_t awaited_ms;           /* the peer waits for a CUT of this time */
 };
 
-struct node;
-struct peer_link;
 struct watermarks;
 
 /* Valid until the next call. False: they are unknown, and *marks only describes the excused members. */

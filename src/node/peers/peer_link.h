@@ -80,7 +80,11 @@ struct peer_link {
 
     /* Written by any part. */
     struct digest digest;
+
+    /* Written by outage.c. */
     struct outage_link outage;
+
+    /* Written by checkpoint.c, lanes.c, reconcile.c, resync.c. */
     struct resync_link resync;
 
     /* Private to the part that declares the type. */

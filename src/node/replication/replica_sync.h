@@ -39,6 +39,8 @@ struct replica_sync {
 
     /* Written by any part. */
     struct recent recent;
+
+    /* Written by checkpoint.c, chase.c, discards.c. */
     uint64_t discards_append; /* removes entries and is not synced yet; 0: none */
     bool lacks_entries;       /* the fingerprint differs from the owner's, and not because of collected entries */
     struct waiting_checkpoint waiting[2]; /* the oldest and the newest */
