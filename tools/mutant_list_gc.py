@@ -389,4 +389,18 @@ GC_MUTANTS = (
         " && n->now_ms >= n->readiness->timeout_at_ms",
         "",
         scenario="SIM-50x"),
+    Mutant(
+        "horizon_not_journaled",
+        "an inherited GC horizon survives a restart",
+        "src/node/gc/horizon.c",
+        "    staging_request(n, RECORD_VECTOR);\n",
+        "",
+        scenario="SIM-50f"),
+    Mutant(
+        "reset_collected_before_reassignment",
+        "a reset stays while a reassignment can restore the value that it ended",
+        "src/crdt/gc/rules.c",
+        " && !g->may_be_reverted",
+        "",
+        scenario="SIM-2f"),
 )

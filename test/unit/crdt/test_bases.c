@@ -413,6 +413,31 @@ static void test_a_split_keeps_the_unit_of_each_part(void **state)
     fixture_release(&f);
 }
 
+static void test_an_owner_ignores_a_baseline_for_more_than_it_has_written(void **state)
+{
+    (void)state;
+    struct base_list list = { .items = &(struct replica_base){ .replica = B, .base = { 9, 20 } }, .count = 1 };
+    assert_false(base_list_doubt(&list, B, &(struct trail){ 0 }, 9));
+    assert_true(base_list_doubt(&list, B, &(struct trail){ 0 }, 8));
+    assert_int_equal(base_list_seen(&list, B, 8).seq, 0);
+}
+
+/* A snapshot can hold an entry whose incarnation only a later block names. */
+static void test_an_entry_that_is_known_already_can_name_the_incarnation_of_a_baseline(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct buffer block = deletion();
+    begin(&f);
+    join(&f, B, "visits", FORK + 1, 10 + counted(X));
+    join_block(&f, &block);
+    assert_shows(&f, 3);
+    hear(&f, X);
+    assert_shows(&f, 0);
+    buffer_release(&block);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -426,6 +451,8 @@ int main(void)
         cmocka_unit_test(test_steps_go_when_their_boot_is_firm),
         cmocka_unit_test(test_a_step_has_an_id_of_its_own_behind_that_of_its_base),
         cmocka_unit_test(test_a_split_keeps_the_unit_of_each_part),
+        cmocka_unit_test(test_an_owner_ignores_a_baseline_for_more_than_it_has_written),
+        cmocka_unit_test(test_an_entry_that_is_known_already_can_name_the_incarnation_of_a_baseline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -435,6 +435,30 @@ static void test_those_that_wait_for_good_keep_no_others_from_going(void **state
     fixture_release(&f);
 }
 
+static void test_a_waiting_counter_is_visited_when_it_expires_in_an_idle_cluster(void **state)
+{
+    (void)state;
+    struct fixture f;
+    const uint64_t replicated[] = { 0, 0, 0 };
+    struct gc_pass pass = { .marks = { .replicated = replicated, .count = 3, .delivered_ms = UINT64_MAX },
+                            .round = 1,
+                            .cells_max = 100 };
+    assert_ok(fixture_new(1, &f));
+    keyspace_set_clock(f.keyspace, 1000000);
+    join(&f, FOREIGN, "a", 1, 3);
+    change(&f, "a", (struct change){ .kind = CHANGE_SET, .amount = 5, .life = LIFE_ENDS, .at_ms = 2000 });
+    for (int i = 0; i < 3; i++) { /* until only its baseline waits */
+        commit_all(&f);
+        assert_ok(keyspace_collect(f.keyspace, &pass));
+    }
+    assert_int_equal(pass.written, 0);
+    keyspace_set_clock(f.keyspace, 3000000);
+    assert_false(get(&f, "a").exists);
+    assert_ok(keyspace_collect(f.keyspace, &pass));
+    assert_int_equal(pass.written, 1);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -452,6 +476,7 @@ int main(void)
         cmocka_unit_test(test_a_deadline_stays_until_all_know_what_took_its_place),
         cmocka_unit_test(test_others_are_found_while_counters_come_and_go),
         cmocka_unit_test(test_list_goes_on_after_its_counters_went),
+        cmocka_unit_test(test_a_waiting_counter_is_visited_when_it_expires_in_an_idle_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

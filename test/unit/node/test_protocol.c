@@ -2,6 +2,9 @@
 /* One real node among peers that are hostile, old or broken: whatever one of them says ends at most its own link, costs
  * bounded memory, and the node goes on counting and serving the others. */
 #include "node/peers/format.h"
+
+#include "node/commit.h"
+#include "node/snapshots.h"
 #include "test/unit/node/protocol_stage.h"
 
 static uint64_t known_of(struct stage *s, uint8_t number)
@@ -382,6 +385,53 @@ static void test_a_replica_with_the_id_of_anothers_step_is_refused(void **state)
     stage_free(s);
 }
 
+/* On a slow link, each repetition would queue the whole answer again. */
+static void test_an_unanswered_request_is_repeated_ever_less_often(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *l = enemy(s);
+    struct buffer body = { 0 };
+    digest_begin(&body, false);
+    digest_item(&body, peer_id(9), 4, 4);
+    assert_ok(lone_say_buffer(&s->w, l, FRAME_DIGEST, &body));
+    assert_in_range(asks_in(s, l, peer_id(9), 15), 3, 4);
+    assert_in_range(asks_in(s, l, peer_id(9), 24), 1, 3);
+    stage_free(s);
+}
+
+static void test_each_peer_gets_a_full_digest_in_turn(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    struct lone_link *l = enemy(s);
+    struct frame frame;
+    for (uint64_t seq = 1; seq <= 30; seq++) {
+        assert_ok(say_block(s, l, 9, seq - 1, seq));
+        while (lone_hears(s->good, FRAME_DIGEST, &frame)) continue;
+        (void)asks_in(s, l, peer_id(9), 3); /* two rounds of gossip at least */
+        assert_true(lone_hears(s->good, FRAME_DIGEST, &frame));
+    }
+    stage_free(s);
+}
+
+/* Recovery would replay the reassignment on its own result. */
+static void test_no_snapshot_starts_between_a_reassignment_and_its_record(void **state)
+{
+    (void)state;
+    for (int is_held = 0; is_held < 2; is_held++) {
+        struct stage *s = stage_new();
+        struct node *n = s->w.node;
+        struct actions actions = { 0 };
+        n->actions = &actions;
+        if (is_held) assert_ok(commit_hold_split(n, n->own, 0, 0));
+        snapshots_journal_size(n, UINT64_MAX, 0);
+        assert_int_equal(snapshots_is_running(n), !is_held);
+        actions_release(&actions);
+        stage_free(s);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -400,6 +450,9 @@ int main(void)
         cmocka_unit_test(test_a_block_that_does_not_end_well_changes_nothing),
         cmocka_unit_test(test_what_is_on_its_way_to_mend_a_replica_is_not_asked_for_again),
         cmocka_unit_test(test_a_replica_with_the_id_of_anothers_step_is_refused),
+        cmocka_unit_test(test_an_unanswered_request_is_repeated_ever_less_often),
+        cmocka_unit_test(test_each_peer_gets_a_full_digest_in_turn),
+        cmocka_unit_test(test_no_snapshot_starts_between_a_reassignment_and_its_record),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

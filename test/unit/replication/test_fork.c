@@ -937,6 +937,19 @@ static void test_what_was_dropped_in_a_boot_that_is_gone_says_nothing_of_the_oth
     stage_free(s);
 }
 
+static void test_a_node_reports_a_peer_that_has_finalized_what_it_reassigned(void **state)
+{
+    (void)state;
+    struct stage *s = stage_new();
+    say_trail(s, two_boots(s, 1), &(struct trail_item){ .replica = peer_id(THEIRS), .known = 2, .gone = 8 },
+              (struct boots){ { { 0, 7 } }, 1, 1 });
+    assert_int_equal(s->w.notices[NOTICE_SPLIT], 1);
+    say_trail(s, enemy(s), &(struct trail_item){ .replica = peer_id(THEIRS), .known = 4 },
+              (struct boots){ { { 0, 7 }, { 2, 8 } }, 3, 3 });
+    assert_int_equal(s->w.notices[NOTICE_HISTORIES], 1);
+    stage_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -975,6 +988,7 @@ int main(void)
         cmocka_unit_test(test_a_node_that_stood_still_gives_the_others_time_to_turn_up),
         cmocka_unit_test(test_a_boot_of_which_nothing_is_here_after_a_crash_is_not_in_the_trail),
         cmocka_unit_test(test_what_was_dropped_in_a_boot_that_is_gone_says_nothing_of_the_others),
+        cmocka_unit_test(test_a_node_reports_a_peer_that_has_finalized_what_it_reassigned),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

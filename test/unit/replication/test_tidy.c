@@ -2,6 +2,7 @@
 /* Two nodes, after deletions: nothing is left on either, whoever was away meanwhile. */
 #include "test/unit/node/pair.h"
 
+#include "crdt/gc/rules.h"
 #include "keyspace/change.h"
 #include "test/unit/node/protocol_stage.h"
 
@@ -524,6 +525,22 @@ static void test_a_node_alone_keeps_up_with_what_is_deleted(void **state)
     free(w);
 }
 
+/* An older version that arrives after its tombstone was dropped would count again. */
+static void test_nothing_is_collected_while_a_replica_is_refetched(void **state)
+{
+    (void)state;
+    struct pair p;
+    struct watermarks marks;
+    start_both(&p, 0);
+    count(&p, 1, 1);
+    advance(&p, 12000);
+    struct node *n = p.nodes[0].node;
+    assert_true(watermarks_find(n, &marks));
+    n->syncs[link_replica(n, n->links[0])].mending = n->links[0]->id;
+    assert_false(watermarks_find(n, &marks));
+    pair_free(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -543,6 +560,7 @@ int main(void)
         cmocka_unit_test(test_peers_hear_of_new_members_before_they_can_let_anything_go),
         cmocka_unit_test(test_an_entry_goes_when_its_owner_says_that_all_have_it),
         cmocka_unit_test(test_a_node_alone_keeps_up_with_what_is_deleted),
+        cmocka_unit_test(test_nothing_is_collected_while_a_replica_is_refetched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
