@@ -57,7 +57,7 @@ GC_MUTANTS = (
         "only the vote of a verified member is skipped",
         "src/node/replication/finalize.c",
         "m->absence.is_verified && (",
-        "m->absence.is_absent && (",
+        "m->absence.state != ABSENCE_NONE && (",
         scenario="SIM-50e"),
     Mutant(
         "rotation_ends_drains",

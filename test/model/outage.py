@@ -13,7 +13,7 @@ excused, and returns. The search visits every state up to a number of client com
 import sys
 from collections import deque
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 VARIANTS = {
     "receiver": "the rules as implemented; the only variant without a counterexample",
@@ -37,6 +37,7 @@ class Entry(NamedTuple):
     has_ttl: bool = False  # the TTL has ended everything that the counter holds
 
 
+T = TypeVar("T")
 Counter = tuple[Entry, ...]
 Item = tuple[str, int, int]
 
@@ -51,7 +52,7 @@ class State(NamedTuple):
     seen_cleared: frozenset[Item] = frozenset()
 
 
-def put(values: tuple, index: int, value: object) -> tuple:
+def put(values: tuple[T, ...], index: int, value: T) -> tuple[T, ...]:
     return values[:index] + (value,) + values[index + 1:]
 
 
