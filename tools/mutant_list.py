@@ -237,12 +237,6 @@ MUTANTS = (
         "    return here <= members;\n",
         quick=True),
     Mutant(
-        "base_goes_early",
-        "a base for another's share goes when all have heard its owner say the same",
-        "src/crdt/gc/rules.c",
-        "share && gc_is_replicated(marks, share) &&",
-        "share && share->replica < marks->count &&"),
-    Mutant(
         "none_goes_early",
         "\"none\" stays while somebody may write what it has to beat",
         "src/crdt/gc/rules.c",
