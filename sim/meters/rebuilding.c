@@ -71,6 +71,14 @@ static void settle(struct billing *b)
     if (draw(b->sim, 2) == 0) sim_run_ms(b->sim, draw(b->sim, 2 * IDS_WINDOW_MS));
 }
 
+static bool all_take_writes(struct sim *s)
+{
+    for (uint32_t node = 0; node < s->options.nodes; node++) {
+        if (keyspace_writes_refused(ids_keyspace(s, node)) != ERR_OK) return false;
+    }
+    return true;
+}
+
 /* The temporary meter is in database 1. */
 static void rebuild(struct billing *b, uint32_t node, uint32_t meter)
 {
@@ -80,8 +88,9 @@ static void rebuild(struct billing *b, uint32_t node, uint32_t meter)
     const struct key_copy copy = { key_in_db(key.name, key.hash, 1), key, .replaces = true, .moves = true };
     uint64_t commit;
     for (uint32_t number = meter * METER_EVENTS; number < (meter + 1) * METER_EVENTS; number++)
-        story_expect(s, recording_send(b, node, &copy.from, number), "an event is loaded");
+        recording_send(b, node, &copy.from, number);
     if (draw(s, 3) > 0) sim_run_ms(s, draw(s, 1u << draw(s, 14)));
+    story_expect(s, sim_run_until(s, all_take_writes, MINUTE_MS), "nodes take writes");
     story_expect(s, keyspace_copy(k, &copy, &commit, NULL) == ERR_OK, "a rebuilt meter is renamed");
     ids_commit(s, node);
 }
@@ -111,7 +120,7 @@ static void resend_and_judge(struct billing *b)
 {
     struct sim *s = b->sim;
     settle(b);
-    story_expect(s, recording_replay_all(b), "all events are accepted");
+    recording_replay_all(b);
     sim_run_ms(s, SETTLE_MS);
     for (uint32_t answer = 0, waited_ms = 0; answer < s->options.nodes * METERS && !s->histories;) {
         story_expect(s, waited_ms < 11 * MINUTE_MS, "answers become complete");

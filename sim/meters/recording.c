@@ -68,10 +68,17 @@ static bool send_event(struct billing *b, uint32_t node, const struct key_ref *k
     return true;
 }
 
-bool recording_send(struct billing *b, uint32_t node, const struct key_ref *key, uint32_t number)
+/* A node refuses writes while it changes its replica ID. */
+static void wait_to_retry(struct billing *b, uint32_t *retries)
+{
+    story_expect(b->sim, ++*retries < 300, "an event is accepted in the end");
+    sim_run_ms(b->sim, 100);
+}
+
+void recording_send(struct billing *b, uint32_t node, const struct key_ref *key, uint32_t number)
 {
     uint64_t commit;
-    return send_event(b, node, key, number, &commit);
+    for (uint32_t retries = 0; !send_event(b, node, key, number, &commit);) wait_to_retry(b, &retries);
 }
 
 static bool attempt(struct billing *b, uint32_t node, uint32_t number)
@@ -92,14 +99,13 @@ void recording_attempt(struct billing *b, uint32_t node, uint32_t number)
     (void)attempt(b, node, number);
 }
 
-bool recording_replay_all(struct billing *b)
+void recording_replay_all(struct billing *b)
 {
-    bool are_accepted = true;
-    for (uint32_t number = 0; number < EVENTS; number++) {
-        if (is_remembered(b, number)) are_accepted &= attempt(b, draw(b, b->sim->options.nodes), number);
+    for (uint32_t number = 0, retries = 0; number < EVENTS; number++) {
+        while (is_remembered(b, number) && !attempt(b, draw(b, b->sim->options.nodes), number))
+            wait_to_retry(b, &retries);
     }
     for (uint32_t node = 0; node < b->sim->options.nodes; node++) ids_commit(b->sim, node);
-    return are_accepted;
 }
 
 void recording_act(struct billing *b)
