@@ -2,6 +2,7 @@
 """Meters. On Redis, a meter is a hash with one field for each minute, hour and day."""
 import contextlib
 import http.client
+import itertools
 import re
 import socket
 import statistics
@@ -16,6 +17,7 @@ MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
 SCRIPT = """if not redis.call('SET', KEYS[2], 1, 'NX', 'EX', 600) then return 0 end
 for i = 2, 4 do redis.call('HINCRBY', KEYS[1], ARGV[i], ARGV[1]) end
 return 1"""
+SCRIPT_35_DAYS = SCRIPT.replace("600", str(35 * DAY // 1000))
 
 
 def now_ms() -> int:
@@ -44,6 +46,58 @@ class Record(Workload):
             yield {CPU: (cpu - before) * 1e6 / (20 * len(meters))}
 
 
+def record_timed(servers: list[Server], meters: range, events: range, start_ms: int) -> None:
+    """Each meter gets these events, with 36-byte ids and a millisecond apart. Waits until Quipu has stored the ids in
+    the meters and dropped the receipts."""
+    server = servers[0]
+    for event in events:
+        name, at = f"{event:08}-0000-4000-8000-{{n}}", start_ms + event
+        command = f"QUIPU.RECORD usage:{{n}} 1 AT {at} ID {name}"
+        if not server.product.is_quipu:
+            fields = f"m{at // MINUTE} h{at // HOUR} d{at // DAY}"
+            command = with_script(servers, f"EVALSHA {{sha}} 2 usage:{{n}} {name} 1 {fields}", SCRIPT_35_DAYS)
+        spread([server], command, meters, 64, 24)
+    if server.product.is_quipu:
+        server.wait_for("the receipts expired",
+                        lambda: not any(metric(node, "quipu_ids_memory_bytes") for node in servers), 0.5)
+
+
+@dataclass(frozen=True)
+class RecordRemembered(Workload):
+    """As Record, but the events have a time, and a run includes the handover of their ids. Quipu first gets
+    `remembered` events for each meter, on the same day. Redis starts empty, which can only favour it."""
+    remembered: int = 0
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        server, = servers
+        meters, start_ms = meters_of(size), now_ms() // MINUTE * MINUTE - MINUTE
+        record_timed(servers, meters, range(self.remembered * server.product.is_quipu), start_ms)
+        cpu = server.cpu_seconds()
+        for first in itertools.count(self.remembered, 20):
+            record_timed(servers, meters, range(first, first + 20), start_ms)
+            before, cpu = cpu, server.cpu_seconds()
+            yield {CPU: (cpu - before) * 1e6 / (20 * len(meters))}
+
+
+class IdMemory(Workload):
+    """Growth of resident memory per remembered id, on the node where it is highest. Each run adds a day with 1,000
+    events to 0.1 % of --counters meters. The figure includes that day's three buckets."""
+
+    def measure(self, servers: list[Server], size: Size) -> Results:
+        def resident_after(day: int) -> list[int]:
+            record_timed(servers, meters, range(1000), (now_ms() // DAY - 30 + day) * DAY)
+            servers[0].run_for(3 * size.seconds)
+            return [server.resident_bytes() for server in servers]
+
+        meters = range(max(1, size.counters // 1000))
+        if not servers[0].product.is_quipu:
+            return
+        baseline = resident_after(0)
+        for day in range(1, min(size.runs, 29) + 1):
+            grown = max(after - before for before, after in zip(baseline, resident_after(day)))
+            yield {"bytes/id": grown / (1000 * day * len(meters))}
+
+
 class MonthlyReport(Workload):
     """The totals of 30 days for 1 % of --counters meters, each active in 4 hours of every day. Quipu's are complete
     and come over HTTP; Redis answers pipelined HGETALLs. Replies are received, but not parsed or summed."""
@@ -58,7 +112,8 @@ class MonthlyReport(Workload):
                 commands = f"HSET usage:{{n}} d{day // DAY} 1000" + "".join(f" h{hour // HOUR} 250" for hour in hours)
             spread(servers, commands, meters, 64, 24)
         if server.product.is_quipu:
-            server.wait_for("the minutes were freed", lambda: stored(server) <= 151 * len(meters), 0.2)
+            server.wait_for("the minutes were freed",
+                            lambda: metric(server, "quipu_counters") <= 151 * len(meters), 0.2)
         while True:
             began = time.monotonic()
             count = self.report(server, end) if server.product.is_quipu else self.get_all(server, meters)
@@ -95,11 +150,11 @@ class MonthlyReport(Workload):
         return count
 
 
-def stored(server: Server) -> float:
+def metric(server: Server, name: str) -> float:
     with contextlib.closing(http.client.HTTPConnection(HOST, server.port, timeout=TIMEOUT_S)) as connection:
         connection.request("GET", "/metrics")
         lines = connection.getresponse().read().splitlines()
-    return next(float(line.split()[1]) for line in lines if line.startswith(b"quipu_counters "))
+    return next(float(line.split()[1]) for line in lines if line.startswith(f"{name} ".encode()))
 
 
 @dataclass(frozen=True)
@@ -133,6 +188,10 @@ class BucketMemory(Workload):
 
 METER_ROWS: list[Workload] = [
     Record("record", "QUIPU.RECORD with an id (Redis: script), sync", Config(sync=True)),
+    RecordRemembered("record-timed", "the same with a time, remembered for 35 days", Config(sync=True, id_window_s=3)),
+    RecordRemembered("record-timed-10m", "the same once 10 M ids are remembered", Config(sync=True, id_window_s=3),
+                     remembered=1000),
+    IdMemory("memory-meter-ids", "ids that meters remember, on 2 nodes", Config(nodes=2, id_window_s=1)),
     MonthlyReport("usage-report", "a month's totals of all meters (Redis: HGETALL)"),
     BucketMemory("memory-buckets-new", "buckets of meters, before the first GC", setup="1", after_gc=False),
     BucketMemory("memory-buckets", "buckets of meters", setup="1"),
