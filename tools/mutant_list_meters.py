@@ -13,7 +13,7 @@ ROUND = "src/node/ids/handover_round.c"
 # name, rule, file, old text, new text
 METER_MUTANTS = tuple(Mutant(*fields, scenario="SIM-25f") for fields in (
     ("meter_ids_per_bucket", "an id is unique in its meter", "src/keyspace/receipts/receipts.c",
-     "name_decode(stored).kind != NAME_BUCKET)", "name_decode(stored).kind != NAME_HEAD)"),
+     ">> 32) ^ counter_at(r, counter)->scope;", ">> 32) ^ counter;"),
     ("meter_ignores_duplicates", "a waiting duplicate makes an answer incomplete", USAGE,
      "if (err == ERR_OK && q->checks_duplicates)", "if (err != ERR_OK && q->checks_duplicates)"),
     ("meter_ignores_repairs", "a bucket that differs from its leaves makes an answer incomplete", USAGE,

@@ -20,6 +20,7 @@ from books import count_each
 from cluster import QUIPU, ROOT, Cluster, Node, wait_counts, wait_digests, wait_mesh
 from power import read_directory
 from programs import missing, needs
+from test_cli import out
 from test_meter_ids import pass_window, send, total
 from waiting import SLOW, always, eventually
 
@@ -425,16 +426,19 @@ def test_fine_scores_and_stored_sets_converge_with_the_earlier_release(cluster, 
 
 def test_ids_of_meters_pass_through_the_earlier_release(cluster, earlier):
     """It stores, relays and recovers them without using them. Only the member with the lowest name hands them over."""
-    nodes = new, old = sorted(start_earlier(cluster, earlier, 2, "--id-window-ms", 3000), key=lambda node: node.id)
+    nodes = new, old = sorted(start_earlier(cluster, earlier, 2), key=lambda node: node.id)
     upgrade(new)
     assert send(new, range(2000)) == 2000
     wait_digests(nodes)
     assert send(old, range(5)) == 0
+    new.kill()
     old.kill()
-    old.start().wait_ready()
+    for node in nodes:
+        node.start("--id-window-ms", 1000)
     pass_window(nodes)
     assert [total(node) for node in nodes] == [2000] * 2
-    assert command(old, "export", "--types", "meter").stdout.count(b'"field"') > 0
+    exports = [out("export", "--types", "meter", node=node) for node in nodes]
+    assert '"ids:day:' in exports[0] and '"ids:' not in exports[1] and '"field"' in exports[1]
     assert old.redis().rename("m", "billed")
     wait_digests(nodes)
     assert send(new, range(2010), "billed") == 10
