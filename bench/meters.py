@@ -47,8 +47,7 @@ class Record(Workload):
 
 
 def record_timed(servers: list[Server], meters: range, events: range, start_ms: int) -> None:
-    """Each meter gets these events, with 36-byte ids and a millisecond apart. Waits until Quipu has stored the ids in
-    the meters and dropped the receipts."""
+    """Each meter gets these events, with 36-byte ids and a millisecond apart."""
     server = servers[0]
     for event in events:
         name, at = f"{event:08}-0000-4000-8000-{{n}}", start_ms + event
@@ -57,24 +56,32 @@ def record_timed(servers: list[Server], meters: range, events: range, start_ms: 
             fields = f"m{at // MINUTE} h{at // HOUR} d{at // DAY}"
             command = with_script(servers, f"EVALSHA {{sha}} 2 usage:{{n}} {name} 1 {fields}", SCRIPT_35_DAYS)
         spread([server], command, meters, 64, 24)
-    if server.product.is_quipu:
-        server.wait_for("the receipts expired",
-                        lambda: not any(metric(node, "quipu_ids_memory_bytes") for node in servers), 0.5)
+
+
+def await_handover(servers: list[Server]) -> None:
+    """Until Quipu has stored the ids in the meters and dropped the receipts."""
+    if servers[0].product.is_quipu:
+        servers[0].wait_for("the receipts expired",
+                            lambda: not any(metric(server, "quipu_ids_memory_bytes") for server in servers), 0.5)
 
 
 @dataclass(frozen=True)
 class RecordRemembered(Workload):
-    """As Record, but the events have a time, and a run includes the handover of their ids. Quipu first gets
-    `remembered` events for each meter, on the same day. Redis starts empty, which can only favour it."""
+    """As Record, but the events have a time. With a short id window, a run includes the handover of their ids and the
+    expiry of their receipts. Quipu first gets `remembered` events for each meter, on the same day. Redis starts
+    empty, which can only favour it."""
     remembered: int = 0
 
     def measure(self, servers: list[Server], size: Size) -> Results:
         server, = servers
         meters, start_ms = meters_of(size), now_ms() // MINUTE * MINUTE - MINUTE
         record_timed(servers, meters, range(self.remembered * server.product.is_quipu), start_ms)
+        await_handover(servers)
         cpu = server.cpu_seconds()
         for first in itertools.count(self.remembered, 20):
             record_timed(servers, meters, range(first, first + 20), start_ms)
+            if self.config.id_window_s:
+                await_handover(servers)
             before, cpu = cpu, server.cpu_seconds()
             yield {CPU: (cpu - before) * 1e6 / (20 * len(meters))}
 
@@ -86,6 +93,7 @@ class IdMemory(Workload):
     def measure(self, servers: list[Server], size: Size) -> Results:
         def resident_after(day: int) -> list[int]:
             record_timed(servers, meters, range(1000), (now_ms() // DAY - 30 + day) * DAY)
+            await_handover(servers)
             servers[0].run_for(3 * size.seconds)
             return [server.resident_bytes() for server in servers]
 
@@ -188,8 +196,9 @@ class BucketMemory(Workload):
 
 METER_ROWS: list[Workload] = [
     Record("record", "QUIPU.RECORD with an id (Redis: script), sync", Config(sync=True)),
-    RecordRemembered("record-timed", "the same with a time, remembered for 35 days", Config(sync=True, id_window_s=3)),
-    RecordRemembered("record-timed-10m", "the same once 10 M ids are remembered", Config(sync=True, id_window_s=3),
+    RecordRemembered("record-timed", "the same with a time, before the handover of its id", Config(sync=True)),
+    RecordRemembered("record-handover", "the same including the handover", Config(sync=True, id_window_s=3)),
+    RecordRemembered("record-handover-10m", "the same once 10 M ids are remembered", Config(sync=True, id_window_s=3),
                      remembered=1000),
     IdMemory("memory-meter-ids", "ids that meters remember, on 2 nodes", Config(nodes=2, id_window_s=1)),
     MonthlyReport("usage-report", "a month's totals of all meters (Redis: HGETALL)"),
