@@ -39,8 +39,8 @@ uint64_t forge_seq(struct random *r)
     return random_below(r, one_in(r, 8) ? 5000 : 24);
 }
 
-/* Of boots: some small ones, and those of the node itself and of the peers in most targets. */
-static uint64_t forge_nonce(struct random *r)
+/* A small incarnation id, or one that the node or its peers use in most targets. */
+static uint64_t forge_incarnation_id(struct random *r)
 {
     return one_in(r, 2) ? random_below(r, 4) : (one_in(r, 2) ? 0x1000u : 0x2000u) + 1 + random_below(r, 4);
 }
@@ -52,13 +52,13 @@ int128 forge_net(struct random *r)
     return one_in(r, 3) ? -net : net;
 }
 
-static struct stamp forge_stamp(struct random *r, uint32_t replicas)
+static struct stamp forge_timestamp(struct random *r, uint32_t replicas)
 {
     return (struct stamp){ 1 + random_below(r, 9), 1 + (uint32_t)random_below(r, replicas) };
 }
 
 /* Sorted by index, without the owner. */
-static void forge_bases(struct random *r, uint32_t owner, uint32_t replicas, struct base_list *ret_list)
+static void forge_baselines(struct random *r, uint32_t owner, uint32_t replicas, struct base_list *ret_list)
 {
     struct replica_base *items = mem_alloc(replicas * sizeof *items);
     REQUIRE(items);
@@ -102,7 +102,7 @@ static struct assignment forge_assignment(struct random *r, uint32_t replicas)
 {
     struct assignment a = { .has_value = one_in(r, 2) };
     const bool is_created = a.has_value && one_in(r, 3);
-    if (!is_created || one_in(r, 2)) a.stamp = forge_stamp(r, replicas);
+    if (!is_created || one_in(r, 2)) a.stamp = forge_timestamp(r, replicas);
     if (!a.has_value) return a;
     a.value = (int64_t)random_u64(r) >> random_below(r, 64);
     a.generation = is_created ? forge_recorded_generation(r) : forge_generation(r);
@@ -126,10 +126,10 @@ static struct part_list forge_parts(struct random *r, uint64_t seq_max)
 
 static void forge_legacy_ttl(struct random *r, uint32_t owner, uint32_t replicas, struct legacy_ttl *ret_ttl)
 {
-    ret_ttl->set = forge_stamp(r, replicas);
+    ret_ttl->set = forge_timestamp(r, replicas);
     ret_ttl->at_ms = one_in(r, 2) ? EXPIRY_NEVER : forge_time_us(r) / 1000;
     ret_ttl->is_exempt = one_in(r, 4);
-    if (one_in(r, 2)) forge_bases(r, owner, replicas, &ret_ttl->observed);
+    if (one_in(r, 2)) forge_baselines(r, owner, replicas, &ret_ttl->observed);
 }
 
 struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint32_t replicas)
@@ -141,7 +141,7 @@ struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint
     if (one_in(r, 2)) x->self_base = (struct base){ 1 + random_below(r, seq), forge_net(r) };
     x->after = one_in(r, 2);
     if (one_in(r, 2)) x->assigned = forge_assignment(r, replicas);
-    if (one_in(r, 2)) forge_bases(r, owner, replicas, &x->bases);
+    if (one_in(r, 2)) forge_baselines(r, owner, replicas, &x->bases);
     if (one_in(r, 3)) x->parts = forge_parts(r, seq);
     if (one_in(r, 2)) x->ttls.current = forge_ttl(r);
     if (x->ttls.current.stamp > 0 && one_in(r, 3)) x->ttls.ended = forge_ttl(r);
@@ -149,16 +149,16 @@ struct extras *forge_extras(struct random *r, uint64_t seq, uint32_t owner, uint
     return x;
 }
 
-static struct block_head forge_head(struct random *r, bool is_snapshot)
+static struct block_head forge_header(struct random *r, bool is_snapshot)
 {
-    struct block_head head = { .kind = is_snapshot ? BLOCK_SNAPSHOT : BLOCK_DELTA, .replica = forge_id(r) };
-    head.from = one_in(r, 2) ? 0 : forge_seq(r);
-    if (is_snapshot) return head;
-    head.nonce = forge_nonce(r);
-    head.base = forge_nonce(r);
-    head.firm = one_in(r, 3) ? forge_seq(r) : 0;
-    head.pledged = one_in(r, 3) ? forge_seq(r) : head.firm;
-    return head;
+    struct block_head header = { .kind = is_snapshot ? BLOCK_SNAPSHOT : BLOCK_DELTA, .replica = forge_id(r) };
+    header.from = one_in(r, 2) ? 0 : forge_seq(r);
+    if (is_snapshot) return header;
+    header.nonce = forge_incarnation_id(r);
+    header.base = forge_incarnation_id(r);
+    header.firm = one_in(r, 3) ? forge_seq(r) : 0;
+    header.pledged = one_in(r, 3) ? forge_seq(r) : header.firm;
+    return header;
 }
 
 void forge_block(struct random *r, bool is_snapshot, struct buffer *out)
@@ -166,27 +166,27 @@ void forge_block(struct random *r, bool is_snapshot, struct buffer *out)
     struct replicas *replicas = NULL;
     REQUIRE(replicas_new(&replicas) == ERR_OK);
     uint32_t owner = 0;
-    struct block_head head = forge_head(r, is_snapshot);
+    struct block_head header = forge_header(r, is_snapshot);
     for (uint8_t i = 1; i <= FORGE_IDS; i++) {
         struct id128 id = peer_id(i);
         REQUIRE(replicas_intern(replicas, &id, &owner) == ERR_OK);
     }
-    REQUIRE(replicas_intern(replicas, &head.replica, &owner) == ERR_OK);
+    REQUIRE(replicas_intern(replicas, &header.replica, &owner) == ERR_OK);
     struct block_writer w;
-    block_begin(&w, out, &head);
-    uint64_t seq = head.from;
+    block_begin(&w, out, &header);
+    uint64_t seq = header.from;
     for (uint64_t left = random_below(r, 8); left > 0 && seq < UINT64_MAX - 3; left--) {
         char memory[16];
         struct entry entry = { .seq = seq + 1 + (one_in(r, 4) ? random_below(r, 3) : 0), .net = forge_net(r) };
-        struct entry older[2] = { { .seq = entry.seq - 1, .net = 7 }, { .seq = entry.seq / 2, .net = -3 } };
-        uint32_t older_count = one_in(r, 3) ? (entry.seq > 4) + (uint32_t)(entry.seq > 1) : 0;
+        struct entry before_images[2] = { { .seq = entry.seq - 1, .net = 7 }, { .seq = entry.seq / 2, .net = -3 } };
+        uint32_t before_images_count = one_in(r, 3) ? (entry.seq > 4) + (uint32_t)(entry.seq > 1) : 0;
         entry.generation = forge_generation(r);
-        older[0].generation = forge_generation(r);
-        if (older_count > 0)
+        before_images[0].generation = forge_generation(r);
+        if (before_images_count > 0)
             entry.net %= 1000000;
         else
             entry.extras = forge_extras(r, entry.seq, owner, FORGE_IDS);
-        block_put_older(&w, replicas, forge_name(r, memory), &entry, older, older_count);
+        block_put_older(&w, replicas, forge_name(r, memory), &entry, before_images, before_images_count);
         extras_free(entry.extras);
         seq = entry.seq;
     }
@@ -220,7 +220,7 @@ static void forge_digest(struct random *r, struct buffer *out)
 {
     digest_begin(out, !one_in(r, 3));
     for (uint64_t left = random_below(r, 5); left > 0; left--) {
-        struct digest_item item = { .replica = forge_id(r), .known = forge_seq(r), .nonce = forge_nonce(r) };
+        struct digest_item item = { .replica = forge_id(r), .known = forge_seq(r), .nonce = forge_incarnation_id(r) };
         item.durable = one_in(r, 2) ? item.known : forge_seq(r);
         item.firm = one_in(r, 2) ? 0 : random_below(r, item.known + (item.known < UINT64_MAX));
         item.pledged = one_in(r, 2) ? item.firm : item.known;
@@ -228,40 +228,40 @@ static void forge_digest(struct random *r, struct buffer *out)
     }
 }
 
-static void forge_wants(struct random *r, struct buffer *out)
+static void forge_range_requests(struct random *r, struct buffer *out)
 {
     for (uint64_t left = random_below(r, 4); left > 0; left--) {
-        struct want want = { forge_id(r), forge_seq(r), forge_nonce(r) };
-        want_put(out, &want);
+        struct want request = { forge_id(r), forge_seq(r), forge_incarnation_id(r) };
+        want_put(out, &request);
     }
 }
 
-static void forge_trail(struct random *r, struct buffer *out)
+static void forge_incarnations(struct random *r, struct buffer *out)
 {
-    struct trail trail = { 0 };
+    struct trail history = { 0 };
     struct trail_item item = { .replica = forge_id(r), .known = forge_seq(r), .asks = one_in(r, 2) };
     uint64_t start = 0;
-    if (one_in(r, 3)) item.gone = forge_nonce(r);
+    if (one_in(r, 3)) item.gone = forge_incarnation_id(r);
     for (uint64_t left = random_below(r, 5); left > 0; left--) {
-        REQUIRE(trail_extend(&trail, start, forge_nonce(r)) == ERR_OK);
+        REQUIRE(trail_extend(&history, start, forge_incarnation_id(r)) == ERR_OK);
         start += 1 + random_below(r, 6);
     }
-    if (one_in(r, 3)) trail_set_firm(&trail, random_below(r, 24));
-    if (one_in(r, 3)) trail_set_pledged(&trail, random_below(r, 24));
-    trail_put(out, &item, &trail);
-    trail_release(&trail);
+    if (one_in(r, 3)) trail_set_firm(&history, random_below(r, 24));
+    if (one_in(r, 3)) trail_set_pledged(&history, random_below(r, 24));
+    trail_put(out, &item, &history);
+    trail_release(&history);
 }
 
 void forge_history(struct random *r, uint8_t kind, struct buffer *out)
 {
     if (kind == RECORD_TRAILS) {
-        forge_trail(r, out);
+        forge_incarnations(r, out);
         return;
     }
     struct id128 id = forge_id(r);
     buffer_id(out, &id);
     buffer_u64(out, random_below(r, 8));
-    buffer_u64(out, kind == RECORD_SPLIT ? forge_nonce(r) : random_below(r, 8));
+    buffer_u64(out, kind == RECORD_SPLIT ? forge_incarnation_id(r) : random_below(r, 8));
 }
 
 static void forge_members(struct random *r, struct buffer *out)
@@ -275,7 +275,7 @@ static void forge_members(struct random *r, struct buffer *out)
     }
 }
 
-static void forge_floors(struct random *r, struct buffer *out)
+static void forge_gc_horizons(struct random *r, struct buffer *out)
 {
     for (uint64_t left = random_below(r, 4); left > 0; left--) {
         struct floor_item item = { forge_id(r), forge_seq(r) };
@@ -283,7 +283,7 @@ static void forge_floors(struct random *r, struct buffer *out)
     }
 }
 
-/* Several blocks in a row are long enough to be compressed; then it is no block. */
+/* Concatenates blocks if none is long enough to be compressed. The result is then not a valid block. */
 static void forge_compressed(struct random *r, struct buffer *out)
 {
     struct buffer block = { 0 };
@@ -341,7 +341,7 @@ static void forge_checkpoint(struct random *r, struct buffer *out)
     const uint64_t known = forge_seq(r);
     buffer_id(out, &id);
     buffer_u64(out, known);
-    buffer_u64(out, forge_nonce(r));
+    buffer_u64(out, forge_incarnation_id(r));
     buffer_u64(out, random_below(r, 2));
     buffer_u64(out, one_in(r, 4) ? forge_seq(r) : known);
     buffer_u64(out, forge_seq(r));
@@ -358,7 +358,7 @@ static void forge_resync(struct random *r, struct buffer *out)
         const struct id128 id = forge_id(r);
         buffer_id(out, &id);
         buffer_varint(out, forge_seq(r));
-        buffer_u64(out, forge_nonce(r));
+        buffer_u64(out, forge_incarnation_id(r));
     }
 }
 
@@ -449,10 +449,10 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         forge_compressed(r, out);
         break;
     case FRAME_TRAIL:
-        forge_trail(r, out);
+        forge_incarnations(r, out);
         break;
     case FRAME_WANT:
-        forge_wants(r, out);
+        forge_range_requests(r, out);
         break;
     case FRAME_MEMBERS:
         forge_members(r, out);
@@ -474,7 +474,7 @@ void forge_body(struct random *r, enum frame_kind kind, struct buffer *out)
         spread_write(out, &(struct spread_to){ forge_seq(r), forge_seq(r), forge_seq(r) });
         break;
     case FRAME_FLOORS:
-        forge_floors(r, out);
+        forge_gc_horizons(r, out);
         break;
     case FRAME_GOODBYE:;
     }

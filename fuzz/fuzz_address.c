@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Addresses as people write them and as peers send them. The core's rule (address_is_valid) is looser than the shell's
- * (endpoint_parse), never stricter: what a user may say, every peer takes in. */
+/* Addresses from users and from peers. The core's rule (address_is_valid) is never stricter than the server's
+ * (endpoint_parse), so every peer accepts any address that a user may configure. */
 #include "cluster/message.h"
 #include "net/sniff.h"
 #include "os/endpoint.h"
@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-/* The port behind the last colon, read the slow way; 0 if that is no port. */
+/* A reference parser for the port after the last colon; 0 if it is invalid. */
 static unsigned long port_of(struct bytes text)
 {
     char digits[8] = "";
@@ -35,7 +35,7 @@ static void check_endpoint(struct bytes text, const struct endpoint *e)
     REQUIRE(!(endpoint_is_loopback(e) && endpoint_is_anywhere(e)));
 }
 
-/* More bytes never change what fewer have decided. */
+/* Once a prefix has decided the protocol, more bytes never change the result. */
 static void check_sniff(struct bytes first)
 {
     enum sniff decided = SNIFF_MORE;

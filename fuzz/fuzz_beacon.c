@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A datagram is damaged, or it has one form only: what was read is written again and must be the same bytes. The
- * mutator changes what a sound datagram says, for its checksum stands before everything else. */
+/* A datagram is either rejected or canonical: re-encoding it must give the same bytes. The mutator edits the fields of
+ * a valid datagram, because random changes would fail the checksum. */
 #include "net/beacon.h"
 #include "os/endpoint.h"
 

@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A block is damaged, or it has one form only: what was read is written again and must be the same bytes. Read by a
- * node that knew the ids in another order, it must say the same. The mutator forges blocks and changes sound ones. */
+/* A block is either rejected or canonical: re-encoding it must give the same bytes, also on a node that interned the
+ * replica ids in another order. The mutator forges blocks and edits valid ones. */
 #include "crdt/block.h"
 
 #include "crdt/replicas.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 
-/* Writes the entry that was read last, changed or not, with its older versions. */
+/* Writes the entry that was read last, possibly modified, with its before-images. */
 static enum err recode_entry(const struct block_reader *r, struct block_writer *w, struct replicas *replicas,
                              struct bytes name, const struct entry *entry)
 {
-    struct entry older[BLOCK_OLDER_MAX];
+    struct entry before_images[BLOCK_OLDER_MAX];
     uint32_t count = 0;
-    enum err err = block_older(r, replicas, older, &count);
-    if (err == ERR_OK) block_put_older(w, replicas, name, entry, older, count);
-    for (uint32_t i = 0; i < count; i++) extras_free(older[i].extras);
+    enum err err = block_older(r, replicas, before_images, &count);
+    if (err == ERR_OK) block_put_older(w, replicas, name, entry, before_images, count);
+    for (uint32_t i = 0; i < count; i++) extras_free(before_images[i].extras);
     return err;
 }
 
-/* Reads block and writes it to out. False if it is damaged. */
+/* Decodes the block and encodes it to `out`. Returns false if it is corrupt. */
 static bool recode(struct bytes block, struct replicas *replicas, struct buffer *out)
 {
     struct block_reader r;
@@ -38,8 +38,8 @@ static bool recode(struct bytes block, struct replicas *replicas, struct buffer 
     return err == ERR_STALE;
 }
 
-/* As a node looks a peer's block through. */
-static bool is_sound_at_a_glance(struct bytes block, struct replicas *replicas)
+/* Validates the block as a node does for a peer's, skipping plain entries. */
+static bool is_valid_by_fast_path(struct bytes block, struct replicas *replicas)
 {
     struct block_reader r;
     struct bytes name;
@@ -53,16 +53,16 @@ static bool is_sound_at_a_glance(struct bytes block, struct replicas *replicas)
     return err == ERR_STALE;
 }
 
-/* Takes in the ids of another table, the last first. */
-static struct replicas *turned_around(const struct replicas *replicas)
+/* A copy of the replica table in reverse order. */
+static struct replicas *reverse_table(const struct replicas *replicas)
 {
-    struct replicas *turned = NULL;
-    REQUIRE(replicas_new(&turned) == ERR_OK);
+    struct replicas *reversed = NULL;
+    REQUIRE(replicas_new(&reversed) == ERR_OK);
     for (uint32_t i = replicas_count(replicas); i-- > 1;) {
         uint32_t index;
-        REQUIRE(replicas_intern(turned, replicas_id(replicas, i), &index) == ERR_OK);
+        REQUIRE(replicas_intern(reversed, replicas_id(replicas, i), &index) == ERR_OK);
     }
-    return turned;
+    return reversed;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -71,15 +71,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct replicas *replicas = NULL;
     REQUIRE(replicas_new(&replicas) == ERR_OK);
     struct buffer again = { 0 }, elsewhere = { 0 };
-    bool is_sound = recode(block, replicas, &again);
-    REQUIRE((block_check(block) == ERR_OK) == is_sound);
-    REQUIRE(is_sound_at_a_glance(block, replicas) == is_sound);
-    if (is_sound) {
+    bool is_valid = recode(block, replicas, &again);
+    REQUIRE((block_check(block) == ERR_OK) == is_valid);
+    REQUIRE(is_valid_by_fast_path(block, replicas) == is_valid);
+    if (is_valid) {
         REQUIRE(bytes_equal(buffer_view(&again), block));
-        struct replicas *turned = turned_around(replicas);
-        REQUIRE(recode(block, turned, &elsewhere));
+        struct replicas *reversed = reverse_table(replicas);
+        REQUIRE(recode(block, reversed, &elsewhere));
         REQUIRE(bytes_equal(buffer_view(&elsewhere), block));
-        replicas_free(turned);
+        replicas_free(reversed);
     }
     buffer_release(&again);
     buffer_release(&elsewhere);
@@ -87,14 +87,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     return 0;
 }
 
-/* Copies a sound block with other numbers in it, which is a sound block again. */
+/* Copies a valid block with some entries changed or dropped. The result is valid too. */
 static bool vary(struct random *random, struct bytes block, struct buffer *out)
 {
     struct block_reader r;
     struct replicas *replicas = NULL;
     REQUIRE(replicas_new(&replicas) == ERR_OK);
-    bool is_sound = block_check(block) == ERR_OK && block_open(&r, block) == ERR_OK;
-    if (is_sound) {
+    bool is_valid = block_check(block) == ERR_OK && block_open(&r, block) == ERR_OK;
+    if (is_valid) {
         struct block_writer w;
         struct bytes name;
         struct entry entry;
@@ -108,7 +108,7 @@ static bool vary(struct random *random, struct bytes block, struct buffer *out)
         block_end(&w, r.head.to);
     }
     replicas_free(replicas);
-    return is_sound;
+    return is_valid;
 }
 
 size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t size_max, unsigned seed)

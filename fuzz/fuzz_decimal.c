@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The decimal parser beside strtold. Any input also reads back unchanged as a value. */
+/* Compares the decimal parser with strtold. Any input must also round-trip as a value. */
 #include "crdt/value.h"
 
 #include "fuzz/harness.h"

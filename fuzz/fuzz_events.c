@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node in a world where anything that may happen happens at any time: workers count, the journal is slow, full or
- * torn by a crash, links come and go, peers say sound and unsound things, the process is started again from what its
- * journal holds. The node's own REQUIREs are one oracle; from outside it is checked after every event that
- *  - reads show exactly what was counted here, and after a crash exactly what the journal kept of it;
- *  - what is known of a replica never becomes less, but by a split, and nothing is claimed as durable that is not
- * known;
- *  - what is sent are sound frames, and own entries only when they are durable;
- *  - appends are numbered without a gap.
- * The input is the program: a byte says what happens, the bytes after it with what. */
+/* Drives one node with events in any order: increments, a slow, full or torn journal, links that come and go, valid and
+ * invalid peer messages, and restarts from the journal. Besides the node's own assertions, every event is followed by
+ * checks that
+ *  - reads return exactly the local increments, and after a crash exactly those that the journal kept;
+ *  - a replica's version never decreases except by a reassignment, and `durable` never exceeds it;
+ *  - sent frames are valid, and hold own entries only once they are durable;
+ *  - appends are numbered without gaps.
+ * The input is a program: one byte selects the event, and the following bytes are its arguments. */
 #include "crdt/block.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
@@ -45,20 +44,20 @@ struct world {
     struct reader in;
     struct node *node;
     struct stats stats;
-    uint64_t now_ms, boots, known[REPLICAS_CHECKED];
+    uint64_t now_ms, incarnations, known[REPLICAS_CHECKED];
     struct link links[LINKS_MAX];
     link_id link_last;
     struct logged *log;
     size_t log_count, log_cap;
-    uint64_t appended, written, synced; /* of this boot */
+    uint64_t appended, written, synced; /* in this incarnation */
     bool rotate_due, snapshot_due, stopped;
-    uint64_t orders, answered; /* of this boot */
-    struct add *adds;          /* of this boot */
+    uint64_t admin_requests, admin_replies; /* in this incarnation */
+    struct add *adds;                       /* in this incarnation */
     size_t adds_count, adds_cap;
-    int64_t base[NAMES]; /* from before it */
+    int64_t base[NAMES]; /* from earlier incarnations */
 };
 
-/* What the node asked for */
+/* The node's actions */
 
 static struct link *link_at(struct world *w, link_id id)
 {
@@ -68,7 +67,7 @@ static struct link *link_at(struct world *w, link_id id)
     return NULL;
 }
 
-static void take_append(struct world *w, const struct action *a)
+static void record_append(struct world *w, const struct action *a)
 {
     REQUIRE(a->as.append.number == w->appended + 1);
     w->appended++;
@@ -95,18 +94,18 @@ static void check_sent(const struct world *w, const struct shared *bytes)
     REQUIRE(block_open(&r, frame.body) == ERR_OK);
     uint32_t replica = replicas_find(w->node->replicas, &r.head.replica);
     REQUIRE(replica != REPLICA_NONE);
-    const struct known *known = replicas_known(w->node->replicas, replica);
-    REQUIRE(r.head.to <= (replica == w->node->own ? known->durable : known->known));
+    const struct known *version = replicas_known(w->node->replicas, replica);
+    REQUIRE(r.head.to <= (replica == w->node->own ? version->durable : version->known));
 }
 
-static void take_action(struct world *w, const struct action *a)
+static void execute_action(struct world *w, const struct action *a)
 {
     bool names_link = a->kind == ACTION_SEND || a->kind == ACTION_CLOSE;
     struct link *l = names_link ? link_at(w, a->as.link.link) : NULL;
     REQUIRE(!names_link || (l && !l->closing));
     switch (a->kind) {
     case ACTION_APPEND:
-        take_append(w, a);
+        record_append(w, a);
         break;
     case ACTION_ROTATE:
         REQUIRE(!w->rotate_due);
@@ -118,7 +117,7 @@ static void take_action(struct world *w, const struct action *a)
         break;
     case ACTION_CONNECT:
         l = link_at(w, 0);
-        REQUIRE(l); /* more are never let in than there are places for those that are dialled */
+        REQUIRE(l); /* link_opens leaves enough slots for dials */
         *l = (struct link){ .id = a->as.link.link, .dialled = true };
         break;
     case ACTION_SEND:
@@ -128,13 +127,13 @@ static void take_action(struct world *w, const struct action *a)
     case ACTION_CLOSE:
         l->closing = true;
         break;
-    case ACTION_NOTICE: /* a split alone lowers what is known */
+    case ACTION_NOTICE: /* only a reassignment lowers a version */
         if (a->as.notice.kind == NOTICE_ROLLBACK || a->as.notice.kind == NOTICE_SPLIT)
             memset(w->known, 0, sizeof w->known);
         break;
     case ACTION_ORDERED:
-        REQUIRE(a->as.ordered.ticket <= w->orders && w->orders > 0);
-        REQUIRE(++w->answered <= w->orders); /* each once */
+        REQUIRE(a->as.ordered.ticket <= w->admin_requests && w->admin_requests > 0);
+        REQUIRE(++w->admin_replies <= w->admin_requests); /* one reply each */
         break;
     case ACTION_ACKED:
         break;
@@ -161,22 +160,22 @@ static void check_node(struct world *w)
 {
     struct keyspace *k = node_keyspace(w->node);
     for (uint32_t i = 0; i < NAMES; i++) {
-        struct seen seen;
-        keyspace_get(k, keyspace_hash(k, name_at(i)), name_at(i), &seen);
-        REQUIRE(seen.value == expected(w, i));
+        struct seen reading;
+        keyspace_get(k, keyspace_hash(k, name_at(i)), name_at(i), &reading);
+        REQUIRE(reading.value == expected(w, i));
     }
     for (uint32_t i = 1; i < replicas_count(w->node->replicas) && i < REPLICAS_CHECKED; i++) {
-        const struct known *known = replicas_known(w->node->replicas, i);
-        REQUIRE(known->durable <= known->known);
-        REQUIRE(known->known >= w->known[i]);
-        w->known[i] = known->known;
+        const struct known *version = replicas_known(w->node->replicas, i);
+        REQUIRE(version->durable <= version->known);
+        REQUIRE(version->known >= w->known[i]);
+        w->known[i] = version->known;
     }
     REQUIRE(node_wake_at_ms(w->node) >= w->now_ms);
 }
 
 static void finish(struct world *w, struct actions *actions)
 {
-    for (uint32_t i = 0; i < actions->count; i++) take_action(w, &actions->items[i]);
+    for (uint32_t i = 0; i < actions->count; i++) execute_action(w, &actions->items[i]);
     actions_release(actions);
     check_node(w);
 }
@@ -206,9 +205,9 @@ static void process_start(struct world *w)
                                           .durability_sync = reader_u8(&w->in) & 1,
                                           .shards = 2,
                                           .snapshot_bytes = 4096,
-                                          .hash_seed = w->boots,
+                                          .hash_seed = w->incarnations,
                                           .random_seed = reader_u8(&w->in),
-                                          .nonce = 0x1001 + w->boots++,
+                                          .nonce = 0x1001 + w->incarnations++,
                                           .replica = peer_id(1),
                                           .stats = &w->stats };
     struct actions actions = { 0 };
@@ -228,13 +227,13 @@ static void process_end(struct world *w)
     w->node = NULL;
     w->appended = w->written = w->synced = 0;
     w->rotate_due = w->snapshot_due = w->stopped = false;
-    w->orders = w->answered = 0;
+    w->admin_requests = w->admin_replies = 0;
     memset(w->links, 0, sizeof w->links);
     memset(w->known, 0, sizeof w->known);
     w->link_last = 0;
 }
 
-/* Of this boot's appends what was synced stays, and of the others as many records as the tail was not torn. */
+/* Keeps the synced records and up to `more` unsynced ones, like a torn tail. */
 static void log_tear(struct world *w, size_t more)
 {
     size_t kept = w->log_count;
@@ -259,7 +258,7 @@ static void crash(struct world *w)
         if (log_holds(w, w->adds[i].commit)) w->base[w->adds[i].name] += w->adds[i].delta;
     }
     w->adds_count = 0;
-    for (size_t i = 0; i < w->log_count; i++) w->log[i].append = 0; /* of a boot before */
+    for (size_t i = 0; i < w->log_count; i++) w->log[i].append = 0; /* marks an earlier incarnation */
     process_end(w);
     process_start(w);
 }
@@ -272,8 +271,8 @@ static void count_up(struct world *w)
     uint8_t dice = reader_u8(&w->in);
     uint32_t name = dice % NAMES;
     int64_t delta = (int64_t)(dice / NAMES) - 20;
-    struct seen seen;
-    enum err err = keyspace_add(k, keyspace_hash(k, name_at(name)), name_at(name), delta, &seen);
+    struct seen reading;
+    enum err err = keyspace_add(k, keyspace_hash(k, name_at(name)), name_at(name), delta, &reading);
     REQUIRE(err == ERR_OK || err == ERR_FULL || err == ERR_FENCED || err == ERR_CLOSED);
     if (err == ERR_OK) {
         if (w->adds_count == w->adds_cap) {
@@ -281,13 +280,13 @@ static void count_up(struct world *w)
             w->adds = realloc(w->adds, w->adds_cap * sizeof *w->adds);
             REQUIRE(w->adds);
         }
-        w->adds[w->adds_count++] = (struct add){ name, delta, seen.commit };
-        REQUIRE(seen.value == expected(w, name));
+        w->adds[w->adds_count++] = (struct add){ name, delta, reading.commit };
+        REQUIRE(reading.value == expected(w, name));
     }
     if (dice & 1) step(w, (struct event){ .kind = EVENT_DIRTY });
 }
 
-static void journal_moves(struct world *w, uint8_t dice)
+static void journal_progress(struct world *w, uint8_t dice)
 {
     uint64_t more = 1 + dice % 3u;
     struct event event = { .kind = dice & 64 ? EVENT_SYNCED : EVENT_WRITTEN };
@@ -299,7 +298,7 @@ static void journal_moves(struct world *w, uint8_t dice)
     step(w, event);
 }
 
-static void journal_says(struct world *w)
+static void journal_status(struct world *w)
 {
     uint8_t dice = reader_u8(&w->in);
     struct event event = { .kind = EVENT_JOURNAL };
@@ -309,7 +308,7 @@ static void journal_says(struct world *w)
     step(w, event);
 }
 
-static void journal_answers(struct world *w)
+static void journal_completes(struct world *w)
 {
     if (w->rotate_due) {
         w->rotate_due = false;
@@ -321,7 +320,7 @@ static void journal_answers(struct world *w)
     }
 }
 
-/* One of the links that are there; NULL if there is none. */
+/* A random existing link, or NULL. */
 static struct link *any_link(struct world *w)
 {
     uint8_t start = reader_u8(&w->in);
@@ -332,7 +331,7 @@ static struct link *any_link(struct world *w)
     return NULL;
 }
 
-static void link_comes(struct world *w)
+static void link_opens(struct world *w)
 {
     struct link *l = any_link(w);
     if (l && l->dialled && !l->up && !l->closing) {
@@ -342,29 +341,29 @@ static void link_comes(struct world *w)
     }
     uint32_t used = 0;
     for (uint32_t i = 0; i < LINKS_MAX; i++) used += w->links[i].id != 0;
-    if (used > 3 || !(l = link_at(w, 0))) return; /* contacts are at most eight, and each has one link at a time */
+    if (used > 3 || !(l = link_at(w, 0))) return; /* leaves slots for the eight contacts, each with one link */
     *l = (struct link){ .id = w->link_last += 2, .up = true };
     step(w, (struct event){ .kind = EVENT_LINK_UP, .as.link = { .link = l->id, .address = "10.0.0.1:999" } });
 }
 
-static void say(struct world *w, struct link *l, struct bytes bytes)
+static void deliver(struct world *w, struct link *l, struct bytes bytes)
 {
     if (l->closing || !l->up) return;
     step(w, (struct event){ .kind = EVENT_LINK_BYTES, .as.link = { .link = l->id, .bytes = fence_copy(0, bytes) } });
 }
 
-static void say_body(struct world *w, struct link *l, enum frame_kind kind, struct bytes body)
+static void deliver_frame(struct world *w, struct link *l, enum frame_kind kind, struct bytes body)
 {
     struct shared *frame = frame_new(kind, body);
     REQUIRE(frame);
     uint8_t dice = reader_u8(&w->in);
-    size_t cut = dice < 200 ? frame->len : dice % frame->len; /* the rest may come, or something else */
-    say(w, l, bytes_of(frame->ptr, cut));
-    if (cut < frame->len && dice & 1) say(w, l, bytes_of(frame->ptr + cut, frame->len - cut));
+    size_t cut = dice < 200 ? frame->len : dice % frame->len; /* the rest may or may not follow */
+    deliver(w, l, bytes_of(frame->ptr, cut));
+    if (cut < frame->len && dice & 1) deliver(w, l, bytes_of(frame->ptr + cut, frame->len - cut));
     shared_drop(frame);
 }
 
-static void peer_speaks(struct world *w)
+static void peer_sends_frame(struct world *w)
 {
     struct link *l = any_link(w);
     struct random random;
@@ -372,11 +371,11 @@ static void peer_speaks(struct world *w)
     enum frame_kind kind = (enum frame_kind)(1 + reader_u8(&w->in) % (unsigned)FRAME_LEAVE);
     random_init(&random, reader_u16(&w->in));
     forge_body(&random, kind, &body);
-    if (l) say_body(w, l, kind, buffer_view(&body));
+    if (l) deliver_frame(w, l, kind, buffer_view(&body));
     buffer_release(&body);
 }
 
-static void peer_meets(struct world *w)
+static void peer_handshake(struct world *w)
 {
     static const char *const names[] = { "p2:1", "p3:1", "good:1", "bad:1" };
     struct link *l = any_link(w);
@@ -385,8 +384,8 @@ static void peer_meets(struct world *w)
     struct buffer body = { 0 };
     hello.nonce += dice / 128;
     hello_write(&body, &hello);
-    if (l) say_body(w, l, FRAME_HELLO, buffer_view(&body));
-    if (l && l->id) say_body(w, l, FRAME_DIGEST, bytes_of("\1", 1));
+    if (l) deliver_frame(w, l, FRAME_HELLO, buffer_view(&body));
+    if (l && l->id) deliver_frame(w, l, FRAME_DIGEST, bytes_of("\1", 1));
     buffer_release(&body);
 }
 
@@ -409,7 +408,7 @@ static void link_sends(struct world *w)
     step(w, (struct event){ .kind = EVENT_LINK_SENT, .as.link = { .link = l->id, .sent = sent } });
 }
 
-static void seed_comes(struct world *w)
+static void send_seed(struct world *w)
 {
     static const char *const seeds[] = { "p2:1", "p3:1", "m:1", "no address", "good:1", "[::1]:8000" };
     uint8_t dice = reader_u8(&w->in);
@@ -418,18 +417,18 @@ static void seed_comes(struct world *w)
                                          .from_discovery = (dice & 128) != 0 } });
 }
 
-static void order_comes(struct world *w)
+static void send_admin_request(struct world *w)
 {
     static const char *const names[] = { "p2:1", "p3:1", "m:1", "nobody:1" };
     uint8_t dice = reader_u8(&w->in);
     struct event event = { .kind = EVENT_ORDER };
     event.as.order.kind = dice & 128 ? ORDER_LEAVE : ORDER_FORGET;
-    event.as.order.ticket = ++w->orders;
+    event.as.order.ticket = ++w->admin_requests;
     event.as.order.name = bytes_of_text(names[dice % 4]);
     step(w, event);
 }
 
-static void look(struct world *w)
+static void check_view(struct world *w)
 {
     const struct view *view;
     REQUIRE(node_view(w->node, w->now_ms, &view) == ERR_OK);
@@ -446,7 +445,7 @@ static void time_passes(struct world *w)
     step(w, (struct event){ .kind = EVENT_TICK });
 }
 
-static void happen(struct world *w)
+static void run_event(struct world *w)
 {
     uint8_t dice = reader_u8(&w->in);
     switch (dice % 16) {
@@ -461,23 +460,23 @@ static void happen(struct world *w)
     case 4:
     case 5:
     case 6:
-        journal_moves(w, dice);
+        journal_progress(w, dice);
         break;
     case 7:
         if (dice & 128)
-            journal_says(w);
+            journal_status(w);
         else
-            journal_answers(w);
+            journal_completes(w);
         break;
     case 8:
-        link_comes(w);
+        link_opens(w);
         break;
     case 9:
-        peer_meets(w);
+        peer_handshake(w);
         break;
     case 10:
     case 11:
-        peer_speaks(w);
+        peer_sends_frame(w);
         break;
     case 12:
         link_sends(w);
@@ -487,11 +486,11 @@ static void happen(struct world *w)
         break;
     case 14:
         if (dice >= 192)
-            order_comes(w);
+            send_admin_request(w);
         else if (dice & 128)
-            seed_comes(w);
+            send_seed(w);
         else
-            look(w);
+            check_view(w);
         break;
     default:
         if (dice > 240)
@@ -502,8 +501,8 @@ static void happen(struct world *w)
     }
 }
 
-/* Whatever came before: what is counted gets to the disk. */
-static void settle(struct world *w)
+/* After any sequence of events, all increments must become durable. */
+static void check_all_durable(struct world *w)
 {
     step(w, (struct event){ .kind = EVENT_JOURNAL });
     for (int i = 0; i < 8; i++) {
@@ -520,8 +519,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct world w = { .now_ms = 5000 };
     reader_init(&w.in, bytes_of(data, size));
     process_start(&w);
-    for (int i = 0; i < STEPS_MAX && reader_left(&w.in) > 0; i++) happen(&w);
-    settle(&w);
+    for (int i = 0; i < STEPS_MAX && reader_left(&w.in) > 0; i++) run_event(&w);
+    check_all_durable(&w);
     crash(&w);
     process_end(&w);
     for (size_t i = 0; i < w.log_count; i++) shared_drop(w.log[i].bytes);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node and a peer that says anything at all. Whatever it is: the node goes on counting, another peer's link stays
- * unless a replica was split or that peer is said to be forgotten, and bytes that come in small pieces mean what they
- * mean in one: the same answers, the same notices, the same state.
+/* A peer sends a node arbitrary bytes. The node must keep accepting increments, and must keep a second peer's link
+ * unless a replica was reassigned or that peer was removed. The replies, notices and state must not depend on how the
+ * stream is split.
  *
- * Input: a byte of how, a byte of how the stream is cut, then either the bytes as they are or, with HOW_FRAMED, frames
- * to be given their heads: kind, length (two bytes), body. The mutator takes such a list apart, and forges bodies. */
+ * Input: a byte of HOW flags, a byte that selects the split, and then the raw stream or, with HOW_FRAMED, a list of
+ * frames without headers: kind, length (two bytes), body. The mutator edits that list and forges bodies. */
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
 #include "node/context.h"
@@ -13,29 +13,29 @@
 
 enum how { HOW_HELLO = 1, HOW_DIGEST = 2, HOW_FRAMED = 4, HOW_LATER = 8, HOW_RELAY = 16 };
 
-#define KINDS (FRAME_RELAY + 1) /* and 0, which is none */
+#define KINDS (FRAME_RELAY + 1) /* including the invalid kind 0 */
 
 static void count_one(struct lone *w)
 {
     struct keyspace *k = node_keyspace(w->node);
     struct bytes name = bytes_of_text("ours, and nobody else's");
-    struct seen seen;
-    REQUIRE(keyspace_add(k, keyspace_hash(k, name), name, 1, &seen) == ERR_OK);
-    REQUIRE(seen.value == 1);
+    struct seen reading;
+    REQUIRE(keyspace_add(k, keyspace_hash(k, name), name, 1, &reading) == ERR_OK);
+    REQUIRE(reading.value == 1);
     REQUIRE(lone_event(w, (struct event){ .kind = EVENT_DIRTY }) == ERR_OK);
-    REQUIRE(w->done >= seen.commit);
+    REQUIRE(w->done >= reading.commit);
 }
 
-/* Then the links begin anew. */
-static bool has_split(const struct lone *w)
+/* A reassignment restarts all links. */
+static bool has_reassigned(const struct lone *w)
 {
     return w->notices[NOTICE_ROLLBACK] + w->notices[NOTICE_SPLIT] + w->notices[NOTICE_ROTATED] > 0;
 }
 
-/* Two histories are told apart by what has reached the journal by then, which hangs on the pieces. */
-static bool has_fork(const struct lone *w)
+/* Detecting a divergence depends on what has reached the journal, and so on how the stream is split. */
+static bool has_diverged(const struct lone *w)
 {
-    return has_split(w) || w->notices[NOTICE_HISTORIES] > 0;
+    return has_reassigned(w) || w->notices[NOTICE_HISTORIES] > 0;
 }
 
 static enum frame_kind kind_of(uint8_t byte)
@@ -43,7 +43,7 @@ static enum frame_kind kind_of(uint8_t byte)
     return (enum frame_kind)(byte % KINDS);
 }
 
-/* The stream that the input stands for. */
+/* Builds the byte stream from the input. */
 static void stream_from(struct bytes input, bool framed, struct buffer *out)
 {
     if (!framed) {
@@ -63,18 +63,19 @@ static void stream_from(struct bytes input, bool framed, struct buffer *out)
     }
 }
 
-/* What was said in answer, but for that which hangs on when commits begin, and on which names were new in a step. */
+/* Collects the node's replies, except those that depend on commit timing or on which names were new in a step. */
 static void collect_answers(struct lone_link *l, struct buffer *out)
 {
     struct frame frame;
     size_t len;
     struct bytes rest = bytes_of(l->sent, l->len);
     for (; rest.len > 0 && frame_read(rest, &frame, &len) == ERR_OK; rest = bytes_of(rest.ptr + len, rest.len - len)) {
-        bool hangs_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK || frame.kind == FRAME_TRAIL ||
-                                frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD || frame.kind == FRAME_LZ4 ||
-                                frame.kind == FRAME_STATUS || frame.kind == FRAME_SCRIPTS ||
-                                frame.kind == FRAME_BARRIER || frame.kind == FRAME_RELAY;
-        if (!hangs_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
+        bool depends_on_commits = frame.kind == FRAME_DIGEST || frame.kind == FRAME_BLOCK ||
+                                  frame.kind == FRAME_TRAIL || frame.kind == FRAME_CUT || frame.kind == FRAME_SPREAD ||
+                                  frame.kind == FRAME_LZ4 || frame.kind == FRAME_STATUS ||
+                                  frame.kind == FRAME_SCRIPTS || frame.kind == FRAME_BARRIER ||
+                                  frame.kind == FRAME_RELAY;
+        if (!depends_on_commits && frame.kind != FRAME_MEMBERS) buffer_bytes(out, bytes_of(rest.ptr, len));
     }
 }
 
@@ -119,9 +120,9 @@ static void check_served(struct lone *w, struct lone_link *l)
     REQUIRE(served && l->id != 0);
 }
 
-/* cut: in the pieces that this byte stands for; else whole. False if the outcome may hang on the pieces: by a fork, or
- * because the end of the other peer's link came between two of them. */
-static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes stream, struct buffer *answers)
+/* Feeds the stream whole, or in the pieces that `cut` selects. Returns false if the outcome may depend on the split:
+ * after a divergence, or if the other peer's link closed between two pieces. */
+static bool run_stream(struct lone *w, unsigned how, const uint8_t *cut, struct bytes stream, struct buffer *answers)
 {
     struct lone_link *good, *l;
     memset(w, 0, sizeof *w);
@@ -144,9 +145,9 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     }
     collect_answers(l, answers);
     if (how & HOW_LATER) REQUIRE(lone_run_ms(w, 1500) == ERR_OK);
-    /* Any member may say that it has left, and a new process of its name replaces its link. */
+    /* Any member may announce that it has left, and a new process with its name replaces its link. */
     const bool was_forgotten = good->id == 0 && (w->notices[NOTICE_PEER_LEFT] > 0 || has_hello_of_friend(stream));
-    if (has_split(w) && !was_forgotten) good = meet_friend(w);
+    if (has_reassigned(w) && !was_forgotten) good = meet_friend(w);
     count_one(w);
     if (!was_forgotten) check_served(w, good);
     const struct view *view;
@@ -155,7 +156,7 @@ static bool play(struct lone *w, unsigned how, const uint8_t *cut, struct bytes 
     /* An initial sync starts and ends by what has reached the journal, which depends on how the input is split. */
     w->notices[NOTICE_SYNC_PROGRESS] = w->notices[NOTICE_SYNC_STALLED] = w->notices[NOTICE_SYNC_DONE] = 0;
     /* A tunnel's frames are read after the whole piece that brought them. */
-    return !has_fork(w) && !was_forgotten && tunnels_made(w->node) == 0;
+    return !has_diverged(w) && !was_forgotten && tunnels_made(w->node) == 0;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -165,8 +166,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer stream = { 0 }, answers[2] = { { 0 }, { 0 } };
     stream_from(bytes_of(data + 2, size - 2), (data[0] & HOW_FRAMED) != 0, &stream);
     REQUIRE(buffer_end(&stream) == ERR_OK);
-    const bool is_whole_plain = play(&whole, data[0], NULL, buffer_view(&stream), &answers[0]);
-    const bool is_split_plain = play(&split, data[0], &data[1], buffer_view(&stream), &answers[1]);
+    const bool is_whole_plain = run_stream(&whole, data[0], NULL, buffer_view(&stream), &answers[0]);
+    const bool is_split_plain = run_stream(&split, data[0], &data[1], buffer_view(&stream), &answers[1]);
     if (is_whole_plain && is_split_plain) {
         REQUIRE(bytes_equal(buffer_view(&answers[0]), buffer_view(&answers[1])));
         REQUIRE(node_state(whole.node) == node_state(split.node));
@@ -198,7 +199,7 @@ static void put_forged(struct random *random, struct buffer *out)
     buffer_release(&body);
 }
 
-/* Copies the frames: each may be kept, dropped, told twice, changed, or have a forged one before it. */
+/* Copies the frames. Each may be kept, dropped, duplicated, mutated, or preceded by a forged one. */
 static void vary(struct random *random, struct bytes frames, struct buffer *out)
 {
     struct reader r;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Patterns beside a slow obvious matcher: a star is tried with every length of text. The input is the pattern, a NUL,
+/* Compares the glob matcher with a naive one that tries every length for each star. The input is the pattern, a NUL and
  * the text. */
 #include "command/glob.h"
 
@@ -20,7 +20,7 @@ static bool in_range(uint8_t c, uint8_t from, uint8_t to)
     return (lower(from) <= c && c <= lower(to)) || (lower(to) <= c && c <= lower(from));
 }
 
-/* What stands at the front of a set, between its brackets: a character, an escaped one, or a range. */
+/* Matches the first item of a bracket set: a character, an escaped one or a range. Returns its length. */
 static size_t member_match(struct bytes p, uint8_t c, bool *ret_in)
 {
     if (p.ptr[0] == '\\' && p.len > 1) {
@@ -32,7 +32,7 @@ static size_t member_match(struct bytes p, uint8_t c, bool *ret_in)
     return is_range ? 3 : 1;
 }
 
-/* The length of the pattern's first element, which is no star, and whether it matches c. */
+/* Matches the pattern's first element, which is not a star, against c. Returns its length. */
 static size_t element_match(struct bytes p, uint8_t c, bool *ret_match)
 {
     if (p.ptr[0] == '\\' && p.len > 1) {
@@ -87,7 +87,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t steps = 0;
     REQUIRE(glob_match_measured(pattern, text, &steps) == matches_exactly);
     REQUIRE(steps <= 2 * (pattern.len + 1) * (text.len + 1));
-    /* Five stars at most: the slow way takes a power of the text for each. */
+    /* The naive matcher is exponential in the number of stars. */
     if (pattern.len > PATTERN_BYTES_MAX || text.len > TEXT_BYTES_MAX || stars_in(pattern) > 5) return 0;
     case_matters = false;
     REQUIRE(matches == slow_match(pattern, text));

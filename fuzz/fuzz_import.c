@@ -96,7 +96,7 @@ static void read_shard_map(struct bytes input)
     REQUIRE(map.count == (reason ? 0 : 1));
     if (!has_long_number(input) && redisReaderFeed(reader, (const char *)input.ptr, input.len) == REDIS_OK &&
         redisReaderGetReply(reader, &reply) == REDIS_OK && reply)
-        (void)shard_map_read_slots(&map, reply, &asked); /* the map must be sound either way */
+        (void)shard_map_read_slots(&map, reply, &asked); /* the map must be valid either way */
     for (size_t i = 0; i < map.count; i++) REQUIRE(map.primaries[i].port > 0 && map.primaries[i].host[0]);
     for (uint32_t slot = 0; map.count > 0 && slot < ROUTING_SLOTS; slot++) REQUIRE(map.owners[slot] <= map.count);
     freeReplyObject(reply);

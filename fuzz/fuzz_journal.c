@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The input is a list of changes to the disk of a sound journal, after which it is opened.
- *  - Damage without new checksums: what comes back is what was written, in order, with nothing missing but at the end
- * and where a hole is reported; or the journal is refused and the directory is as it was. A bit or two do not take away
- *    what was said to be synced, unless a hole says so.
- *  - Forgery, where heads and blocks get checksums that fit: nothing must break, and what is opened opens again with
- *    the same records. */
+/* The input is a list of changes to the disk of a valid journal, which is then opened.
+ *  - Corruption: the recovered records are the written ones, in order, with gaps only at the end and in reported
+ *    corrupt ranges. Otherwise the journal is refused and the directory unchanged. One or two flipped bits never
+ *    silently lose a record that a later block marks as synced.
+ *  - Forgery, with matching checksums: nothing crashes, and a journal that opens reopens with the same records. */
 #include "fuzz/harness.h"
 #include "journal/journal.h"
 #include "journal/segment.h"
@@ -27,9 +26,9 @@ static const char *const file_names[FILES] = {
 };
 
 struct outcome {
-    uint64_t records, digest, holes;
-    uint64_t next; /* number of the record that comes next, if there is no hole */
-    bool is_sound; /* each record is one that was written, in order, with none left out but in a hole */
+    uint64_t records, digest, corrupt_ranges;
+    uint64_t next; /* the record expected next, unless a corrupt range intervenes */
+    bool is_valid; /* all records were written, in order, with gaps only in corrupt ranges */
     bool may_skip;
 };
 
@@ -45,14 +44,14 @@ static enum err note_record(void *context, uint8_t kind, struct bytes record)
     char expected[64];
     if (kind == JOURNAL_AHEAD) return ERR_OK;
     if (kind == JOURNAL_HOLE) {
-        outcome->holes++;
+        outcome->corrupt_ranges++;
         outcome->may_skip = true;
         return ERR_OK;
     }
     while (outcome->may_skip && outcome->next < RECORDS && !bytes_equal(record, record_of(outcome->next, expected)))
         outcome->next++;
     bool is_next = kind == 1 && outcome->next < RECORDS && bytes_equal(record, record_of(outcome->next, expected));
-    outcome->is_sound = outcome->is_sound && is_next;
+    outcome->is_valid = outcome->is_valid && is_next;
     outcome->may_skip = false;
     outcome->next++;
     outcome->records++;
@@ -65,14 +64,14 @@ static enum err open_journal(struct disk *disk, struct outcome *ret_outcome, str
     struct journal_options options = { .storage = disk_storage(disk), .segment_bytes = 600 };
     memset(options.id.bytes, 0x5a, sizeof options.id.bytes);
     struct journal_report report;
-    *ret_outcome = (struct outcome){ .is_sound = true };
+    *ret_outcome = (struct outcome){ .is_valid = true };
     *ret_journal = NULL;
     return journal_open(&options, note_record, ret_outcome, ret_journal, &report);
 }
 
-/* Two segments. Every third block was synced before the next was written; so the second begins in the middle of a row,
- * and its later blocks say that the earlier ones were synced. */
-static struct disk *sound_disk(void)
+/* Two segments, synced after every third block. So the second segment begins between syncs, and its later blocks mark
+ * the earlier ones as synced. */
+static struct disk *valid_disk(void)
 {
     struct disk *disk = disk_new(1, 0);
     struct outcome outcome;
@@ -93,7 +92,7 @@ struct script {
     struct reader in;
     struct disk *disk;
     bool is_forged;
-    uint32_t flips, others; /* steps that changed a bit, and that did anything else */
+    uint32_t flips, others; /* steps that flipped a bit, and all other steps */
 };
 
 static void replace_bytes(struct script *s, const char *name, bool is_forgery)
@@ -106,7 +105,7 @@ static void replace_bytes(struct script *s, const char *name, bool is_forgery)
     REQUIRE(bytes);
     if (now.len > 0) memcpy(bytes, now.ptr, now.len);
     if (with.len > 0) memcpy(bytes + at, with.ptr, with.len);
-    struct segment_head head;
+    struct segment_head header;
     uint64_t magic = name[0] == 's' ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC;
     if (is_forgery && len >= SEGMENT_HEAD_BYTES) {
         memcpy(bytes, &magic, 8);
@@ -114,13 +113,13 @@ static void replace_bytes(struct script *s, const char *name, bool is_forgery)
         memcpy(bytes + 64, &sum, 8);
         s->is_forged = true;
     }
-    if (is_forgery && segment_get_head(bytes_of(bytes, len), magic, &head) == ERR_OK) {
+    if (is_forgery && segment_get_head(bytes_of(bytes, len), magic, &header) == ERR_OK) {
         struct buffer blocks = { 0 };
         for (uint64_t i = 0; i < 3; i++) {
-            uint8_t kind = reader_u8(&s->in), size = reader_u8(&s->in); /* one by one: arguments have no order */
+            uint8_t kind = reader_u8(&s->in), size = reader_u8(&s->in); /* read first: argument order is unspecified */
             REQUIRE(segment_append(&blocks, kind, reader_bytes(&s->in, size)) == ERR_OK);
         }
-        segment_seal(blocks.ptr, blocks.len, &head.place, SEGMENT_HEAD_BYTES, name[0] == 's' ? 1 : head.first_block,
+        segment_seal(blocks.ptr, blocks.len, &header.place, SEGMENT_HEAD_BYTES, name[0] == 's' ? 1 : header.first_block,
                      reader_u8(&s->in));
         if (len >= SEGMENT_HEAD_BYTES + blocks.len) memcpy(bytes + SEGMENT_HEAD_BYTES, blocks.ptr, blocks.len);
         buffer_release(&blocks);
@@ -163,7 +162,7 @@ static void run_step(struct script *s)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct script s = { .disk = sound_disk() };
+    struct script s = { .disk = valid_disk() };
     reader_init(&s.in, bytes_of(data, size));
     for (int i = 0; i < 8 && reader_left(&s.in) > 0; i++) run_step(&s);
     struct outcome first, second;
@@ -171,9 +170,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t digest = disk_digest(s.disk);
     enum err err = open_journal(s.disk, &first, &j);
     if (err == ERR_OK) {
-        REQUIRE(first.is_sound || s.is_forged);
-        /* The last three blocks say that all before them were synced, and two bits do not silence all three. */
-        REQUIRE(first.records >= RECORDS - 3 || first.holes > 0 || s.others > 0 || s.flips > 2);
+        REQUIRE(first.is_valid || s.is_forged);
+        /* The last three blocks mark all earlier ones as synced, and two bits cannot corrupt all three. */
+        REQUIRE(first.records >= RECORDS - 3 || first.corrupt_ranges > 0 || s.others > 0 || s.flips > 2);
         journal_close(j);
         err = open_journal(s.disk, &second, &j);
         REQUIRE(err == ERR_OK || err == ERR_FULL);
@@ -185,7 +184,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (was_full) disk_set_capacity(s.disk, 0);
         if (was_full) err = open_journal(s.disk, &second, &j);
         REQUIRE(!was_full || err == ERR_OK || s.is_forged);
-        REQUIRE(!was_full || second.is_sound || s.is_forged);
+        REQUIRE(!was_full || second.is_valid || s.is_forged);
     }
     journal_close(j);
     disk_free(s.disk);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two readers of JSON beside each other, and each writer beside its reader: what the plain reader knows, jansson
- * knows alike; what is written is read back as what it was. */
+/* Compares the two JSON readers, and each writer with its reader. jansson must agree on whatever the plain reader
+ * accepts, and written values must round-trip. */
 #include "http/json.h"
 
 #include "fuzz/harness.h"
@@ -72,7 +72,7 @@ static void check_quoting(struct bytes body)
     buffer_release(&text);
 }
 
-/* A text of ours is one that jansson reads; what was no UTF-8 in it is U+FFFD. */
+/* jansson must accept any string that we write. Invalid UTF-8 becomes U+FFFD. */
 static void check_text(struct bytes text)
 {
     struct buffer out = { 0 };
@@ -91,7 +91,7 @@ static void check_text(struct bytes text)
     json_decref(theirs);
 }
 
-/* A name comes back, as text or as base64. */
+/* A name round-trips, as text or as base64. */
 static void check_name(struct bytes name)
 {
     struct buffer out = { 0 };
@@ -127,7 +127,7 @@ static size_t digit_bits(uint8_t c)
     return at ? (size_t)(at - digits) : 0;
 }
 
-/* What was read has the bits of the digits, one after the other. */
+/* The decoded bytes must be the concatenated bits of the digits. */
 static void check_base64(struct bytes text)
 {
     uint8_t bytes[4096];

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as the body of a FRAME_LZ4: it is refused, or stands for a block of an allowed length. And as a block: what
- * is made of it is no longer, and stands for the same. */
+/* As the body of a FRAME_LZ4, the input is rejected or expands to a block of an allowed length. As a block, it
+ * compresses to no more than its size and round-trips. */
 #include "cluster/frame.h"
 
 #include "fuzz/harness.h"
 
-static void there_and_back(struct bytes block)
+static void check_round_trip(struct bytes block)
 {
     struct shared *plain = frame_new(FRAME_BLOCK, block);
     struct shared *sent = plain ? frame_compress(plain) : NULL;
@@ -28,6 +28,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     REQUIRE(err == ERR_OK ? block.len >= FRAME_LZ4_BYTES_MIN : err == ERR_CORRUPT && block.len == 0);
     REQUIRE(block.cap <= FRAME_LZ4_BYTES_MAX);
     buffer_release(&block);
-    there_and_back(bytes_of(data, size));
+    check_round_trip(bytes_of(data, size));
     return 0;
 }

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A program of keyspace calls beside a slow obvious model of it. The input is the program: a byte says which call, the
- * bytes after it with what.
+/* Compares the keyspace with a naive model. The input is a program: one byte selects the call, and the following bytes
+ * are its arguments.
  *
- * The model keeps for each replica its whole history, and for each counter only which of these versions the keyspace
- * has. Everything else is worked out anew at every look: what an entry says, which older versions go with it, what the
- * counter's value is, up to where all is held. A split moves the end of one history to another.
+ * The model keeps each replica's full log, and for each counter only which versions the keyspace holds. It recomputes
+ * everything else on each check: entries, their before-images, values and version vectors. A reassignment moves the end
+ * of one log to another.
  *
- * Of a local write, the model takes from the keyspace the generation and position of an increment, or the pending
- * entry after any other change, and checks what the client then reads.
+ * Of a local write, the model takes from the keyspace the generation and position of an increment, or the pending entry
+ * after any other change, and checks what the client then reads.
  *
- * The fuzzer plays all other owners. As in life an entry comes in any order and any number of times, with the older
- * versions that its sender's loose boots asked for; and a boot may have been split off elsewhere before it is here. */
+ * The fuzzer simulates all other owners. As in production, entries arrive in any order and any number of times, with
+ * the before-images for their sender's provisional incarnations. An incarnation may be reassigned elsewhere before it
+ * is here. */
 #include "base/alloc.h"
 #include "base/invariant.h"
 #include "crdt/block.h"
@@ -18,32 +19,32 @@
 #include "crdt/reset.h"
 #include "fuzz/forge.h"
 #include "fuzz/harness.h"
-#include "fuzz/history.h"
 #include "fuzz/operations_names.h"
 #include "fuzz/peer_write.h"
+#include "fuzz/replica_log.h"
 #include "keyspace/hash/fields.h"
 #include "keyspace/replica.h"
 #include "keyspace/store/counter.h"
 #include "keyspace/store/table.h"
 
-#define REPLICAS_FIRST 4u /* the others are boots that were split off */
+#define REPLICAS_FIRST 4u /* the others are reassigned incarnations */
 #define REPLICAS 12u
 #define FLIGHTS 3u
 #define STEPS_MAX 400
 
-/* What the keyspace has of one replica and counter: versions by their seq. */
+/* The seqs of the versions that the keyspace holds for one replica and counter. */
 struct held {
     uint64_t seq; /* 0: nothing */
-    uint64_t older[BLOCK_OLDER_MAX];
-    uint32_t older_count;
+    uint64_t before_images[BLOCK_OLDER_MAX];
+    uint32_t before_images_count;
 };
 
 struct counter {
     struct held held[REPLICAS + 1];
-    cell_ref cell;    /* where a join put it */
-    struct entry own; /* with everything pending, while something is */
-    bool dirty, joined;
-    uint64_t commit; /* the last that took it */
+    cell_ref cell;    /* where a merge put it */
+    struct entry own; /* including pending writes, while there are any */
+    bool dirty, is_merged;
+    uint64_t commit; /* the last that included it */
     uint32_t in_flight;
 };
 
@@ -56,26 +57,25 @@ struct flight {
 
 struct world {
     struct reader in;
-    struct replicas *replicas, *prints; /* prints: to work fingerprints out */
+    struct replicas *replicas, *fingerprints; /* fingerprints: scratch table for computing them */
     struct keyspace *keyspace;
     struct counter counters[NAMES];
-    struct history histories[REPLICAS + 1];
-    uint32_t
-        early_of[REPLICAS + 1]; /* for one that others have split off: the replica that it still is a part of here */
-    uint32_t count, own;        /* count: one past the last replica */
+    struct history logs[REPLICAS + 1];
+    uint32_t early_of[REPLICAS + 1]; /* if reassigned elsewhere: the replica that it still belongs to here */
+    uint32_t count, own;             /* count: one past the last replica */
     struct flight flights[FLIGHTS];
     uint32_t flights_first, flights_count;
-    uint64_t commit, nonce; /* the last ones */
+    uint64_t commit, incarnation_id; /* the last ones */
     uint64_t now_us;
     enum err refused;
-    struct walk walk;   /* a pass that other calls come between */
-    uint64_t starve_at; /* of each call that asks for memory, this request fails */
+    struct walk walk;            /* a walk that is interleaved with other calls */
+    uint64_t fail_allocation_at; /* in each call, this allocation fails */
 };
 
-/* The call is good for another try after ERR_NOMEM. */
-#define PATIENTLY(w, ret_err, call)                                                                                    \
+/* Injects an allocation failure, and retries the call after ERR_NOMEM. */
+#define WITH_RETRY(w, ret_err, call)                                                                                   \
     do {                                                                                                               \
-        mem_fail_at((w)->starve_at);                                                                                   \
+        mem_fail_at((w)->fail_allocation_at);                                                                          \
         do (ret_err) = (call);                                                                                         \
         while ((ret_err) == ERR_NOMEM);                                                                                \
         mem_fail_at(0);                                                                                                \
@@ -96,29 +96,29 @@ static void advance_clock(struct world *w, uint64_t by_us)
 
 static const struct entry *entry_of(const struct world *w, uint32_t replica, uint32_t which, uint64_t seq)
 {
-    const struct write *found = history_at(&w->histories[replica], which, seq);
+    const struct write *found = replica_log_at(&w->logs[replica], which, seq);
     REQUIRE(found && found->entry.seq == seq);
     return &found->entry;
 }
 
-/* --- What a reader sees --- */
+/* --- Reads --- */
 
 static bool is_pending(const struct counter *c)
 {
     return c->dirty || c->in_flight > 0;
 }
 
-static uint32_t shares_of(const struct world *w, const struct counter *c, struct share ret_shares[REPLICAS + 1])
+static uint32_t entries_of(const struct world *w, const struct counter *c, struct share ret_entries[REPLICAS + 1])
 {
     uint32_t count = 0;
     for (uint32_t i = 1; i < w->count; i++) {
         if (c->held[i].seq == 0) continue;
-        ret_shares[count++] = (struct share){ i, *entry_of(w, i, (uint32_t)(c - w->counters), c->held[i].seq) };
+        ret_entries[count++] = (struct share){ i, *entry_of(w, i, (uint32_t)(c - w->counters), c->held[i].seq) };
     }
     return count;
 }
 
-/* Its extras stay where they are. */
+/* Borrows the extras. */
 static struct entry own_of(const struct world *w, const struct counter *c)
 {
     uint64_t seq = c->held[w->own].seq;
@@ -128,34 +128,34 @@ static struct entry own_of(const struct world *w, const struct counter *c)
 
 /* A counter and the key that it belongs to. It borrows the model's extras. */
 struct key_view {
-    struct share shares[NAMES - FIELD_FIRST][REPLICAS + 1];
+    struct share entries[NAMES - FIELD_FIRST][REPLICAS + 1];
     struct counter_view view;
     struct lifetime lifetime;
     struct survey survey; /* of the key */
     uint32_t length;      /* its counters that exist */
 };
 
-/* The writer's share is the last. Of the other replicas, `missed` has a bit for each that is left out. */
+/* The writer's entry is the last. `missed` has a bit for each other replica that is left out. */
 static struct counter_view view_of(const struct world *w, uint32_t which, uint32_t writer, uint32_t missed,
-                                   struct share ret_shares[REPLICAS + 1])
+                                   struct share ret_entries[REPLICAS + 1])
 {
     const struct counter *c = &w->counters[which];
-    uint32_t all = shares_of(w, c, ret_shares), count = 0;
+    uint32_t all = entries_of(w, c, ret_entries), count = 0;
     for (uint32_t i = 0; i < all; i++) {
-        const uint32_t replica = ret_shares[i].replica;
-        if (replica != writer && !(missed >> replica & 1)) ret_shares[count++] = ret_shares[i];
+        const uint32_t replica = ret_entries[i].replica;
+        if (replica != writer && !(missed >> replica & 1)) ret_entries[count++] = ret_entries[i];
     }
-    const struct write *last = history_at(&w->histories[writer], which, UINT64_MAX);
+    const struct write *last = replica_log_at(&w->logs[writer], which, UINT64_MAX);
     const struct entry entry = writer == w->own ? own_of(w, c) : last ? last->entry : (struct entry){ 0 };
-    ret_shares[count++] = (struct share){ writer, entry };
-    return (struct counter_view){ ret_shares, count };
+    ret_entries[count++] = (struct share){ writer, entry };
+    return (struct counter_view){ ret_entries, count };
 }
 
 static void key_view_init(struct key_view *key, const struct world *w, uint32_t which, uint32_t writer, uint32_t missed)
 {
     const uint32_t first = which < FIELD_FIRST ? which : FIELD_FIRST, last = which < FIELD_FIRST ? which : HEAD;
     struct counter_view views[NAMES];
-    for (uint32_t i = first; i <= last; i++) views[i] = view_of(w, i, writer, missed, key->shares[i - first]);
+    for (uint32_t i = first; i <= last; i++) views[i] = view_of(w, i, writer, missed, key->entries[i - first]);
     key->view = views[which];
     key->lifetime = counter_lifetime(w->replicas, views[last], w->now_us / 1000);
     key->survey = (struct survey){ 0 };
@@ -188,25 +188,25 @@ static void own_replace(struct counter *c, struct entry by)
     c->own = by;
 }
 
-static void require_seen(struct seen got, struct seen want)
+static void require_reading(struct seen got, struct seen expected)
 {
-    REQUIRE(got.value == want.value);
-    REQUIRE(got.exists == want.exists);
-    REQUIRE(got.expires_ms == want.expires_ms);
-    REQUIRE(got.commit == want.commit);
+    REQUIRE(got.value == expected.value);
+    REQUIRE(got.exists == expected.exists);
+    REQUIRE(got.expires_ms == expected.expires_ms);
+    REQUIRE(got.commit == expected.commit);
 }
 
 static void check_hash(struct world *w)
 {
     struct member_value fields[HEAD - FIELD_FIRST];
-    struct key_view want;
+    struct key_view expected;
     struct seen hash;
     const struct key_ref key = hash_key(w);
     for (uint32_t i = FIELD_FIRST; i < HEAD; i++) fields[i - FIELD_FIRST].name = own_name_of(i);
     REQUIRE(keyspace_fields_get(w->keyspace, &key, fields, HEAD - FIELD_FIRST, &hash) == ERR_OK);
-    key_view_init(&want, w, HEAD, w->own, 0);
-    REQUIRE(hash.exists == (want.length > 0) && hash.value == want.length);
-    REQUIRE(hash.expires_ms == survey_expires_ms(&want.survey));
+    key_view_init(&expected, w, HEAD, w->own, 0);
+    REQUIRE(hash.exists == (expected.length > 0) && hash.value == expected.length);
+    REQUIRE(hash.expires_ms == survey_expires_ms(&expected.survey));
     for (uint32_t i = FIELD_FIRST; i < HEAD; i++) {
         const struct seen field = model_get(w, &w->counters[i]);
         REQUIRE(fields[i - FIELD_FIRST].value == field.value && fields[i - FIELD_FIRST].exists == field.exists);
@@ -220,57 +220,58 @@ static void check_counter(struct world *w, uint32_t which)
         check_hash(w);
         return;
     }
-    struct seen seen;
+    struct seen reading;
     struct bytes name = name_of(which);
-    keyspace_get(w->keyspace, keyspace_hash(w->keyspace, name), name, &seen);
-    require_seen(seen, model_get(w, &w->counters[which]));
+    keyspace_get(w->keyspace, keyspace_hash(w->keyspace, name), name, &reading);
+    require_reading(reading, model_get(w, &w->counters[which]));
 }
 
-/* --- What is known of a replica --- */
+/* --- Version vectors --- */
 
-/* Up to where all that is live is held. */
+/* The seq up to which every live entry is held. */
 static uint64_t held_to(const struct world *w, uint32_t replica)
 {
-    const struct history *past = &w->histories[replica];
-    for (uint32_t i = 0; i < past->writes_count; i++) {
-        const struct write *it = &past->writes[i];
+    const struct history *log = &w->logs[replica];
+    for (uint32_t i = 0; i < log->writes_count; i++) {
+        const struct write *it = &log->writes[i];
         bool is_held = w->counters[it->which].held[replica].seq >= it->entry.seq;
-        if (!is_held && history_is_live(past, i)) return it->entry.seq - 1;
+        if (!is_held && replica_log_is_live(log, i)) return it->entry.seq - 1;
     }
-    return past->seq;
+    return log->seq;
 }
 
-static void claim(struct world *w, uint32_t replica)
+static void raise_version(struct world *w, uint32_t replica)
 {
     uint64_t to = held_to(w, replica);
     replicas_raise_known(w->replicas, replica, to, trail_nonce_at(replicas_trail(w->replicas, replica), to));
     replicas_raise_durable(w->replicas, replica, to);
 }
 
-static void check_trail(const struct world *w, uint32_t replica)
+static void check_history(const struct world *w, uint32_t replica)
 {
-    const struct history *past = &w->histories[replica];
-    const struct trail *trail = replicas_trail(w->replicas, replica);
-    REQUIRE(trail->firm == past->firm);
-    REQUIRE(trail->count == (past->boots_count < TRAIL_BOOTS_MAX ? past->boots_count : TRAIL_BOOTS_MAX));
-    for (uint32_t i = 1; i <= past->boots_count; i++) {
-        const struct boot *want = &past->boots[past->boots_count - i];
-        if (want->start < past->firm) break;
-        REQUIRE(trail->boots[trail->count - i].start == want->start);
-        REQUIRE(trail->boots[trail->count - i].nonce == want->nonce);
+    const struct history *log = &w->logs[replica];
+    const struct trail *history = replicas_trail(w->replicas, replica);
+    REQUIRE(history->firm == log->finalized);
+    REQUIRE(history->count == (log->incarnations_count < TRAIL_BOOTS_MAX ? log->incarnations_count : TRAIL_BOOTS_MAX));
+    for (uint32_t i = 1; i <= log->incarnations_count; i++) {
+        const struct boot *expected = &log->incarnations[log->incarnations_count - i];
+        if (expected->start < log->finalized) break;
+        REQUIRE(history->boots[history->count - i].start == expected->start);
+        REQUIRE(history->boots[history->count - i].nonce == expected->nonce);
     }
 }
 
 static void check_replica(struct world *w, uint32_t replica)
 {
-    const struct known *known = replicas_known(w->replicas, replica);
-    check_trail(w, replica);
-    REQUIRE(known->known <= held_to(w, replica));
-    REQUIRE(known->durable <= known->known);
-    REQUIRE(known->nonce == trail_nonce_at(replicas_trail(w->replicas, replica), known->known));
-    for (int turn = 0; turn < 2; turn++) { /* the second time takes out what the first put in */
-        for (uint32_t i = 0; i < NAMES; i++) replicas_note_entry(w->prints, 1, 0, w->counters[i].held[replica].seq);
-        REQUIRE(turn > 0 || replicas_known(w->prints, 1)->print == known->print);
+    const struct known *version = replicas_known(w->replicas, replica);
+    check_history(w, replica);
+    REQUIRE(version->known <= held_to(w, replica));
+    REQUIRE(version->durable <= version->known);
+    REQUIRE(version->nonce == trail_nonce_at(replicas_trail(w->replicas, replica), version->known));
+    for (int turn = 0; turn < 2; turn++) { /* the second pass undoes the first */
+        for (uint32_t i = 0; i < NAMES; i++)
+            replicas_note_entry(w->fingerprints, 1, 0, w->counters[i].held[replica].seq);
+        REQUIRE(turn > 0 || replicas_known(w->fingerprints, 1)->print == version->print);
     }
 }
 
@@ -291,15 +292,15 @@ static void check_all(struct world *w)
 
 /* --- Blocks and visits --- */
 
-/* Says no more than a compact entry, and so is not written. */
+/* Whether its extras add nothing to an inline entry, and so are not encoded. */
 static bool is_plain(const struct entry *entry)
 {
     const struct extras *x = entry->extras;
     return !x || extras_equal(x, &(struct extras){ .add_seq = entry->seq });
 }
 
-/* They go when their boot is firm; test_bases.c has what comes of them. */
-static void drop_steps(struct base_list *list)
+/* Provenance is dropped on finalization, which has its own unit tests. */
+static void drop_provenance(struct base_list *list)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < list->count; i++) {
@@ -311,38 +312,39 @@ static void drop_steps(struct base_list *list)
 static void require_version(const struct world *w, uint32_t replica, uint32_t which, uint64_t seq,
                             const struct entry *got)
 {
-    const struct entry *want = entry_of(w, replica, which, seq);
+    const struct entry *expected = entry_of(w, replica, which, seq);
     REQUIRE(got->seq == seq);
-    REQUIRE(got->net == want->net);
-    REQUIRE(got->generation == want->generation && got->position == want->position);
+    REQUIRE(got->net == expected->net);
+    REQUIRE(got->generation == expected->generation && got->position == expected->position);
     struct entry plain = entry_copy(got);
-    if (plain.extras) drop_steps(&plain.extras->bases);
-    if (plain.extras) drop_steps(&plain.extras->legacy.observed);
-    REQUIRE(plain.extras ? extras_equal(plain.extras, want->extras) : is_plain(want));
+    if (plain.extras) drop_provenance(&plain.extras->bases);
+    if (plain.extras) drop_provenance(&plain.extras->legacy.observed);
+    REQUIRE(plain.extras ? extras_equal(plain.extras, expected->extras) : is_plain(expected));
     extras_free(plain.extras);
 }
 
-/* The entry of that seq with these older versions below it; frees the extras. */
+/* Checks a decoded entry and its before-images, and frees their extras. */
 static void require_read(struct world *w, uint32_t replica, uint64_t seq, const struct block_reader *r,
-                         struct bytes name, const struct entry *entry, const uint64_t *older, uint32_t older_count)
+                         struct bytes name, const struct entry *entry, const uint64_t *before_images,
+                         uint32_t before_images_count)
 {
     struct entry got[BLOCK_OLDER_MAX];
     uint32_t which = which_of(name), count;
     require_version(w, replica, which, seq, entry);
     extras_free(entry->extras);
     REQUIRE(block_older(r, w->replicas, got, &count) == ERR_OK);
-    REQUIRE(count == older_count);
+    REQUIRE(count == before_images_count);
     for (uint32_t i = 0; i < count; i++) {
-        require_version(w, replica, which, older[i], &got[i]);
+        require_version(w, replica, which, before_images[i], &got[i]);
         extras_free(got[i].extras);
     }
 }
 
-/* Where in the list the versions below seq begin. */
-static uint32_t older_below(const struct held *h, uint64_t seq)
+/* The index of the first before-image below seq. */
+static uint32_t before_images_below(const struct held *h, uint64_t seq)
 {
     uint32_t at = 0;
-    while (at < h->older_count && h->older[at] >= seq) at++;
+    while (at < h->before_images_count && h->before_images[at] >= seq) at++;
     return at;
 }
 
@@ -351,19 +353,20 @@ static void visit_one(void *context, const struct visit *visit)
     struct world *w = context;
     uint32_t which = which_of(visit->name), durable = 0;
     const struct counter *c = &w->counters[which];
-    struct seen want = model_get(w, c);
-    REQUIRE(visit->value == want.value);
-    REQUIRE(visit->exists == want.exists);
+    struct seen expected = model_get(w, c);
+    REQUIRE(visit->value == expected.value);
+    REQUIRE(visit->exists == expected.exists);
     for (uint32_t i = 1; i < w->count; i++) durable += c->held[i].seq > 0;
     REQUIRE(visit->count == durable);
     for (uint32_t i = 0; i < visit->count; i++) {
         const struct share *got = &visit->shares[i];
         const struct held *h = &c->held[got->replica];
-        struct entry older[BLOCK_OLDER_MAX];
-        uint32_t count = visit_older(visit, got, older), at = older_below(h, h->seq);
+        struct entry before_images[BLOCK_OLDER_MAX];
+        uint32_t count = visit_older(visit, got, before_images), at = before_images_below(h, h->seq);
         require_version(w, got->replica, which, h->seq, &got->entry);
-        REQUIRE(count == h->older_count - at);
-        for (uint32_t k = 0; k < count; k++) require_version(w, got->replica, which, h->older[at + k], &older[k]);
+        REQUIRE(count == h->before_images_count - at);
+        for (uint32_t k = 0; k < count; k++)
+            require_version(w, got->replica, which, h->before_images[at + k], &before_images[k]);
     }
 }
 
@@ -372,18 +375,19 @@ static void call_walk(struct world *w)
     if (!keyspace_walk(w->keyspace, &w->walk, 1 + reader_u8(&w->in) % 8u, visit_one, w)) w->walk = (struct walk){ 0 };
 }
 
-/* Any version that is kept can be had, and no other. */
+/* Every retained version can be encoded, and no other. */
 static void call_put(struct world *w, uint32_t which, uint32_t replica)
 {
     const struct counter *c = &w->counters[which];
     const struct held *h = &c->held[replica];
-    if (!c->joined || h->seq == 0) return;
+    if (!c->is_merged || h->seq == 0) return;
     uint32_t dice = reader_u8(&w->in);
-    uint64_t seq = h->older_count > 0 && dice % 2 ? h->older[dice / 2 % h->older_count] : h->seq;
+    uint64_t seq =
+        h->before_images_count > 0 && dice % 2 ? h->before_images[dice / 2 % h->before_images_count] : h->seq;
     struct buffer out = { 0 };
     struct block_writer writer;
-    struct block_head head = { .kind = BLOCK_SNAPSHOT, .replica = *replicas_id(w->replicas, replica) };
-    block_begin(&writer, &out, &head);
+    struct block_head header = { .kind = BLOCK_SNAPSHOT, .replica = *replicas_id(w->replicas, replica) };
+    block_begin(&writer, &out, &header);
     REQUIRE(!keyspace_put_entry(w->keyspace, c->cell, replica, h->seq + 1, &writer));
     REQUIRE(keyspace_put_entry(w->keyspace, c->cell, replica, seq, &writer));
     block_end(&writer, seq);
@@ -393,8 +397,8 @@ static void call_put(struct world *w, uint32_t which, uint32_t replica)
     REQUIRE(block_open(&r, buffer_view(&out)) == ERR_OK);
     REQUIRE(block_next(&r, w->replicas, &name, &entry) == ERR_OK);
     REQUIRE(which_of(name) == which);
-    uint32_t at = older_below(h, seq);
-    require_read(w, replica, seq, &r, name, &entry, h->older + at, h->older_count - at);
+    uint32_t at = before_images_below(h, seq);
+    require_read(w, replica, seq, &r, name, &entry, h->before_images + at, h->before_images_count - at);
     buffer_release(&out);
 }
 
@@ -420,7 +424,7 @@ static struct entry stored_own_entry(const struct world *w, uint32_t which)
     return entry_copy(&own->entry);
 }
 
-/* An increment joins a generation that lasts longest, or else starts one. */
+/* An increment joins the longest-lasting generation, or else starts one. */
 static void model_add(struct world *w, uint32_t which, struct key_view *key, int64_t delta)
 {
     struct counter *c = &w->counters[which];
@@ -449,16 +453,16 @@ static void call_add(struct world *w, uint32_t which)
     struct key_view key;
     key_view_init(&key, w, which, w->own, 0);
     const int128 exact = counter_evaluate(w->replicas, key.view, &key.lifetime).value + delta;
-    struct seen seen;
+    struct seen reading;
     enum err err;
-    PATIENTLY(w, err,
-              is_field(which) ? keyspace_field_add(w->keyspace, &hash, own_name_of(which), delta, &seen)
-                              : keyspace_add(w->keyspace, keyspace_hash(w->keyspace, name), name, delta, &seen));
+    WITH_RETRY(w, err,
+               is_field(which) ? keyspace_field_add(w->keyspace, &hash, own_name_of(which), delta, &reading)
+                               : keyspace_add(w->keyspace, keyspace_hash(w->keyspace, name), name, delta, &reading));
     bool leaves_range = (exact > INT64_MAX && delta > 0) || (exact < INT64_MIN && delta < 0);
     REQUIRE(err == (w->refused != ERR_OK ? w->refused : leaves_range ? ERR_RANGE : ERR_OK));
     if (err == ERR_OK) model_add(w, which, &key, delta);
-    if (err == ERR_OK) REQUIRE(seen.value == value_shown(exact));
-    if (w->refused == ERR_OK && !is_field(which)) require_seen(seen, model_get(w, &w->counters[which]));
+    if (err == ERR_OK) REQUIRE(reading.value == value_shown(exact));
+    if (w->refused == ERR_OK && !is_field(which)) require_reading(reading, model_get(w, &w->counters[which]));
     check_counter(w, which);
 }
 
@@ -468,7 +472,7 @@ static void model_adopt(struct world *w, uint32_t which)
     w->counters[which].dirty = true;
 }
 
-/* EXPIRE or PERSIST: the key keeps its value, and all of it ends at the new time. */
+/* EXPIRE or PERSIST: the key keeps its value, and all of it expires at the new time. */
 static void call_expire(struct world *w, uint32_t which, uint64_t at_ms)
 {
     const struct bytes name = which < FIELD_FIRST ? name_of(which) : bytes_of_text(HASH_KEY);
@@ -477,7 +481,7 @@ static void call_expire(struct world *w, uint32_t which, uint64_t at_ms)
     };
     struct changed changed;
     enum err err;
-    PATIENTLY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
+    WITH_RETRY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
     REQUIRE(err == ERR_OK);
     if (!changed.done) return;
     model_adopt(w, which < FIELD_FIRST ? which : HEAD);
@@ -494,14 +498,14 @@ static void call_set_if_absent(struct world *w, uint32_t which, int64_t value, u
         const struct field_write write = { .kind = CHANGE_SET, .conditions = IF_ABSENT };
         struct member_value field = { .name = own_name_of(which), .value = value };
         struct seen hash;
-        PATIENTLY(w, err, keyspace_fields_write(w->keyspace, &key, &write, &field, 1, &hash));
+        WITH_RETRY(w, err, keyspace_fields_write(w->keyspace, &key, &write, &field, 1, &hash));
         REQUIRE(err == ERR_OK && field.exists == existed);
     } else {
         const struct bytes name = name_of(which);
         const enum change_life life = at_ms < EXPIRY_NEVER ? LIFE_ENDS : LIFE_FOREVER;
         const struct change change = { CHANGE_SET, value, .life = life, .at_ms = at_ms, .conditions = IF_ABSENT };
         struct changed changed;
-        PATIENTLY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
+        WITH_RETRY(w, err, keyspace_change(w->keyspace, keyspace_hash(w->keyspace, name), name, &change, &changed));
         REQUIRE(err == ERR_OK && changed.done == !existed);
         REQUIRE(existed || changed.after.expires_ms == (at_ms < EXPIRY_NEVER ? at_ms : 0));
     }
@@ -536,23 +540,23 @@ static void call_wait(struct world *w)
 static void own_write(struct world *w, uint32_t which)
 {
     struct counter *c = &w->counters[which];
-    struct history *past = &w->histories[w->own];
+    struct history *log = &w->logs[w->own];
     REQUIRE(c->dirty); /* and so at most once in this commit */
     struct share others[REPLICAS + 1];
-    uint32_t count = 0, all = shares_of(w, c, others);
+    uint32_t count = 0, all = entries_of(w, c, others);
     for (uint32_t i = 0; i < all; i++) {
         if (others[i].replica != w->own) others[count++] = others[i];
     }
     REQUIRE(entry_take_over(&c->own, c->own.seq, w->own, others, count) == ERR_OK);
-    entry_seal(&c->own, c->own.seq, past->seq + 1);
+    entry_seal(&c->own, c->own.seq, log->seq + 1);
     const struct entry entry = entry_copy(&c->own);
-    history_append(past, which, entry);
+    replica_log_append(log, which, entry);
     c->dirty = false;
     c->commit = w->commit;
     c->in_flight++;
-    if (history_is_loose(past, 0, UINT64_MAX)) {
+    if (replica_log_is_provisional(log, 0, UINT64_MAX)) {
         struct held *h = &c->held[w->own];
-        h->older_count = history_older(past, which, entry.seq, past->firm, h->older);
+        h->before_images_count = replica_log_before_images(log, which, entry.seq, log->finalized, h->before_images);
     }
 }
 
@@ -560,17 +564,17 @@ static void call_take(struct world *w)
 {
     if (w->flights_count == FLIGHTS) return;
     struct flight *f = &w->flights[(w->flights_first + w->flights_count++) % FLIGHTS];
-    const struct history *past = &w->histories[w->own];
-    const struct trail *trail = replicas_trail(w->replicas, w->own);
-    const uint64_t from = past->seq;
+    const struct history *log = &w->logs[w->own];
+    const struct trail *history = replicas_trail(w->replicas, w->own);
+    const uint64_t from = log->seq;
     *f = (struct flight){ .batch = { 0 } };
-    struct block_head head = { .kind = BLOCK_DELTA, .replica = *replicas_id(w->replicas, w->own), .from = from };
-    head.nonce = trail_nonce_at(trail, from + 1);
-    head.base = trail_nonce_at(trail, from);
+    struct block_head header = { .kind = BLOCK_DELTA, .replica = *replicas_id(w->replicas, w->own), .from = from };
+    header.nonce = trail_nonce_at(history, from + 1);
+    header.base = trail_nonce_at(history, from);
     struct block_writer writer;
     enum err err;
-    block_begin(&writer, &f->out, &head);
-    PATIENTLY(w, err, keyspace_take(w->keyspace, w->commit + 1, from + 1, &f->batch, &writer));
+    block_begin(&writer, &f->out, &header);
+    WITH_RETRY(w, err, keyspace_take(w->keyspace, w->commit + 1, from + 1, &f->batch, &writer));
     REQUIRE(err == ERR_OK);
     block_end(&writer, from + f->batch.count);
     w->commit++;
@@ -579,14 +583,14 @@ static void call_take(struct world *w)
     struct entry entry;
     REQUIRE(block_open(&r, buffer_view(&f->out)) == ERR_OK);
     while ((err = block_next(&r, w->replicas, &name, &entry)) == ERR_OK) {
-        uint64_t older[BLOCK_OLDER_MAX];
+        uint64_t before_images[BLOCK_OLDER_MAX];
         uint32_t which = which_of(name);
         own_write(w, which);
-        uint32_t count = history_older(past, which, past->seq, past->firm, older);
-        require_read(w, w->own, past->seq, &r, name, &entry, older, count);
+        uint32_t count = replica_log_before_images(log, which, log->seq, log->finalized, before_images);
+        require_read(w, w->own, log->seq, &r, name, &entry, before_images, count);
     }
-    REQUIRE(err == ERR_STALE && past->seq == from + f->batch.count);
-    f->to = past->seq;
+    REQUIRE(err == ERR_STALE && log->seq == from + f->batch.count);
+    f->to = log->seq;
     for (uint32_t i = 0; i < NAMES; i++) REQUIRE(!w->counters[i].dirty);
 }
 
@@ -594,11 +598,11 @@ static void call_publish(struct world *w)
 {
     if (w->flights_count == 0) return;
     struct flight *f = &w->flights[w->flights_first];
-    const struct history *past = &w->histories[w->own];
+    const struct history *log = &w->logs[w->own];
     w->flights_first = (w->flights_first + 1) % FLIGHTS;
     w->flights_count--;
-    for (uint32_t i = 0; i < past->writes_count; i++) {
-        const struct write *it = &past->writes[i];
+    for (uint32_t i = 0; i < log->writes_count; i++) {
+        const struct write *it = &log->writes[i];
         if (it->entry.seq <= f->to - f->batch.count || it->entry.seq > f->to) continue;
         w->counters[it->which].in_flight--;
         w->counters[it->which].held[w->own].seq = it->entry.seq;
@@ -606,11 +610,11 @@ static void call_publish(struct world *w)
     keyspace_publish(w->keyspace, &f->batch);
     batch_release(&f->batch);
     buffer_release(&f->out);
-    claim(w, w->own);
+    raise_version(w, w->own);
 }
 
-/* Until nothing is pending. */
-static void settle(struct world *w)
+/* Commits until nothing is pending. */
+static void commit_all(struct world *w)
 {
     if (w->flights_count == FLIGHTS) call_publish(w);
     call_take(w);
@@ -625,18 +629,18 @@ static void call_refuse(struct world *w)
     REQUIRE(keyspace_writes_refused(w->keyspace) == w->refused);
 }
 
-/* --- Entries come in --- */
+/* --- Incoming entries --- */
 
 static uint32_t replica_new(struct world *w, const struct id128 *id)
 {
     uint32_t replica;
     REQUIRE(replicas_intern(w->replicas, id, &replica) == ERR_OK);
     REQUIRE(replica == w->count && replica <= REPLICAS);
-    history_init(&w->histories[w->count++]);
+    replica_log_init(&w->logs[w->count++]);
     return replica;
 }
 
-/* Its last boot goes on under another id. */
+/* Whether its last incarnation continues under another id. */
 static bool is_over(const struct world *w, uint32_t replica)
 {
     for (uint32_t i = 1; i < w->count; i++) {
@@ -645,44 +649,44 @@ static bool is_over(const struct world *w, uint32_t replica)
     return false;
 }
 
-/* The own one only while nothing is pending. */
-static void boot(struct world *w, uint32_t replica)
+/* Starts an incarnation. For the own replica, nothing may be pending. */
+static void start_incarnation(struct world *w, uint32_t replica)
 {
-    struct history *past = &w->histories[replica];
-    struct trail *trail = replicas_trail(w->replicas, replica);
-    if (is_over(w, replica) || !history_boot(past, ++w->nonce)) return;
-    if (trail->count >= TRAIL_LOOSE_MAX) /* as a peer of release 0.2.0 does */
-        trail_set_firm(trail, trail->boots[trail->count - TRAIL_LOOSE_MAX].start + 1);
-    REQUIRE(trail_extend(trail, past->seq, w->nonce) == ERR_OK);
+    struct history *log = &w->logs[replica];
+    struct trail *history = replicas_trail(w->replicas, replica);
+    if (is_over(w, replica) || !replica_log_add_incarnation(log, ++w->incarnation_id)) return;
+    if (history->count >= TRAIL_LOOSE_MAX) /* as a peer of release 0.2.0 does */
+        trail_set_firm(history, history->boots[history->count - TRAIL_LOOSE_MAX].start + 1);
+    REQUIRE(trail_extend(history, log->seq, w->incarnation_id) == ERR_OK);
 }
 
-/* A reset that sees what is held here. No base names an entry that may be split. */
-static void play_reset(const struct world *w, const struct peer_write *write, struct random *random)
+/* A reset that observes the entries held here, except those that may still be reassigned. */
+static void simulate_reset(const struct world *w, const struct peer_write *write, struct random *random)
 {
     struct share others[REPLICAS + 1];
     uint32_t count = 0;
     for (uint32_t i = 0; i + 1 < write->view.count; i++) {
         const struct share *other = &write->view.shares[i];
-        if (!history_is_loose(&w->histories[other->replica], 0, other->entry.seq)) others[count++] = *other;
+        if (!replica_log_is_provisional(&w->logs[other->replica], 0, other->entry.seq)) others[count++] = *other;
     }
     peer_reset(write, random, others, count);
 }
 
-/* An owner's change as its own code makes it. */
-static void play_write(struct world *w, uint32_t replica, uint32_t which)
+/* A write on the replica's owner, made with the production entry functions. */
+static void simulate_write(struct world *w, uint32_t replica, uint32_t which)
 {
-    struct history *past = &w->histories[replica];
+    struct history *log = &w->logs[replica];
     struct random random;
     random_init(&random, reader_u16(&w->in));
-    if (past->writes_count >= HISTORY_WRITES_MAX - STEPS_MAX || is_over(w, replica)) return;
-    if (past->boots_count == 0) boot(w, replica);
+    if (log->writes_count >= REPLICA_LOG_WRITES_MAX - STEPS_MAX || is_over(w, replica)) return;
+    if (log->incarnations_count == 0) start_incarnation(w, replica);
     struct key_view key;
     advance_clock(w, 1);
     key_view_init(&key, w, which, replica, random_below(&random, 2) ? 0 : (uint32_t)random_u64(&random));
-    const struct peer_write write = { key.view, key.lifetime, key.survey, past->seq + 1, w->now_us };
+    const struct peer_write write = { key.view, key.lifetime, key.survey, log->seq + 1, w->now_us };
     struct entry *entry = &key.view.shares[key.view.count - 1].entry;
     *entry = entry_copy(entry);
-    const bool may_reset = !history_is_loose(past, 0, past->boots[past->boots_count - 1].start);
+    const bool may_reset = !replica_log_is_provisional(log, 0, log->incarnations[log->incarnations_count - 1].start);
     const bool exists = counter_evaluate(w->replicas, key.view, &key.lifetime).survey.longest != 0;
     const uint64_t dice = random_below(&random, 8);
     if (which == HEAD || (dice < 2 && exists && !is_field(which)))
@@ -690,32 +694,36 @@ static void play_write(struct world *w, uint32_t replica, uint32_t which)
     else if (dice < 2 && !exists)
         peer_set_if_absent(&write, (int64_t)random_below(&random, 100));
     else if (dice == 2 && may_reset)
-        play_reset(w, &write, &random);
+        simulate_reset(w, &write, &random);
     else
         peer_add(&write, forge_net(&random) / (1 << 20) - entry->net);
     entry_seal(entry, write.seq_open, write.seq_open);
-    history_append(past, which, *entry);
+    replica_log_append(log, which, *entry);
 }
 
-/* The version that stood at seq, with the older ones that it had when it was written or has now. */
+/* Merges the version that was current at seq, with its before-images as of its write or as of now. */
 static void deliver(struct world *w, uint32_t replica, uint32_t which, uint64_t seq, bool as_written)
 {
-    const struct history *past = &w->histories[replica];
-    const struct write *it = history_at(past, which, seq);
+    const struct history *log = &w->logs[replica];
+    const struct write *it = replica_log_at(log, which, seq);
     struct counter *c = &w->counters[which];
     if (!it) return;
     struct held held = { .seq = it->entry.seq };
-    held.older_count = history_older(past, which, held.seq, as_written ? it->firm : past->firm, held.older);
-    struct entry entry = entry_copy(&it->entry), older[BLOCK_OLDER_MAX];
-    for (uint32_t i = 0; i < held.older_count; i++) older[i] = entry_copy(entry_of(w, replica, which, held.older[i]));
+    held.before_images_count = replica_log_before_images(
+        log, which, held.seq, as_written ? it->finalized : log->finalized, held.before_images);
+    struct entry entry = entry_copy(&it->entry), before_images[BLOCK_OLDER_MAX];
+    for (uint32_t i = 0; i < held.before_images_count; i++)
+        before_images[i] = entry_copy(entry_of(w, replica, which, held.before_images[i]));
     struct bytes name = name_of(which);
     uint64_t hash = keyspace_hash(w->keyspace, name);
     enum err err;
-    PATIENTLY(w, err, keyspace_join_older(w->keyspace, replica, hash, name, &entry, older, held.older_count, &c->cell));
+    WITH_RETRY(w, err,
+               keyspace_join_older(w->keyspace, replica, hash, name, &entry, before_images, held.before_images_count,
+                                   &c->cell));
     REQUIRE(err == ERR_OK);
-    c->joined = true;
+    c->is_merged = true;
     if (held.seq > c->held[replica].seq) c->held[replica] = held;
-    claim(w, replica);
+    raise_version(w, replica);
     check_counter(w, which);
 }
 
@@ -723,83 +731,84 @@ static void call_deliver(struct world *w, uint32_t which, uint32_t replica)
 {
     uint8_t dice = reader_u8(&w->in);
     if (replica == w->own) return;
-    if (dice < 160) play_write(w, replica, which);
-    uint64_t seq = w->histories[replica].seq;
+    if (dice < 160) simulate_write(w, replica, which);
+    uint64_t seq = w->logs[replica].seq;
     deliver(w, replica, which, dice % 4 ? seq : reader_u8(&w->in) % (seq + 1), dice & 4);
 }
 
-/* --- Boots, splits, starts --- */
+/* --- Incarnations, reassignments, restarts --- */
 
-static void call_boot(struct world *w, uint32_t replica)
+static void call_start_incarnation(struct world *w, uint32_t replica)
 {
-    if (replica == w->own) settle(w);
-    boot(w, replica);
+    if (replica == w->own) commit_all(w);
+    start_incarnation(w, replica);
 }
 
-/* The boots up to one of them are firm from now on. */
-static void call_firm(struct world *w, uint32_t replica)
+/* Finalizes the incarnations up to a random one. */
+static void call_finalize(struct world *w, uint32_t replica)
 {
-    struct history *past = &w->histories[replica];
+    struct history *log = &w->logs[replica];
     uint8_t dice = reader_u8(&w->in);
-    if (past->boots_count == 0) return;
-    uint64_t firm = past->boots[past->boots_count - 1 - dice % past->boots_count].start + 1;
-    trail_set_firm(replicas_trail(w->replicas, replica), firm);
+    if (log->incarnations_count == 0) return;
+    uint64_t finalized = log->incarnations[log->incarnations_count - 1 - dice % log->incarnations_count].start + 1;
+    trail_set_firm(replicas_trail(w->replicas, replica), finalized);
     keyspace_prune(w->keyspace, replica);
-    if (firm > past->firm) past->firm = firm;
+    if (finalized > log->finalized) log->finalized = finalized;
     for (uint32_t i = 0; i < NAMES; i++) {
         struct held *h = &w->counters[i].held[replica];
         uint32_t kept = 0;
-        for (uint32_t k = 0; k < h->older_count; k++) {
-            const uint64_t seq = h->older[k], newer = kept > 0 ? h->older[kept - 1] : h->seq;
-            if (history_is_loose(past, seq, newer > seq ? newer : UINT64_MAX)) h->older[kept++] = seq;
+        for (uint32_t k = 0; k < h->before_images_count; k++) {
+            const uint64_t seq = h->before_images[k], newer = kept > 0 ? h->before_images[kept - 1] : h->seq;
+            if (replica_log_is_provisional(log, seq, newer > seq ? newer : UINT64_MAX)) h->before_images[kept++] = seq;
         }
-        h->older_count = kept;
+        h->before_images_count = kept;
     }
 }
 
-/* What the last boot wrote has an id of its own from now on. REPLICA_NONE: there is no room for another. */
+/* The replica for the last incarnation's writes after a reassignment. REPLICA_NONE: the table is full. */
 static uint32_t part_of(struct world *w, uint32_t replica)
 {
-    const struct history *past = &w->histories[replica];
-    struct id128 id = trail_split_id(replicas_id(w->replicas, replica), past->boots[past->boots_count - 1].nonce);
+    const struct history *log = &w->logs[replica];
+    struct id128 id =
+        trail_split_id(replicas_id(w->replicas, replica), log->incarnations[log->incarnations_count - 1].nonce);
     uint32_t part = replicas_find(w->replicas, &id);
-    if (part != REPLICA_NONE) return part; /* it was heard of already, and may have gone on */
+    if (part != REPLICA_NONE) return part; /* already received, and it may have later writes */
     if (w->count > REPLICAS) return REPLICA_NONE;
     part = replica_new(w, &id);
-    history_release(&w->histories[part]);
-    history_copy_last(past, replica, &w->histories[part]);
+    replica_log_release(&w->logs[part]);
+    replica_log_copy_last(log, replica, &w->logs[part]);
     return part;
 }
 
-static bool is_split_possible(const struct history *past)
+static bool can_reassign(const struct history *log)
 {
-    return past->boots_count > 0 && past->boots[past->boots_count - 1].start >= past->firm;
+    return log->incarnations_count > 0 && log->incarnations[log->incarnations_count - 1].start >= log->finalized;
 }
 
-static void held_split(struct counter *c, uint32_t which, const struct history *past, uint32_t replica, uint64_t start,
-                       uint32_t to)
+static void held_reassign(struct counter *c, uint32_t which, const struct history *log, uint32_t replica,
+                          uint64_t start, uint32_t to)
 {
     struct held *h = &c->held[replica];
     if (h->seq <= start) return;
-    const struct write *stood = history_at(past, which, start);
+    const struct write *previous = replica_log_at(log, which, start);
     if (c->held[to].seq < h->seq) c->held[to] = (struct held){ .seq = h->seq };
-    h->seq = stood ? stood->entry.seq : 0;
-    uint32_t at = older_below(h, h->seq);
-    h->older_count -= at;
-    memmove(h->older, h->older + at, h->older_count * sizeof *h->older);
+    h->seq = previous ? previous->entry.seq : 0;
+    uint32_t at = before_images_below(h, h->seq);
+    h->before_images_count -= at;
+    memmove(h->before_images, h->before_images + at, h->before_images_count * sizeof *h->before_images);
 }
 
-/* The last boot becomes a replica of its own. */
-static uint32_t split_last(struct world *w, uint32_t replica)
+/* Reassigns the last incarnation to a replica of its own. */
+static uint32_t reassign_last(struct world *w, uint32_t replica)
 {
-    struct history *past = &w->histories[replica];
-    const struct boot last = past->boots[past->boots_count - 1];
+    struct history *log = &w->logs[replica];
+    const struct boot last = log->incarnations[log->incarnations_count - 1];
     const uint32_t to = part_of(w, replica);
     if (to == REPLICA_NONE) return to;
     enum err err;
-    PATIENTLY(w, err, keyspace_split(w->keyspace, replica, last.start, to));
+    WITH_RETRY(w, err, keyspace_split(w->keyspace, replica, last.start, to));
     REQUIRE(err == ERR_OK);
-    PATIENTLY(w, err, replicas_split_last(w->replicas, replica, to));
+    WITH_RETRY(w, err, replicas_split_last(w->replicas, replica, to));
     REQUIRE(err == ERR_OK);
     struct seen before[NAMES];
     bool came_early[NAMES];
@@ -807,27 +816,27 @@ static uint32_t split_last(struct world *w, uint32_t replica)
         before[i] = model_get(w, &w->counters[i]);
         came_early[i] = w->counters[i].held[to].seq > 0;
     }
-    for (uint32_t i = 0; i < NAMES; i++) held_split(&w->counters[i], i, past, replica, last.start, to);
+    for (uint32_t i = 0; i < NAMES; i++) held_reassign(&w->counters[i], i, log, replica, last.start, to);
     for (uint32_t i = 0; i < NAMES; i++) {
         const bool counted_twice = came_early[i] || (is_field(i) && came_early[HEAD]);
-        if (!counted_twice) require_seen(model_get(w, &w->counters[i]), before[i]);
+        if (!counted_twice) require_reading(model_get(w, &w->counters[i]), before[i]);
     }
-    history_cut_last(past);
-    history_found(&w->histories[to], last.nonce);
+    replica_log_remove_last(log);
+    replica_log_ensure_first(&w->logs[to], last.nonce);
     w->early_of[to] = REPLICA_NONE;
     return to;
 }
 
-/* Some of the loose boots, the last first, as node/replication/fork.c does. */
-static void call_split(struct world *w, uint32_t replica)
+/* Reassigns some provisional incarnations, newest first, as a node does. */
+static void call_reassign(struct world *w, uint32_t replica)
 {
     const bool is_own = replica == w->own;
     uint32_t left = 1 + reader_u8(&w->in) % 3u, own = REPLICA_NONE;
-    if (!is_split_possible(&w->histories[replica])) return;
+    if (!can_reassign(&w->logs[replica])) return;
     if (is_own) keyspace_refuse_writes(w->keyspace, ERR_FENCED);
-    if (is_own) settle(w);
-    for (; left > 0 && is_split_possible(&w->histories[replica]); left--) {
-        uint32_t to = split_last(w, replica);
+    if (is_own) commit_all(w);
+    for (; left > 0 && can_reassign(&w->logs[replica]); left--) {
+        uint32_t to = reassign_last(w, replica);
         if (own == REPLICA_NONE) own = to;
         if (to == REPLICA_NONE) break;
     }
@@ -839,15 +848,15 @@ static void call_split(struct world *w, uint32_t replica)
     check_all(w);
 }
 
-/* Others have split the last boot off already; what it wrote, and what came after, is heard of under the new id. */
-static void call_early(struct world *w, uint32_t replica)
+/* Other nodes have already reassigned the last incarnation, so its writes and later ones arrive under the new id. */
+static void call_reassign_elsewhere(struct world *w, uint32_t replica)
 {
-    if (replica == w->own || is_over(w, replica) || !is_split_possible(&w->histories[replica])) return;
+    if (replica == w->own || is_over(w, replica) || !can_reassign(&w->logs[replica])) return;
     uint32_t part = part_of(w, replica);
     if (part == REPLICA_NONE) return;
-    struct trail *trail = replicas_trail(w->replicas, part);
-    REQUIRE(trail_extend(trail, 0, w->histories[part].boots[0].nonce) == ERR_OK);
-    trail_set_firm(trail, 1);
+    struct trail *history = replicas_trail(w->replicas, part);
+    REQUIRE(trail_extend(history, 0, w->logs[part].incarnations[0].nonce) == ERR_OK);
+    trail_set_firm(history, 1);
     w->early_of[part] = replica;
 }
 
@@ -856,14 +865,14 @@ static void keyspace_begin(struct world *w, uint8_t how)
     struct keyspace_options options = { .shards = 1u << (how & 3), .hash_seed = how, .replicas = w->replicas };
     REQUIRE(keyspace_new(&options, &w->keyspace) == ERR_OK);
     keyspace_set_clock(w->keyspace, w->now_us);
-    if (how & 4) keyspace_set_own(w->keyspace, w->own); /* it may also turn out later */
+    if (how & 4) keyspace_set_own(w->keyspace, w->own); /* it may also be set later */
 }
 
-/* The process ends, and another one recovers what is durable. */
+/* Restarts the process, which recovers the durable entries. */
 static void call_restart(struct world *w)
 {
     uint8_t how = reader_u8(&w->in);
-    settle(w);
+    commit_all(w);
     keyspace_free(w->keyspace);
     keyspace_begin(w, how);
     w->commit = 0;
@@ -882,7 +891,7 @@ static void call_restart(struct world *w)
     }
     keyspace_set_own(w->keyspace, w->own);
     keyspace_refuse_writes(w->keyspace, w->refused);
-    boot(w, w->own);
+    start_incarnation(w, w->own);
     check_all(w);
 }
 
@@ -895,19 +904,19 @@ static void call_prefetch(struct world *w, uint32_t which)
 static void call_rare(struct world *w, uint32_t which, uint32_t replica, uint8_t dice)
 {
     if (dice < 12)
-        call_boot(w, replica);
+        call_start_incarnation(w, replica);
     else if (dice < 22)
-        call_split(w, replica);
+        call_reassign(w, replica);
     else if (dice < 26)
-        call_firm(w, replica);
+        call_finalize(w, replica);
     else if (dice < 30)
-        call_early(w, replica);
+        call_reassign_elsewhere(w, replica);
     else if (dice < 33)
         call_restart(w);
     else if (dice < 35)
         call_refuse(w);
     else if (dice < 37)
-        w->starve_at = reader_u8(&w->in) % 8u;
+        w->fail_allocation_at = reader_u8(&w->in) % 8u;
     else
         call_prefetch(w, which);
 }
@@ -937,41 +946,41 @@ static void call_any(struct world *w)
         call_rare(w, which, replica, dice - 215);
 }
 
-/* Recovery: own entries come in before any increment, and may turn out to be the own ones only afterwards. */
+/* Simulates recovery: own entries arrive before any increment, possibly before the own replica is known. */
 static void world_init(struct world *w)
 {
     uint8_t how = reader_u8(&w->in);
     uint32_t index;
     struct id128 id = { { 1 } };
-    REQUIRE(replicas_new(&w->prints) == ERR_OK && replicas_intern(w->prints, &id, &index) == ERR_OK);
+    REQUIRE(replicas_new(&w->fingerprints) == ERR_OK && replicas_intern(w->fingerprints, &id, &index) == ERR_OK);
     REQUIRE(replicas_new(&w->replicas) == ERR_OK);
     w->count = w->own = 1;
     while (w->count <= REPLICAS_FIRST) replica_new(w, &(struct id128){ { (uint8_t)(0x55 + 31 * w->count) } });
     for (uint32_t i = 1; i <= REPLICAS_FIRST; i++) {
-        boot(w, i);
-        w->histories[i].firm = i % 2;
+        start_incarnation(w, i);
+        w->logs[i].finalized = i % 2;
         trail_set_firm(replicas_trail(w->replicas, i), i % 2);
     }
     keyspace_begin(w, how);
     for (uint32_t i = 0; i < how >> 4; i++) {
         uint32_t dice = reader_u8(&w->in);
-        if (dice >= 200) boot(w, w->own);
-        play_write(w, w->own, dice % NAMES);
+        if (dice >= 200) start_incarnation(w, w->own);
+        simulate_write(w, w->own, dice % NAMES);
         deliver(w, w->own, dice % NAMES, UINT64_MAX, true);
     }
     keyspace_set_own(w->keyspace, w->own);
-    boot(w, w->own);
+    start_incarnation(w, w->own);
 }
 
 static void world_release(struct world *w)
 {
     for (uint32_t i = 1; i < w->count; i++) {
-        history_release(&w->histories[i]);
+        replica_log_release(&w->logs[i]);
     }
     for (uint32_t i = 0; i < NAMES; i++) extras_free(w->counters[i].own.extras);
     keyspace_free(w->keyspace);
     replicas_free(w->replicas);
-    replicas_free(w->prints);
+    replicas_free(w->fingerprints);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -984,7 +993,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (i % 16 == 0) check_all(&w);
     }
     check_all(&w);
-    settle(&w);
+    commit_all(&w);
     check_all(&w);
     world_release(&w);
     return 0;

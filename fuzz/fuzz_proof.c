@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A stranger at a port that asks for the cluster's secret. The first byte says who dials, whether the session has bytes
- * of its own, and how the rest is cut. Whole or cut the answers are the same, and he is let in if he says what one who
- * knows the secret would have said, and not otherwise. What he says is also read as a file of secrets. */
+/* An unauthenticated peer in the challenge-response handshake. The first byte selects which side dials, whether the
+ * session is channel-bound, and how the rest is split. The replies must not depend on the split, and the peer is
+ * admitted exactly if it sends what a holder of the secret would. The input is also parsed as a secrets file. */
 #include "access/proof.h"
 
 #include "fuzz/harness.h"
@@ -10,19 +10,19 @@
 
 struct side {
     struct proof proof;
-    struct buffer said;
+    struct buffer sent;
 };
 
 static void side_begin(struct side *s, const struct secrets *secrets, bool dials, bool is_bound, struct bytes random)
 {
     static const uint8_t session[PROOF_RANDOM_BYTES] = "of both";
-    s->said = (struct buffer){ 0 };
-    proof_begin(&s->proof, secrets, dials, random.ptr, &s->said);
+    s->sent = (struct buffer){ 0 };
+    proof_begin(&s->proof, secrets, dials, random.ptr, &s->sent);
     if (is_bound) proof_bind(&s->proof, session);
 }
 
-/* Returns how many bytes it took. */
-static size_t hear(struct side *s, struct bytes input, uint8_t how, enum err *ret_err)
+/* Returns how many bytes it consumed. */
+static size_t feed(struct side *s, struct bytes input, uint8_t how, enum err *ret_err)
 {
     struct cuts cuts;
     size_t at = 0;
@@ -31,30 +31,30 @@ static size_t hear(struct side *s, struct bytes input, uint8_t how, enum err *re
     while (*ret_err == ERR_PARTIAL && at < input.len) {
         struct bytes part = fence_copy(1, bytes_of(input.ptr + at, cuts_next(&cuts) - at));
         const size_t len = part.len;
-        *ret_err = proof_take(&s->proof, &part, &s->said);
+        *ret_err = proof_take(&s->proof, &part, &s->sent);
         REQUIRE(part.len == 0 || *ret_err != ERR_PARTIAL);
         at += len - part.len;
     }
     return at;
 }
 
-/* The input begins with what one who knows the secret says to us, if his random bytes are the stranger's. He then lets
- * us in as well. */
-static bool is_from_a_friend(const struct secrets *secrets, const struct side *us, bool is_bound, struct bytes input)
+/* Whether the input begins with what a holder of the secret would send, given the same random bytes. That peer must
+ * then accept us too. */
+static bool is_authentic(const struct secrets *secrets, const struct side *us, bool is_bound, struct bytes input)
 {
     const size_t mark = us->proof.dials ? 0 : PROOF_MARK_BYTES, all = mark + PROOF_RANDOM_BYTES + SIGNATURE_BYTES;
-    struct side friend;
+    struct side honest;
     if (input.len < all) return false;
-    struct bytes said = buffer_view(&us->said);
-    side_begin(&friend, secrets, !us->proof.dials, is_bound, bytes_of(input.ptr + mark, PROOF_RANDOM_BYTES));
-    const enum err err = proof_take(&friend.proof, &said, &friend.said);
-    const bool is_same = bytes_equal(buffer_view(&friend.said), bytes_of(input.ptr, all));
-    REQUIRE(!is_same || (err == ERR_OK && said.len == 0));
-    buffer_release(&friend.said);
+    struct bytes sent = buffer_view(&us->sent);
+    side_begin(&honest, secrets, !us->proof.dials, is_bound, bytes_of(input.ptr + mark, PROOF_RANDOM_BYTES));
+    const enum err err = proof_take(&honest.proof, &sent, &honest.sent);
+    const bool is_same = bytes_equal(buffer_view(&honest.sent), bytes_of(input.ptr, all));
+    REQUIRE(!is_same || (err == ERR_OK && sent.len == 0));
+    buffer_release(&honest.sent);
     return is_same;
 }
 
-static void check_meeting(const struct secrets *secrets, uint8_t how, struct bytes input)
+static void check_handshake(const struct secrets *secrets, uint8_t how, struct bytes input)
 {
     static const uint8_t own[PROOF_RANDOM_BYTES] = "nobody can guess these";
     const bool dials = how & 1, is_bound = how & 2;
@@ -63,13 +63,13 @@ static void check_meeting(const struct secrets *secrets, uint8_t how, struct byt
     side_begin(&whole, secrets, dials, is_bound, bytes_of(own, sizeof own));
     side_begin(&cut, secrets, dials, is_bound, bytes_of(own, sizeof own));
     struct bytes rest = fence_copy(0, input);
-    const enum err err = proof_take(&whole.proof, &rest, &whole.said);
-    const size_t taken = hear(&cut, input, how >> 2, &cut_err);
+    const enum err err = proof_take(&whole.proof, &rest, &whole.sent);
+    const size_t taken = feed(&cut, input, how >> 2, &cut_err);
     REQUIRE(err == cut_err && (err == ERR_INVALID || taken == input.len - rest.len));
-    REQUIRE(bytes_equal(buffer_view(&whole.said), buffer_view(&cut.said)));
-    REQUIRE((err == ERR_OK) == is_from_a_friend(secrets, &whole, is_bound, input));
-    buffer_release(&whole.said);
-    buffer_release(&cut.said);
+    REQUIRE(bytes_equal(buffer_view(&whole.sent), buffer_view(&cut.sent)));
+    REQUIRE((err == ERR_OK) == is_authentic(secrets, &whole, is_bound, input));
+    buffer_release(&whole.sent);
+    buffer_release(&cut.sent);
 }
 
 static void check_file(struct bytes text)
@@ -94,7 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!secrets) REQUIRE(secrets_parse(bytes_of_text(SECRET), &secrets, &reason) == ERR_OK);
     if (size == 0) return 0;
     const struct bytes input = bytes_of(data + 1, size - 1);
-    check_meeting(secrets, data[0], input);
+    check_handshake(secrets, data[0], input);
     check_file(input);
     return 0;
 }

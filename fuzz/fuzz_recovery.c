@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A whole directory, whatever is in it: the journal is opened and a real node is brought back from its records. It is
- * refused and the directory stays as it was, or it opens. Then it opens again with the same state, and the node counts
- * on: what it counted is there after the next start.
+/* Recovers a real node from an arbitrary data directory. Either the directory is refused and left unchanged, or it
+ * opens. Then it must reopen with the same state, and new increments must survive the next restart.
  *
- * Input: files, each as which name (a byte), length (two bytes), content. The mutator makes the directories of real
- * nodes' lives; it takes files apart into heads and records, changes those, and seals them again, so that no checksum
- * stands in the way. Damage that no checksum covers up is in fuzz_journal.c. */
+ * Input: files, each as a name index (one byte), length (two bytes) and content. The mutator generates directories by
+ * running real nodes. It also edits headers and records and recomputes the checksums. fuzz_journal.c covers corruption
+ * that checksums detect. */
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "fuzz/forge.h"
@@ -59,7 +58,7 @@ static enum err recover_fenced(void *node, uint8_t kind, struct bytes record)
     return node_recover(node, kind, fence_copy(0, record));
 }
 
-static enum err process_open(struct process *p, uint64_t nonce)
+static enum err process_open(struct process *p, uint64_t incarnation_id)
 {
     const struct node_options options = { .name = LONE_NAME,
                                           .cluster = LONE_CLUSTER,
@@ -72,9 +71,10 @@ static enum err process_open(struct process *p, uint64_t nonce)
                                           .snapshot_bytes = 1500,
                                           .hash_seed = 1,
                                           .random_seed = 1,
-                                          .nonce = nonce,
-                                          .replica =
-                                              nonce < 70 ? peer_id(1) : (struct id128){ { 0xaa, (uint8_t)nonce } },
+                                          .nonce = incarnation_id,
+                                          .replica = incarnation_id < 70
+                                                         ? peer_id(1)
+                                                         : (struct id128){ { 0xaa, (uint8_t)incarnation_id } },
                                           .stats = &p->stats };
     struct journal_options journal = { .storage = disk_storage(p->disk), .segment_bytes = 600 };
     struct journal_report report;
@@ -95,8 +95,8 @@ static void process_close(struct process *p)
     disk_kill(p->disk);
 }
 
-/* Carries out what concerns the journal; ERR_FULL ends the life. */
-static enum err carry_out(struct process *p, struct actions *actions)
+/* Executes the journal actions. ERR_FULL ends the process. */
+static enum err execute_actions(struct process *p, struct actions *actions)
 {
     enum err err = ERR_OK;
     for (uint32_t i = 0; i < actions->count && err == ERR_OK; i++) {
@@ -125,7 +125,7 @@ static enum err process_step(struct process *p, struct event event)
     event.now_ms = p->now_ms;
     event.wall_ms = UINT64_C(1700000000000);
     REQUIRE(node_step(p->node, &event, &actions) == ERR_OK);
-    return carry_out(p, &actions);
+    return execute_actions(p, &actions);
 }
 
 static enum err snapshot_whole(struct process *p)
@@ -140,8 +140,8 @@ static enum err snapshot_whole(struct process *p)
     return err;
 }
 
-/* Everything appended becomes durable, and the node hears of it. */
-static enum err process_settle(struct process *p)
+/* Syncs all appends and reports that to the node. */
+static enum err process_sync(struct process *p)
 {
     enum err err = ERR_OK;
     while (err == ERR_OK && p->node->commits.synced < p->node->commits.appended) {
@@ -173,43 +173,44 @@ static enum err process_start(struct process *p)
         actions_release(&actions);
         return err;
     }
-    err = carry_out(p, &actions);
-    return err == ERR_OK ? process_settle(p) : err;
+    err = execute_actions(p, &actions);
+    return err == ERR_OK ? process_sync(p) : err;
 }
 
 static struct seen read_ours(struct process *p)
 {
     struct bytes name = bytes_of_text("ours");
-    struct seen seen;
-    keyspace_get(p->node->keyspace, keyspace_hash(p->node->keyspace, name), name, &seen);
-    return seen;
+    struct seen reading;
+    keyspace_get(p->node->keyspace, keyspace_hash(p->node->keyspace, name), name, &reading);
+    return reading;
 }
 
 static enum err count_ours(struct process *p, int64_t delta)
 {
     struct bytes name = bytes_of_text("ours");
-    struct seen seen;
-    enum err err = keyspace_add(p->node->keyspace, keyspace_hash(p->node->keyspace, name), name, delta, &seen);
+    struct seen reading;
+    enum err err = keyspace_add(p->node->keyspace, keyspace_hash(p->node->keyspace, name), name, delta, &reading);
     if (err == ERR_OK) err = process_step(p, (struct event){ .kind = EVENT_DIRTY });
-    return err == ERR_OK ? process_settle(p) : err;
+    return err == ERR_OK ? process_sync(p) : err;
 }
 
 /* The oracle */
 
-/* The readers of files by themselves, on bytes that end at an unmapped page: recovery reads into buffers with room. */
+/* Runs the file parsers on bytes that end at an unmapped page, since recovery's buffers have slack that hides
+ * overreads. */
 static void check_file(bool is_snapshot, struct bytes content)
 {
     struct bytes file = fence_copy(1, content), record;
-    struct segment_head head;
+    struct segment_head header;
     struct segment_block block;
-    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return;
+    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK) return;
     size_t at = SEGMENT_HEAD_BYTES;
-    while (segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.place, at, &block)) {
+    while (segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.place, at, &block)) {
         if (!segment_get_record(bytes_of(file.ptr + at, file.len - at), &block, &record)) break;
         at += SEGMENT_BLOCK_BYTES + record.len;
         REQUIRE(at <= file.len);
     }
-    uint64_t promised = segment_synced(file, SEGMENT_HEAD_BYTES, &head.place);
+    uint64_t promised = segment_synced(file, SEGMENT_HEAD_BYTES, &header.place);
     REQUIRE(promised == 0 || file.len >= SEGMENT_HEAD_BYTES + SEGMENT_BLOCK_BYTES);
 }
 
@@ -228,32 +229,32 @@ static struct disk *disk_from(struct bytes input)
     return disk;
 }
 
-struct own_look {
+struct own_scan {
     const struct node *node;
     bool is_made_up;
 };
 
-static void look_at_own(void *context, const struct visit *visit)
+static void visit_own(void *context, const struct visit *visit)
 {
-    struct own_look *look = context;
-    const uint64_t known = replicas_known(look->node->replicas, look->node->own)->known;
+    struct own_scan *scan = context;
+    const uint64_t known = replicas_known(scan->node->replicas, scan->node->own)->known;
     for (uint32_t i = 0; i < visit->count; i++)
-        look->is_made_up |= visit->shares[i].replica == look->node->own && visit->shares[i].entry.seq > known;
+        scan->is_made_up |= visit->shares[i].replica == scan->node->own && visit->shares[i].entry.seq > known;
 }
 
-/* A forged split can fall into the middle of a boot, which leaves own entries above all that is known of the replica.
- * No node writes such a record (fork.c, carry_out), so what is counted after it is not held against anybody. */
+/* A forged reassignment can fall in the middle of an incarnation, which leaves own entries above the replica's version.
+ * No node writes such a record, so later increments are not checked. */
 static bool is_made_up(const struct process *p)
 {
-    struct own_look look = { .node = p->node };
+    struct own_scan scan = { .node = p->node };
     struct walk walk = { 0 };
-    while (keyspace_walk(p->node->keyspace, &walk, 1024, look_at_own, &look)) continue;
-    return look.is_made_up;
+    while (keyspace_walk(p->node->keyspace, &walk, 1024, visit_own, &scan)) continue;
+    return scan.is_made_up;
 }
 
-/* In a list a step stands under an id made of its base's (crdt/bases.h). A forged replica can have that very id, and a
- * list that names both is not read back as it was written. Ids of nodes are random and do not meet like that. */
-static bool has_id_of_a_step(const struct replicas *replicas)
+/* Provenance is encoded under an id derived from its baseline's (crdt/bases.h). A forged replica can have that very id,
+ * and a list with both does not round-trip. Real ids are random and do not collide. */
+static bool has_provenance_id(const struct replicas *replicas)
 {
     const uint32_t count = replicas_count(replicas);
     for (uint32_t i = 1; i < count; i++) {
@@ -264,7 +265,7 @@ static bool has_id_of_a_step(const struct replicas *replicas)
     return false;
 }
 
-/* It opened once: it opens again and is the same, goes on, and keeps what it counted. */
+/* A directory that opened once must reopen with the same state, accept an increment and keep it. */
 static void check_opened(struct process *p)
 {
     uint64_t state = node_state(p->node);
@@ -278,7 +279,7 @@ static void check_opened(struct process *p)
         err = count_ours(p, 1);
         REQUIRE(err == ERR_OK || (err == ERR_RANGE && before.value == INT64_MAX));
         int64_t counted = read_ours(p).value;
-        const bool is_clear = !has_id_of_a_step(p->node->replicas);
+        const bool is_clear = !has_provenance_id(p->node->replicas);
         process_close(p);
         err = process_open(p, 78);
         REQUIRE(err == ERR_OK || (err == ERR_CORRUPT && !is_clear));
@@ -322,8 +323,8 @@ static void put_directory(struct buffer *out, const struct disk *disk)
     }
 }
 
-/* A peer's bytes come in, on the one link there is. */
-static enum err hear(struct process *p, enum frame_kind kind, const struct buffer *body)
+/* Delivers a peer's frame on the only link. */
+static enum err deliver(struct process *p, enum frame_kind kind, const struct buffer *body)
 {
     struct shared *frame = frame_new(kind, buffer_view(body));
     REQUIRE(frame);
@@ -334,21 +335,21 @@ static enum err hear(struct process *p, enum frame_kind kind, const struct buffe
     return err;
 }
 
-/* From a start to a kill: some counting, and some blocks from a peer. */
-static enum err live_once(struct random *random, struct process *p, uint64_t nonce)
+/* One incarnation, from start to kill: some increments and some blocks from a peer. */
+static enum err run_incarnation(struct random *random, struct process *p, uint64_t incarnation_id)
 {
     struct buffer body = { 0 };
     const struct hello hello = peer_hello("p2:1", 2);
-    REQUIRE(process_open(p, nonce) == ERR_OK);
+    REQUIRE(process_open(p, incarnation_id) == ERR_OK);
     enum err err = process_start(p);
     struct event up = { .kind = EVENT_LINK_UP, .as.link = { .link = 2, .address = "x" } };
     if (err == ERR_OK) err = process_step(p, up);
     hello_write(&body, &hello);
-    if (err == ERR_OK) err = hear(p, FRAME_HELLO, &body);
+    if (err == ERR_OK) err = deliver(p, FRAME_HELLO, &body);
     for (uint64_t left = random_below(random, 24); left > 0 && err == ERR_OK; left--) {
         buffer_clear(&body);
         forge_block(random, false, &body);
-        if (random_below(random, 3) == 0) err = hear(p, FRAME_BLOCK, &body);
+        if (random_below(random, 3) == 0) err = deliver(p, FRAME_BLOCK, &body);
         if (err == ERR_OK) err = count_ours(p, 1);
     }
     buffer_release(&body);
@@ -356,44 +357,44 @@ static enum err live_once(struct random *random, struct process *p, uint64_t non
     return err;
 }
 
-/* The directory that a node leaves behind after some lives. */
-static void live(struct random *random, struct buffer *out)
+/* Generates the directory that a node leaves after a few incarnations. */
+static void generate_directory(struct random *random, struct buffer *out)
 {
     struct process p = { .disk = disk_new(random_u64(random), 0) };
     enum err err = ERR_OK;
-    for (uint64_t lives = 1 + random_below(random, 3); lives > 0 && err == ERR_OK; lives--)
-        err = live_once(random, &p, lives);
+    for (uint64_t incarnations = 1 + random_below(random, 3); incarnations > 0 && err == ERR_OK; incarnations--)
+        err = run_incarnation(random, &p, incarnations);
     put_directory(out, p.disk);
     disk_free(p.disk);
 }
 
-static void vary_head(struct random *random, struct segment_head *head)
+static void vary_header(struct random *random, struct segment_head *header)
 {
     uint64_t small = random_below(random, 12);
-    /* Just too large, or so far below that nobody comes to the end. */
+    /* Just above the limit, or far enough below it that it is never reached. */
     if (random_below(random, 32) == 0) small = SEGMENT_FOUND_MAX + 1 - 4096 * random_below(random, 2);
     switch (random_below(random, 12)) {
     case 0:
-        head->first_block = small;
+        header->first_block = small;
         break;
     case 1:
-        head->replaces = small;
+        header->replaces = small;
         break;
     case 2:
-        head->synced = small;
+        header->synced = small;
         break;
     case 3:
-        head->place.number = small;
+        header->place.number = small;
         break;
     case 4:
-        if (small < 2) memset(head->place.id.bytes, small == 0 ? 0 : 0x77, sizeof head->place.id.bytes);
+        if (small < 2) memset(header->place.id.bytes, small == 0 ? 0 : 0x77, sizeof header->place.id.bytes);
         break;
     default:
         break;
     }
 }
 
-/* One record as it was, or changed, or another, or none. */
+/* Copies one record, or mutates, replaces or drops it. */
 static void vary_record(struct random *random, uint8_t kind, struct bytes record, struct buffer *blocks)
 {
     struct buffer content = { 0 };
@@ -416,12 +417,12 @@ static void vary_record(struct random *random, uint8_t kind, struct bytes record
     buffer_release(&content);
 }
 
-/* Takes a file apart, changes some of it, and seals it again. False if there was nothing sound in it. */
+/* Parses a file, mutates it and recomputes its checksums. Returns false if its header is invalid. */
 static bool vary_file(struct random *random, bool is_snapshot, struct bytes file, struct buffer *out)
 {
-    struct segment_head head;
-    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return false;
-    const struct place place = head.place;
+    struct segment_head header;
+    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK) return false;
+    const struct place place = header.place;
     struct buffer blocks = { 0 };
     struct segment_block block;
     struct bytes record;
@@ -434,14 +435,14 @@ static bool vary_file(struct random *random, bool is_snapshot, struct bytes file
         vary_record(random, block.kind, record, &blocks);
         at += SEGMENT_BLOCK_BYTES + record.len;
     }
-    vary_head(random, &head);
+    vary_header(random, &header);
     if (random_below(random, 16) == 0) first = random_below(random, 12);
     if (random_below(random, 16) == 0) synced = random_below(random, 12);
     uint8_t *into = buffer_reserve(out, SEGMENT_HEAD_BYTES);
     REQUIRE(into);
-    segment_put_head(into, &head);
+    segment_put_head(into, &header);
     out->len += SEGMENT_HEAD_BYTES;
-    segment_seal(blocks.ptr, blocks.len, &head.place, SEGMENT_HEAD_BYTES, first, synced);
+    segment_seal(blocks.ptr, blocks.len, &header.place, SEGMENT_HEAD_BYTES, first, synced);
     buffer_bytes(out, buffer_view(&blocks));
     for (uint64_t zeros = is_snapshot ? 0 : random_below(random, 80); zeros > 0; zeros--) buffer_u8(out, 0);
     buffer_release(&blocks);
@@ -477,7 +478,7 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t size_max, unsi
     uint64_t dice = random_below(&random, 16);
     if (dice == 0) return LLVMFuzzerMutate(data, size, size_max);
     if (dice == 1 || size < 8)
-        live(&random, &out);
+        generate_directory(&random, &out);
     else
         vary_directory(&random, bytes_of(data, size), &out);
     return mutator_finish(&out, data, size_max);

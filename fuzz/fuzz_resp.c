@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A client's bytes mean the same however they were cut: whole in one session, in pieces in another, each on a keyspace
- * of its own. The first byte of the input says how the pieces are cut; the replies, the gates, the end of the
- * connection and the counters must be the same. With the last value of that byte the client is a stranger who has to
- * log in. */
+/* Results must not depend on how a client's bytes are split. One session gets them whole and another in pieces, each
+ * with its own keyspace; the first input byte selects the split. Replies, commit watermarks, closing and counters must
+ * be equal. If that byte is 0xff, the client must log in. */
 #include "test/unit/access/access_fixture.h"
 #include "test/unit/resp/resp_fixture.h"
 
 #include "fuzz/harness.h"
 
-#define HOW_STRANGER 0xff
+#define HOW_UNAUTHENTICATED 0xff
 
 struct twin {
     struct resp_fixture fixture;
@@ -32,8 +31,8 @@ static void twin_release(struct twin *t)
     resp_fixture_release(&t->fixture);
 }
 
-/* Shows the session what it has not consumed of the first len bytes. */
-static void twin_show(struct twin *t, struct bytes input, size_t len)
+/* Feeds the session the unconsumed part of the first len bytes. */
+static void twin_feed(struct twin *t, struct bytes input, size_t len)
 {
     size_t from = t->outcome.consumed;
     t->outcome.consumed = 0;
@@ -41,7 +40,7 @@ static void twin_show(struct twin *t, struct bytes input, size_t len)
     t->outcome.consumed += from;
 }
 
-/* CLIENT INFO shows how much is buffered, which does depend on the cuts. */
+/* CLIENT INFO shows how much is buffered, which does depend on the split. */
 static bool shows_buffers(struct bytes replies)
 {
     static const char field[] = " qbuf=";
@@ -56,13 +55,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct twin whole, split;
     if (size == 0) return 0;
     struct bytes input = bytes_of(data + 1, size - 1);
-    const struct access *access = data[0] == HOW_STRANGER ? access_play() : NULL;
+    const struct access *access = data[0] == HOW_UNAUTHENTICATED ? access_play() : NULL;
     twin_init(&whole, access);
     twin_init(&split, access);
-    twin_show(&whole, input, input.len);
+    twin_feed(&whole, input, input.len);
     struct cuts cuts;
     cuts_init(&cuts, data[0], input.len);
-    while (cuts.at < input.len && !split.outcome.close) twin_show(&split, input, cuts_next(&cuts));
+    while (cuts.at < input.len && !split.outcome.close) twin_feed(&split, input, cuts_next(&cuts));
     REQUIRE(whole.outcome.close == split.outcome.close);
     REQUIRE(whole.outcome.close || whole.outcome.consumed == split.outcome.consumed);
     REQUIRE(whole.outcome.gate == split.outcome.gate);

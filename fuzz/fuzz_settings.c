@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The input's lines are a command line, those behind an empty line the environment. Whatever they are, either all
- * settings keep their promises or one printable line says why not. The last of the lines ends at an unmapped page.
- * What follows the first NUL is the config file. */
+/* The input's lines are command-line arguments, and after an empty line the environment. Either the settings are valid,
+ * or the error is one printable line. The last line ends at an unmapped page. Anything after the first NUL is the
+ * config file. */
 #include "config/config_file.h"
 #include "config/settings.h"
 #include "os/text.h"
@@ -19,7 +19,7 @@ struct words {
     int argc, environment_count;
 };
 
-/* Cuts text, which ends with a NUL, at its line feeds. */
+/* Splits NUL-terminated text at line feeds. */
 static void split(char *text, struct words *ret_words)
 {
     bool in_environment = false;
@@ -59,7 +59,7 @@ static void check_help(void)
     buffer_release(&out);
 }
 
-/* Clients and peers. */
+/* Whether both clients and peers must authenticate. */
 static bool both_log_in(const struct settings *s)
 {
     return (s->users_file[0] || s->tls_clients == TLS_DEMANDS_ONE) && (s->peer_secret_file[0] || s->tls_ca[0]);
@@ -88,11 +88,11 @@ static void check_settings(const struct settings *s)
     REQUIRE(s->log_format <= LOG_JSON && s->log_level <= LOG_DEBUG);
 }
 
-/* A variable that is none: what was meant is one. */
-static void check_meant(const char *variable)
+/* The suggestion for a misspelled variable must be a valid variable. */
+static void check_suggestion(const char *variable)
 {
-    const char *meant = settings_meant(variable);
-    REQUIRE(!meant || (strcmp(meant, variable) != 0 && !settings_meant(meant)));
+    const char *suggestion = settings_meant(variable);
+    REQUIRE(!suggestion || (strcmp(suggestion, variable) != 0 && !settings_meant(suggestion)));
 }
 
 /* The same input has no changes. Without the variables or flags, the result may be an error. */
@@ -135,7 +135,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buffer_u8(&text, 0);
     REQUIRE(buffer_end(&text) == ERR_OK);
     split((char *)fence_copy(0, buffer_view(&text)).ptr, &words);
-    for (int i = 0; i < words.environment_count; i++) check_meant(words.environment[i]);
+    for (int i = 0; i < words.environment_count; i++) check_suggestion(words.environment[i]);
     enum err err = settings_parse(words.argc, words.argv, words.environment, &settings, error);
     REQUIRE(err == ERR_OK || err == ERR_INVALID);
     if (err == ERR_OK) {

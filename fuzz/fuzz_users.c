@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Users files: each is refused with a line that it has, or gives users who are found by their names, have hashes, and
- * work with what begins with their prefixes. */
+/* A users file is either rejected with a valid line number, or yields users that can be looked up by name, have
+ * password hashes, and can access keys under their prefixes. */
 #include "access/lines.h"
 #include "access/password.h"
 #include "access/rules.h"
@@ -27,7 +27,7 @@ static void check_user(const struct user *user)
     }
 }
 
-/* Whoever is named by a line's first word. */
+/* Checks the user that each line names. Returns their number. */
 static uint32_t check_lines(const struct users *users, struct bytes text)
 {
     uint32_t found = 0;

@@ -19,7 +19,8 @@ static uint8_t *fence_new(void)
     uint8_t *map = mmap(NULL, FENCE_BYTES + (size_t)sysconf(_SC_PAGESIZE), PROT_READ | PROT_WRITE,
                         MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     REQUIRE(map != MAP_FAILED);
-    REQUIRE(mprotect(map + FENCE_BYTES, (size_t)sysconf(_SC_PAGESIZE), PROT_NONE) == 0); /* a hole could be filled */
+    /* an unmapped gap could be reused */
+    REQUIRE(mprotect(map + FENCE_BYTES, (size_t)sysconf(_SC_PAGESIZE), PROT_NONE) == 0);
     return map + FENCE_BYTES;
 }
 
@@ -84,12 +85,12 @@ static void state_visit(void *context, const struct visit *visit)
     state_number(&w->state, (uint64_t)visit->value);
     state_number(&w->state, visit->exists);
     for (uint32_t i = 0; i < visit->count; i++) {
-        const struct share *share = &visit->shares[i];
-        const struct id128 *id = replicas_id(w->replicas, share->replica);
+        const struct share *stored = &visit->shares[i];
+        const struct id128 *id = replicas_id(w->replicas, stored->replica);
         state_bytes(&w->state, bytes_of(id->bytes, sizeof id->bytes));
-        state_number(&w->state, share->entry.seq);
-        state_bytes(&w->state, bytes_of(&share->entry.net, sizeof share->entry.net));
-        state_number(&w->state, entry_extras_sum(w->replicas, &share->entry));
+        state_number(&w->state, stored->entry.seq);
+        state_bytes(&w->state, bytes_of(&stored->entry.net, sizeof stored->entry.net));
+        state_number(&w->state, entry_extras_sum(w->replicas, &stored->entry));
     }
 }
 
@@ -99,11 +100,11 @@ uint64_t node_state(struct node *n)
     struct walk walk = { 0 };
     while (keyspace_walk(n->keyspace, &walk, 64, state_visit, &w)) continue;
     for (uint32_t i = 1; i < replicas_count(n->replicas); i++) {
-        const struct known *known = replicas_known(n->replicas, i);
+        const struct known *version = replicas_known(n->replicas, i);
         state_bytes(&w.state, bytes_of(replicas_id(n->replicas, i)->bytes, sizeof(struct id128)));
-        state_number(&w.state, known->known);
-        state_number(&w.state, known->durable);
-        state_number(&w.state, known->nonce);
+        state_number(&w.state, version->known);
+        state_number(&w.state, version->durable);
+        state_number(&w.state, version->nonce);
     }
     for (uint32_t i = 0; i < n->members.members_count; i++) {
         state_bytes(&w.state, bytes_of_text(n->members.members[i].name));

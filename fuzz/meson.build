@@ -32,7 +32,7 @@ fuzz_targets = {
   'users': access,
 }
 
-fuzz_harness = static_library('fuzz_harness', 'forge.c', 'harness.c', 'history.c', 'peer_write.c', '../sim/cell.c',
+fuzz_harness = static_library('fuzz_harness', 'forge.c', 'harness.c', 'replica_log.c', 'peer_write.c', '../sim/cell.c',
   include_directories: root,
   dependencies: xxhash,
   link_with: node)

@@ -16,7 +16,7 @@ static inline bool is_field(uint32_t which)
     return which >= FIELD_FIRST && which < HEAD;
 }
 
-/* Some fit into a cell, some do not. */
+/* Some names fit into a cell, and some do not. */
 static inline struct bytes own_name_of(uint32_t which)
 {
     static char names[NAMES][64];

@@ -3,14 +3,14 @@
 
 #include "crdt/reset.h"
 
-static struct share *own_share(const struct peer_write *p)
+static struct share *own_entry(const struct peer_write *p)
 {
     return &p->view.shares[p->view.count - 1];
 }
 
 static generation_id joined_generation(const struct peer_write *p)
 {
-    return survey_has_live(&p->survey) ? p->survey.longest : lifetime_start(&p->lifetime, p->stamp);
+    return survey_has_live(&p->survey) ? p->survey.longest : lifetime_start(&p->lifetime, p->timestamp);
 }
 
 uint64_t peer_expiry_ms(struct random *r, uint64_t now_ms)
@@ -21,32 +21,33 @@ uint64_t peer_expiry_ms(struct random *r, uint64_t now_ms)
 void peer_add(const struct peer_write *p, int128 delta)
 {
     REQUIRE(entry_enter(p->view, p->seq_open, joined_generation(p), &p->lifetime) == ERR_OK);
-    REQUIRE(entry_add(&own_share(p)->entry, p->seq_open, delta) == ERR_OK);
+    REQUIRE(entry_add(&own_entry(p)->entry, p->seq_open, delta) == ERR_OK);
 }
 
 void peer_expire(const struct peer_write *p, uint64_t at_ms)
 {
-    struct entry *own = &own_share(p)->entry;
-    const struct ttl ttl = { survey_has_live(&p->survey) ? p->survey.oldest : joined_generation(p), p->stamp, at_ms };
+    struct entry *own = &own_entry(p)->entry;
+    const struct ttl ttl = { survey_has_live(&p->survey) ? p->survey.oldest : joined_generation(p), p->timestamp,
+                             at_ms };
     REQUIRE(entry_renew(own, p->seq_open) == ERR_OK);
     own->extras->ttls = lifetime_record(&p->lifetime, &own->extras->ttls, ttl);
 }
 
 void peer_set_if_absent(const struct peer_write *p, int64_t value)
 {
-    struct entry *own = &own_share(p)->entry;
+    struct entry *own = &own_entry(p)->entry;
     const generation_id g = joined_generation(p);
     REQUIRE(entry_renew(own, p->seq_open) == ERR_OK);
-    own->extras->assigned = (struct assignment){ own->extras->assigned.stamp, true, .value = value, g, p->stamp };
+    own->extras->assigned = (struct assignment){ own->extras->assigned.stamp, true, .value = value, g, p->timestamp };
     if (!entry_has_open_part(own)) own->generation = g;
 }
 
 void peer_reset(const struct peer_write *p, struct random *r, const struct share *others, uint32_t count)
 {
-    struct assignment assigned = { .stamp = { p->stamp, own_share(p)->replica }, .has_value = random_below(r, 2) };
+    struct assignment assigned = { .stamp = { p->timestamp, own_entry(p)->replica }, .has_value = random_below(r, 2) };
     if (assigned.has_value) {
         assigned.value = (int64_t)random_u64(r) >> random_below(r, 64);
-        assigned.generation = random_below(r, 2) ? joined_generation(p) : lifetime_start(&p->lifetime, p->stamp);
+        assigned.generation = random_below(r, 2) ? joined_generation(p) : lifetime_start(&p->lifetime, p->timestamp);
     }
-    REQUIRE(entry_observe_reset(&own_share(p)->entry, p->seq_open, others, count, &assigned) == ERR_OK);
+    REQUIRE(entry_observe_reset(&own_entry(p)->entry, p->seq_open, others, count, &assigned) == ERR_OK);
 }

@@ -8,10 +8,10 @@
 
 /* The key as the peer sees it. Any of the entries that are known here may not have reached the peer. */
 struct peer_write {
-    struct counter_view view; /* the peer's share is the last, and is changed */
+    struct counter_view view; /* the peer's entry is the last, and is modified */
     struct lifetime lifetime;
     struct survey survey;
-    uint64_t seq_open, stamp;
+    uint64_t seq_open, timestamp;
 };
 
 /* From 1 ms to a minute, or EXPIRY_NEVER. */

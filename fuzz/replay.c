@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gives a fuzz target every file of a folder, without a fuzzer: what was found once is tried again on each test run. */
+/* Runs a fuzz target on every file of a folder, without a fuzzer, so that each test run replays the corpus. */
 #include <dirent.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Reads the file into memory of exactly its size, so that the sanitizer sees a step over its end. */
+/* Reads the file into an allocation of exactly its size, so that ASan detects overreads. */
 static void replay(const char *path)
 {
     FILE *file = fopen(path, "rb");
@@ -40,5 +40,5 @@ int main(int argc, char **argv)
         count++;
     }
     closedir(folder);
-    return count > 0 ? 0 : 1; /* an empty corpus shows nothing */
+    return count > 0 ? 0 : 1; /* an empty corpus is an error */
 }

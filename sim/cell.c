@@ -16,33 +16,34 @@ cell_ref cell_of(const struct keyspace *k, struct bytes name)
     return number > 0 ? cell_ref_of(k, s, number) : 0;
 }
 
-uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct share **ret_shares)
+uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct share **ret_entries)
 {
     const cell_ref ref = cell_of(k, name);
     const struct cell *c = ref > 0 ? shard_cell(&k->shards[ref >> 32], (uint32_t)ref) : NULL;
     if (!c || cell_is_compact(c)) return 0;
     static struct counter_room room;
     const struct counter_view view = cell_view(&k->shards[ref >> 32], c, &room);
-    *ret_shares = view.shares;
+    *ret_entries = view.shares;
     return view.count;
 }
 
-static uint64_t bases_sum(const struct replicas *replicas, const struct base_list *list)
+static uint64_t baselines_sum(const struct replicas *replicas, const struct base_list *list)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < list->count; i++) {
         const struct replica_base *item = &list->items[i];
-        const uint64_t base[] = { item->base.seq, (uint64_t)item->base.net };
+        const uint64_t baseline[] = { item->base.seq, (uint64_t)item->base.net };
         const struct id128 *id = replicas_id(replicas, item->replica);
-        if (item->boot == 0) sum += XXH3_64bits_withSeed(base, sizeof base, XXH3_64bits(id->bytes, sizeof id->bytes));
+        if (item->boot == 0)
+            sum += XXH3_64bits_withSeed(baseline, sizeof baseline, XXH3_64bits(id->bytes, sizeof id->bytes));
     }
     return sum;
 }
 
-static uint64_t stamp_sum(const struct replicas *replicas, struct stamp stamp)
+static uint64_t timestamp_sum(const struct replicas *replicas, struct stamp timestamp)
 {
-    const struct id128 *id = replicas_id(replicas, stamp.replica);
-    return XXH3_64bits_withSeed(id->bytes, sizeof id->bytes, stamp.time);
+    const struct id128 *id = replicas_id(replicas, timestamp.replica);
+    return XXH3_64bits_withSeed(id->bytes, sizeof id->bytes, timestamp.time);
 }
 
 uint64_t entry_lifetime_sum(const struct entry *entry)
@@ -66,10 +67,10 @@ uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *e
                                x->after,
                                x->self_base.seq,
                                (uint64_t)x->self_base.net,
-                               stamp_sum(replicas, x->assigned.stamp),
+                               timestamp_sum(replicas, x->assigned.stamp),
                                x->assigned.has_value,
                                (uint64_t)x->assigned.value,
-                               bases_sum(replicas, &x->bases),
+                               baselines_sum(replicas, &x->bases),
                                entry_lifetime_sum(entry) };
     return XXH3_64bits(facts, sizeof facts);
 }
@@ -85,6 +86,6 @@ bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor
     if (cell == 0) return false;
     struct walk walk = { (uint32_t)(cell >> 32), (uint32_t)cell - 1 };
     const bool more = keyspace_walk(k, &walk, 1, visitor, context);
-    (void)more; /* one cell is all that was asked for */
+    (void)more;
     return true;
 }

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where the keyspace has a counter, which nobody but the oracle asks from outside. */
+/* cell: direct access to a counter's cell in the keyspace, for the oracles only. */
 #ifndef QUIPU_SIM_CELL_H
 #define QUIPU_SIM_CELL_H
 
 #include "keyspace/keyspace.h"
 
-cell_ref cell_of(const struct keyspace *k, struct bytes name); /* 0: it has none */
-/* Shows the visitor that one counter. False: it has no cell. */
+cell_ref cell_of(const struct keyspace *k, struct bytes name); /* 0: no cell */
+/* Visits one counter. Returns false if it has no cell. */
 bool cell_visit(struct keyspace *k, struct bytes name, keyspace_visitor *visitor, void *context);
-/* Its shares, those of a full one with what is pending; none of a compact one. Good until the next call. */
-uint32_t cell_shares(const struct keyspace *k, struct bytes name, const struct share **ret_shares);
-/* What an entry says beyond its net, as a number that is the same on every node. Not which boots a base was split for:
- * that goes when these are firm, which not all nodes hear at once. */
+/* The entries of an expanded counter, including pending writes; none for an inline one. Valid until the next call. */
+uint32_t cell_entries(const struct keyspace *k, struct bytes name, const struct share **ret_entries);
+/* A hash of everything in an entry except its net, equal on all nodes. It excludes the provenance of baselines, which
+ * each node drops when it learns of the finalization. */
 uint64_t entry_extras_sum(const struct replicas *replicas, const struct entry *entry);
-/* The replica that is this node's own. */
+/* The node's own replica. */
 uint32_t cell_own(const struct keyspace *k);
-/* The part of that sum which covers generations and the TTL record. */
+/* The part of entry_extras_sum that covers generations and the TTL record. */
 uint64_t entry_lifetime_sum(const struct entry *entry);
 
 #endif

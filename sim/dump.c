@@ -42,7 +42,7 @@ static void print_extras(const struct dump *d, const struct extras *x)
     fprintf(stderr, "; added at %" PRIu64 "%s", x->add_seq, x->after ? ", open" : "");
     if (x->is_decimal) fputs(", decimal", stderr);
     if (x->self_base.seq > 0)
-        fprintf(stderr, "; self base %" PRIu64 "=%" PRIx64, x->self_base.seq, (uint64_t)x->self_base.net);
+        fprintf(stderr, "; self baseline %" PRIu64 "=%" PRIx64, x->self_base.seq, (uint64_t)x->self_base.net);
     for (const struct part *p = x->parts.items; x->parts.count > 0 && p < x->parts.items + x->parts.count; p++) {
         fprintf(stderr, "; part %" PRIu64 "=%" PRIx64 "%s ", p->seq, (uint64_t)p->net, p->is_decimal ? " decimal" : "");
         print_generation(d, p->generation);
@@ -57,9 +57,10 @@ static void print_extras(const struct dump *d, const struct extras *x)
     for (uint32_t i = 0; i < x->bases.count; i++) {
         const struct replica_base *b = &x->bases.items[i];
         if (b->boot == 0)
-            fprintf(stderr, "; base for %02x %" PRIu64, replicas_id(d->replicas, b->replica)->bytes[0], b->base.seq);
+            fprintf(stderr, "; baseline for %02x %" PRIu64, replicas_id(d->replicas, b->replica)->bytes[0],
+                    b->base.seq);
         else
-            fprintf(stderr, ", step at %" PRIu64 " (part %d)", b->base.seq, (int)b->part);
+            fprintf(stderr, ", provenance at %" PRIu64 " (part %d)", b->base.seq, (int)b->part);
     }
     print_ttl(d, "TTL", &x->ttls.current);
     print_ttl(d, "ended", &x->ttls.ended);

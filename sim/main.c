@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* quipu-sim: runs seeds and scenarios, on several processes, and says how to repeat the first that fails.
+/* quipu-sim: runs seeds and scenarios in several processes, and prints how to reproduce the first failure.
  *
- * Each process takes every nth seed. What it counted, and which seed it is at, lie in memory shared with the parent, so
- * that a crash in the core names its seed as well. */
+ * Each process takes every nth seed. Its counts and its current seed are in memory shared with the parent, so the seed
+ * is reported even if the core crashes. */
 #include "sim/application/application.h"
 #include "sim/application/bad_link_run.h"
 #include "sim/application/boards.h"
@@ -13,8 +13,8 @@
 #include "sim/meters/renaming.h"
 #include "sim/options.h"
 #include "sim/run.h"
+#include "sim/scenarios/scenario_common.h"
 #include "sim/scenarios/scenarios.h"
-#include "sim/scenarios/stories.h"
 #include "sim/types/types.h"
 
 #include "base/err.h"
@@ -31,19 +31,19 @@
 #include <time.h>
 #include <unistd.h>
 
-#define REPEAT_EVERY 50u   /* one of so many seeds runs twice */
-#define SCENARIO_EVERY 25u /* one of so many seeds runs a scenario as well, another each time */
+#define REPEAT_EVERY 50u   /* one seed in this many runs twice */
+#define SCENARIO_EVERY 25u /* one seed in this many also runs the next scenario */
 #define EXCUSED_PERCENT_MAX 1u
-#define TABLE_COMPLETE_AT 200u /* runs from which on nothing may be missing in the table */
+#define TABLE_COMPLETE_AT 200u /* from this many runs on, every row of the table must occur */
 
-struct place {
-    uint64_t seed;             /* at work on; 0: none */
-    const char *scenario;      /* ... with that; NULL: an ordinary run */
-    struct tally tally, again; /* again: of the run that shows that a seed repeats itself */
+struct sim_job {
+    uint64_t seed;             /* currently running; 0: none */
+    const char *scenario;      /* currently running; NULL: a random run */
+    struct tally tally, again; /* again: of the repeat that checks determinism */
 };
 
-static struct place *places; /* shared, one for each process */
-static double cpu_before;    /* of whoever was this process's program before */
+static struct sim_job *sim_jobs; /* in shared memory, one per process */
+static double cpu_before;        /* of children from before the exec */
 
 static double seconds_now(void)
 {
@@ -66,18 +66,19 @@ static bool adds_exact_run(const struct sim_arguments *a, uint64_t seed)
     return exact_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0;
 }
 
-/* Lives through the seed, as a scenario or at random (NULL), and returns the trace. */
-static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct scenario *scenario, struct tally *tally)
+/* Runs the seed as a scenario, or as a random run if that is NULL. Returns the trace hash. */
+static uint64_t run_once(const struct sim_arguments *a, uint64_t seed, const struct scenario *scenario,
+                         struct tally *tally)
 {
     tally->trace = 0;
     if (scenario) {
         scenario->run(seed, tally);
         return tally->trace;
     }
-    if (adds_exact_run(a, seed)) story_exact(seed, tally);
-    if (metering_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) story_metering(seed, tally);
-    if (renaming_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) story_renaming(seed, tally);
-    if (rebuilding_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) story_rebuilding(seed, tally);
+    if (adds_exact_run(a, seed)) scenario_exact(seed, tally);
+    if (metering_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_metering(seed, tally);
+    if (renaming_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_renaming(seed, tally);
+    if (rebuilding_has_seed(seed) && a->nodes + a->length_s + a->with_count == 0) scenario_rebuilding(seed, tally);
     run_seed(&(struct run_options){ .seed = seed, .nodes = a->nodes, .length_s = a->length_s, .tally = tally });
     if (a->nodes + a->length_s + a->with_count > 0) return tally->trace;
     if (application_has_seed(seed)) application_run(seed, WORKLOADS_ALL, tally);
@@ -85,22 +86,22 @@ static uint64_t live(const struct sim_arguments *a, uint64_t seed, const struct 
     if (bad_link_has_seed(seed)) bad_link_run(seed, tally);
     if (bad_link_has_seed(seed)) bad_link_run_applications(seed, tally);
     if (crash_loop_has_seed(seed)) crash_loop_run(seed, tally);
-    if (crash_loop_has_seed(seed)) story_applications_in_a_crash_loop(seed, tally);
+    if (crash_loop_has_seed(seed)) scenario_applications_in_a_crash_loop(seed, tally);
     if (types_has_seed(seed)) types_run(seed, ROUNDS_OF_ANY_KIND, tally);
     if (types_has_stores_seed(seed)) types_run(seed, ROUNDS_WITH_STORES, tally);
-    if (boards_has_seed(seed)) story_boards(seed, tally);
+    if (boards_has_seed(seed)) scenario_boards(seed, tally);
     return tally->trace;
 }
 
-static void run_and_repeat(const struct sim_arguments *a, struct place *p, const struct scenario *scenario)
+static void run_and_repeat(const struct sim_arguments *a, struct sim_job *p, const struct scenario *scenario)
 {
-    const uint64_t excused = p->tally.excused, trace = live(a, p->seed, scenario, &p->tally);
+    const uint64_t excused = p->tally.excused, trace = run_once(a, p->seed, scenario, &p->tally);
     if (p->tally.excused > excused) fprintf(stderr, "seed %" PRIu64 " was excused by an alarm\n", p->seed);
     if (a->trace || (a->count == 1 && a->minutes == 0))
         printf("seed %" PRIu64 " trace %016" PRIx64 "\n", p->seed, trace);
     if (p->seed % REPEAT_EVERY != 0) return;
     p->again.last.count = 0;
-    if (live(a, p->seed, scenario, &p->again) != trace) {
+    if (run_once(a, p->seed, scenario, &p->again) != trace) {
         fprintf(stderr, "sim: seed %" PRIu64 " does not repeat itself\n", p->seed);
         abort();
     }
@@ -108,7 +109,7 @@ static void run_and_repeat(const struct sim_arguments *a, struct place *p, const
     p->again.last.count = 0;
 }
 
-static void run_scenario(const struct sim_arguments *a, struct place *p, uint32_t index)
+static void run_scenario(const struct sim_arguments *a, struct sim_job *p, uint32_t index)
 {
     const struct scenario *scenario = scenario_at(index);
     if (!scenario->run) return;
@@ -116,20 +117,20 @@ static void run_scenario(const struct sim_arguments *a, struct place *p, uint32_
     if (a->scenario)
         run_and_repeat(a, p, scenario);
     else
-        live(a, p->seed, scenario, &p->tally);
+        run_once(a, p->seed, scenario, &p->tally);
     p->tally.scenarios[index]++;
     p->scenario = NULL;
 }
 
 static bool is_picked(const struct sim_arguments *a, uint64_t seed)
 {
-    return (!a->small || run_is_small(seed)) && (!a->deadlines || run_has_deadlines(seed, a->nodes));
+    return (!a->small || run_is_small(seed)) && (!a->ttls || run_has_ttls(seed, a->nodes));
 }
 
 static void work(const struct sim_arguments *a, uint32_t job)
 {
-    struct place *p = &places[job];
-    p->tally.tells = a->trace;
+    struct sim_job *p = &sim_jobs[job];
+    p->tally.prints_trace = a->trace;
     uint32_t only = 0;
     const bool is_one = a->scenario && scenario_find(a->scenario, &only);
     double until = seconds_now() + a->minutes * 60.0;
@@ -147,7 +148,7 @@ static void work(const struct sim_arguments *a, uint32_t job)
     const bool does_all = !is_one && !a->no_scenarios && (a->count >= TABLE_COMPLETE_AT || a->minutes > 0);
     for (uint32_t i = job; does_all && i < scenarios_count(); i += a->jobs) run_scenario(a, p, i);
     p->seed = 0;
-    exit(0); /* in order: a build for coverage writes its counts then */
+    exit(0); /* exit(), so that a coverage build writes its counts */
 }
 
 /* --- the parent --- */
@@ -160,19 +161,19 @@ static uint32_t job_of(const pid_t *children, uint32_t jobs, pid_t pid)
     return jobs;
 }
 
-static void say_how_to_repeat(const struct sim_arguments *a, uint32_t job)
+static void print_repeat_command(const struct sim_arguments *a, uint32_t job)
 {
-    bool was_again = places[job].again.last.count > 0;
-    moments_print(was_again ? &places[job].again.last : &places[job].tally.last);
-    fprintf(stderr, "FAILED; repeat with: ./dev sim --seed %" PRIu64, places[job].seed);
+    bool was_again = sim_jobs[job].again.last.count > 0;
+    trace_ring_print(was_again ? &sim_jobs[job].again.last : &sim_jobs[job].tally.last);
+    fprintf(stderr, "FAILED; repeat with: ./dev sim --seed %" PRIu64, sim_jobs[job].seed);
     if (a->nodes) fprintf(stderr, " --nodes %u", a->nodes);
     if (a->length_s) fprintf(stderr, " --length %u", a->length_s);
-    if (places[job].scenario) fprintf(stderr, " --scenario %s", places[job].scenario);
+    if (sim_jobs[job].scenario) fprintf(stderr, " --scenario %s", sim_jobs[job].scenario);
     for (uint32_t i = 0; i < a->with_count; i++) fprintf(stderr, " --%s %s", a->with[i].option, a->with[i].fault);
     fputc('\n', stderr);
 }
 
-static bool all_end_well(const struct sim_arguments *a, pid_t *children)
+static bool wait_for_jobs(const struct sim_arguments *a, pid_t *children)
 {
     bool good = true;
     for (uint32_t left = a->jobs; left > 0;) {
@@ -180,13 +181,13 @@ static bool all_end_well(const struct sim_arguments *a, pid_t *children)
         pid_t pid = wait(&status);
         REQUIRE(pid > 0);
         uint32_t job = job_of(children, a->jobs, pid);
-        if (job == a->jobs) continue; /* a child of whoever was this process before */
+        if (job == a->jobs) continue; /* a child from before the exec */
         left--;
         children[job] = 0;
         if (WIFEXITED(status) && WEXITSTATUS(status) == 0) continue;
         if (good && WIFSIGNALED(status) && WTERMSIG(status) != SIGABRT)
             fprintf(stderr, "sim: no check failed, but a signal came: %s\n", strsignal(WTERMSIG(status)));
-        if (good) say_how_to_repeat(a, job);
+        if (good) print_repeat_command(a, job);
         good = false;
         for (uint32_t i = 0; i < a->jobs; i++) {
             if (children[i] > 0) kill(children[i], SIGKILL);
@@ -197,19 +198,19 @@ static bool all_end_well(const struct sim_arguments *a, pid_t *children)
 
 static bool run_all(const struct sim_arguments *a, struct tally *total)
 {
-    size_t bytes = a->jobs * sizeof *places;
-    places = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    size_t bytes = a->jobs * sizeof *sim_jobs;
+    sim_jobs = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     pid_t children[JOBS_MAX] = { 0 };
-    REQUIRE(places != MAP_FAILED);
-    REQUIRE(signal(SIGCHLD, SIG_DFL) != SIG_ERR); /* if it is ignored, nobody learns how they ended */
+    REQUIRE(sim_jobs != MAP_FAILED);
+    REQUIRE(signal(SIGCHLD, SIG_DFL) != SIG_ERR); /* if ignored, wait() returns no exit status */
     fflush(stdout);
     for (uint32_t i = 0; i < a->jobs; i++) {
         children[i] = fork();
         REQUIRE(children[i] >= 0);
         if (children[i] == 0) work(a, i);
     }
-    bool good = all_end_well(a, children);
-    for (uint32_t i = 0; i < a->jobs; i++) tally_add(total, &places[i].tally);
+    bool good = wait_for_jobs(a, children);
+    for (uint32_t i = 0; i < a->jobs; i++) tally_add(total, &sim_jobs[i].tally);
     return good;
 }
 
@@ -228,7 +229,7 @@ static void write_summary(FILE *to, const struct sim_arguments *a, const struct 
 
 static void print_speed(const struct sim_arguments *a, enum speed_kind kind, const char *label)
 {
-    struct tally tally = { .tells = a->trace };
+    struct tally tally = { .prints_trace = a->trace };
     const double before = cpu_seconds(RUSAGE_SELF);
     run_speed(a->first, a->length_s ? a->length_s : 100, kind, &tally);
     const double cpu = cpu_seconds(RUSAGE_SELF) - before, seconds = (double)tally.node_ms / 1000;
@@ -260,12 +261,11 @@ static uint64_t fresh_seed(void)
     return seed % 1000000000 + 1000000;
 }
 
-/* Prints the table. False if something never occurred that such a range must have, or if the core got out of being
- * judged too often. */
+/* Prints the coverage table. Returns false if a long enough range missed a row, or if too many runs were excused. */
 static bool is_complete(const struct sim_arguments *a, const struct tally *total)
 {
-    /* A fault that is in every run keeps others out. */
-    const bool is_narrowed = a->nodes || a->length_s || a->with_count || a->no_scenarios || a->small || a->deadlines;
+    /* A fault that is in every run can keep others from occurring. */
+    const bool is_narrowed = a->nodes || a->length_s || a->with_count || a->no_scenarios || a->small || a->ttls;
     if (a->scenario) return true;
     if (total->runs == 0) {
         fputs("FAILED: no seed ran\n", stderr);
@@ -273,10 +273,10 @@ static bool is_complete(const struct sim_arguments *a, const struct tally *total
     }
     const uint32_t missing = total->runs > 1 ? tally_print(total) : 0;
     if (is_narrowed || total->runs < TABLE_COMPLETE_AT) return true;
-    const bool cries_wolf = total->excused * 100 > total->runs * EXCUSED_PERCENT_MAX;
+    const bool too_many_excused = total->excused * 100 > total->runs * EXCUSED_PERCENT_MAX;
     if (missing > 0) fprintf(stderr, "FAILED: %u things never occurred\n", missing);
-    if (cries_wolf) fprintf(stderr, "FAILED: %" PRIu64 " runs were excused by an alarm\n", total->excused);
-    return missing == 0 && !cries_wolf;
+    if (too_many_excused) fprintf(stderr, "FAILED: %" PRIu64 " runs were excused by an alarm\n", total->excused);
+    return missing == 0 && !too_many_excused;
 }
 
 static bool append_to_log(const struct sim_arguments *a, const struct tally *total, bool good)

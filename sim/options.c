@@ -71,15 +71,15 @@ static bool range(const char *text, struct sim_arguments *a)
     return true;
 }
 
-static bool wish_for(struct sim_arguments *a, const char *option, enum fault_wish wish)
+static bool request_fault(struct sim_arguments *a, const char *option, enum fault_request request)
 {
     if (a->with_count == WITH_MAX) return false;
     a->with[a->with_count].option = option;
     a->with[a->with_count++].fault = optarg;
-    return fault_allow(optarg, wish);
+    return fault_allow(optarg, request);
 }
 
-static bool take(struct sim_arguments *a, int option)
+static bool parse_option(struct sim_arguments *a, int option)
 {
     switch (option) {
     case 's':
@@ -98,11 +98,11 @@ static bool take(struct sim_arguments *a, int option)
         a->scenario = optarg;
         return scenario_find(optarg, &(uint32_t){ 0 }) != NULL;
     case 'w':
-        return wish_for(a, "with", WISH_WITH);
+        return request_fault(a, "with", REQUEST_FAULT_WITH);
     case 'a':
-        return wish_for(a, "always", WISH_ALWAYS);
+        return request_fault(a, "always", REQUEST_FAULT_ALWAYS);
     case 'O':
-        return wish_for(a, "often", WISH_OFTEN);
+        return request_fault(a, "often", REQUEST_FAULT_OFTEN);
     case 'C':
         a->commit = optarg;
         return true;
@@ -116,7 +116,7 @@ static bool take(struct sim_arguments *a, int option)
         a->small = true;
         return true;
     case 'D':
-        a->deadlines = true;
+        a->ttls = true;
         return true;
     case 'L':
         a->list = true;
@@ -132,10 +132,10 @@ static bool take(struct sim_arguments *a, int option)
     }
 }
 
-/* Why these would test less than they say, or something else; NULL: they fit together. */
-static const char *objection(const struct sim_arguments *a)
+/* Returns why the options conflict, or NULL. An ignored option would silently test something other than was asked. */
+static const char *find_conflict(const struct sim_arguments *a)
 {
-    const bool picks = a->small || a->deadlines;
+    const bool picks = a->small || a->ttls;
     if (a->minutes > 0 && a->count > 1) return "--minutes goes on from one --seed, and takes no range";
     if (a->speed && (a->count > 1 || a->minutes > 0 || a->nodes || a->scenario || a->with_count || picks))
         return "--speed takes --seed, --length and --trace alone";
@@ -164,7 +164,7 @@ bool arguments_read(struct sim_arguments *a, int argc, char **argv)
     if (cores > JOBS_MAX) cores = JOBS_MAX;
     *a = (struct sim_arguments){ .count = 1, .jobs = cores > 0 ? (uint32_t)cores : 1, .commit = "unknown" };
     while ((option = getopt_long(argc, argv, "", names, &index)) != -1) {
-        if (take(a, option)) continue;
+        if (parse_option(a, option)) continue;
         if (option != '?') fprintf(stderr, "sim: cannot take --%s %s\n", names[index].name, optarg);
         return usage();
     }
@@ -172,7 +172,7 @@ bool arguments_read(struct sim_arguments *a, int argc, char **argv)
         fprintf(stderr, "sim: %s belongs to no option\n", argv[optind]);
         return usage();
     }
-    const char *why = objection(a);
+    const char *why = find_conflict(a);
     if (why) fprintf(stderr, "sim: %s\n", why);
     if (a->minutes == 0 && a->jobs > a->count) a->jobs = (uint32_t)a->count;
     return !why;

@@ -10,7 +10,7 @@
 #define JOBS_MAX 1024
 
 struct sim_arguments {
-    uint64_t first, count; /* seeds; first 0: a fresh one */
+    uint64_t first, count; /* seeds; first 0: a random one */
     double minutes;        /* instead of a count */
     uint32_t nodes, length_s, jobs;
     const char *scenario, *commit, *log;
@@ -18,13 +18,13 @@ struct sim_arguments {
         const char *option, *fault;
     } with[WITH_MAX];
     uint32_t with_count;
-    bool no_scenarios; /* random runs alone */
-    bool small;        /* of those, only such with few counters */
-    bool deadlines;    /* ... only such in which counters get a time to live */
+    bool no_scenarios; /* only random runs */
+    bool small;        /* ... only those with few counters */
+    bool ttls;         /* ... only those with TTLs */
     bool list, trace, speed;
 };
 
-/* False after a line on standard error that says what is wrong. */
+/* On an error, prints it to standard error and returns false. */
 bool arguments_read(struct sim_arguments *a, int argc, char **argv);
 
 #endif

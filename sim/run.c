@@ -2,7 +2,7 @@
 #include "sim/run.h"
 
 #include "sim/world/faults.h"
-#include "sim/world/lives.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #include <stdio.h>
@@ -11,24 +11,24 @@
 #define PLAN_CLIENT 2000u
 #define LENGTH_S_MIN 10u
 #define LENGTH_S_SPREAD 40u
-/* Slower ones do as well (SIM-10), but what is asked for takes longer than the wait before it is asked for again. */
+/* Slower links work too (SIM-10), but then a requested range takes longer to arrive than the retry interval. */
 #define LINK_BYTES_PER_MS_MIN 6u
 #define APART_MS_MAX 60000u
 #define STOPPED_AFTER_MS 2000u
-#define AWAITED_MS 40000u /* who may have what damage took from all here (chase.c) */
+#define AWAITED_MS 40000u /* how long a node waits for a peer that may have entries lost to corruption */
 #define HOT_COUNTERS 3u
 #define SMALL_COUNTERS_MAX 20u
 #define BUSY_MS_MAX 8000u
-#define FIRM_MS_MAX 60000u /* after that boots are firm, and what resets left behind goes */
-#define REST_WINDOW_MS 10000u
+#define FINALIZE_MS_MAX 60000u /* by then incarnations are finalized and tombstones collected */
+#define IDLE_WINDOW_MS 10000u
 #define LATE_WINDOWS_MAX 60u
-#define REST_BEFORE_MS 60000u             /* links that are doubled end, boots become firm */
-#define NODE_BYTES_MOST (1280u << 10)     /* tables, buffers, the megabyte that the journal keeps for its next write */
-#define REST_GROWTH_BYTES_MOST (8u << 10) /* of each node */
-#define LINK_BYTES_MOST (16u << 10)
-#define ID_BYTES_MOST 128u
-#define PLACE_BYTES_MOST 40u              /* a place and the room of a row that has doubled */
-#define CONTROL_BYTES_PER_SECOND_MAX 400u /* for each peer: heartbeats and their answers, now and then a question */
+#define IDLE_BEFORE_MS 60000u            /* for duplicate links to close and incarnations to be finalized */
+#define NODE_BYTES_MAX (1280u << 10)     /* tables, buffers and the journal's 1 MB write buffer */
+#define IDLE_GROWTH_BYTES_MAX (8u << 10) /* per node */
+#define LINK_BYTES_MAX (16u << 10)
+#define SIM_ID_BYTES_MAX 128u
+#define POSITION_BYTES_MAX 40u            /* one backlog position, allowing for array doubling */
+#define CONTROL_BYTES_PER_SECOND_MAX 400u /* per peer: heartbeats, replies and occasional probes */
 
 uint32_t run_draw(struct run *r, uint32_t below)
 {
@@ -37,7 +37,7 @@ uint32_t run_draw(struct run *r, uint32_t below)
 
 /* --- drawing a run --- */
 
-/* The first that is drawn of a seed. */
+/* These are a seed's first draws, which run_is_small relies on. */
 static void draw_clients(struct run *r)
 {
     static const uint32_t counters[] = { 1, 3, 20, 100, 1000 };
@@ -81,8 +81,8 @@ static void draw_world(struct run *r)
     r->sim->tally = r->options.tally;
 }
 
-/* What this run is like, for whoever reads its trace. */
-static void tell_conditions(const struct run *r)
+/* Prints the run's parameters at the top of its trace. */
+static void print_parameters(const struct run *r)
 {
     static const char *const forces[] = {
 #define X(name, text) #name,
@@ -141,7 +141,7 @@ static void client_changes(struct run *r, uint32_t node, const char *name)
     REQUIRE(err == ERR_OK || err == ERR_FENCED || err == ERR_FULL || err == ERR_CLOSED || err == ERR_RANGE);
 }
 
-/* More than a commit takes at a stretch. (The node may fall in the middle of it.) */
+/* Writes more counters than a commit takes in one batch. The node may crash partway. */
 void run_burst(struct run *r, uint32_t node)
 {
     char name[320];
@@ -172,7 +172,7 @@ static void planned(void *context, uint32_t what, uint32_t node)
 {
     struct run *r = context;
     if (what != PLAN_CLIENT) {
-        fault_strikes(r, what, node);
+        fault_inject(r, what, node);
         return;
     }
     for (uint32_t i = 0; i < r->sim->options.nodes && !r->quiet; i++) {
@@ -187,15 +187,15 @@ static void planned(void *context, uint32_t what, uint32_t node)
 
 static bool takes_part(const struct sim *s, uint32_t node)
 {
-    return sim_machine(s, node)->up && !sim_machine(s, node)->outside;
+    return sim_machine(s, node)->up && !sim_machine(s, node)->is_excluded;
 }
 
-enum acquaintance { STRANGER, FORGOTTEN, KNOWN };
+enum acquaintance { NEVER_MET, FORGOTTEN, KNOWN };
 
 static enum acquaintance knows(struct sim *s, uint32_t node, uint32_t other)
 {
     const struct view *view = sim_view(s, node);
-    enum acquaintance found = STRANGER;
+    enum acquaintance found = NEVER_MET;
     for (uint32_t i = 0; i < view->members_count; i++) {
         const struct view_member *m = &view->members[i];
         if (strcmp(m->node, sim_machine(s, other)->name) == 0) found = m->state == MEMBER_LEFT ? FORGOTTEN : KNOWN;
@@ -204,7 +204,7 @@ static enum acquaintance knows(struct sim *s, uint32_t node, uint32_t other)
     return found;
 }
 
-/* Two that were told to forget each other find together only if somebody says so. */
+/* Two nodes that have forgotten each other reconnect only through a join command. */
 static void reconcile(struct sim *s, uint32_t count)
 {
     for (uint32_t a = 0; a < count; a++) {
@@ -217,17 +217,17 @@ static void reconcile(struct sim *s, uint32_t count)
     }
 }
 
-/* Whoever knows of each other, in whichever direction, finds together. An operator introduces only those to the first
- * node that are of another crowd: a number below `count` for each. */
-static void find_crowds(struct sim *s, uint32_t *crowd, uint32_t count)
+/* Labels each node with its connected component, a number below `count`. Nodes reconnect by themselves if either knows
+ * the other, so only other components need a join command. */
+static void find_components(struct sim *s, uint32_t *component, uint32_t count)
 {
-    for (uint32_t i = 0; i < count; i++) crowd[i] = i;
+    for (uint32_t i = 0; i < count; i++) component[i] = i;
     for (uint32_t a = 0; a < count; a++) {
         for (uint32_t b = 0; b < count; b++) {
-            if (crowd[a] == crowd[b] || !takes_part(s, a) || !takes_part(s, b)) continue;
+            if (component[a] == component[b] || !takes_part(s, a) || !takes_part(s, b)) continue;
             if (knows(s, a, b) != KNOWN) continue;
-            uint32_t from = crowd[b], to = crowd[a];
-            for (uint32_t i = 0; i < count; i++) crowd[i] = crowd[i] == from ? to : crowd[i];
+            uint32_t from = component[b], to = component[a];
+            for (uint32_t i = 0; i < count; i++) component[i] = component[i] == from ? to : component[i];
         }
     }
 }
@@ -237,81 +237,82 @@ static void introduce(struct run *r)
     struct sim *s = r->sim;
     uint32_t count = s->options.nodes, first = UINT32_MAX;
     reconcile(s, count);
-    uint32_t *crowd = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *crowd);
-    find_crowds(s, crowd, count);
+    uint32_t *component = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *component);
+    find_components(s, component, count);
     for (uint32_t i = 0; i < count; i++) {
         if (!takes_part(s, i)) continue;
         if (first == UINT32_MAX) first = i;
-        if (crowd[i] == crowd[first]) continue;
+        if (component[i] == component[first]) continue;
         sim_seed(s, i, sim_machine(s, first)->name);
-        uint32_t joined = crowd[i];
-        for (uint32_t k = 0; k < count; k++) crowd[k] = crowd[k] == joined ? crowd[first] : crowd[k];
+        uint32_t joined = component[i];
+        for (uint32_t k = 0; k < count; k++) component[k] = component[k] == joined ? component[first] : component[k];
     }
-    free(crowd);
+    free(component);
 }
 
-static void mend_between(struct sim *s)
+static void heal_participants(struct sim *s)
 {
     for (uint32_t a = 0; a < s->options.nodes; a++) {
         for (uint32_t b = 0; b < s->options.nodes; b++) {
-            if (!sim_machine(s, a)->outside && !sim_machine(s, b)->outside) sim_mend(s, a, b);
+            if (!sim_machine(s, a)->is_excluded && !sim_machine(s, b)->is_excluded) sim_heal(s, a, b);
         }
     }
-    network_mended(s);
+    network_healed(s);
 }
 
-/* In order, or to leave. */
+/* For a shutdown or a leave. */
 static bool is_stopping(struct sim *s, uint32_t node)
 {
     return sim_is_up(s, node) && keyspace_writes_refused(node_keyspace(sim_node(s, node))) == ERR_CLOSED;
 }
 
-/* The nodes that are not `outside` are healed; the others stay as dead as they are, or are cut off. */
+/* Heals the nodes that are not excluded. The others stay down or are isolated. */
 void run_heal(struct run *r)
 {
     struct sim *s = r->sim;
     faults_end(r);
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         struct machine *m = sim_machine(s, i);
-        if (m->outside) {
+        if (m->is_excluded) {
             sim_isolate(s, i);
             continue;
         }
-        m->blow = BLOW_NONE;
+        m->crash = CRASH_NONE;
         m->stalls = false;
-        disk_calm(m->disk);
+        disk_clear_faults(m->disk);
         sim_resume(s, i);
-        if (is_stopping(s, i) || disk_is_dark(m->disk)) sim_kill(s, i); /* it would be gone in a moment */
+        if (is_stopping(s, i) || disk_has_lost_power(m->disk)) sim_kill(s, i); /* it is about to exit anyway */
         if (!m->up) sim_start(s, i);
     }
-    mend_between(s);
+    heal_participants(s);
     introduce(r);
 }
 
-static bool is_agreed(struct sim *s)
+static bool has_converged(struct sim *s)
 {
     char problem[PROBLEM_BYTES];
-    return oracle_members_agree(s, problem) && oracle_is_at_rest(s, problem);
+    return oracle_members_agree(s, problem) && oracle_is_quiescent(s, problem);
 }
 
-void run_agree(struct run *r, const char *who)
+void run_converge(struct run *r, const char *phase)
 {
     struct sim *s = r->sim;
     uint64_t began = s->now_ms;
-    sim_moment(s, 0, who, 0, 0);
-    uint64_t limit_ms = RUN_AGREE_MS_FOR(s->options.backoff_ms_max);
-    const uint64_t carry_ms =
-        s->options.link_bytes_per_ms > 0 ? sim_carry_ms(s) : 0;                  /* of fast ones it seldom counts */
-    if (s->options.skew_ms > 0) limit_ms += TTL_MS_MAX + 2 * s->options.skew_ms; /* near a deadline clocks disagree */
-    if (s->damaged) limit_ms += (s->options.tidies ? 2 : 1) * AWAITED_MS;
-    bool agreed = sim_run_until(s, is_agreed, limit_ms + carry_ms);
+    sim_trace(s, 0, phase, 0, 0);
+    uint64_t limit_ms = RUN_CONVERGE_MS_FOR(s->options.backoff_ms_max);
+    const uint64_t transfer_ms =
+        s->options.link_bytes_per_ms > 0 ? sim_transfer_ms(s) : 0;               /* rarely matters on fast links */
+    if (s->options.skew_ms > 0) limit_ms += TTL_MS_MAX + 2 * s->options.skew_ms; /* clocks disagree near an expiry */
+    if (s->corruptions) limit_ms += (s->options.has_gc ? 2 : 1) * AWAITED_MS;
+    bool agreed = sim_run_until(s, has_converged, limit_ms + transfer_ms);
     if (!agreed && s->options.forget_after_ms > 0) { /* a node without peers may be forgotten before it is dialled */
         introduce(r);
-        agreed = sim_run_until(s, is_agreed, limit_ms + carry_ms);
+        agreed = sim_run_until(s, has_converged, limit_ms + transfer_ms);
     }
-    const uint64_t carry_all_ms = agreed ? 0 : sim_carry_ms(s); /* two histories that met are more than either was */
-    if (carry_all_ms > carry_ms) agreed = sim_run_until(s, is_agreed, carry_all_ms - carry_ms);
-    oracle_check_rest(s);
+    /* merged divergent histories are larger than either */
+    const uint64_t transfer_all_ms = agreed ? 0 : sim_transfer_ms(s);
+    if (transfer_all_ms > transfer_ms) agreed = sim_run_until(s, has_converged, transfer_all_ms - transfer_ms);
+    oracle_check_quiescent(s);
     oracle_check_members(s);
     REQUIRE(agreed);
     uint64_t took = s->now_ms - began;
@@ -324,78 +325,78 @@ static void choose_healed(struct run *r)
     uint32_t count = s->options.nodes, chosen = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct machine *m = sim_machine(s, i);
-        m->outside = m->stopped_for_good || run_draw(r, 3) == 0;
-        chosen += !m->outside;
+        m->is_excluded = m->is_removed || run_draw(r, 3) == 0;
+        chosen += !m->is_excluded;
     }
     for (uint32_t i = 0; i < count && chosen == 0; i++) {
         struct machine *m = sim_machine(s, i);
-        if (m->stopped_for_good) continue;
-        m->outside = false;
+        if (m->is_removed) continue;
+        m->is_excluded = false;
         chosen++;
     }
 }
 
-/* --- at rest --- */
+/* --- quiescence --- */
 
-static void rest_for_a_while(struct sim *s, uint64_t *sent)
+static void measure_idle_traffic(struct sim *s, uint64_t *sent)
 {
     uint64_t before = 0, after = 0;
     for (uint32_t i = 0; i < s->options.nodes; i++) before += sim_bytes_sent(s, i);
-    sim_run_ms(s, REST_WINDOW_MS);
+    sim_run_ms(s, IDLE_WINDOW_MS);
     for (uint32_t i = 0; i < s->options.nodes; i++) after += sim_bytes_sent(s, i);
     *sent = after - before;
 }
 
-/* Invariant (10): what nodes hold beside their counters is bounded by links and replica ids, and by the recent places,
- * of which a replica has at most as many as entries. */
+/* Invariant (10): memory other than counters is bounded by the links, the replica ids and the backlog, which has at
+ * most one position per entry. */
 static void check_memory(struct run *r)
 {
     struct sim *s = r->sim;
-    uint64_t nodes = 0, counters = 0, entries = deeds_count(&s->deeds), ids = s->registry.lines_count;
+    uint64_t nodes = 0, counters = 0, entries = op_log_count(&s->op_log), ids = s->registry.origins_count;
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         if (!sim_is_up(s, i)) continue;
         nodes++;
         counters += keyspace_bytes(node_keyspace(sim_node(s, i)));
-        uint32_t met = replicas_count(node_replicas(sim_node(s, i))); /* with those that the registry does not know */
+        uint32_t met = replicas_count(node_replicas(sim_node(s, i))); /* including ids that the registry lacks */
         if (met > ids) ids = met;
     }
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         uint64_t seqs = sim_is_up(s, i) ? oracle_seqs_of(s, i) : 0;
-        if (seqs > entries) entries = seqs; /* deeds are not always followed */
+        if (seqs > entries) entries = seqs; /* the op log is not always kept */
     }
     uint64_t most =
-        nodes * (NODE_BYTES_MOST + nodes * (LINK_BYTES_MOST + ids * ID_BYTES_MOST) + entries * PLACE_BYTES_MOST);
-    uint64_t beside = mem_held() - r->held_before - counters;
+        nodes * (NODE_BYTES_MAX + nodes * (LINK_BYTES_MAX + ids * SIM_ID_BYTES_MAX) + entries * POSITION_BYTES_MAX);
+    uint64_t beside = mem_held() - r->memory_before - counters;
     s->tally->checks[CHECK_MEMORY_BOUNDED]++;
     if (beside > most)
         oracle_fail(s, 0, "MEMORY_BOUNDED", "%llu bytes beside the counters, at most %llu", (unsigned long long)beside,
                     (unsigned long long)most);
 }
 
-/* Invariant (10): what is said at rest does not grow with what was said before. */
+/* Invariant (10): idle traffic does not grow with the amount of past traffic. */
 static void check_control(struct run *r)
 {
     struct sim *s = r->sim;
     uint64_t first, second, nodes = s->options.nodes;
-    const uint64_t most = nodes * nodes * CONTROL_BYTES_PER_SECOND_MAX * (REST_WINDOW_MS / 1000);
-    sim_run_ms(s, s->options.tidies ? 2 * REST_BEFORE_MS : REST_BEFORE_MS); /* boots are firm before bases go */
-    rest_for_a_while(s, &first);
-    /* What a node has from elsewhere meanwhile may still come over a slow link, but it ends. */
-    for (uint32_t i = 0; i < LATE_WINDOWS_MAX && first > most; i++) rest_for_a_while(s, &first);
-    uint64_t held = mem_held();
-    rest_for_a_while(s, &second);
-    if (mem_held() > held + nodes * REST_GROWTH_BYTES_MOST)
-        oracle_fail(s, 0, "MEMORY_BOUNDED", "%llu bytes more after a while at rest",
-                    (unsigned long long)(mem_held() - held));
+    const uint64_t most = nodes * nodes * CONTROL_BYTES_PER_SECOND_MAX * (IDLE_WINDOW_MS / 1000);
+    sim_run_ms(s, s->options.has_gc ? 2 * IDLE_BEFORE_MS : IDLE_BEFORE_MS); /* GC follows finalization */
+    measure_idle_traffic(s, &first);
+    /* A redundant transfer may still be running over a slow link, but it must end. */
+    for (uint32_t i = 0; i < LATE_WINDOWS_MAX && first > most; i++) measure_idle_traffic(s, &first);
+    uint64_t memory = mem_held();
+    measure_idle_traffic(s, &second);
+    if (mem_held() > memory + nodes * IDLE_GROWTH_BYTES_MAX)
+        oracle_fail(s, 0, "MEMORY_BOUNDED", "%llu bytes more after an idle period",
+                    (unsigned long long)(mem_held() - memory));
     s->tally->checks[CHECK_CONTROL_CONSTANT]++;
     if (second > most || second > first + first / 2 + 1000 * nodes)
-        oracle_fail(s, 0, "CONTROL_CONSTANT", "%llu bytes at rest, then %llu, at most %llu", (unsigned long long)first,
-                    (unsigned long long)second, (unsigned long long)most);
-    oracle_check_rest(s);
+        oracle_fail(s, 0, "CONTROL_CONSTANT", "%llu bytes of idle traffic, then %llu, at most %llu",
+                    (unsigned long long)first, (unsigned long long)second, (unsigned long long)most);
+    oracle_check_quiescent(s);
 }
 
-/* A cluster that starts as a whole finds itself. */
-static void start_all_anew(struct run *r)
+/* The cluster must re-form after all nodes restart. */
+static void restart_all(struct run *r)
 {
     struct sim *s = r->sim;
     bool power = run_draw(r, 2) == 0;
@@ -406,11 +407,11 @@ static void start_all_anew(struct run *r)
             sim_kill(s, i);
     }
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (!sim_machine(s, i)->stopped_for_good) sim_start(s, i);
+        if (!sim_machine(s, i)->is_removed) sim_start(s, i);
     }
 }
 
-/* Who said goodbye and comes back knowing nobody is found by the others. */
+/* A node that shuts down and returns with an empty disk and no seeds must be redialled by the others. */
 static void replace_one(struct run *r)
 {
     struct sim *s = r->sim;
@@ -423,40 +424,40 @@ static void replace_one(struct run *r)
     sim_start(s, node);
 }
 
-/* In the end some clusters go through a restart, and nothing has become of what was there. */
-static void start_anew(struct run *r)
+/* Some runs end with a restart, which must leave the data unchanged. */
+static void check_restart(struct run *r)
 {
     struct sim *s = r->sim;
-    uint32_t story = run_draw(r, 8);
-    uint64_t before = oracle_entries_of_all(s);
-    if (story > 1) return;
+    uint32_t kind = run_draw(r, 8);
+    uint64_t before = oracle_entries_hash(s);
+    if (kind > 1) return;
     s->options.no_seeds = true;
-    if (story == 0)
-        start_all_anew(r);
+    if (kind == 0)
+        restart_all(r);
     else
         replace_one(r);
-    run_agree(r, "after a restart");
-    if (s->damaged && s->lossy) return; /* what was damaged everywhere is gone when it is read again */
-    if (s->histories) return;           /* an empty disk is filled with either of them */
+    run_converge(r, "after a restart");
+    if (s->corruptions && s->lossy) return; /* data that is corrupt on every disk is lost on recovery */
+    if (s->is_unresolvable) return;         /* an empty disk may receive either divergent history */
     s->tally->checks[CHECK_FOUND_AGAIN]++;
-    if (oracle_entries_of_all(s) != before) oracle_fail(s, 0, "FOUND_AGAIN", "other entries than before the restart");
+    if (oracle_entries_hash(s) != before) oracle_fail(s, 0, "FOUND_AGAIN", "other entries than before the restart");
 }
 
 /* --- the phases --- */
 
-static void be_unsafe(struct run *r)
+static void run_faults(struct run *r)
 {
     struct sim *s = r->sim;
     uint32_t length_s = r->options.length_s ? r->options.length_s : LENGTH_S_MIN + run_draw(r, LENGTH_S_SPREAD);
-    r->quiet = r->calm = false;
+    r->quiet = r->faults_stopped = false;
     faults_begin(r);
     forces_begin(r);
     sim_run_ms(s, length_s * 1000u);
     forces_end();
-    r->calm = true;
+    r->faults_stopped = true;
 }
 
-/* Half of the time clients go on while those who were away catch up. */
+/* In half of the runs, clients continue while the healed nodes catch up. */
 static void stay_busy(struct run *r)
 {
     r->quiet = run_draw(r, 2) == 0;
@@ -464,7 +465,7 @@ static void stay_busy(struct run *r)
     r->quiet = true;
 }
 
-/* One of the rest, by which it can meet them all. */
+/* Whether the node knows a participant besides `other`, through which it can discover the rest. */
 static bool knows_a_third(struct sim *s, uint32_t node, uint32_t other)
 {
     bool is_known = false;
@@ -473,8 +474,8 @@ static bool knows_a_third(struct sim *s, uint32_t node, uint32_t other)
     return is_known;
 }
 
-/* Sometimes two of them cannot reach each other, and hear of each other by the rest. */
-static void cut_a_pair(struct run *r)
+/* Sometimes partitions one pair, which must then converge through the other nodes. */
+static void partition_a_pair(struct run *r)
 {
     struct sim *s = r->sim;
     uint32_t count = 0;
@@ -483,26 +484,26 @@ static void cut_a_pair(struct run *r)
     const uint32_t a = run_draw(r, s->options.nodes), b = run_draw(r, s->options.nodes);
     if (a == b || !takes_part(s, a) || !takes_part(s, b)) return;
     if (!knows_a_third(s, a, b) || !knows_a_third(s, b, a)) return;
-    sim_cut_both(s, a, b);
+    sim_partition(s, a, b);
     s->is_bridged = true;
 }
 
-/* Faults strike, then some nodes are healed, and then all. */
-static void live(struct run *r)
+/* Injects faults, heals some nodes, and then heals all. */
+static void run_phases(struct run *r)
 {
     struct sim *s = r->sim;
-    be_unsafe(r);
+    run_faults(r);
     choose_healed(r);
     run_heal(r);
-    cut_a_pair(r);
+    partition_a_pair(r);
     stay_busy(r);
-    run_agree(r, "some are healed");
+    run_converge(r, "some are healed");
     if (run_draw(r, 4) == 0) sim_run_ms(s, run_draw(r, APART_MS_MAX));
-    for (uint32_t i = 0; i < s->options.nodes; i++) sim_machine(s, i)->outside = sim_machine(s, i)->stopped_for_good;
+    for (uint32_t i = 0; i < s->options.nodes; i++) sim_machine(s, i)->is_excluded = sim_machine(s, i)->is_removed;
     s->is_bridged = false;
     run_heal(r);
     stay_busy(r);
-    run_agree(r, "all are healed");
+    run_converge(r, "all are healed");
 }
 
 static void add_to_some(struct run *r, uint32_t node, uint32_t count)
@@ -515,13 +516,13 @@ static void add_to_some(struct run *r, uint32_t node, uint32_t count)
     }
 }
 
-/* In a cluster that is seldom written to a disk goes back, and its node is asked as often as in the time that it has
- * lost. Where the two histories are equally long no block ever shows that they are two. */
-static void go_back_at_rest(struct run *r)
+/* Rolls a disk back in an idle cluster, and repeats as many writes as it has lost. If the two histories are equally
+ * long, no delta reveals the divergence. */
+static void roll_back_while_idle(struct run *r)
 {
     struct sim *s = r->sim;
     if (r->every_ms[FAULT_DISK_OLD] == 0 || s->disks_old >= DISKS_OLD_MAX) return;
-    if (s->options.tidies) return; /* commands_end wants every replica with its owner, and has an old disk of its own */
+    if (s->options.has_gc) return; /* commands_end needs every replica's owner, and does its own rollback */
     const uint32_t node = run_draw(r, s->options.nodes), count = 1 + run_draw(r, 3);
     if (!sim_is_up(s, node)) return;
     sim_keep_image(s, node);
@@ -534,7 +535,7 @@ static void go_back_at_rest(struct run *r)
     sim_start(s, node);
     add_to_some(r, node, count);
     run_heal(r);
-    run_agree(r, "a disk went back at rest");
+    run_converge(r, "a disk went back at rest");
 }
 
 bool run_is_small(uint64_t seed)
@@ -558,43 +559,43 @@ static void draw_all(struct run *r)
     if (r->options.seed % 2 == 0) r->sim->options.forget_after_ms = r->every_ms[FAULT_FORGET];
 }
 
-bool run_has_deadlines(uint64_t seed, uint32_t nodes)
+bool run_has_ttls(uint64_t seed, uint32_t nodes)
 {
     struct tally unused = { 0 };
     struct run r = { .options = { .seed = seed, .nodes = nodes, .tally = &unused } };
     draw_all(&r);
-    const bool has_deadlines = r.sim->options.skew_ms > 0;
+    const bool has_ttls = r.sim->options.skew_ms > 0;
     sim_free(r.sim);
-    return has_deadlines;
+    return has_ttls;
 }
 
 void run_seed(const struct run_options *options)
 {
-    struct run r = { .options = *options, .held_before = mem_held() };
+    struct run r = { .options = *options, .memory_before = mem_held() };
     draw_all(&r);
-    if (options->tally->tells) tell_conditions(&r);
+    if (options->tally->prints_trace) print_parameters(&r);
     if (run_draw(&r, 2) == 0) r.hot_percent = 50;
     sim_plan(r.sim, planned, &r);
     for (uint32_t i = 0; i < r.sim->options.nodes; i++) sim_start(r.sim, i);
     sim_plan_at(r.sim, 1, PLAN_CLIENT, 0);
-    live(&r);
-    /* Once more, now that boots are firm and something was let go of. */
+    run_phases(&r);
+    /* Run again, now that incarnations are finalized and GC has collected something. */
     if (r.sim->disks_old + r.sim->disks_copied == 0 && run_draw(&r, 2) == 0) {
-        sim_run_ms(r.sim, run_draw(&r, FIRM_MS_MAX));
-        live(&r);
+        sim_run_ms(r.sim, run_draw(&r, FINALIZE_MS_MAX));
+        run_phases(&r);
     }
-    go_back_at_rest(&r);
+    roll_back_while_idle(&r);
     commands_end(&r);
     check_control(&r);
     check_memory(&r);
-    start_anew(&r);
+    check_restart(&r);
     r.sim->tally->runs++;
-    r.sim->tally->excused += r.sim->histories || r.sim->guessed > 0;
+    r.sim->tally->excused += r.sim->is_unresolvable || r.sim->guessed > 0;
     sim_free(r.sim);
-    REQUIRE(mem_held() == r.held_before);
+    REQUIRE(mem_held() == r.memory_before);
 }
 
-/* As the clients of other runs, but at an even pace: exactly 100 increments a second and node, all at the same time. */
+/* Like the clients of other runs, but at a fixed rate: 100 increments per second on each node, all simultaneous. */
 static void speed_planned(void *context, uint32_t what, uint32_t node)
 {
     struct run *r = context;
@@ -602,8 +603,7 @@ static void speed_planned(void *context, uint32_t what, uint32_t node)
     sim_plan_at(r->sim, r->op_every_ms, what, node);
 }
 
-/* With snapshots, as in any other run: a journal that only grows would measure how fast the machine hands out memory.
- */
+/* Snapshots are on, as in other runs. An ever-growing journal would only measure the host's memory allocation. */
 void run_speed(uint64_t seed, uint32_t seconds, enum speed_kind kind, struct tally *tally)
 {
     struct run r = { .options = { .seed = seed, .tally = tally }, .counters = 1000, .op_every_ms = 10, .delta_max = 9 };

@@ -7,7 +7,7 @@
 #include "sim/dump.h"
 #include "sim/world/bad_link.h"
 #include "sim/world/faults.h"
-#include "sim/world/lives.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #define FINAL_MS 5000u
@@ -37,7 +37,7 @@ static void planned(void *context, uint32_t what, uint32_t node)
 {
     struct application *a = context;
     if (what != PLAN_TICK) {
-        fault_strikes(&a->run, what, node);
+        fault_inject(&a->run, what, node);
         return;
     }
     if (a->traffic == TRAFFIC_NONE) return;
@@ -55,10 +55,10 @@ static void write_to(struct application *a, uint32_t node)
 
 static void random_faults(struct application *a)
 {
-    a->run.calm = false;
+    a->run.faults_stopped = false;
     faults_begin(&a->run);
     run_ticks(&a->run, 5000, 25000);
-    a->run.calm = true;
+    a->run.faults_stopped = true;
 }
 
 /* One node is away for several TTLs, and takes writes before it has caught up. */
@@ -129,7 +129,7 @@ static void finish(struct application *a)
     a->traffic = TRAFFIC_READS;
     sim_run_ms(s, WORKLOAD_TTL_MS_MAX + FINAL_MS);
     a->traffic = TRAFFIC_NONE;
-    run_agree(&a->run, "the applications have stopped");
+    run_converge(&a->run, "the applications have stopped");
     poll_client(a);
     for (uint32_t node = 0; node < s->options.nodes; node++) {
         if (a->client.nodes[node].synced_ms <= last_write_ms)
@@ -143,7 +143,7 @@ static void finish(struct application *a)
 
 void application_run(uint64_t seed, workload_set kinds, struct tally *tally)
 {
-    struct application a = { .run = { .options = { .seed = seed, .tally = tally }, .calm = true } };
+    struct application a = { .run = { .options = { .seed = seed, .tally = tally }, .faults_stopped = true } };
     random_init(&a.run.random, seed * 15485863 + 5);
     cluster_draw(&a.run, draw(&a, 2) == 0 ? 3 : 2 + draw(&a, CLIENT_NODES_MAX - 1), &a.client);
     cluster_draw_faults(&a.run, fault_keeps_writes);

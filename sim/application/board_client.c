@@ -220,7 +220,7 @@ void board_client_send(struct board_client *c, struct board_command command)
 void board_client_step(struct board_client *c)
 {
     const struct boards *b = c->boards;
-    sim_tell_clock(b->sim, b->node);
+    sim_tick_clock(b->sim, b->node);
     if (c->is_woken) c->wake(&c->context);
     c->is_woken = false;
     if (c->state == CLIENT_SLICING) {

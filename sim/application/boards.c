@@ -3,7 +3,7 @@
 
 #include "sim/application/board_client.h"
 #include "sim/application/cluster.h"
-#include "sim/world/lives.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #define CLIENTS 6u
@@ -88,9 +88,9 @@ static void ask(struct boards_run *r, struct board_command command)
     await_replies(r);
 }
 
-void story_boards(uint64_t seed, struct tally *tally)
+void scenario_boards(uint64_t seed, struct tally *tally)
 {
-    struct boards_run r = { .run = { .options = { .seed = seed, .tally = tally }, .calm = true } };
+    struct boards_run r = { .run = { .options = { .seed = seed, .tally = tally }, .faults_stopped = true } };
     random_init(&r.run.random, seed * 49979687 + 11);
     cluster_draw(&r.run, 2, &(struct client){ 0 });
     struct sim *s = r.boards.sim = r.run.sim;
@@ -107,7 +107,7 @@ void story_boards(uint64_t seed, struct tally *tally)
     }
     await_replies(&r);
     run_heal(&r.run);
-    run_agree(&r.run, "the boards are rebuilt");
+    run_converge(&r.run, "the boards are rebuilt");
     for (uint32_t node = 0; node < s->options.nodes; node++) {
         boards_connect(&r.boards, node);
         for (enum board_key key = BOARD_SHOWN; key < BOARD_KEYS; key++) {

@@ -11,7 +11,7 @@
 #include "sim/report.h"
 
 /* Ends the process with an explanation when a check fails. */
-void story_boards(uint64_t seed, struct tally *tally);
+void scenario_boards(uint64_t seed, struct tally *tally);
 
 /* Whether such a run follows the seed's ordinary run. */
 static inline bool boards_has_seed(uint64_t seed)

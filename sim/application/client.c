@@ -21,7 +21,7 @@ bool client_can_reach(const struct client *c, uint32_t node)
 static void poll_barrier(struct client *c, uint32_t node)
 {
     struct client_node *n = &c->nodes[node];
-    const uint32_t incarnation = sim_machine(c->sim, node)->life;
+    const uint32_t incarnation = sim_machine(c->sim, node)->incarnation;
     if (n->incarnation != incarnation) *n = (struct client_node){ .incarnation = incarnation };
     if (!client_can_reach(c, node)) return;
     const struct barrier_rounds *rounds = node_barrier_rounds(sim_node(c->sim, node));
@@ -51,8 +51,8 @@ void client_poll(struct client *c)
 
 struct request client_begin(const struct client *c, uint32_t node)
 {
-    REQUIRE(client_can_reach(c, node) && c->nodes[node].incarnation == sim_machine(c->sim, node)->life);
-    sim_tell_clock(c->sim, node);
+    REQUIRE(client_can_reach(c, node) && c->nodes[node].incarnation == sim_machine(c->sim, node)->incarnation);
+    sim_tick_clock(c->sim, node);
     return (struct request){ .node = node, .incarnation = c->nodes[node].incarnation, .sent_ms = c->now_ms };
 }
 
@@ -120,22 +120,24 @@ struct key_view client_read(struct client *c, struct request *request, const str
     struct keyspace *k = node_keyspace(sim_node(c->sim, request->node));
     const struct key_ref ref = client_key_ref(k, key);
     struct name_buffer room;
-    struct seen seen;
-    keyspace_get(k, ref.hash, key_stored_name(&ref, &room), &seen);
+    struct seen reading;
+    keyspace_get(k, ref.hash, key_stored_name(&ref, &room), &reading);
     c->sim->tally->reads++;
-    request_wait_for(request, seen.commit);
-    struct key_view view = { .exists = seen.exists, .is_hash = seen.type == KEY_HASH, .expires_ms = seen.expires_ms };
-    if (seen.type == KEY_COUNTER) {
-        view.has_field[0] = seen.exists;
-        view.values[0] = seen.value;
+    request_wait_for(request, reading.commit);
+    struct key_view view = { .exists = reading.exists,
+                             .is_hash = reading.type == KEY_HASH,
+                             .expires_ms = reading.expires_ms };
+    if (reading.type == KEY_COUNTER) {
+        view.has_field[0] = reading.exists;
+        view.values[0] = reading.value;
         return view;
     }
-    const int64_t length = seen.value;
+    const int64_t length = reading.value;
     int64_t found = 0;
     for (uint32_t i = 0; i < KEY_FIELDS; i++) {
         struct member_value field = { .name = field_name(i) };
-        REQUIRE(keyspace_fields_get(k, &ref, &field, 1, &seen) == ERR_OK);
-        request_wait_for(request, seen.commit);
+        REQUIRE(keyspace_fields_get(k, &ref, &field, 1, &reading) == ERR_OK);
+        request_wait_for(request, reading.commit);
         view.has_field[i] = field.exists;
         view.values[i] = field.value;
         found += field.exists;
@@ -156,7 +158,7 @@ void client_update_outcome(const struct client *c, struct request *request)
     const struct machine *m = sim_machine(c->sim, request->node);
     if (request->outcome != OUTCOME_PENDING) return;
     request->ended_ms = c->now_ms;
-    if (m->life != request->incarnation)
+    if (m->incarnation != request->incarnation)
         request->outcome = OUTCOME_UNKNOWN;
     else if (flush_acknowledged(&m->flush.state) >= request->commit)
         request->outcome = OUTCOME_ACKNOWLEDGED;

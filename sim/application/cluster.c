@@ -18,7 +18,7 @@ void cluster_draw(struct run *r, uint32_t nodes, struct client *ret_client)
     struct sim_options options = { .nodes = nodes,
                                    .seed = r->options.seed,
                                    .commands = true,
-                                   .tidies = true,
+                                   .has_gc = true,
                                    .relays = run_has_relays(r->options.seed),
                                    .unchecked = true,
                                    .retention_ms = 1,

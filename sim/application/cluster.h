@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster: the setting of the runs that are judged from a client's view. GC is on, and clocks have a small skew. */
+/* cluster: the setup of the runs that are checked from a client's view. GC is on, and clocks have a small skew. */
 #ifndef QUIPU_SIM_APPLICATION_CLUSTER_H
 #define QUIPU_SIM_APPLICATION_CLUSTER_H
 

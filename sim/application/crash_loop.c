@@ -43,7 +43,7 @@ void crash_loop_run(uint64_t seed, struct tally *tally)
     struct sim *s = r.sim;
     s->options.grace_ms = 1250u << run_draw(&r, 4);
     struct crash_loop loop = crash_loop_draw(&r, run_draw(&r, s->options.nodes));
-    sim_moment(s, loop.node, "crash loop", loop.up_ms, loop.down_ms);
+    sim_trace(s, loop.node, "crash loop", loop.up_ms, loop.down_ms);
     sim_start_all(s);
     sim_run_ms(s, FINALIZED_MS);
     memory_expect_bounded(&client, &(struct lasting_fault){ crash_loop_step, &loop, .failing_nodes = 1u << loop.node });

@@ -113,5 +113,5 @@ struct key_view encoded_read(struct client *c, struct request *request, const st
     if (is_valid) return view;
     dump_key(c->sim, key->name);
     typed_view_print("the reply", &typed);
-    oracle_fail(c->sim, request->node, "VALUE_WRITTEN", "%s holds what nobody wrote", key->name);
+    oracle_fail(c->sim, request->node, "VALUE_WRITTEN", "%s holds a value that no client wrote", key->name);
 }

@@ -8,7 +8,7 @@ sim_sources += files(
   'cluster.c',
   'crash_loop.c',
   'encodings.c',
-  'history.c',
+  'client_history.c',
   'memory.c',
   'sequential.c',
   'timeouts.c',

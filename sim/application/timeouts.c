@@ -102,7 +102,7 @@ void timeouts_advance(struct timeouts *t)
     struct sim *s = t->client->sim;
     for (uint32_t node = 0; node < t->client->nodes_count; node++) {
         struct stalled_worker *w = &t->workers[node];
-        const uint32_t incarnation = sim_machine(s, node)->life;
+        const uint32_t incarnation = sim_machine(s, node)->incarnation;
         if (w->incarnation != incarnation) *w = (struct stalled_worker){ .incarnation = incarnation };
         if (!sim_is_up(s, node)) continue;
         if (is_stalled(t, node)) {

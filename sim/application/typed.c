@@ -169,7 +169,7 @@ static void expect(const struct target *t, bool holds, const char *check, const 
 static struct typed_member *append_member(const struct target *t, struct typed_view *view, struct bytes name)
 {
     expect(t, view->count < TYPED_MEMBERS_MAX && name.len < TYPED_NAME_BYTES, "VALUE_WRITTEN",
-           "it has a member that nobody wrote");
+           "it has a member that no client wrote");
     struct typed_member *member = &view->members[view->count++];
     *member = (struct typed_member){ 0 };
     if (name.len > 0) memcpy(member->name, name.ptr, name.len);
@@ -214,9 +214,9 @@ static void read_members(const struct target *t, struct typed_view *view)
 {
     struct member_page page = { 0 };
     do {
-        struct seen seen;
-        REQUIRE(keyspace_scan_members(t->k, &t->ref, view->type, PAGE_MEMBERS, &page, &seen) == ERR_OK);
-        request_wait_for(t->request, seen.commit);
+        struct seen reading;
+        REQUIRE(keyspace_scan_members(t->k, &t->ref, view->type, PAGE_MEMBERS, &page, &reading) == ERR_OK);
+        request_wait_for(t->request, reading.commit);
         for (struct member_value m; member_page_next(&page, &m);) {
             struct typed_member *member = append_member(t, view, m.name);
             if (view->type == KEY_HASH) take_value(member, m.form, m.value, m.text);
@@ -232,9 +232,9 @@ static void check_score(const struct target *t, const struct scored_member *list
     const struct sorted_range range = { .kind = RANGE_OF_MEMBER, .low.name = listed->name };
     struct scored_member member = { .name = listed->name };
     struct rank_span span;
-    struct seen seen;
-    REQUIRE(keyspace_scores_get(t->k, &t->ref, &member, 1, &seen) == ERR_OK);
-    REQUIRE(keyspace_range_locate(t->k, &t->ref, &range, &span, &seen) == ERR_OK);
+    struct seen reading;
+    REQUIRE(keyspace_scores_get(t->k, &t->ref, &member, 1, &reading) == ERR_OK);
+    REQUIRE(keyspace_range_locate(t->k, &t->ref, &range, &span, &reading) == ERR_OK);
     expect(t, member.exists && member.score == listed->score, "SCORE_ORDER", "ZRANGE and ZSCORE disagree");
     expect(t, span.count == 1 && span.first == rank, "SCORE_ORDER", "ZRANGE and ZRANK disagree");
 }
@@ -243,10 +243,10 @@ static void read_scores(const struct target *t, struct typed_view *view)
 {
     const struct sorted_range all = { .kind = RANGE_BY_RANK, .high.rank = -1 };
     struct scored_page page = { 0 };
-    struct seen seen;
+    struct seen reading;
     double previous = 0;
-    REQUIRE(keyspace_range_read(t->k, &t->ref, &all, &page, &seen) == ERR_OK);
-    request_wait_for(t->request, seen.commit);
+    REQUIRE(keyspace_range_read(t->k, &t->ref, &all, &page, &reading) == ERR_OK);
+    request_wait_for(t->request, reading.commit);
     for (struct scored_member m; scored_page_next(&page, &m); previous = m.score) {
         struct typed_member *member = append_member(t, view, m.name);
         const double quanta = m.score * QUANTA_PER_ONE;
@@ -264,9 +264,9 @@ static void read_scores(const struct target *t, struct typed_view *view)
 static void read_string(const struct target *t, struct typed_view *view)
 {
     struct buffer text = { 0 };
-    struct seen seen;
-    REQUIRE(keyspace_read(t->k, &t->ref, &seen, &text) == ERR_OK);
-    take_value(append_member(t, view, bytes_of_text("")), seen.form, seen.value, bytes_of(text.ptr, text.len));
+    struct seen reading;
+    REQUIRE(keyspace_read(t->k, &t->ref, &reading, &text) == ERR_OK);
+    take_value(append_member(t, view, bytes_of_text("")), reading.form, reading.value, bytes_of(text.ptr, text.len));
     buffer_release(&text);
 }
 
@@ -275,15 +275,15 @@ void typed_read(struct client *c, struct request *request, const struct client_k
     const struct target t = target_of(c, request, key);
     struct name_buffer room;
     const struct bytes name = key_stored_name(&t.ref, &room);
-    struct seen seen;
-    keyspace_get(t.k, t.ref.hash, name, &seen);
+    struct seen reading;
+    keyspace_get(t.k, t.ref.hash, name, &reading);
     c->sim->tally->reads++;
-    request_wait_for(request, seen.commit);
-    *ret_view = (struct typed_view){ .exists = seen.exists, .type = seen.type, .expires_ms = seen.expires_ms };
-    if (seen.exists && seen.type == KEY_COUNTER) read_string(&t, ret_view);
-    if (!seen.exists || seen.type == KEY_COUNTER || seen.type == KEY_HYPERLOGLOG) return;
-    (seen.type == KEY_SORTED_SET ? read_scores : read_members)(&t, ret_view);
-    expect(&t, seen.value == ret_view->count, "EXISTS", "its length is not the number of its members");
+    request_wait_for(request, reading.commit);
+    *ret_view = (struct typed_view){ .exists = reading.exists, .type = reading.type, .expires_ms = reading.expires_ms };
+    if (reading.exists && reading.type == KEY_COUNTER) read_string(&t, ret_view);
+    if (!reading.exists || reading.type == KEY_COUNTER || reading.type == KEY_HYPERLOGLOG) return;
+    (reading.type == KEY_SORTED_SET ? read_scores : read_members)(&t, ret_view);
+    expect(&t, reading.value == ret_view->count, "EXISTS", "its length is not the number of its members");
 }
 
 const struct typed_member *typed_find(const struct typed_view *view, const char *name)
@@ -332,12 +332,12 @@ enum err typed_add_elements(struct client *c, struct request *request, const str
         items[i] = bytes_of(&numbers[i], sizeof *numbers);
     }
     const struct hll_write write = { .elements = items, .count = elements.count };
-    struct seen seen;
+    struct seen reading;
     bool is_changed;
-    const enum err err = keyspace_hll_write(t.k, &t.ref, &write, &is_changed, &seen);
+    const enum err err = keyspace_hll_write(t.k, &t.ref, &write, &is_changed, &reading);
     if (err != ERR_OK) return err;
     c->sim->tally->commands++;
-    request_wait_for(request, seen.commit);
+    request_wait_for(request, reading.commit);
     return ERR_OK;
 }
 
@@ -345,11 +345,11 @@ void typed_read_sketch(struct client *c, struct request *request, const struct c
                        struct hll *ret_registers)
 {
     const struct target t = target_of(c, request, key);
-    struct seen seen;
+    struct seen reading;
     *ret_registers = (struct hll){ 0 };
-    REQUIRE(keyspace_hll_read(t.k, &t.ref, ret_registers, &seen) == ERR_OK);
-    REQUIRE(keyspace_hll_count(t.k, &t.ref, &seen) == ERR_OK);
-    request_wait_for(request, seen.commit);
-    expect(&t, seen.value == hll_estimate(ret_registers), "SKETCH_UNION",
+    REQUIRE(keyspace_hll_read(t.k, &t.ref, ret_registers, &reading) == ERR_OK);
+    REQUIRE(keyspace_hll_count(t.k, &t.ref, &reading) == ERR_OK);
+    request_wait_for(request, reading.commit);
+    expect(&t, reading.value == hll_estimate(ret_registers), "SKETCH_UNION",
            "PFCOUNT is not the estimate of its registers");
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/application/workloads.h"
 
-#include "sim/application/history.h"
+#include "sim/application/client_history.h"
 #include "sim/application/sequential.h"
 #include "sim/application/timeouts.h"
 #include "sim/application/typed.h"
@@ -14,14 +14,14 @@
 #define SESSIONS_MAX 96u
 #define LONG_TTL_MS 600000u
 #define FINAL_TTL_MS 1000u
-#define PACE_MS_MAX 2000u
+#define INTERVAL_MS_MAX 2000u
 
 struct session {
     enum workload kind;
     uint32_t home; /* the node that most requests go to */
     uint64_t next_ms, home_ms;
-    struct history history;       /* holds the key, for all kinds */
-    struct sequential sequential; /* WORKLOAD_SEQUENTIAL */
+    struct client_history history; /* holds the key, for all kinds */
+    struct sequential sequential;  /* WORKLOAD_SEQUENTIAL */
 };
 
 struct workloads {
@@ -61,7 +61,7 @@ void workloads_free(struct workloads *w)
 
 struct transaction {
     struct workloads *w;
-    struct history *h;
+    struct client_history *h;
     struct operation_report report;
 };
 
@@ -74,7 +74,7 @@ static struct transaction begin(struct workloads *w, struct session *s, uint32_t
 {
     struct transaction t = { .w = w, .h = &s->history, .report.request = client_begin(w->client, node) };
     t.report.before = read_key(&t);
-    history_judge(t.h, node, &t.report.before);
+    client_history_check(t.h, node, &t.report.before);
     return t;
 }
 
@@ -93,7 +93,7 @@ static void report(struct transaction *t, enum operation_kind kind)
 {
     t->report.kind = kind;
     t->report.after = read_key(t);
-    history_report(t->h, &t->report);
+    client_history_report(t->h, &t->report);
     t->report.before = t->report.after;
     t->report.ttl_ms = 0;
 }
@@ -109,20 +109,20 @@ static bool expire(struct transaction *t, uint32_t ttl_ms, uint32_t conditions)
 /* The last field of a hash is assigned once, by the key's first write. */
 static bool add(struct transaction *t, bool is_negative)
 {
-    struct history *h = t->h;
+    struct client_history *h = t->h;
     struct client_command command = { .change.kind = CHANGE_ADD, .is_on_field = h->is_hash };
     if (h->is_hash) command.field = draw(t->w, h->writes_count == 0 ? KEY_FIELDS : KEY_FIELDS - 1);
     if (command.field == KEY_FIELDS - 1) command.change.kind = CHANGE_SET;
-    t->report.write = history_new_write(h, command.field, is_negative);
-    command.change.amount = history_amount(h, t->report.write);
+    t->report.write = client_history_new_write(h, command.field, is_negative);
+    command.change.amount = client_history_amount(h, t->report.write);
     return send_command(t, &command);
 }
 
 static bool set(struct transaction *t, uint32_t ttl_ms, uint32_t conditions)
 {
-    t->report.write = history_new_write(t->h, 0, false);
+    t->report.write = client_history_new_write(t->h, 0, false);
     const struct change change = { .kind = CHANGE_SET,
-                                   .amount = history_amount(t->h, t->report.write),
+                                   .amount = client_history_amount(t->h, t->report.write),
                                    .life = ttl_ms > 0 ? LIFE_LASTS : LIFE_FOREVER,
                                    .at_ms = ttl_ms,
                                    .conditions = conditions };
@@ -166,11 +166,11 @@ static void count_or_collect(struct transaction *t, bool is_home)
 
 static void add_with_id(struct transaction *t, uint64_t first_id)
 {
-    struct history *h = t->h;
+    struct client_history *h = t->h;
     uint32_t write = h->writes_count > 0 ? h->writes_count - 1 - draw(t->w, 1 + draw(t->w, h->writes_count)) : 0;
     if (h->writes_count == 0 || h->writes[write].copies == ID_COPIES_MAX || draw(t->w, 2) == 0)
-        write = history_new_write(h, 0, false);
-    const struct change change = { .kind = CHANGE_ADD, .amount = history_amount(h, write) };
+        write = client_history_new_write(h, 0, false);
+    const struct change change = { .kind = CHANGE_ADD, .amount = client_history_amount(h, write) };
     const bool is_new = send_command(t, &(struct client_command){ .change = change, .id = first_id + write });
     t->report.write = write;
     if (expire(t, h->ttl_ms, 0) || is_new) report(t, is_new ? OPERATION_ADD : OPERATION_REFRESH);
@@ -207,7 +207,7 @@ static void run_transaction(struct workloads *w, struct session *s, uint32_t nod
         count_or_collect(&t, node == s->home);
         break;
     case WORKLOAD_IDS:
-        add_with_id(&t, 1 + (uint64_t)(s - w->sessions) * HISTORY_WRITES_MAX);
+        add_with_id(&t, 1 + (uint64_t)(s - w->sessions) * CLIENT_HISTORY_WRITES_MAX);
         break;
     case WORKLOAD_SEEDING:
         seed_and_add(&t);
@@ -237,7 +237,7 @@ static uint32_t draw_ttl(struct workloads *w, enum workload kind)
 static void draw_encoding(struct workloads *w, struct session *s)
 {
     static const enum key_type types[] = { KEY_SORTED_SET, KEY_SET, KEY_HASH, KEY_HYPERLOGLOG };
-    struct history *h = &s->history;
+    struct client_history *h = &s->history;
     const bool may_have_members =
         s->kind == WORKLOAD_SLIDING || s->kind == WORKLOAD_FIXED || s->kind == WORKLOAD_COLLECTOR;
     if (may_have_members && draw(w, 3) > 0) {
@@ -263,8 +263,8 @@ static struct session *start_session(struct workloads *w)
     do s->kind = (enum workload)draw(w, WORKLOAD_COUNT);
     while (!(w->kinds >> s->kind & 1));
     s->home = draw(w, w->client->nodes_count);
-    s->next_ms = w->client->now_ms + draw(w, PACE_MS_MAX);
-    struct history *h = &s->history;
+    s->next_ms = w->client->now_ms + draw(w, INTERVAL_MS_MAX);
+    struct client_history *h = &s->history;
     h->client = w->client;
     h->key.db = draw(w, 2);
     snprintf(h->key.name, sizeof h->key.name, "%s:%u", names[s->kind], w->sessions_count);
@@ -278,13 +278,13 @@ static struct session *start_session(struct workloads *w)
 
 static bool is_finished(const struct session *s)
 {
-    return !history_has_room(&s->history) || s->sequential.last_write.outcome == OUTCOME_UNKNOWN;
+    return !client_history_has_room(&s->history) || s->sequential.last_write.outcome == OUTCOME_UNKNOWN;
 }
 
-/* Other clients start after the first write by every clock, which rule (2) of history.h relies on. */
+/* Other clients start after the first write by every clock, which rule (2) of client_history.h relies on. */
 static bool is_starting(const struct session *s)
 {
-    const struct history *h = &s->history;
+    const struct client_history *h = &s->history;
     return h->operations_count > 0 && h->client->now_ms <= h->operations[0].request.sent_ms + h->client->margin_ms;
 }
 
@@ -309,7 +309,7 @@ static void retry(void *context, void *session, uint32_t node)
 void workloads_advance(struct workloads *w)
 {
     for (struct session *s = w->sessions; s < w->sessions + w->sessions_count; s++) {
-        history_advance(&s->history);
+        client_history_advance(&s->history);
         sequential_advance(&s->sequential);
     }
     timeouts_advance(&w->timeouts);
@@ -328,7 +328,7 @@ void workloads_write(struct workloads *w)
         const bool goes_home = needs_refresh && client_can_reach(w->client, s->home);
         write_session(w, s, goes_home ? s->home : draw(w, w->client->nodes_count));
         const bool idles = is_short && draw(w, 60) == 0; /* so that the key expires */
-        s->next_ms = now_ms + (idles ? ttl_ms + draw(w, ttl_ms) : draw(w, is_short ? ttl_ms / 4 : PACE_MS_MAX / 2));
+        s->next_ms = now_ms + (idles ? ttl_ms + draw(w, ttl_ms) : draw(w, is_short ? ttl_ms / 4 : INTERVAL_MS_MAX / 2));
     }
 }
 
@@ -360,7 +360,7 @@ static struct key_view read_session(struct workloads *w, const struct session *s
     return client_read(w->client, &request, &s->history.key);
 }
 
-static void judge_final(struct workloads *w, struct session *s)
+static void check_final(struct workloads *w, struct session *s)
 {
     const struct key_view first = read_session(w, s, 0);
     for (uint32_t node = 0; node < w->client->nodes_count; node++) {
@@ -368,7 +368,7 @@ static void judge_final(struct workloads *w, struct session *s)
         if (s->kind == WORKLOAD_SEQUENTIAL)
             sequential_read(&s->sequential, node);
         else
-            history_judge_final(&s->history, node, &view);
+            client_history_check_final(&s->history, node, &view);
         if (key_view_equal(&view, &first)) continue;
         key_view_print("n0", &first);
         key_view_print("this node", &view);
@@ -378,7 +378,7 @@ static void judge_final(struct workloads *w, struct session *s)
 
 static bool may_remain(const struct session *s)
 {
-    const struct history *h = &s->history;
+    const struct client_history *h = &s->history;
     return s->kind == WORKLOAD_SEQUENTIAL || h->ttl_ms == 0 || h->ttl_ms == LONG_TTL_MS || h->replacing != 0 ||
            h->may_lack_ttl;
 }
@@ -386,7 +386,7 @@ static bool may_remain(const struct session *s)
 void workloads_finish(struct workloads *w)
 {
     for (struct session *s = w->sessions; s < w->sessions + w->sessions_count; s++) {
-        judge_final(w, s);
+        check_final(w, s);
         if (!may_remain(s)) continue;
         const uint32_t node = draw(w, w->client->nodes_count);
         struct transaction t = { .w = w, .h = &s->history, .report.request = client_begin(w->client, node) };
@@ -400,7 +400,7 @@ void workloads_expect_no_keys(struct workloads *w)
     for (const struct session *s = w->sessions; s < w->sessions + w->sessions_count; s++) {
         for (uint32_t node = 0; node < w->client->nodes_count; node++) {
             const struct key_view view = read_session(w, s, node);
-            history_judge_expired(&s->history, node, &view);
+            client_history_check_expired(&s->history, node, &view);
         }
     }
 }

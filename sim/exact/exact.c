@@ -4,7 +4,7 @@
 #include "node/context.h"
 #include "node/replication/fork.h"
 #include "sim/exact/worker.h"
-#include "sim/scenarios/stories.h"
+#include "sim/scenarios/scenario_common.h"
 #include "sim/world/bad_link.h"
 #include "sim/world/world.h"
 
@@ -15,18 +15,18 @@
 #define BACKLOG_KEYS 13000u
 #define NOTICED_STALL_MS 750u /* an idle node plans its next step up to a heartbeat ahead */
 
-enum strike {
-    STRIKE_BREAK,
-    STRIKE_ROTATE,
-    STRIKE_CUT,
-    STRIKE_PAUSE,
-    STRIKE_SHORT_PAUSE,
-    STRIKE_KILL,
-    STRIKE_POWER,
-    STRIKE_STOP,
-    STRIKE_DISK,
-    STRIKE_BAD_LINK,
-    STRIKE_COUNT
+enum exact_fault {
+    INJECT_BREAK,
+    INJECT_ROTATE,
+    INJECT_PARTITION,
+    INJECT_PAUSE,
+    INJECT_SHORT_PAUSE,
+    INJECT_KILL,
+    INJECT_POWER,
+    INJECT_STOP,
+    INJECT_DISK,
+    INJECT_BAD_LINK,
+    INJECT_COUNT
 };
 
 struct exact {
@@ -62,7 +62,8 @@ static void serve(struct exact *e, uint32_t ms)
     }
 }
 
-/* Cuts some of the node's links. That excuses nothing while one is left, since all nodes then have a common peer. */
+/* Partitions some of the node's links. That excuses nothing while one is left, since all nodes then have a common
+ * peer. */
 static void partition(struct exact *e, uint32_t node, uint32_t length_ms)
 {
     struct sim *s = e->sim;
@@ -71,12 +72,12 @@ static void partition(struct exact *e, uint32_t node, uint32_t length_ms)
     const bool is_excused = is_total || linearizability_is_partitioned(&e->history);
     for (uint32_t other = 0; other < s->options.nodes; other++) {
         if (other == node || other == spared || (!is_total && sim_random(s, 2) == 0)) continue;
-        sim_cut(s, node, other);
-        if (sim_random(s, 3) > 0) sim_cut(s, other, node);
-        if (is_excused) linearizability_cut(&e->history, node, other, s->now_ms + length_ms);
+        sim_partition_one_way(s, node, other);
+        if (sim_random(s, 3) > 0) sim_partition_one_way(s, other, node);
+        if (is_excused) linearizability_partition(&e->history, node, other, s->now_ms + length_ms);
     }
     serve(e, length_ms);
-    sim_mend_all(s);
+    sim_heal_all(s);
 }
 
 static bool is_down(struct exact *e, uint32_t node)
@@ -85,32 +86,32 @@ static bool is_down(struct exact *e, uint32_t node)
     return !sim_is_up(e->sim, node);
 }
 
-static void crash(struct exact *e, uint32_t node, enum strike strike, uint32_t length_ms)
+static void crash(struct exact *e, uint32_t node, enum exact_fault fault, uint32_t length_ms)
 {
     struct sim *s = e->sim;
-    (strike == STRIKE_KILL ? sim_kill : strike == STRIKE_POWER ? sim_power_cut : sim_stop)(s, node);
+    (fault == INJECT_KILL ? sim_kill : fault == INJECT_POWER ? sim_power_cut : sim_stop)(s, node);
     while (!is_down(e, node)) continue;
     serve(e, length_ms);
     sim_start(s, node);
-    linearizability_restarted(&e->history, node, strike != STRIKE_POWER || !s->options.async);
+    linearizability_restarted(&e->history, node, fault != INJECT_POWER || !s->options.async);
 }
 
-static void fail_node(struct exact *e, uint32_t node, enum strike strike, uint32_t length_ms)
+static void fail_node(struct exact *e, uint32_t node, enum exact_fault fault, uint32_t length_ms)
 {
     struct sim *s = e->sim;
     linearizability_fault_begins(&e->history, node);
-    if (strike == STRIKE_DISK) {
+    if (fault == INJECT_DISK) {
         sim_hold_disk(s, node, true);
         serve(e, length_ms < 1000 ? length_ms : 1000); /* later its clients would run without the lock */
         sim_hold_disk(s, node, false);
-    } else if (strike == STRIKE_PAUSE) {
+    } else if (fault == INJECT_PAUSE) {
         sim_pause(s, node);
         serve(e, length_ms);
         sim_resume(s, node);
     } else {
-        crash(e, node, strike, length_ms);
+        crash(e, node, fault, length_ms);
     }
-    const bool must_catch_up = strike == STRIKE_PAUSE ? length_ms >= NOTICED_STALL_MS : strike != STRIKE_DISK;
+    const bool must_catch_up = fault == INJECT_PAUSE ? length_ms >= NOTICED_STALL_MS : fault != INJECT_DISK;
     linearizability_fault_ends(&e->history, node, must_catch_up);
 }
 
@@ -120,7 +121,7 @@ static void stall_while_asking(struct exact *e, uint32_t node)
 {
     struct sim *s = e->sim;
     for (uint32_t ms = 0; ms < 500 && e->workers[node].state != WORKER_WAITING; ms++) serve(e, 1);
-    fail_node(e, node, STRIKE_PAUSE, BARRIER_TIMEOUT_MS_DEFAULT + sim_random(s, 250));
+    fail_node(e, node, INJECT_PAUSE, BARRIER_TIMEOUT_MS_DEFAULT + sim_random(s, 250));
     sim_hold_disk(s, node, true);
     serve(e, sim_random(s, 10));
     sim_hold_disk(s, node, false);
@@ -136,35 +137,35 @@ static void fail_link(struct exact *e, uint32_t length_ms)
     serve(e, length_ms);
     if (sim_random(s, 3) == 0) {
         serve(e, WAIT_MS_MAX);
-        fail_node(e, link->b, sim_random(s, 1) ? STRIKE_KILL : STRIKE_PAUSE, 20 + sim_random(s, 1000));
+        fail_node(e, link->b, sim_random(s, 1) ? INJECT_KILL : INJECT_PAUSE, 20 + sim_random(s, 1000));
         serve(e, 2 * WAIT_MS_MAX);
     }
     bad_link_end(s, link);
     serve(e, link->kind == BAD_LINK_SLOW ? 2 * link->ms : 0); /* until the delayed packets have arrived */
 }
 
-static void strike_once(struct exact *e)
+static void inject_one(struct exact *e)
 {
     static const uint32_t lengths_ms[] = { 20, 110, 200, 300, 600, 1000, 4500 };
     struct sim *s = e->sim;
     const uint32_t nodes = s->options.nodes, node = sim_random(s, nodes - 1);
     const uint32_t length_ms = pick(s, lengths_ms, sizeof lengths_ms / sizeof *lengths_ms) + sim_random(s, 50);
-    const enum strike strike = (enum strike)sim_random(s, STRIKE_COUNT - 1);
-    sim_moment(s, node, "strike", strike, length_ms);
-    if (strike == STRIKE_BREAK)
+    const enum exact_fault fault = (enum exact_fault)sim_random(s, INJECT_COUNT - 1);
+    sim_trace(s, node, "strike", fault, length_ms);
+    if (fault == INJECT_BREAK)
         sim_break_links(s, node, (node + 1 + sim_random(s, nodes - 2)) % nodes);
-    else if (strike == STRIKE_ROTATE)
+    else if (fault == INJECT_ROTATE)
         fork_rotate(sim_node(s, node));
-    else if (strike == STRIKE_CUT)
+    else if (fault == INJECT_PARTITION)
         partition(e, node, length_ms);
-    else if (strike == STRIKE_BAD_LINK && nodes > 2 && !linearizability_is_partitioned(&e->history))
+    else if (fault == INJECT_BAD_LINK && nodes > 2 && !linearizability_is_partitioned(&e->history))
         fail_link(e, length_ms);
-    else if (strike == STRIKE_BAD_LINK)
+    else if (fault == INJECT_BAD_LINK)
         serve(e, length_ms);
-    else if (strike == STRIKE_SHORT_PAUSE)
+    else if (fault == INJECT_SHORT_PAUSE)
         stall_while_asking(e, node);
     else
-        fail_node(e, node, strike, length_ms);
+        fail_node(e, node, fault, length_ms);
 }
 
 static void draw_clients(struct exact *e)
@@ -199,7 +200,7 @@ static struct sim_options draw_options(uint64_t seed, uint32_t nodes_min)
     struct random random;
     random_init(&random, seed * 32452843 + 7);
     struct sim_options options = {
-        .seed = seed, .unchecked = true, .tidies = true, .seeds = 2, .backoff_ms_max = 1000
+        .seed = seed, .unchecked = true, .has_gc = true, .seeds = 2, .backoff_ms_max = 1000
     };
     options.nodes = nodes_min + (uint32_t)random_below(&random, EXACT_NODES_MAX + 1 - nodes_min);
     options.async = random_below(&random, 2) == 0;
@@ -209,20 +210,20 @@ static struct sim_options draw_options(uint64_t seed, uint32_t nodes_min)
     return options;
 }
 
-void story_exact(uint64_t seed, struct tally *tally)
+void scenario_exact(uint64_t seed, struct tally *tally)
 {
     const struct sim_options options = draw_options(seed, 2);
     struct exact e;
     begin(&e, &options, tally);
     serve(&e, 500);
     for (uint32_t faults = 1 + sim_random(e.sim, 3); faults > 0; faults--) {
-        strike_once(&e);
+        inject_one(&e);
         serve(&e, WAIT_MS_MAX + 200 + (sim_random(e.sim, 3) == 0 ? RECONNECT_MS : sim_random(e.sim, 500)));
     }
     sim_free(e.sim);
 }
 
-void story_exact_with_bad_link(uint64_t seed, struct tally *tally)
+void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally)
 {
     const struct sim_options options = draw_options(seed, 3);
     struct exact e;
@@ -234,7 +235,7 @@ void story_exact_with_bad_link(uint64_t seed, struct tally *tally)
 }
 
 /* The member is excused, and after the second start on probation (node/gc/outage.h). */
-void story_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
+void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
 {
     struct sim_options options = draw_options(seed, 2);
     options.grace_ms = 500;
@@ -244,20 +245,20 @@ void story_exact_in_a_crash_loop(uint64_t seed, struct tally *tally)
         CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT; /* its own clients wait for its catch-up */
     serve(&e, 500);
     for (uint32_t run = 0; run < 4; run++) {
-        fail_node(&e, 0, STRIKE_KILL, 100 + sim_random(e.sim, 1500));
+        fail_node(&e, 0, INJECT_KILL, 100 + sim_random(e.sim, 1500));
         serve(&e, 100 + sim_random(e.sim, run < 3 ? 1000 : RECONNECT_MS));
     }
     sim_free(e.sim);
 }
 
 /* Writes of the level `local` keep the link busy, so it never falls silent. Its delay grows beyond the lock's lease. */
-void story_exact_with_busy_slow_link(uint64_t seed, struct tally *tally)
+void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally)
 {
     struct exact e;
     begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .latency_ms_max = 1 }, tally);
     e.bad_link = (struct bad_link){ .a = 0, .b = 2, .kind = BAD_LINK_SLOW };
     for (uint32_t ms = 0; ms < 2000; ms++) {
-        story_add_long_names(e.sim, ms % 2 * 2, 4, 1000);
+        scenario_add_long_names(e.sim, ms % 2 * 2, 4, 1000);
         if (ms > 200 && ms % 2 == 0 && e.bad_link.ms < 400) {
             e.bad_link.ms++;
             bad_link_begin(e.sim, &e.bad_link);
@@ -268,7 +269,7 @@ void story_exact_with_busy_slow_link(uint64_t seed, struct tally *tally)
 }
 
 /* After each new replica ID, the peer has a permission before it has the last writes of the former ID. */
-void story_exact_with_rotations(uint64_t seed, struct tally *tally)
+void scenario_exact_with_rotations(uint64_t seed, struct tally *tally)
 {
     struct exact e;
     begin(&e,
@@ -284,7 +285,7 @@ void story_exact_with_rotations(uint64_t seed, struct tally *tally)
     sim_free(e.sim);
 }
 
-void story_exact_with_backlog(uint64_t seed, struct tally *tally)
+void scenario_exact_with_backlog(uint64_t seed, struct tally *tally)
 {
     struct exact e;
     begin(&e, &(struct sim_options){ .seed = seed, .nodes = 3, .unchecked = true, .link_bytes_per_ms = 50 }, tally);
@@ -294,7 +295,7 @@ void story_exact_with_backlog(uint64_t seed, struct tally *tally)
     serve(&e, SCRIPT_MS_MAX);
     for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = true;
     serve(&e, 4 * SCRIPT_MS_MAX);
-    story_add_many(e.sim, 0, "backlog", BACKLOG_KEYS);
+    scenario_add_many(e.sim, 0, "backlog", BACKLOG_KEYS);
     sim_run_ms(e.sim, FOUNDED_MS);
     for (uint32_t k = 0; k < 3 * WORKERS_PER_NODE; k++) e.workers[k].is_resting = false;
     e.loads[2].wait_ms_max += CATCH_UP_TIMEOUTS * BARRIER_TIMEOUT_MS_DEFAULT;
@@ -302,12 +303,12 @@ void story_exact_with_backlog(uint64_t seed, struct tally *tally)
     linearizability_restarted(&e.history, 2, true);
     linearizability_fault_ends(&e.history, 2, true);
     serve(&e, 3 * BARRIER_TIMEOUT_MS_DEFAULT);
-    story_expect(e.sim, catch_up_state(sim_node(e.sim, 2)) == CATCH_UP_BLOCKING, "the transfer is still under way");
+    scenario_expect(e.sim, catch_up_state(sim_node(e.sim, 2)) == CATCH_UP_BLOCKING, "the transfer is still under way");
     serve(&e, 3000);
     sim_free(e.sim);
 }
 
-void story_exact_at_a_distance(uint64_t seed, struct tally *tally)
+void scenario_exact_at_a_distance(uint64_t seed, struct tally *tally)
 {
     const bool is_far = seed % 2;
     const uint32_t latency_ms = is_far ? 12 : 8;
@@ -316,8 +317,8 @@ void story_exact_at_a_distance(uint64_t seed, struct tally *tally)
           &(struct sim_options){
               .seed = seed, .nodes = 2, .unchecked = true, .latency_ms_min = latency_ms, .latency_ms_max = latency_ms },
           tally);
-    story_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == 0, "distance does not matter while nobody waits");
+    scenario_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == 0, "distance does not matter while nobody waits");
     serve(&e, 2000);
-    story_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == is_far, "a node warns once of a far peer");
+    scenario_expect(e.sim, sim_notices(e.sim, 0, NOTICE_PEER_FAR) == is_far, "a node warns once of a far peer");
     sim_free(e.sim);
 }

@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* exact: a random run in which clients on all nodes use the region lock, judged by linearizability.h. One fault at a
- * time strikes: a reset connection, a bad link, a partition, a stall, a crash, a shutdown, a stuck disk or a change of
- * replica ID. */
+/* exact: a random run in which clients on all nodes use the region lock, checked by linearizability.h. It injects one
+ * fault at a time: a reset connection, a bad link, a partition, a stall, a crash, a shutdown, a stuck disk or a change
+ * of replica ID. */
 #ifndef QUIPU_SIM_EXACT_H
 #define QUIPU_SIM_EXACT_H
 
 #include "sim/report.h"
 
 /* Ends the process with an explanation when a check fails. */
-void story_exact(uint64_t seed, struct tally *tally);
+void scenario_exact(uint64_t seed, struct tally *tally);
 /* A node restarts with a backlog that takes several timeouts to transfer. */
-void story_exact_with_backlog(uint64_t seed, struct tally *tally);
-void story_exact_with_bad_link(uint64_t seed, struct tally *tally);
-void story_exact_with_busy_slow_link(uint64_t seed, struct tally *tally);
-void story_exact_in_a_crash_loop(uint64_t seed, struct tally *tally);
-void story_exact_with_rotations(uint64_t seed, struct tally *tally);
+void scenario_exact_with_backlog(uint64_t seed, struct tally *tally);
+void scenario_exact_with_bad_link(uint64_t seed, struct tally *tally);
+void scenario_exact_with_busy_slow_link(uint64_t seed, struct tally *tally);
+void scenario_exact_in_a_crash_loop(uint64_t seed, struct tally *tally);
+void scenario_exact_with_rotations(uint64_t seed, struct tally *tally);
 /* Clients wait for a peer that is far away, or for one that is near. */
-void story_exact_at_a_distance(uint64_t seed, struct tally *tally);
+void scenario_exact_at_a_distance(uint64_t seed, struct tally *tally);
 
-/* Whether story_exact precedes the seed's ordinary run. */
+/* Whether scenario_exact precedes the seed's ordinary run. */
 static inline bool exact_has_seed(uint64_t seed)
 {
     return seed % 8 == 2;

@@ -13,9 +13,9 @@ static bool is_recent(const struct linearizability *h, uint64_t ends_ms)
     return ends_ms == UINT64_MAX || (ends_ms > 0 && h->sim->now_ms < ends_ms + RECONNECT_MS);
 }
 
-static bool is_cut(const struct linearizability *h, uint32_t a, uint32_t b)
+static bool is_partitioned(const struct linearizability *h, uint32_t a, uint32_t b)
 {
-    return is_recent(h, h->cut_ends_ms[a][b]);
+    return is_recent(h, h->partition_ends_ms[a][b]);
 }
 
 static bool is_failing(const struct linearizability *h, uint32_t node)
@@ -27,14 +27,15 @@ static bool is_failing(const struct linearizability *h, uint32_t node)
 static bool is_excused(const struct linearizability *h, uint32_t node, uint32_t other)
 {
     const struct node_history *o = &h->nodes[other];
-    return other != node && (is_cut(h, node, other) || (is_recent(h, o->fault_ends_ms) && !o->has_run_since_fault));
+    return other != node &&
+           (is_partitioned(h, node, other) || (is_recent(h, o->fault_ends_ms) && !o->has_run_since_fault));
 }
 
 /* Whether it may miss writes of `writer` that a third node has seen. Those of a failed node have to be relayed, but
  * once it is back they come over its own link. */
 static bool is_relay_excused(const struct linearizability *h, uint32_t node, uint32_t writer)
 {
-    return is_cut(h, node, writer) || (!is_failing(h, writer) && is_excused(h, node, writer));
+    return is_partitioned(h, node, writer) || (!is_failing(h, writer) && is_excused(h, node, writer));
 }
 
 static struct counts read_counts(struct linearizability *h, uint32_t node)
@@ -64,10 +65,10 @@ static bool check_counts(struct linearizability *h, uint32_t node, const struct 
 
 static void check_register(struct linearizability *h, uint32_t node)
 {
-    const struct seen seen = sim_look(h->sim, node, REGISTER);
-    if (seen.exists == (h->register_value != 0) && seen.value == h->register_value) return;
+    const struct seen reading = sim_read(h->sim, node, REGISTER);
+    if (reading.exists == (h->register_value != 0) && reading.value == h->register_value) return;
     oracle_fail(h->sim, node, "LINEARIZABLE", "the register reads %lld after n%u has written %lld",
-                (long long)seen.value, h->register_writer, (long long)h->register_value);
+                (long long)reading.value, h->register_writer, (long long)h->register_value);
 }
 
 static void write_both(struct linearizability *h, uint32_t node, bool has_all)
@@ -77,23 +78,23 @@ static void write_both(struct linearizability *h, uint32_t node, bool has_all)
     const struct bytes counter = bytes_of_text(COUNTER), name = bytes_of_text(REGISTER);
     const int64_t value = sim_random(h->sim, 3) == 0 ? 0 : 1 + sim_random(h->sim, 1000000);
     const struct change change = { .kind = value ? CHANGE_SET : CHANGE_DELETE, .amount = value, .life = LIFE_FOREVER };
-    struct seen seen;
+    struct seen reading;
     struct changed changed;
     REQUIRE(++own->last.of[node] < 1u << DIGIT_BITS);
-    REQUIRE(keyspace_add(k, keyspace_hash(k, counter), counter, INT64_C(1) << node * DIGIT_BITS, &seen) == ERR_OK);
+    REQUIRE(keyspace_add(k, keyspace_hash(k, counter), counter, INT64_C(1) << node * DIGIT_BITS, &reading) == ERR_OK);
     REQUIRE(keyspace_change(k, keyspace_hash(k, name), name, &change, &changed) == ERR_OK);
     h->sim->tally->commands++;
     h->register_value = value;
     h->register_writer = node;
     h->is_register_known = has_all && !is_failing(h, node);
-    if (own->pending_commit > 0 && own->pending_commit < seen.commit) return;
+    if (own->pending_commit > 0 && own->pending_commit < reading.commit) return;
     own->pending = own->last.of[node];
-    own->pending_commit = seen.commit;
+    own->pending_commit = reading.commit;
 }
 
 void linearizability_run(struct linearizability *h, uint32_t node, bool writes)
 {
-    sim_tell_clock(h->sim, node);
+    sim_tick_clock(h->sim, node);
     const struct counts seen = read_counts(h, node);
     const bool has_all = check_counts(h, node, &seen);
     if (has_all && h->is_register_known) check_register(h, node);
@@ -108,7 +109,8 @@ void linearizability_read_local(struct linearizability *h, uint32_t node)
 {
     const struct counts seen = read_counts(h, node), *floor = &h->nodes[node].floor;
     for (uint32_t writer = 0; writer < h->sim->options.nodes; writer++) {
-        if (floor->of[writer] == 0 || is_cut(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms)) continue;
+        if (floor->of[writer] == 0 || is_partitioned(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms))
+            continue;
         h->sim->tally->checks[CHECK_CAUGHT_UP]++;
         if (seen.of[writer] < floor->of[writer])
             oracle_fail(h->sim, node, "CAUGHT_UP",
@@ -140,7 +142,7 @@ void linearizability_fault_ends(struct linearizability *h, uint32_t node, bool m
 {
     h->nodes[node].fault_ends_ms = h->sim->now_ms;
     for (uint32_t writer = 0; writer < h->sim->options.nodes && must_catch_up; writer++) {
-        if (writer == node || is_cut(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms)) continue;
+        if (writer == node || is_partitioned(h, node, writer) || is_recent(h, h->nodes[writer].fault_ends_ms)) continue;
         h->nodes[node].floor.of[writer] = h->nodes[writer].acknowledged;
     }
 }
@@ -158,19 +160,19 @@ void linearizability_restarted(struct linearizability *h, uint32_t node, bool ke
     for (uint32_t other = 0; other < h->sim->options.nodes; other++) h->nodes[other].floor.of[node] = 0;
 }
 
-void linearizability_cut(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms)
+void linearizability_partition(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms)
 {
-    h->cut_ends_ms[a][b] = h->cut_ends_ms[b][a] = ends_ms;
+    h->partition_ends_ms[a][b] = h->partition_ends_ms[b][a] = ends_ms;
     h->nodes[a].floor.of[b] = h->nodes[b].floor.of[a] = 0;
 }
 
 bool linearizability_is_partitioned(const struct linearizability *h)
 {
-    bool has_cut = false;
+    bool has_partition = false;
     for (uint32_t a = 0; a < h->sim->options.nodes; a++) {
-        for (uint32_t b = 0; b < a; b++) has_cut |= is_cut(h, a, b);
+        for (uint32_t b = 0; b < a; b++) has_partition |= is_partitioned(h, a, b);
     }
-    return has_cut;
+    return has_partition;
 }
 
 bool linearizability_has_healthy_peers(const struct linearizability *h, uint32_t node)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* linearizability: judges transactions of the level `exact` by what they return.
+/* linearizability: checks transactions of the level `exact` by what they return.
  *
  * A transaction reads a counter and a register. A write also adds its node's own digit to the counter, and sets or
  * deletes the register. The counter's value thus names the writes that the transaction saw. If each one sees all that
@@ -25,8 +25,8 @@ struct node_history {
     struct counts last;       /* after its latest transaction */
     struct counts floor;      /* that its `local` reads must see */
     uint32_t acknowledged;    /* of its own writes */
-    uint32_t pending;         /* ... once the next commit is */
-    uint64_t pending_commit;  /* 0: all are */
+    uint32_t pending;         /* ... once pending_commit is acknowledged */
+    uint64_t pending_commit;  /* 0: nothing is pending */
     uint64_t fault_ends_ms;   /* UINT64_MAX: it is failing now */
     bool has_run_since_fault; /* so `last` is not excused */
 };
@@ -34,7 +34,7 @@ struct node_history {
 struct linearizability {
     struct sim *sim;
     struct node_history nodes[EXACT_NODES_MAX];
-    uint64_t cut_ends_ms[EXACT_NODES_MAX][EXACT_NODES_MAX];
+    uint64_t partition_ends_ms[EXACT_NODES_MAX][EXACT_NODES_MAX];
     int64_t register_value; /* 0: absent */
     uint32_t register_writer;
     bool is_register_known; /* its writer had seen all earlier writes */
@@ -52,7 +52,7 @@ void linearizability_fault_begins(struct linearizability *h, uint32_t node);
 void linearizability_fault_ends(struct linearizability *h, uint32_t node, bool must_catch_up);
 /* Call after the restart. keeps_acknowledged: false after a power cut under `async`. */
 void linearizability_restarted(struct linearizability *h, uint32_t node, bool keeps_acknowledged);
-void linearizability_cut(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms);
+void linearizability_partition(struct linearizability *h, uint32_t a, uint32_t b, uint64_t ends_ms);
 /* Whether a partition excuses anything now. */
 bool linearizability_is_partitioned(const struct linearizability *h);
 /* Whether no fault excuses this node now. */

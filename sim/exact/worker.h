@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* worker: stands in for a worker thread of the server and one client, which it admits as command/consistency.c does. */
+/* worker: simulates a worker thread of the server and one client, which it admits as command/consistency.c does. */
 #ifndef QUIPU_SIM_EXACT_WORKER_H
 #define QUIPU_SIM_EXACT_WORKER_H
 

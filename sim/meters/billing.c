@@ -2,7 +2,7 @@
 #include "sim/meters/billing.h"
 
 #include "keyspace/meter/id_blocks.h"
-#include "sim/scenarios/stories_ids.h"
+#include "sim/scenarios/scenario_ids.h"
 #include "sim/world/world.h"
 
 #define DIGIT_BITS 5u
@@ -66,7 +66,7 @@ static bool query(struct billing *b, uint32_t node, uint32_t meter, uint64_t fro
     for (uint32_t i = 0; i <= count; i++) bounds_ms[i] = from_ms + i * resolution_ms(step);
     const enum err err =
         keyspace_meter_usage(k, &key, &retention, &(struct usage_query){ bounds_ms, ret_sums, count, true }, ret_usage);
-    story_expect(b->sim, err == ERR_OK || err == ERR_STALE, "a meter can be read");
+    scenario_expect(b->sim, err == ERR_OK || err == ERR_STALE, "a meter can be read");
     return err == ERR_OK;
 }
 
@@ -94,7 +94,8 @@ static void check_event(struct billing *b, uint32_t node, uint32_t number, const
     struct billed_event *e = &b->events[number];
     uint32_t count = 0, day = NOT_COUNTED;
     for (uint32_t i = 0; i < BILLED_DAYS; i++) {
-        story_expect(b->sim, days[i] >= 0 && days[i] % unit_of(number) == 0, "a complete sum consists of whole events");
+        scenario_expect(b->sim, days[i] >= 0 && days[i] % unit_of(number) == 0,
+                        "a complete sum consists of whole events");
         const uint32_t digit = billing_count(days[i], number);
         count += digit;
         if (digit > 0) day = i;
@@ -115,8 +116,8 @@ bool billing_check(struct billing *b, uint32_t node, uint64_t requested_ms)
     for (uint32_t meter = 0; meter < METERS; meter++) {
         decimal days[BILLED_DAYS];
         struct usage usage;
-        story_expect(b->sim, query(b, node, meter, b->from_ms, RESOLUTION_DAY, BILLED_DAYS, days, &usage),
-                     "days are kept");
+        scenario_expect(b->sim, query(b, node, meter, b->from_ms, RESOLUTION_DAY, BILLED_DAYS, days, &usage),
+                        "days are kept");
         for (uint32_t i = 0; i < BILLED_DAYS; i++)
             check_parts(b, node, meter, bucket_at(RESOLUTION_DAY, b->from_ms + i * DAY_MS), days[i]);
         const bool is_complete = requested_ms > 0 && !usage.has_duplicates && !usage.needs_repair;
@@ -157,20 +158,21 @@ static bool periods_agree(const struct open_key *o, enum resolution finer)
     return agree;
 }
 
-bool billing_is_tidy(struct billing *b, uint32_t node, uint64_t minutes_from_ms, uint64_t hours_from_ms)
+bool billing_is_consistent(struct billing *b, uint32_t node, uint64_t minutes_from_ms, uint64_t hours_from_ms)
 {
     struct keyspace *k = ids_keyspace(b->sim, node);
     const struct meter_times limits = { { minutes_from_ms, hours_from_ms, 0 } };
-    bool is_tidy = true;
+    bool is_consistent = true;
     for (uint32_t meter = 0; meter < METERS; meter++) {
         const struct key_ref key = billing_key(k, meter);
         const struct open_key o = key_lock(k, &key);
         struct key_member m;
         struct bucket bucket;
         for (uint32_t cursor = 0; meter_next(&o, &cursor, &m, &bucket);)
-            is_tidy &= bucket_start_ms(bucket) >= limits.ms[bucket.resolution] || !cell_exists(shard_cell(o.s, m.cell));
-        is_tidy &= periods_agree(&o, RESOLUTION_MINUTE) && periods_agree(&o, RESOLUTION_HOUR);
+            is_consistent &=
+                bucket_start_ms(bucket) >= limits.ms[bucket.resolution] || !cell_exists(shard_cell(o.s, m.cell));
+        is_consistent &= periods_agree(&o, RESOLUTION_MINUTE) && periods_agree(&o, RESOLUTION_HOUR);
         key_unlock(&o);
     }
-    return is_tidy;
+    return is_consistent;
 }

@@ -21,7 +21,7 @@ struct billed_event {
     uint64_t first_ms, last_ms, acknowledged_ms; /* simulated time; 0: never */
     uint64_t billed_ms;                          /* the request of the latest complete answer, */
     uint32_t billed_day;                         /* ... and where that had the event */
-    uint32_t node, life;                         /* of the latest accepted attempt */
+    uint32_t node, incarnation;                  /* of the latest accepted attempt */
     uint64_t commit;
     uint64_t at_ms; /* the time of a remembered event, once it has been sent */
     bool is_torn;   /* no client sends it again */
@@ -56,7 +56,7 @@ void billing_start(struct sim *s, uint32_t node);
 bool billing_check(struct billing *b, uint32_t node, uint64_t requested_ms);
 /* Whether the node stores ids in a meter. */
 bool billing_has_ids(struct billing *b, uint32_t node);
-/* At rest: every bucket equals the sum of the finer ones, and the node stores none below these times. */
-bool billing_is_tidy(struct billing *b, uint32_t node, uint64_t minutes_from_ms, uint64_t hours_from_ms);
+/* At quiescence: whether every bucket equals the sum of the finer ones, and the node stores none below these times. */
+bool billing_is_consistent(struct billing *b, uint32_t node, uint64_t minutes_from_ms, uint64_t hours_from_ms);
 
 #endif

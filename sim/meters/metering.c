@@ -5,8 +5,8 @@
 #include "keyspace/meter/open_meter.h"
 #include "sim/meters/recording.h"
 #include "sim/scenarios/retry_faults.h"
-#include "sim/scenarios/stories_ids.h"
-#include "sim/world/lives.h"
+#include "sim/scenarios/scenario_ids.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #include <inttypes.h>
@@ -27,19 +27,20 @@ static bool invoice(struct billing *b, uint32_t node, bool is_busy)
 {
     struct sim *s = b->sim;
     const struct machine *m = sim_machine(s, node);
-    const uint32_t answered = m->orders_answered, life = m->life;
+    const uint32_t replies = m->admin_replies, incarnation = m->incarnation;
     const uint64_t requested_ms = sim_now_ms(s);
     char end[24];
     if (!m->up || m->paused) return false;
     snprintf(end, sizeof end, "%" PRIu64, b->from_ms + BILLED_DAYS * DAY_MS);
     sim_event(s, node,
               &(struct event){ .kind = EVENT_ORDER, .as.order = { ORDER_CONFIRM, ORDER_CONFIRM, bytes_of_text(end) } });
-    while (m->up && m->life == life && m->orders_answered == answered) {
-        story_expect(s, sim_now_ms(s) < requested_ms + 3000, "a confirmation is answered in time");
+    while (m->up && m->incarnation == incarnation && m->admin_replies == replies) {
+        scenario_expect(s, sim_now_ms(s) < requested_ms + 3000, "a confirmation is answered in time");
         if (is_busy && draw(b, 100) == 0) recording_act(b);
         sim_run_ms(s, 1);
     }
-    return m->up && m->life == life && billing_check(b, node, m->order_result == ORDER_RESULT_DONE ? requested_ms : 0);
+    return m->up && m->incarnation == incarnation &&
+           billing_check(b, node, m->admin_result == ORDER_RESULT_DONE ? requested_ms : 0);
 }
 
 /* Faults */
@@ -64,8 +65,8 @@ static void tear_event(struct billing *b, uint32_t node)
     struct open_key o = key_lock(k, &key);
     for (enum resolution r = 0; r < RESOLUTIONS; r++) {
         if (reached >> r & 1)
-            story_expect(b->sim, meter_add(&o, bucket_at(r, at_ms), billing_amount(number), &commit) == ERR_OK,
-                         "a bucket is written");
+            scenario_expect(b->sim, meter_add(&o, bucket_at(r, at_ms), billing_amount(number), &commit) == ERR_OK,
+                            "a bucket is written");
     }
     key_unlock(&o);
     b->events[number] = (struct billed_event){ .first_ms = 1, .is_torn = true };
@@ -77,11 +78,11 @@ static bool holds_the_same(struct sim *s, uint32_t node, uint32_t peer)
 {
     const struct replicas *own = node_replicas(sim_node(s, node)), *other = node_replicas(sim_node(s, peer));
     for (uint32_t replica = 1; replica < replicas_count(own); replica++) {
-        const struct known *known = replicas_known(own, replica);
+        const struct known *version = replicas_known(own, replica);
         const uint32_t same = replicas_find(other, replicas_id(own, replica));
-        if (known_reach(known) == 0) continue;
-        if (same == REPLICA_NONE || replicas_known(other, same)->durable < known_reach(known) ||
-            replicas_known(other, same)->print != known->print)
+        if (known_reach(version) == 0) continue;
+        if (same == REPLICA_NONE || replicas_known(other, same)->durable < known_reach(version) ||
+            replicas_known(other, same)->print != version->print)
             return false;
     }
     return true;
@@ -95,18 +96,19 @@ static void replace_disk(struct billing *b, uint32_t node)
     settle(b);
     if (!holds_the_same(s, node, (node + 1) % s->options.nodes)) return;
     for (uint32_t other = 0; other < s->options.nodes; other++) {
-        if (other != node && other != (node + 1) % s->options.nodes) sim_cut(s, node, other);
+        if (other != node && other != (node + 1) % s->options.nodes) sim_partition_one_way(s, node, other);
     }
     for (uint32_t i = 0; i < 3 && b->count < EVENTS; i++) {
         recording_attempt(b, node, recording_event_at(b->count++));
         ids_commit(s, node);
         sim_run_ms(s, draw(b, 40));
     }
-    for (uint32_t i = first; i < b->count; i++) b->events[recording_event_at(i)].life--; /* their replies are lost */
+    for (uint32_t i = first; i < b->count; i++)
+        b->events[recording_event_at(i)].incarnation--; /* their replies are lost */
     sim_kill(s, node);
     sim_lose_disk(s, node);
     b->joining |= 1u << node;
-    sim_mend_all(s);
+    sim_heal_all(s);
     billing_start(s, node);
 }
 
@@ -122,9 +124,9 @@ static void leave(struct billing *b, uint32_t node)
     settle(b);
 }
 
-static void strike(struct billing *b, uint32_t node)
+static void inject_fault(struct billing *b, uint32_t node)
 {
-    const uint32_t fault = retry_faults_strike(b->sim, &faults, node);
+    const uint32_t fault = retry_faults_inject(b->sim, &faults, node);
     if (fault == OWN_TORN_EVENT && b->count < EVENTS) tear_event(b, node);
     if (fault == OWN_REPLACED_DISK) replace_disk(b, node);
     /* The last node's retention would end with it. */
@@ -136,7 +138,7 @@ static void strike(struct billing *b, uint32_t node)
 static void await_invoices(struct billing *b)
 {
     for (uint32_t node = 0, waited_ms = 0; node < b->sim->options.nodes; waited_ms += 1000) {
-        story_expect(b->sim, waited_ms < 2 * 60000, "answers become complete");
+        scenario_expect(b->sim, waited_ms < 2 * 60000, "answers become complete");
         if (invoice(b, node, false))
             node++;
         else
@@ -168,15 +170,15 @@ static void survive_wrong_clock(struct billing *b)
         const struct open_key o = key_lock(k, &key);
         const struct meter_times floors = meter_floors(&o);
         key_unlock(&o);
-        story_expect(s, floors.ms[RESOLUTION_HOUR] <= kept.ms[RESOLUTION_HOUR], "retained hours are not freed");
+        scenario_expect(s, floors.ms[RESOLUTION_HOUR] <= kept.ms[RESOLUTION_HOUR], "retained hours are not freed");
     }
 }
 
-static void await_tidy(struct billing *b, uint32_t nodes, uint64_t minutes_from_ms, uint64_t hours_from_ms)
+static void await_consistent(struct billing *b, uint32_t nodes, uint64_t minutes_from_ms, uint64_t hours_from_ms)
 {
     for (uint32_t node = 0, waited_ms = 0; node < nodes; waited_ms += 1000) {
-        story_expect(b->sim, waited_ms < 2 * 60000, "buckets are repaired and freed");
-        if (billing_is_tidy(b, node, minutes_from_ms, hours_from_ms))
+        scenario_expect(b->sim, waited_ms < 2 * 60000, "buckets are repaired and freed");
+        if (billing_is_consistent(b, node, minutes_from_ms, hours_from_ms))
             node++;
         else
             sim_run_ms(b->sim, 1000);
@@ -197,7 +199,7 @@ static void await_expiry_of_ids(struct billing *b)
 {
     set_clocks(b, 6 * DAY_MS);
     for (uint32_t node = 0, waited_ms = 0; node < b->sim->options.nodes; waited_ms += 1000) {
-        story_expect(b->sim, waited_ms < 2 * 60000, "ids are freed after their retention");
+        scenario_expect(b->sim, waited_ms < 2 * 60000, "ids are freed after their retention");
         if (billing_has_ids(b, node))
             sim_run_ms(b->sim, 1000);
         else
@@ -212,21 +214,21 @@ static void finish(struct billing *b)
     const uint32_t nodes = s->options.nodes;
     const uint64_t end_ms = b->from_ms + BILLED_DAYS * DAY_MS;
     set_clocks(b, HOUR_MS); /* starts a pass */
-    await_tidy(b, nodes, 0, 0);
+    await_consistent(b, nodes, 0, 0);
     await_invoices(b);
     survive_wrong_clock(b);
     replay_after_days(b);
     sim_kill(s, nodes - 1);
     sim_run_ms(s, SETTLE_MS);
     set_clocks(b, 4 * DAY_MS);
-    await_tidy(b, nodes - 1, end_ms, nodes > 2 ? end_ms : 0);
+    await_consistent(b, nodes - 1, end_ms, nodes > 2 ? end_ms : 0);
     settle(b);
-    await_tidy(b, nodes, end_ms, end_ms);
+    await_consistent(b, nodes, end_ms, end_ms);
     await_expiry_of_ids(b);
     await_invoices(b);
 }
 
-void story_metering(uint64_t seed, struct tally *tally)
+void scenario_metering(uint64_t seed, struct tally *tally)
 {
     struct run run = { .sim = NULL };
     struct billing b = recording_begin(&run, seed, REMEMBERS_HALF, tally);
@@ -235,11 +237,11 @@ void story_metering(uint64_t seed, struct tally *tally)
         sim_run_ms(b.sim, draw(&b, 1u << draw(&b, 9)));
         recording_collect_replies(&b);
         if (draw(&b, 6) == 0) (void)invoice(&b, draw(&b, b.sim->options.nodes), true);
-        if (draw(&b, 16) == 0) strike(&b, draw(&b, b.sim->options.nodes));
+        if (draw(&b, 16) == 0) inject_fault(&b, draw(&b, b.sim->options.nodes));
     }
     forces_end();
     retry_faults_revive(b.sim, &faults);
     ids_heal(b.sim);
-    if (!b.sim->histories) finish(&b);
-    story_end(b.sim);
+    if (!b.sim->is_unresolvable) finish(&b);
+    scenario_end(b.sim);
 }

@@ -9,9 +9,9 @@
 #include "sim/report.h"
 
 /* Ends the process with an explanation when a check fails. */
-void story_metering(uint64_t seed, struct tally *tally);
+void scenario_metering(uint64_t seed, struct tally *tally);
 
-/* Whether story_metering precedes the seed's ordinary run. */
+/* Whether scenario_metering precedes the seed's ordinary run. */
 static inline bool metering_has_seed(uint64_t seed)
 {
     return seed % 16 == 5;

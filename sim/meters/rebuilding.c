@@ -6,7 +6,7 @@
 #include "node/ids/handover_round.h"
 #include "sim/meters/recording.h"
 #include "sim/scenarios/retry_faults.h"
-#include "sim/scenarios/stories_ids.h"
+#include "sim/scenarios/scenario_ids.h"
 #include "sim/world/world.h"
 
 #define ROUNDS 3u
@@ -31,7 +31,7 @@ static void delete_key(struct sim *s, uint32_t node, uint32_t meter)
     struct changed changed;
     const enum err err =
         ids_apply(s, node, name, (struct change){ .kind = CHANGE_DELETE, .any_type = true }, 0, &changed);
-    story_expect(s, err == ERR_OK || err == ERR_FENCED, "a meter is deleted");
+    scenario_expect(s, err == ERR_OK || err == ERR_FENCED, "a meter is deleted");
 }
 
 static void send_some(struct billing *b, uint32_t node, uint32_t meter)
@@ -90,8 +90,8 @@ static void rebuild(struct billing *b, uint32_t node, uint32_t meter)
     for (uint32_t number = meter * METER_EVENTS; number < (meter + 1) * METER_EVENTS; number++)
         recording_send(b, node, &copy.from, number);
     if (draw(s, 3) > 0) sim_run_ms(s, draw(s, 1u << draw(s, 14)));
-    story_expect(s, sim_run_until(s, all_take_writes, MINUTE_MS), "nodes take writes");
-    story_expect(s, keyspace_copy(k, &copy, &commit, NULL) == ERR_OK, "a rebuilt meter is renamed");
+    scenario_expect(s, sim_run_until(s, all_take_writes, MINUTE_MS), "nodes take writes");
+    scenario_expect(s, keyspace_copy(k, &copy, &commit, NULL) == ERR_OK, "a rebuilt meter is renamed");
     ids_commit(s, node);
 }
 
@@ -105,9 +105,9 @@ static bool has_duplicates_or_counts_once(struct billing *b, uint32_t node, uint
     struct usage usage;
     const enum err err =
         keyspace_meter_usage(k, &key, &retention, &(struct usage_query){ bounds_ms, &total, 1, true }, &usage);
-    story_expect(b->sim, err == ERR_OK, "a meter can be read");
+    scenario_expect(b->sim, err == ERR_OK, "a meter can be read");
     if (usage.has_duplicates || usage.needs_repair) return true;
-    story_expect(b->sim, total >= 0, "no more is subtracted than was recorded");
+    scenario_expect(b->sim, total >= 0, "no more is subtracted than was recorded");
     for (uint32_t number = meter * METER_EVENTS; number < (meter + 1) * METER_EVENTS; number++) {
         if (billing_count(total, number) != 1)
             oracle_fail(b->sim, node, "METER", "event %u counts %u times after it was sent again", number,
@@ -122,8 +122,8 @@ static void resend_and_judge(struct billing *b)
     settle(b);
     recording_replay_all(b);
     sim_run_ms(s, SETTLE_MS);
-    for (uint32_t answer = 0, waited_ms = 0; answer < s->options.nodes * METERS && !s->histories;) {
-        story_expect(s, waited_ms < 11 * MINUTE_MS, "answers become complete");
+    for (uint32_t answer = 0, waited_ms = 0; answer < s->options.nodes * METERS && !s->is_unresolvable;) {
+        scenario_expect(s, waited_ms < 11 * MINUTE_MS, "answers become complete");
         if (!has_duplicates_or_counts_once(b, answer / METERS, answer % METERS)) {
             answer++;
             continue;
@@ -133,7 +133,7 @@ static void resend_and_judge(struct billing *b)
     }
 }
 
-void story_rebuilding(uint64_t seed, struct tally *tally)
+void scenario_rebuilding(uint64_t seed, struct tally *tally)
 {
     struct run run = { .sim = NULL };
     struct billing b = recording_begin(&run, seed, REMEMBERS_ALL, tally);
@@ -143,7 +143,7 @@ void story_rebuilding(uint64_t seed, struct tally *tally)
         for (uint32_t i = 0; i < ACTIONS; i++) {
             act(&b);
             sim_run_ms(s, draw(s, 1u << draw(s, 12)));
-            if (draw(s, 16) == 0) (void)retry_faults_strike(s, &faults, draw(s, s->options.nodes));
+            if (draw(s, 16) == 0) (void)retry_faults_inject(s, &faults, draw(s, s->options.nodes));
         }
         forces_end();
         resend_and_judge(&b);
@@ -152,5 +152,5 @@ void story_rebuilding(uint64_t seed, struct tally *tally)
     resend_and_judge(&b);
     ids_heal(s);
     resend_and_judge(&b);
-    story_end(s);
+    scenario_end(s);
 }

@@ -8,9 +8,9 @@
 #include "sim/report.h"
 
 /* Ends the process with an explanation when a check fails. */
-void story_rebuilding(uint64_t seed, struct tally *tally);
+void scenario_rebuilding(uint64_t seed, struct tally *tally);
 
-/* Whether story_rebuilding precedes the seed's ordinary run. */
+/* Whether scenario_rebuilding precedes the seed's ordinary run. */
 static inline bool rebuilding_has_seed(uint64_t seed)
 {
     return seed % 32 == 29;

@@ -2,7 +2,7 @@
 #include "sim/meters/recording.h"
 
 #include "node/context.h"
-#include "sim/scenarios/stories_ids.h"
+#include "sim/scenarios/scenario_ids.h"
 #include "sim/world/world.h"
 
 #define RETRY_MS (IDS_WINDOW_MS - 1000) /* less the clock skew */
@@ -63,7 +63,7 @@ static bool send_event(struct billing *b, uint32_t node, const struct key_ref *k
     struct recorded recorded;
     const enum err err = keyspace_meter_record(k, key, &retention, &event, &recorded);
     if (err == ERR_FENCED || (err == ERR_IDS_FULL && billing_has_little_memory(b->sim))) return false;
-    story_expect(b->sim, err == ERR_OK && recorded.outcome <= RECORD_REPLAYED, "an event is accepted");
+    scenario_expect(b->sim, err == ERR_OK && recorded.outcome <= RECORD_REPLAYED, "an event is accepted");
     *ret_commit = recorded.commit;
     return true;
 }
@@ -71,7 +71,7 @@ static bool send_event(struct billing *b, uint32_t node, const struct key_ref *k
 /* A node refuses writes while it changes its replica ID. */
 static void wait_to_retry(struct billing *b, uint32_t *retries)
 {
-    story_expect(b->sim, ++*retries < 300, "an event is accepted in the end");
+    scenario_expect(b->sim, ++*retries < 300, "an event is accepted in the end");
     sim_run_ms(b->sim, 100);
 }
 
@@ -90,7 +90,7 @@ static bool attempt(struct billing *b, uint32_t node, uint32_t number)
     if (!send_event(b, node, &key, number, &e->commit)) return false;
     e->last_ms = sim_now_ms(b->sim);
     e->node = node;
-    e->life = sim_machine(b->sim, node)->life;
+    e->incarnation = sim_machine(b->sim, node)->incarnation;
     return true;
 }
 
@@ -123,8 +123,8 @@ void recording_collect_replies(struct billing *b)
 {
     for (struct billed_event *e = b->events; e < b->events + EVENTS; e++) {
         const struct machine *m = sim_machine(b->sim, e->node);
-        const bool is_answered =
-            m->up && m->life == e->life && (b->sim->options.async ? m->written : m->synced) >= e->commit;
-        if (e->last_ms > 0 && e->acknowledged_ms == 0 && is_answered) e->acknowledged_ms = sim_now_ms(b->sim);
+        const bool is_acknowledged =
+            m->up && m->incarnation == e->incarnation && (b->sim->options.async ? m->written : m->synced) >= e->commit;
+        if (e->last_ms > 0 && e->acknowledged_ms == 0 && is_acknowledged) e->acknowledged_ms = sim_now_ms(b->sim);
     }
 }

@@ -4,7 +4,7 @@
 #include "sim/meters/billing.h"
 #include "sim/meters/recording.h"
 #include "sim/scenarios/retry_faults.h"
-#include "sim/scenarios/stories_ids.h"
+#include "sim/scenarios/scenario_ids.h"
 #include "sim/world/world.h"
 
 #define TARGETS_MAX 255u
@@ -38,8 +38,8 @@ static void rename_or_copy(struct renaming *r)
     const struct key_copy copy = { billing_key(k, target->meter), target_key(k, target), .moves = !target->is_copy };
     uint64_t commit;
     const enum err err = keyspace_copy(k, &copy, &commit, NULL);
-    story_expect(s, err == ERR_OK || err == ERR_NOT_FOUND || err == ERR_STALE || err == ERR_FENCED,
-                 "a meter is copied, or a reason is given");
+    scenario_expect(s, err == ERR_OK || err == ERR_NOT_FOUND || err == ERR_STALE || err == ERR_FENCED,
+                    "a meter is copied, or a reason is given");
     r->count += err == ERR_OK;
     ids_commit(s, r->node);
 }
@@ -52,13 +52,13 @@ static decimal total_of(const struct billing *b, uint32_t node, struct key_ref k
     const struct usage_query query = { bounds_ms, &sum, 1, true };
     struct usage usage;
     const enum err err = keyspace_meter_usage(ids_keyspace(b->sim, node), &key, &retention, &query, &usage);
-    story_expect(b->sim, err == ERR_OK && !usage.has_duplicates, "a meter can be read, and its duplicates are gone");
+    scenario_expect(b->sim, err == ERR_OK && !usage.has_duplicates, "a meter can be read, and its duplicates are gone");
     return sum;
 }
 
 static void check_total(const struct billing *b, uint32_t node, uint32_t meter, decimal total, bool is_copy)
 {
-    story_expect(b->sim, total >= 0, "no more is subtracted than was recorded");
+    scenario_expect(b->sim, total >= 0, "no more is subtracted than was recorded");
     for (uint32_t number = meter * METER_EVENTS; number < (meter + 1) * METER_EVENTS; number++) {
         const uint32_t count = billing_count(total, number);
         if (count > 1 || (count == 0 && !is_copy && b->events[number].acknowledged_ms > 0))
@@ -67,7 +67,7 @@ static void check_total(const struct billing *b, uint32_t node, uint32_t meter, 
     }
 }
 
-static void judge(const struct renaming *r, uint32_t node)
+static void check_totals(const struct renaming *r, uint32_t node)
 {
     const struct billing *b = &r->billing;
     struct keyspace *k = ids_keyspace(b->sim, node);
@@ -81,7 +81,7 @@ static void judge(const struct renaming *r, uint32_t node)
     for (uint32_t meter = 0; meter < METERS; meter++) check_total(b, node, meter, totals[meter], false);
 }
 
-void story_renaming(uint64_t seed, struct tally *tally)
+void scenario_renaming(uint64_t seed, struct tally *tally)
 {
     struct run run = { .sim = NULL };
     struct renaming r = { .billing = recording_begin(&run, seed, REMEMBERS_NONE, tally) };
@@ -93,11 +93,11 @@ void story_renaming(uint64_t seed, struct tally *tally)
         sim_run_ms(s, sim_random(s, (1u << sim_random(s, 8)) - 1));
         recording_collect_replies(b);
         if (sim_random(s, 3) == 0) rename_or_copy(&r);
-        if (sim_random(s, 15) == 0) (void)retry_faults_strike(s, &faults, sim_random(s, s->options.nodes - 1));
+        if (sim_random(s, 15) == 0) (void)retry_faults_inject(s, &faults, sim_random(s, s->options.nodes - 1));
     }
     forces_end();
     retry_faults_revive(s, &faults);
     ids_heal(s);
-    for (uint32_t node = 0; node < s->options.nodes && !s->histories; node++) judge(&r, node);
-    story_end(s);
+    for (uint32_t node = 0; node < s->options.nodes && !s->is_unresolvable; node++) check_totals(&r, node);
+    scenario_end(s);
 }

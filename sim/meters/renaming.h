@@ -9,9 +9,9 @@
 #include "sim/report.h"
 
 /* Ends the process with an explanation when a check fails. */
-void story_renaming(uint64_t seed, struct tally *tally);
+void scenario_renaming(uint64_t seed, struct tally *tally);
 
-/* Whether story_renaming precedes the seed's ordinary run. */
+/* Whether scenario_renaming precedes the seed's ordinary run. */
 static inline bool renaming_has_seed(uint64_t seed)
 {
     return seed % 32 == 13;

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle: what each node must hold and show, from what it was told, what it handed to its journal and what the owners
- * of the entries did. It looks at the core from outside only: actions, frames, the walk over the keyspace, the version
- * vector. A ledger is one node's page.
+/* oracle: computes what each node must store and return, from its clients' commands, its journal appends and the
+ * owners' writes. It observes the core only from outside: actions, frames, keyspace walks and the version vector. A
+ * ledger holds the expected state of one node.
  *
- * The checks of a step look at what the step changed, an audit at a whole node; at rest everything is compared.
- */
+ * Each step is checked for what it changed, an audit checks a whole node, and at quiescence all nodes are compared. */
 #ifndef QUIPU_SIM_ORACLE_H
 #define QUIPU_SIM_ORACLE_H
 
@@ -26,17 +25,17 @@ struct operation {
     uint32_t counter;
     bool writes;
     int64_t delta;
-    int64_t value, floor; /* what its reply shows, and what had been shown before it was made */
-    uint64_t gate;
+    int64_t value, lower_bound; /* the reply's value; the least that earlier replies allow */
+    uint64_t watermark;
 };
 
-/* An entry in an append, and the interval that a block in it claims. */
+/* An entry in an append, and the interval that a block in it covers. */
 struct fact {
-    uint32_t line, counter;
-    uint64_t seq, gone; /* as in `version` */
+    uint32_t origin, counter;
+    uint64_t seq, collected; /* as in held_version */
 };
 struct span {
-    uint32_t line;
+    uint32_t origin;
     uint64_t from, to;
 };
 struct append_facts {
@@ -49,100 +48,101 @@ struct append_facts {
 
 enum end { END_NONE, END_KILL, END_POWER, END_LOST, END_OLD, END_COPIED };
 
-/* What a node knows of one replica's share of a counter. */
-struct version {
-    uint64_t seq;    /* the newest entry that was in its journal's file, also if it was dropped since */
-    uint64_t gone;   /* seq of a bare one that it never got, since others had dropped it */
-    uint64_t missed; /* the same, but it may still hold the entry that this one replaced */
+/* A node's version of one replica's entry for one counter. */
+struct held_version {
+    uint64_t seq;       /* the newest entry written to its journal, even if collected since */
+    uint64_t collected; /* a tombstone that peers collected before it arrived here */
+    uint64_t missed;    /* the same, but the node may still hold the replaced entry */
 };
 
 struct ledger {
-    uint32_t own; /* line; 0 before the first start */
+    uint32_t own; /* its origin; 0 before the first start */
     enum end ended;
-    uint64_t *own_to; /* by append of this life: own entries up to this seq are in it or before */
+    uint64_t *own_to; /* by append of this incarnation: the last own seq so far */
     uint32_t own_to_cap;
     uint64_t append_last;
-    uint64_t boot_append;         /* the append that holds this boot's record */
+    uint64_t incarnation_append;  /* the append with this incarnation's record */
     struct append_facts *appends; /* not synced yet, oldest first */
     uint32_t appends_count, appends_cap;
-    struct version *held; /* by counter, then by line: what is looked at together lies together */
-    uint32_t held_cap;    /* counters */
-    /* By line. */
-    uint64_t *claimed, *durable;
-    uint32_t lines_cap;
+    struct held_version *held; /* by counter, then by origin, for cache locality */
+    uint32_t held_cap;         /* counters */
+    /* By origin. */
+    uint64_t *versions, *durable;
+    uint32_t origins_cap;
     /* By counter. */
-    int128 *total;               /* the own net with what is pending */
-    struct assignment *assigned; /* the last that it knew of, also if it was dropped since */
-    int64_t *shown;              /* the most that an answered read showed since the node lost something, */
+    int128 *total;               /* the own net, including pending writes */
+    struct assignment *assigned; /* the latest known assignment, even if collected since */
+    int64_t *shown;              /* the largest reply since the node last lost data, */
     int64_t *shown_before;       /* and before that */
     uint8_t *changed;            /* since the last append */
-    uint64_t *taken_by;          /* the last append that holds it */
+    uint64_t *taken_by;          /* the last append that included it */
     uint32_t counters_cap, changed_count;
-    uint32_t *line_of; /* by the core's own index of a replica */
-    uint32_t line_of_cap;
-    struct had *had; /* oracle_floor.c: what was known at the last end, */
-    uint32_t had_count, had_cap;
-    bool is_behind;  /* and whether less was since the start */
-    bool is_damaged; /* its disk was: the next start may find less than is answered until then */
-    /* oracle_fork.c: its own replica, and up to where that was on disk after the last sync and the one before. */
+    uint32_t *origin_of; /* by the node's own replica index */
+    uint32_t origin_of_cap;
+    struct past_version *past_versions; /* oracle_lower_bound.c: its versions at the last exit, */
+    uint32_t past_versions_count, past_versions_cap;
+    bool is_behind;    /* and whether it has yet to regain them */
+    bool is_corrupted; /* its disk: the next start may lack acknowledged writes */
+    /* oracle_divergence.c: its own replica, and its durable seq after the last sync and the one before. */
     struct id128 kept_id;
     uint64_t kept, kept_before;
-    bool is_flipped; /* a bit on its disk, and nothing else */
+    bool is_flipped; /* the only corruption is one bit on its disk */
 };
 
-/* Ends the run: says what was found, where, and the last moments. */
+/* Ends the run with the failed check, the node and a message. */
 _Noreturn void oracle_fail(struct sim *s, uint32_t node, const char *check, const char *format, ...)
     __attribute__((cold, format(printf, 4, 5)));
 
 void ledger_release(struct ledger *l);
 
-/* clients.c: what clients do and are told */
+/* clients.c: client commands and replies */
 MUST_USE enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t delta);
-uint64_t oracle_read(struct sim *s, uint32_t node, struct bytes name); /* the commit that its reply waits for */
+uint64_t oracle_read(struct sim *s, uint32_t node, struct bytes name); /* returns the commit that the reply waits for */
 struct change;
 MUST_USE enum err oracle_change(struct sim *s, uint32_t node, struct bytes name, const struct change *change);
 MUST_USE enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max);
-void oracle_answer(struct sim *s, uint32_t node);            /* replies whose commit is done leave */
-void oracle_maybe(struct sim *s, const struct operation *o); /* it may count or not */
+void oracle_release_replies(struct sim *s, uint32_t node);             /* those whose commit is done */
+void oracle_outcome_unknown(struct sim *s, const struct operation *o); /* it may or may not count */
 
-/* oracle_acks.c: now and then a client waits until others have its increment */
+/* oracle_acks.c: some clients wait for replication */
 void oracle_wait(struct sim *s, uint32_t node, uint64_t commit);
 void oracle_acked(struct sim *s, uint32_t node, uint64_t commit, const struct acked *acked);
 
-/* oracle.c: what a node does with its journal */
-void oracle_started(struct sim *s, uint32_t node); /* recovered, before its first actions */
+/* oracle.c: journal appends */
+void oracle_started(struct sim *s, uint32_t node); /* after recovery, before its first actions */
 void oracle_ended(struct sim *s, uint32_t node, enum end how);
 void oracle_append(struct sim *s, uint32_t node, const struct action *action);
 void oracle_in_file(struct sim *s, uint32_t node, uint64_t append);
 void oracle_on_disk(struct sim *s, uint32_t node, uint64_t append);
 void oracle_stepped(struct sim *s, uint32_t node, const struct event *event);
 
-void oracle_claim(struct sim *s, uint32_t node, uint32_t line); /* what the node claims of it by now is true */
+/* its version of the origin must be covered by entries */
+void oracle_check_version(struct sim *s, uint32_t node, uint32_t origin);
 
-/* Reading what a core wrote; damage ends the run. */
+/* Parse a block that a core wrote. An invalid block ends the run. */
 struct block_reader;
-struct line_entry;
+struct origin_entry;
 bool oracle_block_begin(struct sim *s, uint32_t node, struct block_reader *reader, struct bytes block,
-                        uint32_t *ret_line); /* whether it makes a claim */
+                        uint32_t *ret_origin); /* returns whether it is a delta */
 bool oracle_block_next(struct sim *s, uint32_t node, struct block_reader *reader, uint64_t *ret_seq,
-                       struct line_entry *ret_entry);
-void oracle_entry_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t seq, const struct line_entry *entry);
-void oracle_nonce_is_true(struct sim *s, uint32_t node, uint32_t line, uint64_t nonce, uint64_t seq);
+                       struct origin_entry *ret_entry);
+void oracle_check_entry(struct sim *s, uint32_t node, uint32_t origin, uint64_t seq, const struct origin_entry *entry);
+void oracle_check_incarnation_id(struct sim *s, uint32_t node, uint32_t origin, uint64_t incarnation_id, uint64_t seq);
 
-/* oracle_frames.c: what a node says to others */
+/* oracle_frames.c: outgoing frames */
 struct frame;
-struct frame oracle_frame_expanded(struct sim *s, struct frame frame); /* good until the next call */
+struct frame oracle_frame_expanded(struct sim *s, struct frame frame); /* valid until the next call */
 void oracle_frame(struct sim *s, uint32_t node, struct bytes frame);
 
-/* oracle_look.c: what a node holds and shows */
-void oracle_see(struct sim *s, uint32_t node, uint32_t counter);      /* one counter against the ledger */
-void oracle_audit(struct sim *s, uint32_t node);                      /* all of them, and the vector */
-int64_t oracle_value(struct sim *s, uint32_t node, uint32_t counter); /* what a read must show */
-uint32_t oracle_line_of(struct sim *s, uint32_t node, uint32_t replica);
-void oracle_take_recovered(struct sim *s, uint32_t node); /* what recovery brought becomes the ledger */
+/* oracle_audit.c: stored entries and values */
+void oracle_check_counter(struct sim *s, uint32_t node, uint32_t counter); /* one counter against the ledger */
+void oracle_audit(struct sim *s, uint32_t node);                           /* all counters and the version vector */
+int64_t oracle_value(struct sim *s, uint32_t node, uint32_t counter);      /* the value that a read must return */
+uint32_t oracle_origin_of(struct sim *s, uint32_t node, uint32_t replica);
+void oracle_take_recovered(struct sim *s, uint32_t node); /* resets the ledger to the recovered state */
 void ledger_fit_counter(struct ledger *l, uint32_t counter);
-void ledger_fit_line(struct ledger *l, uint32_t line);
-struct version *ledger_held(struct ledger *l, uint32_t line, uint32_t counter);
-struct version ledger_version(const struct ledger *l, uint32_t line, uint32_t counter);
+void ledger_fit_origin(struct ledger *l, uint32_t origin);
+struct held_version *ledger_held(struct ledger *l, uint32_t origin, uint32_t counter);
+struct held_version ledger_version(const struct ledger *l, uint32_t origin, uint32_t counter);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Some clients wait until their increment is on the disks of others. Who the node counts for that must have it there.
- */
+/* Some clients wait until their increment is on other nodes' disks. Every peer that the node counts must really have
+ * it. */
 #include "sim/world/world.h"
 
-#define EACH_ADDS 16u /* one increment in so many */
+#define WAIT_ONE_IN 16u /* one operation in this many waits */
 
 void oracle_wait(struct sim *s, uint32_t node, uint64_t commit)
 {
     if (s->options.barriers && sim_is_up(s, node) && sim_random(s, 7) == 0) oracle_barrier_request(s, node);
-    if (s->options.no_waits || s->operations % EACH_ADDS != 0 || !sim_is_up(s, node)) return;
-    const uint64_t dice = s->operations / EACH_ADDS;
+    if (s->options.no_waits || s->operations % WAIT_ONE_IN != 0 || !sim_is_up(s, node)) return;
+    const uint64_t dice = s->operations / WAIT_ONE_IN;
     struct event event = { .kind = EVENT_ACK };
-    const uint64_t synced = sim_machine(s, node)->synced; /* what a read has shown may be in there */
+    const uint64_t synced = sim_machine(s, node)->synced; /* a read may have shown a write from that commit */
     event.as.ack.ticket = commit > synced ? commit : synced;
     event.as.ack.wanted = (struct ack_wanted){ .commit = commit,
                                                .peers = 1 + (uint32_t)(dice % s->options.nodes),
@@ -20,16 +20,17 @@ void oracle_wait(struct sim *s, uint32_t node, uint64_t commit)
     sim_event(s, node, &event);
 }
 
-/* Whether the node has, or had, all that these entries said: a claim does not say so, as a delta leaves out what was
- * written anew beyond its end. */
-static bool has_entries(const struct sim *s, uint32_t node, uint32_t line, uint64_t from, uint64_t to)
+/* Whether the node has, or had, these entries or later versions. Its version vector does not prove that, because a
+ * delta omits entries that are superseded beyond its end. */
+static bool has_entries(const struct sim *s, uint32_t node, uint32_t origin, uint64_t from, uint64_t to)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    if (to == 0) return true; /* nothing was written, and some have not heard of it */
-    if (line >= l->lines_cap || l->durable[line] < to) return false;
+    if (to == 0) return true; /* nothing was written, so peers may not know the replica */
+    if (origin >= l->origins_cap || l->durable[origin] < to) return false;
     for (uint64_t seq = from + 1; seq <= to; seq++) {
-        const struct version v = ledger_version(l, line, line_entry_at(&s->registry.lines[line], seq)->counter);
-        if (v.seq < seq && v.gone < seq) return false;
+        const struct held_version v =
+            ledger_version(l, origin, origin_entry_at(&s->registry.origins[origin], seq)->counter);
+        if (v.seq < seq && v.collected < seq) return false;
     }
     return true;
 }
@@ -39,9 +40,9 @@ void oracle_acked(struct sim *s, uint32_t node, uint64_t commit, const struct ac
 {
     const struct machine *m = sim_machine(s, node);
     const struct ledger *l = &m->ledger;
-    /* A disk that was lost or put back had it when it said so. */
-    const bool is_followed = s->disks_lost + s->disks_old + s->disks_copied == 0 && !s->damaged;
-    if (s->options.unchecked || !is_followed || commit > l->append_last) return;
+    /* A peer whose disk was since lost or rolled back had the write when it confirmed. */
+    const bool is_checkable = s->disks_lost + s->disks_old + s->disks_copied == 0 && !s->corruptions;
+    if (s->options.unchecked || !is_checkable || commit > l->append_last) return;
     const uint64_t seq = l->own_to[commit];
     const uint64_t before = commit > 1 ? l->own_to[commit - 1] : seq;
     uint32_t have = 0;

@@ -12,9 +12,9 @@
 struct barrier_check {
     uint64_t round; /* 0: it has ended */
     uint64_t deadline_ms;
-    uint32_t life;
+    uint32_t incarnation;
     struct {
-        uint32_t line, life;
+        uint32_t origin, incarnation;
         uint64_t seq;
     } acknowledged[BARRIER_NODES_MAX];
 };

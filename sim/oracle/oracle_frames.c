@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a node says to others: every frame is read as it is handed to the network. */
+/* Checks every frame that a node passes to the network. */
 #include "sim/world/world.h"
 
 #include "cluster/frame.h"
@@ -9,19 +9,19 @@
 static void check_block(struct sim *s, uint32_t node, struct bytes body)
 {
     struct block_reader reader;
-    struct line_entry entry;
-    uint32_t line;
+    struct origin_entry entry;
+    uint32_t origin;
     uint64_t seq;
-    if (!oracle_block_begin(s, node, &reader, body, &line))
-        oracle_fail(s, node, "SENT_DURABLE", "a block that claims nothing was sent");
+    if (!oracle_block_begin(s, node, &reader, body, &origin))
+        oracle_fail(s, node, "SENT_DURABLE", "it sent a block that is not a delta");
     struct ledger *l = &sim_machine(s, node)->ledger;
-    ledger_fit_line(l, line);
-    if (reader.head.to > l->claimed[line])
-        oracle_fail(s, node, "DIGEST_TRUE", "a block of line %u goes to %llu, known is %llu", line,
-                    (unsigned long long)reader.head.to, (unsigned long long)l->claimed[line]);
-    sim_moment(s, node, "sends block from, to", reader.head.from, reader.head.to);
-    oracle_nonce_is_true(s, node, line, reader.head.nonce, reader.head.to);
-    while (oracle_block_next(s, node, &reader, &seq, &entry)) oracle_entry_is_true(s, node, line, seq, &entry);
+    ledger_fit_origin(l, origin);
+    if (reader.head.to > l->versions[origin])
+        oracle_fail(s, node, "DIGEST_TRUE", "a block of origin %u goes to %llu, known is %llu", origin,
+                    (unsigned long long)reader.head.to, (unsigned long long)l->versions[origin]);
+    sim_trace(s, node, "sends block from, to", reader.head.from, reader.head.to);
+    oracle_check_incarnation_id(s, node, origin, reader.head.nonce, reader.head.to);
+    while (oracle_block_next(s, node, &reader, &seq, &entry)) oracle_check_entry(s, node, origin, seq, &entry);
 }
 
 static void check_digest(struct sim *s, uint32_t node, struct bytes body)
@@ -30,17 +30,17 @@ static void check_digest(struct sim *s, uint32_t node, struct bytes body)
     struct reader items;
     struct digest_item item;
     bool whole;
-    if (digest_read(body, &whole, &items) != ERR_OK) oracle_fail(s, node, "DIGEST_TRUE", "a damaged digest was sent");
+    if (digest_read(body, &whole, &items) != ERR_OK) oracle_fail(s, node, "DIGEST_TRUE", "a corrupt digest was sent");
     while (digest_next(&items, &item)) {
-        uint32_t line = registry_line(&s->registry, &item.replica);
-        ledger_fit_line(l, line);
+        uint32_t origin = registry_origin(&s->registry, &item.replica);
+        ledger_fit_origin(l, origin);
         s->tally->checks[CHECK_DIGEST_TRUE]++;
-        if (item.known > l->claimed[line] || item.durable > l->durable[line] || item.durable > item.known)
+        if (item.known > l->versions[origin] || item.durable > l->durable[origin] || item.durable > item.known)
             oracle_fail(s, node, "DIGEST_TRUE",
-                        "line %u is told as known to %llu, durable to %llu; it is %llu and %llu", line,
+                        "origin %u is reported as known to %llu, durable to %llu; it is %llu and %llu", origin,
                         (unsigned long long)item.known, (unsigned long long)item.durable,
-                        (unsigned long long)l->claimed[line], (unsigned long long)l->durable[line]);
-        oracle_nonce_is_true(s, node, line, item.nonce, item.known);
+                        (unsigned long long)l->versions[origin], (unsigned long long)l->durable[origin]);
+        oracle_check_incarnation_id(s, node, origin, item.nonce, item.known);
     }
 }
 
@@ -64,13 +64,13 @@ void oracle_frame(struct sim *s, uint32_t node, struct bytes bytes)
 {
     struct frame frame;
     size_t len;
-    if (!s->follows && s->options.unchecked) return;
+    if (!s->has_op_log && s->options.unchecked) return;
     if (frame_read(bytes, &frame, &len) != ERR_OK || len != bytes.len)
         oracle_fail(s, node, "SENT_DURABLE", "what was sent is not a frame");
     frame = oracle_frame_expanded(s, frame);
-    if (frame.kind == FRAME_BLOCK) deeds_block(s, node, frame.body);
+    if (frame.kind == FRAME_BLOCK) op_log_check_block(s, node, frame.body);
     if (s->options.unchecked) return;
-    if (frame.kind != FRAME_BLOCK) sim_moment(s, node, frame_name(frame.kind), frame.body.len, 0);
+    if (frame.kind != FRAME_BLOCK) sim_trace(s, node, frame_name(frame.kind), frame.body.len, 0);
     if (frame.kind == FRAME_BLOCK) check_block(s, node, frame.body);
     if (frame.kind == FRAME_DIGEST) check_digest(s, node, frame.body);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What each node thinks of the others: at rest it is true, and on the way there nobody is judged unfairly and nobody
- * waits longer than it has to. */
+/* At quiescence every node's view of its peers must be correct. Before that, no peer may be declared down prematurely,
+ * and no backoff may be too long. */
 #include "sim/world/world.h"
 
 #include "cluster/frame.h"
@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define HEALTHY_SIM_MS 16000u /* ten seconds on a slow clock, and a handshake that took its time */
-#define TALKS_SIM_MS 4000u    /* a link this old that is not closed has done its handshake */
-#define HEARD_MS 2000u
+#define HEALTHY_SIM_MS 16000u    /* ten seconds on a slow clock, plus a slow handshake */
+#define ESTABLISHED_SIM_MS 4000u /* an open link of this age has finished its handshake */
+#define RECENTLY_RECEIVED_MS 2000u
 
 static uint32_t node_by_name(const struct sim *s, const char *name)
 {
@@ -21,19 +21,19 @@ static uint32_t node_by_name(const struct sim *s, const char *name)
     return UINT32_MAX;
 }
 
-static struct opinion *opinion_of(struct sim *s, uint32_t node, uint32_t peer)
+static struct peer_belief *belief_of(struct sim *s, uint32_t node, uint32_t peer)
 {
     struct machine *m = sim_machine(s, node);
-    m->opinions = sim_grow(m->opinions, &m->opinions_cap, peer, sizeof *m->opinions);
-    return &m->opinions[peer];
+    m->peer_states = sim_grow(m->peer_states, &m->peer_states_cap, peer, sizeof *m->peer_states);
+    return &m->peer_states[peer];
 }
 
-/* --- at rest --- */
+/* --- at quiescence --- */
 
 static bool takes_part(const struct sim *s, uint32_t node)
 {
     const struct machine *m = sim_machine(s, node);
-    return m->up && !m->outside;
+    return m->up && !m->is_excluded;
 }
 
 static bool is_counted_in(enum member_state state)
@@ -41,29 +41,29 @@ static bool is_counted_in(enum member_state state)
     return state == MEMBER_ALIVE || state == MEMBER_INDIRECT;
 }
 
-static bool member_is_true(const struct sim *s, const struct view *view, const struct view_member *member,
-                           char problem[PROBLEM_BYTES])
+static bool member_is_correct(const struct sim *s, const struct view *view, const struct view_member *member,
+                              char problem[PROBLEM_BYTES])
 {
     uint32_t node = node_by_name(s, member->node);
     bool there = node != UINT32_MAX && takes_part(s, node);
     const char *state = member_state_text(member->state);
-    bool has_all = member->lag_entries == 0 || s->histories; /* of another history nobody gets all */
+    bool has_all = member->lag_entries == 0 || s->is_unresolvable; /* divergent histories never catch up */
     if (there && member->state == MEMBER_ALIVE && has_all) return true;
     if (there && s->is_bridged && is_counted_in(member->state)) return true;
     if (!there && !is_counted_in(member->state)) return true;
     snprintf(problem, PROBLEM_BYTES, "%.40s has %.40s as %s, %llu entries behind; it %s", view->node, member->node,
-             state, (unsigned long long)member->lag_entries, there ? "takes part" : "is dead or cut off");
+             state, (unsigned long long)member->lag_entries, there ? "takes part" : "is dead or partitioned");
     return false;
 }
 
-static bool members_are_true(struct sim *s, uint32_t node, char problem[PROBLEM_BYTES])
+static bool members_are_correct(struct sim *s, uint32_t node, char problem[PROBLEM_BYTES])
 {
     const struct view *view = sim_view(s, node);
     uint32_t met = 0, there = 0;
     bool good = true;
     for (uint32_t i = 0; i < view->members_count && good; i++) {
         const struct view_member *member = &view->members[i];
-        if (!member->is_self) good = member_is_true(s, view, member, problem);
+        if (!member->is_self) good = member_is_correct(s, view, member, problem);
         uint32_t peer = node_by_name(s, member->node);
         met += peer != UINT32_MAX && takes_part(s, peer);
     }
@@ -77,7 +77,7 @@ static bool members_are_true(struct sim *s, uint32_t node, char problem[PROBLEM_
 bool oracle_members_agree(struct sim *s, char problem[PROBLEM_BYTES])
 {
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (takes_part(s, i) && !members_are_true(s, i, problem)) return false;
+        if (takes_part(s, i) && !members_are_correct(s, i, problem)) return false;
     }
     return true;
 }
@@ -89,13 +89,13 @@ void oracle_check_members(struct sim *s)
     s->tally->checks[CHECK_MEMBERS_TRUE]++;
 }
 
-/* --- verdicts --- */
+/* --- failure detection --- */
 
-/* Who stood still has listened for nobody. */
+/* Time during which the node was stalled does not count towards peer timeouts. */
 void oracle_steps(struct sim *s, uint32_t node, uint64_t node_ms)
 {
     struct machine *m = sim_machine(s, node);
-    if (node_ms - m->stepped_ms > s->options.heartbeat_ms + 1000) m->listens_ms = node_ms;
+    if (node_ms - m->stepped_ms > s->options.heartbeat_ms + 1000) m->awake_since_ms = node_ms;
     m->stepped_ms = node_ms;
 }
 
@@ -103,55 +103,55 @@ void oracle_sends(struct sim *s, uint32_t node, uint32_t to, struct bytes bytes)
 {
     struct frame frame;
     size_t len;
-    if (s->options.unchecked || (bytes.ptr[4] != FRAME_ASK && bytes.ptr[4] != FRAME_DIGEST)) return; /* cheap */
+    if (s->options.unchecked || (bytes.ptr[4] != FRAME_ASK && bytes.ptr[4] != FRAME_DIGEST)) return; /* fast path */
     REQUIRE(frame_read(bytes, &frame, &len) == ERR_OK);
     if (frame.kind == FRAME_DIGEST) {
-        pledges_tell(s, node, to, frame.body);
+        votes_check_digest(s, node, to, frame.body);
         return;
     }
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const char *name = sim_machine(s, i)->name;
         if (i != to && bytes_equal(frame.body, bytes_of_text(name)))
-            opinion_of(s, node, i)->asked_ms = sim_node_ms(s, node);
+            belief_of(s, node, i)->asked_ms = sim_node_ms(s, node);
     }
 }
 
-/* Somebody other than the accused who is linked and heard: pieces must be whole frames for that. */
-static bool could_ask(const struct sim *s, uint32_t node, uint32_t accused)
+/* Whether the node has a live link to a peer other than the suspect. That is only known if pieces are whole frames. */
+static bool could_ask(const struct sim *s, uint32_t node, uint32_t suspect)
 {
     if (s->options.piece_bytes_max < 64u << 10 || s->options.link_bytes_per_ms > 0) return false;
     for (uint32_t i = 0; i < s->network.wires_count; i++) {
         const struct wire *w = &s->network.wires[i];
         for (uint32_t end = 0; w->used && end < 2; end++) {
             const struct wire_end *e = &w->ends[end];
-            if (e->node != node || e->link == 0 || e->closed || e->heard_first_ms == 0) continue;
-            if (w->ends[!end].closed) continue; /* what comes may break off in the middle of a frame */
-            if (w->ends[!end].node == accused || s->now_ms - e->heard_first_ms < TALKS_SIM_MS) continue;
-            if (sim_node_ms(s, node) - e->heard_last_ms < HEARD_MS) return true;
+            if (e->node != node || e->link == 0 || e->closed || e->first_received_ms == 0) continue;
+            if (w->ends[!end].closed) continue; /* its stream may end within a frame */
+            if (w->ends[!end].node == suspect || s->now_ms - e->first_received_ms < ESTABLISHED_SIM_MS) continue;
+            if (sim_node_ms(s, node) - e->last_received_ms < RECENTLY_RECEIVED_MS) return true;
         }
     }
     return false;
 }
 
-static void check_verdict(struct sim *s, uint32_t node, uint32_t peer, const struct notice *notice)
+static void check_detection(struct sim *s, uint32_t node, uint32_t peer, const struct notice *notice)
 {
     const struct machine *m = sim_machine(s, node);
-    const struct opinion *o = opinion_of(s, node, peer);
+    const struct peer_belief *o = belief_of(s, node, peer);
     uint64_t now_ms = sim_node_ms(s, node);
     s->tally->checks[CHECK_VERDICT_FAIR]++;
-    if (o->up && now_ms - m->listens_ms < SIM_PEER_TIMEOUT_MS)
-        oracle_fail(s, node, "VERDICT_FAIR", "it judges %s after it has listened for %llu ms", notice->node,
-                    (unsigned long long)(now_ms - m->listens_ms));
-    /* About who is off the list already others have a whole timeout to answer. */
+    if (o->up && now_ms - m->awake_since_ms < SIM_PEER_TIMEOUT_MS)
+        oracle_fail(s, node, "VERDICT_FAIR", "it gives up on %s after running for only %llu ms", notice->node,
+                    (unsigned long long)(now_ms - m->awake_since_ms));
+    /* For a peer that is already off the peer list, the others have a full timeout to reply. */
     bool asked = o->asked_ms > 0 && now_ms - o->asked_ms < (o->up ? 1 : 2) * SIM_PEER_TIMEOUT_MS;
     if (!asked && could_ask(s, node, peer))
-        oracle_fail(s, node, "VERDICT_FAIR", "it judges %s and has asked nobody", notice->node);
+        oracle_fail(s, node, "VERDICT_FAIR", "it gives up on %s without an indirect probe", notice->node);
     if (asked && notice->kind == NOTICE_PEER_DOWN && now_ms - o->asked_ms < SIM_HEARTBEAT_MS)
-        oracle_fail(s, node, "VERDICT_FAIR", "it judges %s %llu ms after it has asked", notice->node,
+        oracle_fail(s, node, "VERDICT_FAIR", "it gives up on %s %llu ms after its probe", notice->node,
                     (unsigned long long)(now_ms - o->asked_ms));
 }
 
-/* --- waits --- */
+/* --- backoff --- */
 
 void oracle_link_ends(struct sim *s, uint32_t node, uint32_t peer, bool dialled, uint64_t lived_ms)
 {
@@ -160,7 +160,7 @@ void oracle_link_ends(struct sim *s, uint32_t node, uint32_t peer, bool dialled,
     m->lost_was_healthy = !dialled || lived_ms >= HEALTHY_SIM_MS;
 }
 
-static void check_wait(struct sim *s, uint32_t node, uint32_t peer, uint64_t wait_ms)
+static void check_backoff(struct sim *s, uint32_t node, uint32_t peer, uint64_t wait_ms)
 {
     const struct machine *m = sim_machine(s, node);
     uint64_t most = m->lost_was_healthy && m->lost_peer == peer ? SIM_BACKOFF_MS_MIN : s->options.backoff_ms_max;
@@ -173,7 +173,7 @@ static void check_wait(struct sim *s, uint32_t node, uint32_t peer, uint64_t wai
 
 void oracle_removes_member(struct sim *s)
 {
-    s->options.catches_up |= s->options.tidies;
+    s->options.catches_up |= s->options.has_gc;
     s->has_removed_member = true;
     s->ids_forced += s->options.retention_ms > 0;
 }
@@ -184,10 +184,10 @@ void oracle_forgets(struct sim *s, uint32_t node, const char *member)
     for (uint32_t i = 0; i < s->options.nodes; i++) {
         const uint32_t own = sim_machine(s, i)->ledger.own;
         if (strcmp(sim_machine(s, i)->name, member) != 0 || own == 0) continue;
-        for (uint32_t k = 1; k < s->registry.lines_count; k++) {
-            struct line *line = &s->registry.lines[k];
-            if (line->first != s->registry.lines[own].first) continue;
-            line->is_unheard |= k >= l->lines_cap || l->claimed[k] < line->count;
+        for (uint32_t k = 1; k < s->registry.origins_count; k++) {
+            struct origin_log *origin = &s->registry.origins[k];
+            if (origin->first != s->registry.origins[own].first) continue;
+            origin->is_unreplicated |= k >= l->origins_cap || l->versions[k] < origin->count;
         }
     }
 }
@@ -195,27 +195,27 @@ void oracle_forgets(struct sim *s, uint32_t node, const char *member)
 static void note_left(struct sim *s, uint32_t node, uint32_t peer)
 {
     struct machine *m = sim_machine(s, peer);
-    opinion_of(s, node, peer)->has_left = true;
-    pledges_left(s, node, peer);
-    if (m->gone == 0) m->gone = m->life;
+    belief_of(s, node, peer)->has_left = true;
+    votes_left(s, node, peer);
+    if (m->removed_in == 0) m->removed_in = m->incarnation;
 }
 
-/* What it had said before it ended may still be on its way. */
-void oracle_hears(struct sim *s, uint32_t of)
+/* Frames that it sent before it exited may still arrive. */
+void oracle_received_from(struct sim *s, uint32_t of)
 {
     struct machine *m = sim_machine(s, of);
-    if (m->gone > 0) m->gone = UINT32_MAX;
+    if (m->removed_in > 0) m->removed_in = UINT32_MAX;
 }
 
-/* Who was not heard of since anybody struck it off cannot have met anybody. */
+/* A member from which nothing was received since its first removal cannot have rejoined. */
 static void check_return(struct sim *s, uint32_t node, uint32_t peer)
 {
     const struct machine *m = sim_machine(s, peer);
-    struct opinion *o = opinion_of(s, node, peer);
+    struct peer_belief *o = belief_of(s, node, peer);
     if (!o->has_left) return;
     o->has_left = false;
     s->tally->checks[CHECK_RETURN_BY_CONTACT]++;
-    if (!m->up && m->gone == m->life)
+    if (!m->up && m->removed_in == m->incarnation)
         oracle_fail(s, node, "RETURN_BY_CONTACT", "%s is a member again, and was down all the time", m->name);
 }
 
@@ -223,12 +223,12 @@ static void check_return(struct sim *s, uint32_t node, uint32_t peer)
  * over a collected DEL or expiry. */
 static void note_excused(struct sim *s, uint32_t node, uint32_t peer)
 {
-    s->options.catches_up |= s->options.tidies;
+    s->options.catches_up |= s->options.has_gc;
     sim_machine(s, node)->outage.has_excused = true;
     if (s->options.unchecked || peer == UINT32_MAX) return;
-    pledges_excused(s, node, peer);
-    for (uint32_t i = 1; i < s->registry.lines_count; i++)
-        s->registry.lines[i].is_unheard |= s->registry.lines[i].owner == peer;
+    votes_excused(s, node, peer);
+    for (uint32_t i = 1; i < s->registry.origins_count; i++)
+        s->registry.origins[i].is_unreplicated |= s->registry.origins[i].owner == peer;
 }
 
 /* A busy incarnation that has excused a member may take one new replica id. */
@@ -238,8 +238,8 @@ static void note_rotated(struct sim *s, uint32_t node)
     const uint64_t entries = stats_get(&m->stats, STAT_commit_entries) - m->outage.entries_before;
     s->ids_forced += m->outage.has_excused && !m->outage.has_rotated && entries >= FINALIZE_BUSY_ENTRIES;
     m->outage.has_rotated = true;
-    /* As after a split, the ledger cannot follow a running node to another id; deeds.h does. */
-    oracle_forked(s, node);
+    /* As after a reassignment, the ledger cannot follow a running node to another id; op_log.h can. */
+    oracle_diverged(s, node);
 }
 
 void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
@@ -249,11 +249,11 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
     if (s->options.unchecked) return;
     uint32_t peer = node_by_name(s, notice->node);
     if (peer == UINT32_MAX) return;
-    struct opinion *o = opinion_of(s, node, peer);
-    bool verdict = notice->kind == NOTICE_PEER_DOWN || notice->kind == NOTICE_PEER_INDIRECT;
+    struct peer_belief *o = belief_of(s, node, peer);
+    bool is_failure = notice->kind == NOTICE_PEER_DOWN || notice->kind == NOTICE_PEER_INDIRECT;
     bool silent = strncmp(notice->detail, "heartbeat timeout", 17) == 0;
-    if (verdict && silent && !s->judges_early) check_verdict(s, node, peer, notice);
-    if (notice->kind == NOTICE_RETRY) check_wait(s, node, peer, notice->number);
+    if (is_failure && silent && !s->forces_early_timeout) check_detection(s, node, peer, notice);
+    if (notice->kind == NOTICE_RETRY) check_backoff(s, node, peer, notice->number);
     if (notice->kind == NOTICE_PEER_UP) o->up = true;
     if (notice->kind == NOTICE_PEER_LEFT && strcmp(notice->detail, "--forget-after-ms") == 0) {
         oracle_removes_member(s);
@@ -261,14 +261,14 @@ void oracle_notice(struct sim *s, uint32_t node, const struct notice *notice)
     }
     if (notice->kind == NOTICE_PEER_LEFT) note_left(s, node, peer);
     if (notice->kind == NOTICE_MEMBER_NEW) check_return(s, node, peer);
-    if (verdict) o->up = false;
+    if (is_failure) o->up = false;
 }
 
-/* A new life thinks nothing yet. */
+/* A new incarnation knows nothing about its peers. */
 void oracle_members_begin(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    if (m->opinions) memset(m->opinions, 0, m->opinions_cap * sizeof *m->opinions);
-    m->listens_ms = m->stepped_ms = sim_node_ms(s, node);
+    if (m->peer_states) memset(m->peer_states, 0, m->peer_states_cap * sizeof *m->peer_states);
+    m->awake_since_ms = m->stepped_ms = sim_node_ms(s, node);
     m->lost_was_healthy = false;
 }

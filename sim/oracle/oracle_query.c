@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define LATE_MS_MAX 100u /* a node looks at its timeouts this often */
+#define LATE_MS_MAX 100u /* a node checks its timeouts this often */
 #define BURST_ONE_IN 64u
 
 struct connected_peer {
@@ -58,7 +58,7 @@ void oracle_query_release(struct query_check *check)
     }
 }
 
-/* The number of nodes if there is none. */
+/* Returns the number of nodes if none has that name. */
 static uint32_t node_named(const struct sim *s, struct bytes name)
 {
     uint32_t node = 0;

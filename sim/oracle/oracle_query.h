@@ -10,11 +10,11 @@
 
 #include "node/node.h"
 
-#define QUERY_TICKET_FIRST (UINT64_C(1) << 32) /* above the tickets of other orders */
+#define QUERY_TICKET_FIRST (UINT64_C(1) << 32) /* above the tickets of other admin requests */
 
 struct open_query;
 
-/* Of a node's present life. */
+/* For a node's current incarnation. */
 struct query_check {
     struct open_query *first;
     uint32_t node;
@@ -23,7 +23,7 @@ struct query_check {
 struct sim;
 void oracle_query_start(struct sim *s, uint32_t node); /* the node answers questions from now on */
 void oracle_query_release(struct query_check *check);
-/* A client asks the node's peers, now and then more often than the node allows at once. */
+/* A client queries the node's peers, sometimes in a burst that exceeds the node's limit. */
 void oracle_query_request(struct sim *s, uint32_t node);
 void oracle_query_ended(struct sim *s, uint32_t node, const struct action *action);
 void oracle_query_stepped(struct sim *s, uint32_t node);

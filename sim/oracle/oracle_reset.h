@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The oracle of runs whose clients do more than increments (sim_options.commands). It keeps what the clients of each
- * replica did to each counter, in order, and of each reset how much its node had seen of the others. So it knows, from
- * the entries that a node holds, which increments are there and which of these were cleared, without a seq or a base.
+/* oracle_reset: checks runs with commands other than increments (sim_options.commands). For each replica and counter it
+ * logs the clients' commands in order, and how many of each replica's increments a reset observed. From a node's
+ * entries it then derives which increments are present and which are cleared, without using seqs or baselines.
  *
- * That is exact, at any time, until a counter may expire (fate.may_expire). sim/application judges such keys. */
+ * This is exact at all times until a counter may expire (counter_record.may_expire). sim/application checks such
+ * keys. */
 #ifndef QUIPU_SIM_ORACLE_RESET_H
 #define QUIPU_SIM_ORACLE_RESET_H
 
@@ -14,31 +15,33 @@
 
 struct sim;
 struct registry;
-struct line_entry;
+struct origin_entry;
 
-/* What a client did. */
-struct past_command {
+/* A client's reset or drain. */
+struct reset_oracle_command {
     bool clears_all, clears_own;
-    bool has_value; /* assigned, if it clears all */
+    bool has_value; /* it assigns a value; only with clears_all */
     int64_t value;
 };
-void past_add(struct sim *s, uint32_t node, uint32_t counter, int64_t delta);
-void past_look(struct sim *s, uint32_t node, uint32_t counter); /* before anything that may set a stamp */
-void past_command(struct sim *s, uint32_t node, uint32_t counter, const struct past_command *command);
-/* The node claims all entries that there are. */
-bool past_has_all(struct sim *s, uint32_t node);
+void reset_oracle_add(struct sim *s, uint32_t node, uint32_t counter, int64_t delta);
+/* before any command that may take a timestamp */
+void reset_oracle_prepare(struct sim *s, uint32_t node, uint32_t counter);
+void reset_oracle_command(struct sim *s, uint32_t node, uint32_t counter, const struct reset_oracle_command *command);
+/* Whether the node's version vector covers every entry that exists. */
+bool reset_oracle_has_all(struct sim *s, uint32_t node);
 
-/* What became of it. */
-void past_commit(struct sim *s, uint32_t node, struct line_entry *entry); /* it holds all that there is by now */
-void past_recover(struct sim *s, uint32_t node, uint32_t own); /* its own entries are back, as the ledger has them */
-void past_release(struct registry *r);
+/* Commits and recovery. */
+/* the entry covers all commands so far */
+void reset_oracle_commit(struct sim *s, uint32_t node, struct origin_entry *entry);
+void reset_oracle_recover(struct sim *s, uint32_t node, uint32_t own); /* truncates the log to the recovered entries */
+void reset_oracle_release(struct registry *r);
 
-/* Ends the run if a read may not show this. at_rest: all has arrived. */
-void oracle_judge(struct sim *s, uint32_t node, uint32_t counter, int64_t value, bool exists, bool at_rest);
-void past_check_rest(struct sim *s, uint32_t node);
-/* ... or a drain take this out. */
-void oracle_judge_drained(struct sim *s, uint32_t node, uint32_t counter, int64_t taken);
-/* For whoever has to find out why: what the node holds, on standard error. */
+/* Ends the run if a read may not return this. is_quiescent: everything has been replicated. */
+void oracle_check_read(struct sim *s, uint32_t node, uint32_t counter, int64_t value, bool exists, bool is_quiescent);
+void reset_oracle_check_quiescent(struct sim *s, uint32_t node);
+/* The same for the amount that a drain returned. */
+void oracle_check_drained(struct sim *s, uint32_t node, uint32_t counter, int64_t taken);
+/* Prints the node's entries for the counter to standard error, to explain a failure. */
 void oracle_explain(struct sim *s, uint32_t node, uint32_t counter);
 
 #endif

@@ -130,14 +130,14 @@ static void observe(struct shard *s, uint32_t number, bool is_done)
     if (subject.role != GC_HOLDS_DATA) return;
     const struct bytes key = name_decode(cell_name(s, c, &name)).key;
     if (!is_done) note_cleared(&subject);
-    if (before.count > 0 && before.sim->tally->tells) trace_entries(&subject, key, is_done);
+    if (before.count > 0 && before.sim->tally->prints_trace) trace_entries(&subject, key, is_done);
     if (is_done) check_counting(&subject, key);
 }
 
 /* GC keeps nothing for a removed member, an old or cloned disk, or a corrupt one (COMPOUND_FAULTS.md). */
 void oracle_revival_begin(struct sim *s, uint32_t node)
 {
-    if (s->has_removed_member || s->disks_old > 0 || s->disks_copied > 0 || s->damaged > 0) return;
+    if (s->has_removed_member || s->disks_old > 0 || s->disks_copied > 0 || s->corruptions > 0) return;
     if (keyspace_writes_refused(node_keyspace(sim_node(s, node))) != ERR_OK) return; /* it cannot copy a reset */
     before.sim = s;
     before.node = node;

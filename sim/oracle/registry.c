@@ -24,21 +24,21 @@ void registry_init(struct registry *r)
     *r = (struct registry){ .table_slots = 256 };
     r->table = calloc(r->table_slots, sizeof *r->table);
     REQUIRE(r->table && replicas_new(&r->replicas) == ERR_OK);
-    r->lines = sim_grow(NULL, &r->lines_cap, 0, sizeof *r->lines);
-    r->lines_count = 1;
+    r->origins = sim_grow(NULL, &r->origins_cap, 0, sizeof *r->origins);
+    r->origins_count = 1;
 }
 
 void registry_release(struct registry *r)
 {
-    past_release(r);
-    for (uint32_t i = 0; i < r->fates_count; i++) free(r->fates[i].name);
-    for (uint32_t i = 0; i < r->lines_count; i++) {
-        free(r->lines[i].entries);
-        free(r->lines[i].boots);
+    reset_oracle_release(r);
+    for (uint32_t i = 0; i < r->counters_count; i++) free(r->counters[i].name);
+    for (uint32_t i = 0; i < r->origins_count; i++) {
+        free(r->origins[i].entries);
+        free(r->origins[i].incarnations);
     }
-    free(r->fates);
+    free(r->counters);
     free(r->table);
-    free(r->lines);
+    free(r->origins);
     replicas_free(r->replicas);
 }
 
@@ -50,20 +50,20 @@ static uint64_t name_key(struct bytes name)
     return key;
 }
 
-/* Where the name is, or would be. */
+/* The name's slot, or the free slot where it belongs. */
 static struct name_slot *slot_of(const struct registry *r, struct bytes name, uint64_t key)
 {
     for (uint32_t at = (uint32_t)((key ^ key >> 32) * 0x9e3779b97f4a7c15 >> 32);; at++) {
         struct name_slot *slot = &r->table[at & (r->table_slots - 1)];
         if (slot->counter == 0) return slot;
         if (slot->key != key || slot->len != name.len) continue;
-        if (name.len <= sizeof key || memcmp(r->fates[slot->counter - 1].name, name.ptr, name.len) == 0) return slot;
+        if (name.len <= sizeof key || memcmp(r->counters[slot->counter - 1].name, name.ptr, name.len) == 0) return slot;
     }
 }
 
 static void table_put(struct registry *r, uint32_t counter)
 {
-    const struct fate *f = &r->fates[counter];
+    const struct counter_record *f = &r->counters[counter];
     const struct bytes name = bytes_of(f->name, f->name_len);
     const uint64_t key = name_key(name);
     *slot_of(r, name, key) = (struct name_slot){ key, f->name_len, counter + 1 };
@@ -75,53 +75,53 @@ static void table_grow(struct registry *r)
     r->table_slots *= 2;
     r->table = calloc(r->table_slots, sizeof *r->table);
     REQUIRE(r->table);
-    for (uint32_t i = 0; i < r->fates_count; i++) table_put(r, i);
+    for (uint32_t i = 0; i < r->counters_count; i++) table_put(r, i);
 }
 
 uint32_t registry_counter(struct registry *r, struct bytes name)
 {
     const struct name_slot *slot = slot_of(r, name, name_key(name));
     if (slot->counter > 0) return slot->counter - 1;
-    uint32_t counter = r->fates_count++;
-    r->fates = sim_grow(r->fates, &r->fates_cap, counter, sizeof *r->fates);
-    struct fate *f = &r->fates[counter];
+    uint32_t counter = r->counters_count++;
+    r->counters = sim_grow(r->counters, &r->counters_cap, counter, sizeof *r->counters);
+    struct counter_record *f = &r->counters[counter];
     f->name = calloc(1, name.len + 1);
     REQUIRE(f->name);
     memcpy(f->name, name.ptr, name.len);
     f->name_len = (uint32_t)name.len;
     table_put(r, counter);
-    if (r->fates_count * 2 > r->table_slots) table_grow(r);
+    if (r->counters_count * 2 > r->table_slots) table_grow(r);
     return counter;
 }
 
-uint32_t registry_line(struct registry *r, const struct id128 *id)
+uint32_t registry_origin(struct registry *r, const struct id128 *id)
 {
-    uint32_t line = replicas_find(r->replicas, id);
-    if (line == REPLICA_NONE) REQUIRE(replicas_intern(r->replicas, id, &line) == ERR_OK);
-    r->lines = sim_grow(r->lines, &r->lines_cap, line, sizeof *r->lines);
+    uint32_t origin = replicas_find(r->replicas, id);
+    if (origin == REPLICA_NONE) REQUIRE(replicas_intern(r->replicas, id, &origin) == ERR_OK);
+    r->origins = sim_grow(r->origins, &r->origins_cap, origin, sizeof *r->origins);
     uint32_t count = replicas_count(r->replicas);
-    for (; r->lines_count < count; r->lines_count++) {
-        r->lines = sim_grow(r->lines, &r->lines_cap, r->lines_count, sizeof *r->lines);
-        r->lines[r->lines_count].owner = UINT32_MAX;
+    for (; r->origins_count < count; r->origins_count++) {
+        r->origins = sim_grow(r->origins, &r->origins_cap, r->origins_count, sizeof *r->origins);
+        r->origins[r->origins_count].owner = UINT32_MAX;
     }
-    return line;
+    return origin;
 }
 
-const struct line_entry *line_entry_at(const struct line *l, uint64_t seq)
+const struct origin_entry *origin_entry_at(const struct origin_log *l, uint64_t seq)
 {
     return seq > 0 && seq <= l->count ? &l->entries[seq - 1] : NULL;
 }
 
-uint64_t line_bare_from(const struct line *l, uint32_t counter, uint64_t seq)
+uint64_t origin_tombstone_from(const struct origin_log *l, uint32_t counter, uint64_t seq)
 {
     for (seq = seq > 0 ? seq : 1; seq <= l->count; seq++) {
-        const struct line_entry *entry = line_entry_at(l, seq);
-        if (entry->counter == counter && (entry->is_bare || entry->is_retired)) return seq;
+        const struct origin_entry *entry = origin_entry_at(l, seq);
+        if (entry->counter == counter && (entry->is_tombstone || entry->is_retired)) return seq;
     }
     return 0;
 }
 
-void line_append(struct line *l, const struct line_entry *entry)
+void origin_append(struct origin_log *l, const struct origin_entry *entry)
 {
     if (l->count == l->cap) {
         l->cap = l->cap ? l->cap * 2 : 64;
@@ -131,24 +131,24 @@ void line_append(struct line *l, const struct line_entry *entry)
     l->entries[l->count++] = *entry;
 }
 
-void line_boot(struct line *l, uint64_t nonce, uint64_t after)
+void origin_add_incarnation(struct origin_log *l, uint64_t incarnation_id, uint64_t after)
 {
-    l->boots = sim_grow(l->boots, &l->boots_cap, l->boots_count, sizeof *l->boots);
-    l->boots[l->boots_count++] = (struct boot_mark){ nonce, after };
+    l->incarnations = sim_grow(l->incarnations, &l->incarnations_cap, l->incarnations_count, sizeof *l->incarnations);
+    l->incarnations[l->incarnations_count++] = (struct incarnation_mark){ incarnation_id, after };
 }
 
-uint32_t line_boot_of(const struct line *l, uint64_t seq)
+uint32_t origin_incarnation_of(const struct origin_log *l, uint64_t seq)
 {
-    for (uint32_t i = l->boots_count; i-- > 0;) {
-        if (l->boots[i].after < seq) return i;
+    for (uint32_t i = l->incarnations_count; i-- > 0;) {
+        if (l->incarnations[i].after < seq) return i;
     }
     return UINT32_MAX;
 }
 
-uint32_t line_boot_find(const struct line *l, uint64_t nonce)
+uint32_t origin_incarnation_find(const struct origin_log *l, uint64_t incarnation_id)
 {
-    for (uint32_t i = l->boots_count; i-- > 0;) {
-        if (l->boots[i].nonce == nonce) return i;
+    for (uint32_t i = l->incarnations_count; i-- > 0;) {
+        if (l->incarnations[i].incarnation_id == incarnation_id) return i;
     }
     return UINT32_MAX;
 }

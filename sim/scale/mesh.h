@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* mesh: many real cores in one thread, to be measured: no oracle, no faults but a cut through the middle. Links take
- * 1 ms each way, a disk writes at once and syncs in 1 ms, time goes on by whole milliseconds. The CPU that is counted
- * is that of node_step alone. Some nodes may be played (played.h): they speak the protocol and have no core. */
+/* mesh: many production cores in one thread, for measurements. It has no oracle, and its only fault is a partition into
+ * halves. Links take 1 ms each way, disks write instantly and sync in 1 ms, and time advances in whole milliseconds.
+ * Only the CPU time of node_step is counted. Some nodes may be stubs (stub.h), which speak the protocol without a
+ * core. */
 #ifndef QUIPU_SIM_MESH_H
 #define QUIPU_SIM_MESH_H
 
@@ -14,7 +15,7 @@
 #define MESH_LATENCY_MS 1u
 #define MESH_SYNC_MS 1u
 #define MESH_COUNTERS 1000u
-#define MESH_SLOTS 8u /* above every delay */
+#define MESH_SLOTS 8u /* more than any delay, in ms */
 #define MESH_KINDS 19u
 
 struct played;
@@ -22,7 +23,7 @@ struct played;
 struct wire {
     uint32_t node[2]; /* [0] dialled */
     link_id link[2];
-    uint64_t gone[2]; /* bytes that left and were not reported yet */
+    uint64_t unreported[2]; /* bytes delivered but not yet reported as sent */
     bool closed[2], lost[2];
 };
 
@@ -42,13 +43,13 @@ struct slot {
 };
 
 struct wires {
-    struct wire **items; /* by half the link id */
+    struct wire **items; /* by link id / 2 */
     uint32_t count, cap;
 };
 
-struct spot {
+struct mesh_node {
     struct node *node;
-    struct played *played; /* instead of node */
+    struct played *stub_peer; /* instead of node */
     struct stats stats;
     struct id128 replica;
     struct wires out, in;
@@ -60,37 +61,37 @@ struct spot {
 };
 
 struct mesh {
-    uint32_t nodes, per_second; /* increments of each node; 0: none */
-    bool cut;                   /* between the lower and the upper half */
+    uint32_t nodes, per_second; /* increments per node; 0: none */
+    bool is_partitioned;        /* between the lower and the upper half */
     uint64_t now_ms, increments, step_cost_ns;
-    double deadline_s; /* of real time */
+    double deadline_s; /* in real time */
     struct random random;
-    struct spot *spots;
+    struct mesh_node *members;
     struct slot slots[MESH_SLOTS];
-    struct wire **wires; /* all that ever were */
+    struct wire **wires; /* all, including closed ones */
     uint32_t wires_count, wires_cap;
     struct actions actions;
 };
 
-/* The first `real` nodes are cores, the others are played. Nothing is started. */
+/* The first `real` nodes are cores, and the others stubs. Starts nothing. */
 struct mesh *mesh_new(uint32_t nodes, uint32_t real);
 void mesh_free(struct mesh *m);
 void mesh_start(struct mesh *m);
-/* False when the deadline came first. */
+/* Returns false if the real-time deadline passed first. */
 bool mesh_run_ms(struct mesh *m, uint64_t ms);
 /* A client's increment of counter number `counter`, or of `name`. */
 void mesh_add(struct mesh *m, uint32_t node, uint32_t counter);
 void mesh_add_name(struct mesh *m, uint32_t node, const char *name);
 int64_t mesh_value(const struct mesh *m, uint32_t node, const char *name);
-uint64_t mesh_known(const struct mesh *m, uint32_t node, uint32_t of); /* up to which seq of that one's replica */
+uint64_t mesh_known(const struct mesh *m, uint32_t node, uint32_t of); /* its version of node `of`'s replica */
 void mesh_counter_name(uint32_t counter, char ret_name[8]);
-bool mesh_is_cut(const struct mesh *m, uint32_t a, uint32_t b);
-/* For played nodes: takes over the hold. */
+bool mesh_is_partitioned(const struct mesh *m, uint32_t a, uint32_t b);
+/* For stubs. Takes over the reference to `bytes`. */
 void mesh_send(struct mesh *m, struct wire *w, uint32_t end, struct shared *bytes);
 
-/* Room for one more; the harness does not live on without memory. */
-void *mesh_grown(void *items, uint32_t count, uint32_t *cap, size_t item_bytes);
-double mesh_real_s(void);         /* a clock of the machine's */
-uint64_t mesh_memory_bytes(void); /* what all cores hold */
+/* Makes room for one more item. Aborts if memory runs out. */
+void *mesh_grow(void *items, uint32_t count, uint32_t *cap, size_t item_bytes);
+double mesh_real_s(void);         /* the host's monotonic clock */
+uint64_t mesh_memory_bytes(void); /* allocated by all cores */
 
 #endif

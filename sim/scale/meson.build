@@ -2,7 +2,7 @@
 scale_sources = files(
   'mesh.c',
   'mesh_alloc.c',
-  'played.c',
+  'stub.c',
   'probe.c',
   'scale.c',
 )

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/scale/probe.h"
 
-#include "sim/scale/played.h"
+#include "sim/scale/stub.h"
 
 #include <stdio.h>
 
@@ -36,19 +36,20 @@ static void begin(struct probes *p)
     }
 }
 
-static void begin_played(struct probes *p)
+static void begin_on_stub(struct probes *p)
 {
     const uint32_t from = 1 + (uint32_t)random_below(&p->m->random, p->m->nodes - 1);
     if (p->open_count < PROBES_MAX)
-        p->open[p->open_count++] = (struct probe){ .from = from, .seq = played_seq(p->m->spots[from].played) + 1 };
+        p->open[p->open_count++] =
+            (struct probe){ .from = from, .seq = stub_peer_seq(p->m->members[from].stub_peer) + 1 };
 }
 
 static bool has_arrived(const struct probes *p, struct probe *probe)
 {
     char name[16];
-    const struct played *played = p->m->spots[probe->from].played;
-    if (played && probe->began_ms == 0 && played_seq(played) >= probe->seq) probe->began_ms = p->m->now_ms;
-    if (played) return mesh_known(p->m, probe->at, probe->from) >= probe->seq;
+    const struct played *stub = p->m->members[probe->from].stub_peer;
+    if (stub && probe->began_ms == 0 && stub_peer_seq(stub) >= probe->seq) probe->began_ms = p->m->now_ms;
+    if (stub) return mesh_known(p->m, probe->at, probe->from) >= probe->seq;
     probe_name(probe->from, name);
     return mesh_value(p->m, probe->at, name) >= probe->value;
 }
@@ -59,14 +60,14 @@ void probes_tick(struct probes *p)
         struct probe *probe = &p->open[i];
         if (!has_arrived(p, probe)) continue;
         uint64_t took_ms = p->m->now_ms - probe->began_ms;
-        p->seen[took_ms < PROBE_MS_MAX ? took_ms : PROBE_MS_MAX - 1]++;
-        p->seen_count++;
+        p->latencies[took_ms < PROBE_MS_MAX ? took_ms : PROBE_MS_MAX - 1]++;
+        p->latencies_count++;
         p->open[i] = p->open[--p->open_count];
     }
     if (p->m->now_ms < p->next_ms) return;
     p->next_ms = p->m->now_ms + EVERY_MS;
     if (p->real < p->m->nodes)
-        begin_played(p);
+        begin_on_stub(p);
     else
         begin(p);
 }
@@ -75,8 +76,8 @@ uint64_t probes_percentile(const struct probes *p, uint32_t percent)
 {
     uint64_t below = 0;
     for (uint32_t i = 0; i < PROBE_MS_MAX; i++) {
-        below += p->seen[i];
-        if (below > 0 && below * 100 >= p->seen_count * percent) return i;
+        below += p->latencies[i];
+        if (below > 0 && below * 100 >= p->latencies_count * percent) return i;
     }
     return 0;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* probe: how long it takes until an increment at one node is in the reads of others. Every 20 ms one node adds to a
- * counter of its own, and up to eight others are read each millisecond until they show it. Where the others are
- * played, the next increment of one of them is waited for, and then until the real one knows it. */
+/* probe: measures how long an increment takes to become visible on other nodes. Every 20 ms one node increments its own
+ * counter, and up to eight others are read each millisecond until they show it. With stubs, it instead times a stub's
+ * next increment until the real node has it. */
 #ifndef QUIPU_SIM_PROBE_H
 #define QUIPU_SIM_PROBE_H
 
@@ -12,17 +12,17 @@
 
 struct probe {
     uint32_t from, at;
-    int64_t value; /* to be shown at least */
-    uint64_t seq;  /* or, of a played node, to be known */
+    int64_t value; /* the least value that counts as arrived */
+    uint64_t seq;  /* for a stub, the seq instead */
     uint64_t began_ms;
 };
 
 struct probes {
     struct mesh *m;
-    uint32_t real; /* nodes that can be asked */
+    uint32_t real; /* nodes with a core */
     struct probe open[PROBES_MAX];
     uint32_t open_count;
-    uint64_t next_ms, seen[PROBE_MS_MAX], seen_count; /* by milliseconds taken */
+    uint64_t next_ms, latencies[PROBE_MS_MAX], latencies_count; /* a histogram by latency in ms */
 };
 
 void probes_init(struct probes *p, struct mesh *m, uint32_t real);

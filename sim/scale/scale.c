@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* scale: what a cluster of N nodes costs, measured on the shipped core in one thread (mesh.h). For each N in turn: a
- * cold start, load, rest, and a split that heals. SCALE.md has the method and the limits. */
+/* scale: measures the cost of a cluster of N nodes, with the production core in one thread (mesh.h). Each N runs a cold
+ * start, load, idle time, and a partition that heals. SCALE.md has the method and its limits. */
 #include "base/alloc.h"
 #include "cluster/frame.h"
 #include "crdt/block.h"
-#include "sim/scale/played.h"
 #include "sim/scale/probe.h"
+#include "sim/scale/stub.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,12 +13,12 @@
 #define RUNS_MAX 16u
 #define COLD_LIMIT_MS 120000u
 #define HEAL_LIMIT_MS 120000u
-#define FIRM_FROM_MS 41000u /* nodes pledge so long after their start (fork.c, meeting_ms) */
-#define FIRM_MS 10000u
+#define FINALIZE_FROM_MS 41000u /* nodes vote this long after their start (meeting_ms) */
+#define FINALIZE_MS 10000u
 
-/* What is measured at this size: less at the large ones, so that the machine can do it. */
+/* The workload for one cluster size. Larger clusters get less, to keep the run feasible. */
 struct plan {
-    uint32_t nodes, real, per_second, rest_ms, load_ms, split_ms;
+    uint32_t nodes, real, per_second, rest_ms, load_ms, partition_ms;
 };
 static const struct plan plans[] = {
     { 10, UINT32_MAX, 100, 10000, 10000, 60000 }, { 30, UINT32_MAX, 100, 10000, 5000, 20000 },
@@ -32,9 +32,9 @@ struct totals {
 
 struct result {
     struct plan plan;
-    struct totals cold, rest, load, firm, heal;
+    struct totals cold, rest, load, finalize, heal;
     uint64_t load_increments; /* of the whole cluster */
-    uint64_t cold_ms, rest_ms, load_ms, firm_ms, heal_ms;
+    uint64_t cold_ms, rest_ms, load_ms, finalize_ms, heal_ms;
     uint64_t memory_rest, memory_load, visible_p50_ms, visible_p99_ms, missing_bytes;
     bool cold_done, heal_done, load_done;
 };
@@ -57,13 +57,13 @@ static struct totals totals_now(const struct bench *b)
 {
     struct totals t = { .increments = b->m->increments };
     for (uint32_t i = 0; i < b->plan.real; i++) {
-        const struct spot *spot = &b->m->spots[i];
-        t.cpu_ns += spot->cpu_ns;
-        t.steps += spot->steps;
-        t.sent += sum(spot->sent);
-        t.received += sum(spot->received);
-        t.digests += spot->received[FRAME_DIGEST];
-        t.blocks += spot->received[FRAME_BLOCK] + spot->received[FRAME_LZ4];
+        const struct mesh_node *member = &b->m->members[i];
+        t.cpu_ns += member->cpu_ns;
+        t.steps += member->steps;
+        t.sent += sum(member->sent);
+        t.received += sum(member->received);
+        t.digests += member->received[FRAME_DIGEST];
+        t.blocks += member->received[FRAME_BLOCK] + member->received[FRAME_LZ4];
     }
     return t;
 }
@@ -81,7 +81,7 @@ static struct totals totals_since(const struct bench *b, const struct totals *be
     return t;
 }
 
-/* The line is for whoever waits; CPU so far is that of all measured nodes. */
+/* Starts a phase and prints a progress line with the CPU time of all measured nodes. */
 static void phase(struct bench *b, const char *what)
 {
     b->m->deadline_s = mesh_real_s() + b->limit_s;
@@ -91,20 +91,20 @@ static void phase(struct bench *b, const char *what)
 
 /* --- cold start --- */
 
-static bool hears_all(const struct bench *b, uint32_t node)
+static bool is_connected_to_all(const struct bench *b, uint32_t node)
 {
     const struct view *view;
     uint32_t heard = 0;
-    REQUIRE(node_view(b->m->spots[node].node, b->m->now_ms, &view) == ERR_OK);
+    REQUIRE(node_view(b->m->members[node].node, b->m->now_ms, &view) == ERR_OK);
     for (uint32_t i = 0; i < view->members_count; i++) heard += view->members[i].heard && !view->members[i].is_self;
     view_drop(view);
     return heard == b->m->nodes - 1;
 }
 
-static bool all_hear_all(const struct bench *b)
+static bool is_fully_connected(const struct bench *b)
 {
     for (uint32_t i = 0; i < b->plan.real; i++) {
-        if (!hears_all(b, i)) return false;
+        if (!is_connected_to_all(b, i)) return false;
     }
     return true;
 }
@@ -117,19 +117,19 @@ static void cold_start(struct bench *b)
     mesh_start(b->m);
     uint32_t pause_ms = b->m->nodes > 30 ? 100 : 10;
     while (!b->r->cold_done && b->m->now_ms - began_ms < COLD_LIMIT_MS && mesh_run_ms(b->m, pause_ms))
-        b->r->cold_done = all_hear_all(b);
+        b->r->cold_done = is_fully_connected(b);
     b->r->cold_ms = b->m->now_ms - began_ms;
     b->r->cold = totals_since(b, &before);
 }
 
-/* --- load and rest --- */
+/* --- load and idle time --- */
 
 static void load(struct bench *b)
 {
     struct probes probes;
     phase(b, "load");
     b->m->per_second = b->plan.per_second;
-    if (!mesh_run_ms(b->m, 2000)) return; /* all have begun to write, and pledged (crdt/trail.h) */
+    if (!mesh_run_ms(b->m, 2000)) return; /* until all have written and voted (crdt/trail.h) */
     probes_init(&probes, b->m, b->plan.real);
     struct totals before = totals_now(b);
     uint64_t began_ms = b->m->now_ms;
@@ -161,29 +161,29 @@ static void rest(struct bench *b)
     b->r->memory_rest = mesh_memory_bytes();
 }
 
-/* All boots become firm, about at once. */
-static void become_firm(struct bench *b)
+/* Measures finalization, which all incarnations reach at about the same time. */
+static void measure_finalization(struct bench *b)
 {
-    if (b->plan.real < b->m->nodes) return; /* the boots of played ones are firm from the start */
-    phase(b, "waiting for pledges");
-    if (b->m->now_ms < FIRM_FROM_MS && !mesh_run_ms(b->m, (uint32_t)(FIRM_FROM_MS - b->m->now_ms))) return;
-    phase(b, "pledges");
+    if (b->plan.real < b->m->nodes) return; /* stubs start finalized */
+    phase(b, "waiting for votes");
+    if (b->m->now_ms < FINALIZE_FROM_MS && !mesh_run_ms(b->m, (uint32_t)(FINALIZE_FROM_MS - b->m->now_ms))) return;
+    phase(b, "votes");
     struct totals before = totals_now(b);
     uint64_t began_ms = b->m->now_ms;
-    mesh_run_ms(b->m, FIRM_MS);
-    b->r->firm_ms = b->m->now_ms - began_ms;
-    b->r->firm = totals_since(b, &before);
+    mesh_run_ms(b->m, FINALIZE_MS);
+    b->r->finalize_ms = b->m->now_ms - began_ms;
+    b->r->finalize = totals_since(b, &before);
 }
 
-/* --- split and heal --- */
+/* --- partition and healing --- */
 
-/* Each real node knows all that anybody has written. */
+/* Whether every real node has all writes. */
 static bool all_equal(const struct bench *b)
 {
     for (uint32_t of = 0; of < b->m->nodes; of++) {
-        const struct spot *owner = &b->m->spots[of];
+        const struct mesh_node *owner = &b->m->members[of];
         if (owner->node && keyspace_is_dirty(node_keyspace(owner->node))) return false;
-        const uint64_t own = owner->node ? mesh_known(b->m, of, of) : played_seq(owner->played);
+        const uint64_t own = owner->node ? mesh_known(b->m, of, of) : stub_peer_seq(owner->stub_peer);
         for (uint32_t i = 0; i < b->plan.real; i++) {
             if (mesh_known(b->m, i, of) != own) return false;
         }
@@ -191,21 +191,21 @@ static bool all_equal(const struct bench *b)
     return true;
 }
 
-/* The least that an entry takes in a block: seq step, length and name, flags, net. */
+/* The minimum size of an entry in a block: seq delta, name length, name, flags and net. */
 static uint64_t entry_bytes(uint32_t net)
 {
     return 1 + 1 + 4 + 1 + (net < 64 ? 1u : 2u);
 }
 
-/* What all real nodes together do not have of the other half's entries, as one block of each replica. */
+/* The total that the real nodes lack of the other half's entries, as one block per replica. */
 static uint64_t missing_bytes(const struct bench *b, uint64_t since_ms)
 {
     uint64_t half[2] = { 0 }, lower = b->m->nodes / 2;
     for (uint32_t i = 0; i < b->m->nodes; i++) {
-        const struct spot *spot = &b->m->spots[i];
+        const struct mesh_node *member = &b->m->members[i];
         uint64_t bytes = 0;
         for (uint32_t c = 0; c < MESH_COUNTERS; c++) {
-            if (spot->touched_ms[c] >= since_ms) bytes += entry_bytes(spot->nets[c]);
+            if (member->touched_ms[c] >= since_ms) bytes += entry_bytes(member->nets[c]);
         }
         if (bytes > 0) half[i >= lower] += bytes + BLOCK_HEAD_BYTES + FRAME_HEAD_BYTES;
     }
@@ -213,20 +213,20 @@ static uint64_t missing_bytes(const struct bench *b, uint64_t since_ms)
     return half[0] * (b->m->nodes - lower) + half[1] * lower;
 }
 
-static void split_and_heal(struct bench *b)
+static void partition_and_heal(struct bench *b)
 {
     phase(b, "split");
-    uint64_t split_at_ms = b->m->now_ms;
+    uint64_t partition_at_ms = b->m->now_ms;
     b->m->per_second = b->plan.per_second;
-    b->m->cut = true;
-    bool whole = mesh_run_ms(b->m, b->plan.split_ms);
+    b->m->is_partitioned = true;
+    bool whole = mesh_run_ms(b->m, b->plan.partition_ms);
     b->m->per_second = 0;
-    if (whole) whole = mesh_run_ms(b->m, 50); /* each half is equal in itself */
-    b->plan.split_ms = b->r->plan.split_ms = (uint32_t)(b->m->now_ms - split_at_ms);
-    b->r->missing_bytes = missing_bytes(b, split_at_ms);
+    if (whole) whole = mesh_run_ms(b->m, 50); /* each half converges */
+    b->plan.partition_ms = b->r->plan.partition_ms = (uint32_t)(b->m->now_ms - partition_at_ms);
+    b->r->missing_bytes = missing_bytes(b, partition_at_ms);
     struct totals before = totals_now(b);
     uint64_t began_ms = b->m->now_ms;
-    b->m->cut = false;
+    b->m->is_partitioned = false;
     phase(b, "heal");
     while (!b->r->heal_done && b->m->now_ms - began_ms < HEAL_LIMIT_MS && mesh_run_ms(b->m, 10))
         b->r->heal_done = all_equal(b);
@@ -282,16 +282,16 @@ static void print_load(const struct result *runs, uint32_t count)
     }
 }
 
-static void print_firm(const struct result *runs, uint32_t count)
+static void print_finalization(const struct result *runs, uint32_t count)
 {
-    puts("\n| nodes | while boots become firm: sent a node, KB | steps a node | CPU a node, ms | for, s |\n"
+    puts("\n| nodes | during finalization: sent a node, KB | steps a node | CPU a node, ms | for, s |\n"
          "|--:|--:|--:|--:|--:|");
     for (uint32_t i = 0; i < count; i++) {
         const struct result *r = &runs[i];
         uint32_t n = r->plan.real;
-        if (r->firm_ms == 0) continue;
-        printf("| %u | %.1f | %.0f | %.1f | %.1f |\n", r->plan.nodes, per(r->firm.sent, n) / 1000,
-               per(r->firm.steps, n), per(r->firm.cpu_ns, n) / 1e6, (double)r->firm_ms / 1000);
+        if (r->finalize_ms == 0) continue;
+        printf("| %u | %.1f | %.0f | %.1f | %.1f |\n", r->plan.nodes, per(r->finalize.sent, n) / 1000,
+               per(r->finalize.steps, n), per(r->finalize.cpu_ns, n) / 1e6, (double)r->finalize_ms / 1000);
     }
 }
 
@@ -306,7 +306,7 @@ static void print_heal(const struct result *runs, uint32_t count)
         uint32_t n = r->plan.real;
         if (r->heal_ms == 0) continue;
         printf("| %u | %u | %.1f | %.2f%s | %.1f | %.1f | %.2f | %.1f | %.2f | %.1f |\n", r->plan.nodes,
-               r->plan.per_second, (double)r->plan.split_ms / 1000, (double)r->heal_ms / 1000,
+               r->plan.per_second, (double)r->plan.partition_ms / 1000, (double)r->heal_ms / 1000,
                r->heal_done ? "" : " (not all)", per(r->missing_bytes, n) / 1000, per(r->heal.blocks, n) / 1000,
                per(r->heal.blocks, r->missing_bytes), per(r->heal.received, n) / 1000,
                per(r->heal.received, r->missing_bytes), per(r->heal.cpu_ns, n) / 1e6);
@@ -326,8 +326,8 @@ static void run(struct result *r, uint32_t nodes, bool one, double limit_s)
     cold_start(&b);
     load(&b);
     rest(&b);
-    become_firm(&b);
-    split_and_heal(&b);
+    measure_finalization(&b);
+    partition_and_heal(&b);
     mesh_free(b.m);
 }
 
@@ -337,8 +337,8 @@ static int usage(void)
     return 2;
 }
 
-/* `scale [--limit SECONDS] [--one] N...`: seconds of real time for each phase of each N; of those behind --one one node
- * is real, as it is with 1,000 in any case. */
+/* `scale [--limit SECONDS] [--one] N...`: the limit is real time per phase. Sizes after --one have only one real node,
+ * as sizes above 300 always do. */
 int main(int argc, char **argv)
 {
     static struct result runs[RUNS_MAX];
@@ -363,7 +363,7 @@ int main(int argc, char **argv)
     print_start(runs, count);
     print_load(runs, count);
     print_rest(runs, count);
-    print_firm(runs, count);
+    print_finalization(runs, count);
     print_heal(runs, count);
     return 0;
 }

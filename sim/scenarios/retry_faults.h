@@ -17,6 +17,6 @@ struct retry_faults {
 /* Ends all faults, and starts the nodes that are down. */
 void retry_faults_revive(struct sim *s, const struct retry_faults *faults);
 /* Injects or ends a fault at random. Returns the number of an own fault, which the caller injects, or NO_OWN_FAULT. */
-uint32_t retry_faults_strike(struct sim *s, const struct retry_faults *faults, uint32_t node);
+uint32_t retry_faults_inject(struct sim *s, const struct retry_faults *faults, uint32_t node);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* scenarios: stories by name, each with the reason it exists.
- * Those that wait for a feature have no `run`, and the text says which. */
+/* scenarios: the table of named scenarios. One that waits for a feature has no `run`, and its text names the
+ * feature. */
 #ifndef QUIPU_SIM_SCENARIOS_H
 #define QUIPU_SIM_SCENARIOS_H
 

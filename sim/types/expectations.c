@@ -6,15 +6,15 @@ static uint32_t first_of(step_set steps)
     return (uint32_t)__builtin_ctzll(steps);
 }
 
-struct reading reading_of(const struct timeline *t, const struct typed_member *member)
+struct member_reading reading_of(const struct timeline *t, const struct typed_member *member)
 {
-    struct reading r = { .exists = member != NULL };
+    struct member_reading r = { .exists = member != NULL };
     if (!member || timeline_select(t, STEP_INSERT) != 0) return r;
     int64_t rest = member->quanta;
     for (uint32_t i = 0; i < t->count; i++) {
         const struct step *step = &t->steps[i];
         if (step->kind == STEP_ASSIGN && step->quanta == 0 && step->checksum == member->checksum)
-            return (struct reading){ .shown = step_bit(i), .exists = true, .is_text = true };
+            return (struct member_reading){ .shown = step_bit(i), .exists = true, .is_text = true };
         if (rest & step->quanta) r.shown |= step_bit(i);
         rest &= ~step->quanta;
     }
@@ -29,7 +29,7 @@ struct reading reading_of(const struct timeline *t, const struct typed_member *m
 }
 
 void step_take_reading(struct step *step, const struct timeline *t, const struct conditions *c,
-                       const struct reading *before)
+                       const struct member_reading *before)
 {
     if (before->problem) return;
     step->seen |= before->shown;
@@ -60,7 +60,7 @@ static bool may_be_deleted(const struct timeline *t, const struct conditions *c,
 }
 
 /* Rule (4). */
-static struct violation judge_assignments(const struct timeline *t, const struct conditions *c, step_set shown)
+static struct violation check_assignments(const struct timeline *t, const struct conditions *c, step_set shown)
 {
     const struct step *winner = shown != 0 ? &t->steps[first_of(shown)] : NULL;
     for (uint32_t i = 0; i < t->count; i++) {
@@ -75,7 +75,8 @@ static struct violation judge_assignments(const struct timeline *t, const struct
     return (struct violation){ 0 };
 }
 
-struct violation judge_value(const struct timeline *t, const struct conditions *c, const struct reading *r)
+struct violation timeline_check_value(const struct timeline *t, const struct conditions *c,
+                                      const struct member_reading *r)
 {
     step_set certain = 0, cleared = 0, maybe_cleared = 0;
     for (uint32_t i = 0; i < t->count; i++) {
@@ -94,7 +95,7 @@ struct violation judge_value(const struct timeline *t, const struct conditions *
     if (missing != 0) return (struct violation){ "EXACT_SUM", "is an increment that is missing", first_of(missing) };
     if (!r->exists && kept & inserted)
         return (struct violation){ "ADD_WINS", "is an insertion that is missing", first_of(kept & inserted) };
-    return judge_assignments(t, c, r->shown & timeline_select(t, STEP_ASSIGN));
+    return check_assignments(t, c, r->shown & timeline_select(t, STEP_ASSIGN));
 }
 
 /* HyperLogLogs */
@@ -108,7 +109,7 @@ static bool races_with_divergent_insertion(const struct timeline *t, uint32_t de
     return false;
 }
 
-struct violation judge_sketch(const struct timeline *t, const struct hll *registers, bool is_final)
+struct violation timeline_check_sketch(const struct timeline *t, const struct hll *registers, bool is_final)
 {
     const step_set deletions = timeline_select(t, STEP_DELETE);
     step_set gone = 0;
@@ -133,7 +134,7 @@ struct violation judge_sketch(const struct timeline *t, const struct hll *regist
                                t->count - 1 };
 }
 
-struct violation judge_whole_writes(const struct timeline *t, const struct hll *registers)
+struct violation timeline_check_whole_writes(const struct timeline *t, const struct hll *registers)
 {
     struct hll unexplained = *registers;
     for (step_set rest = timeline_select(t, STEP_INSERT); rest != 0; rest &= rest - 1) {

@@ -23,19 +23,19 @@
 #include "sim/types/timeline.h"
 
 #define DIGIT_BITS 2u
-#define DIGITS 24u /* which a double holds */
+#define DIGITS 24u /* so that a double holds the sum exactly */
 
-struct reading {
+struct member_reading {
     const char *problem; /* NULL unless it breaks rule (1) */
     step_set shown;
     bool exists, is_text;
 };
 
 /* `member` is NULL if it does not exist. */
-struct reading reading_of(const struct timeline *t, const struct typed_member *member);
+struct member_reading reading_of(const struct timeline *t, const struct typed_member *member);
 /* Refines what the step saw, from a read just before it. */
 void step_take_reading(struct step *step, const struct timeline *t, const struct conditions *c,
-                       const struct reading *before);
+                       const struct member_reading *before);
 
 /* A violated expectation. Zero-initialized is none. */
 struct violation {
@@ -43,10 +43,11 @@ struct violation {
     uint32_t step;
 };
 
-struct violation judge_value(const struct timeline *t, const struct conditions *c, const struct reading *r);
+struct violation timeline_check_value(const struct timeline *t, const struct conditions *c,
+                                      const struct member_reading *r);
 /* With `is_final` false it only checks that each register is from an element that was added. */
-struct violation judge_sketch(const struct timeline *t, const struct hll *registers, bool is_final);
+struct violation timeline_check_sketch(const struct timeline *t, const struct hll *registers, bool is_final);
 /* Rule (6). */
-struct violation judge_whole_writes(const struct timeline *t, const struct hll *registers);
+struct violation timeline_check_whole_writes(const struct timeline *t, const struct hll *registers);
 
 #endif

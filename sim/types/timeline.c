@@ -15,9 +15,9 @@ static bool may_have_seen(const struct conditions *c, const struct request *now,
 {
     const struct request *then = &earlier->request;
     if (then->node == now->node) return true;
-    const bool is_cut_off = c->isolated_since_ms > 0 && then->sent_ms > c->isolated_since_ms &&
-                            (then->node == c->isolated_node || now->node == c->isolated_node);
-    return then->sent_ms < now->sent_ms && !is_cut_off;
+    const bool is_partitioned = c->isolated_since_ms > 0 && then->sent_ms > c->isolated_since_ms &&
+                                (then->node == c->isolated_node || now->node == c->isolated_node);
+    return then->sent_ms < now->sent_ms && !is_partitioned;
 }
 
 struct step *timeline_append(struct timeline *t, const struct conditions *c, enum step_kind kind,

@@ -115,7 +115,7 @@ static void expect_no_violation(const struct transaction *x, uint32_t member, st
     fail(x, member, v.check, text);
 }
 
-static struct reading read_member(const struct transaction *x, uint32_t member)
+static struct member_reading read_member(const struct transaction *x, uint32_t member)
 {
     return reading_of(&x->k->members[member].timeline, typed_find(&x->view, member_name(x->k, member)));
 }
@@ -127,11 +127,11 @@ static void read_key(struct transaction *x)
     if (x->t->conditions->is_diverged || x->k->key.type == KEY_HYPERLOGLOG) return;
     uint32_t found = 0;
     for (uint32_t member = 0; member < x->k->members_count; member++) {
-        const struct reading r = read_member(x, member);
+        const struct member_reading r = read_member(x, member);
         if (r.problem) fail(x, member, "VALUE_WRITTEN", r.problem);
         found += r.exists;
     }
-    if (found != x->view.count) fail(x, 0, "VALUE_WRITTEN", "the key has a member that nobody wrote");
+    if (found != x->view.count) fail(x, 0, "VALUE_WRITTEN", "the key has a member that no client wrote");
     x->t->client->sim->tally->checks[CHECK_VALUE_WRITTEN]++;
 }
 
@@ -147,7 +147,7 @@ static void begin(struct transaction *x, struct traffic *t, struct key *k, uint3
 static struct step *record(struct transaction *x, uint32_t member, enum step_kind kind)
 {
     struct member *m = &x->k->members[member];
-    const struct reading before = read_member(x, member);
+    const struct member_reading before = read_member(x, member);
     struct step *step = timeline_append(&m->timeline, x->t->conditions, kind, &x->request);
     x->t->pending |= UINT64_C(1) << (x->k - x->t->keys);
     if (x->k->key.type == KEY_HYPERLOGLOG) return step;
@@ -210,13 +210,13 @@ static struct typed_command draw_command(struct traffic *t, struct key *k, uint3
 }
 
 /* Rules for one node, as on Redis. */
-static void expect_own_write(struct transaction *x, uint32_t member, const struct reading *before)
+static void expect_own_write(struct transaction *x, uint32_t member, const struct member_reading *before)
 {
     const struct timeline *timeline = &x->k->members[member].timeline;
     const enum step_kind kind = timeline->steps[timeline->count - 1].kind;
     const step_set own = kind == STEP_INCREMENT || kind == STEP_ASSIGN ? step_bit(timeline->count - 1) : 0;
     read_key(x);
-    const struct reading after = read_member(x, member);
+    const struct member_reading after = read_member(x, member);
     const bool is_right = after.exists == (own != 0 || kind == STEP_INSERT) &&
                           after.shown == (kind == STEP_INCREMENT ? before->shown | own : own);
     if (!is_right && !x->t->conditions->is_diverged) fail(x, member, "AS_REDIS", "a read misses the last command");
@@ -225,7 +225,7 @@ static void expect_own_write(struct transaction *x, uint32_t member, const struc
 static void write_member(struct transaction *x, uint32_t member)
 {
     const struct typed_command command = draw_command(x->t, x->k, member);
-    const struct reading before = read_member(x, member);
+    const struct member_reading before = read_member(x, member);
     bool is_done;
     const enum err err = typed_write(x->t->client, &x->request, &x->k->key, &command, &is_done);
     if (is_refusal(err)) return;
@@ -281,7 +281,7 @@ static void store_members(struct transaction *x)
     if (is_refusal(err)) return;
     if (err != ERR_OK) fail(x, 0, "WRITES", err_text(err));
     const enum step_kind written = k->key.type == KEY_SET ? STEP_INSERT : STEP_ASSIGN;
-    struct reading before[MEMBERS_MAX];
+    struct member_reading before[MEMBERS_MAX];
     for (uint32_t i = 0; i < k->members_count; i++) {
         before[i] = read_member(x, i);
         const bool stays = is_in_result(kind, k->key.type, source.has[i], before[i].exists);
@@ -372,8 +372,8 @@ static void move_member(struct transaction *x, uint32_t member)
     y.request = x->request;
     record(from, member, STEP_REMOVE);
     record(to, member, STEP_INSERT);
-    expect_own_write(from, member, &(struct reading){ 0 });
-    expect_own_write(to, member, &(struct reading){ 0 });
+    expect_own_write(from, member, &(struct member_reading){ 0 });
+    expect_own_write(to, member, &(struct member_reading){ 0 });
 }
 
 /* One write in `delete_one_in` deletes the key. */
@@ -416,7 +416,7 @@ static bool begin_script(const struct transaction *x, uint32_t member)
     return true;
 }
 
-/* Its write is judged by its first read: a reset that clears anything else loses an increment. */
+/* Its write is checked against its first read: a reset that clears anything else loses an increment. */
 static void write_in_script(struct traffic *t, const struct script *s)
 {
     struct transaction x;
@@ -432,7 +432,7 @@ static void write_in_script(struct traffic *t, const struct script *s)
 static void end_script(struct traffic *t, struct script *s, bool writes)
 {
     struct sim *sim = t->client->sim;
-    const bool is_running = sim_is_up(sim, s->node) && sim_machine(sim, s->node)->life == s->incarnation;
+    const bool is_running = sim_is_up(sim, s->node) && sim_machine(sim, s->node)->incarnation == s->incarnation;
     if (is_running && sim_machine(sim, s->node)->paused) return;
     if (is_running && writes && client_can_reach(t->client, s->node) && has_room(s->key)) write_in_script(t, s);
     s->key = NULL;
@@ -500,7 +500,7 @@ void traffic_doubt(struct traffic *t, uint32_t node)
     }
 }
 
-/* At rest */
+/* At quiescence */
 
 static bool was_created_once(const struct member *m)
 {
@@ -508,7 +508,7 @@ static bool was_created_once(const struct member *m)
 }
 
 /* A field follows those that existed where it was created. */
-static void judge_field_order(const struct transaction *x)
+static void check_field_order(const struct transaction *x)
 {
     for (uint32_t young = 0; young < x->k->members_count; young++) {
         const struct member *m = &x->k->members[young];
@@ -521,7 +521,7 @@ static void judge_field_order(const struct transaction *x)
     }
 }
 
-static void judge_key(struct transaction *x)
+static void check_key(struct transaction *x)
 {
     const struct key *k = x->k;
     uint64_t *checks = x->t->client->sim->tally->checks;
@@ -529,20 +529,21 @@ static void judge_key(struct transaction *x)
     if (k->key.type == KEY_HYPERLOGLOG) {
         struct hll registers;
         typed_read_sketch(x->t->client, &x->request, &k->key, &registers);
-        expect_no_violation(x, 0, judge_sketch(&k->members[0].timeline, &registers, lasts));
+        expect_no_violation(x, 0, timeline_check_sketch(&k->members[0].timeline, &registers, lasts));
         checks[CHECK_SKETCH_UNION]++;
         if (x->t->conditions->has_diverged) return;
-        expect_no_violation(x, 0, judge_whole_writes(&k->members[0].timeline, &registers));
+        expect_no_violation(x, 0, timeline_check_whole_writes(&k->members[0].timeline, &registers));
         checks[CHECK_SKETCH_WHOLE]++;
         return;
     }
     for (uint32_t member = 0; member < k->members_count; member++) {
-        const struct reading r = read_member(x, member);
+        const struct member_reading r = read_member(x, member);
         if (r.problem) fail(x, member, "VALUE_WRITTEN", r.problem);
-        if (lasts) expect_no_violation(x, member, judge_value(&k->members[member].timeline, x->t->conditions, &r));
+        if (lasts)
+            expect_no_violation(x, member, timeline_check_value(&k->members[member].timeline, x->t->conditions, &r));
         checks[CHECK_CONFLICTS_RESOLVED] += lasts;
     }
-    if (lasts && k->key.type == KEY_HASH) judge_field_order(x);
+    if (lasts && k->key.type == KEY_HASH) check_field_order(x);
 }
 
 static void expect_same_sketch(struct transaction *x, struct transaction *other)
@@ -553,7 +554,7 @@ static void expect_same_sketch(struct transaction *x, struct transaction *other)
     if (memcmp(&here, &there, sizeof here) != 0) fail(x, 0, "CONVERGED", "nodes disagree on the registers");
 }
 
-void traffic_judge(struct traffic *t)
+void traffic_check(struct traffic *t)
 {
     struct sim *s = t->client->sim;
     uint32_t lowest = 0;
@@ -561,7 +562,7 @@ void traffic_judge(struct traffic *t)
     for (struct key *k = t->keys; k < t->keys + KEYS; k++) {
         struct transaction first, x;
         begin(&first, t, k, lowest);
-        judge_key(&first);
+        check_key(&first);
         for (uint32_t node = lowest + 1; node < t->client->nodes_count; node++) {
             if (!sim_is_up(s, node)) continue;
             begin(&x, t, k, node);

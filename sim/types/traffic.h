@@ -16,7 +16,7 @@ void traffic_free(struct traffic *t);
 
 /* Call after each client_poll, and before the following. */
 void traffic_advance(struct traffic *t);
-/* Sends the requests of one tick, and judges their replies. */
+/* Sends the requests of one tick, and checks their replies. */
 void traffic_send(struct traffic *t);
 /* Aborts the scripts that are running. No node is paused. */
 void traffic_end_scripts(struct traffic *t);
@@ -24,7 +24,7 @@ void traffic_end_scripts(struct traffic *t);
 void traffic_send_to(struct traffic *t, uint32_t node);
 /* The node's disk may no longer have what it accepted in this round. */
 void traffic_doubt(struct traffic *t, uint32_t node);
-/* Once the nodes have agreed and short TTLs have passed: judges every key on every node. */
-void traffic_judge(struct traffic *t);
+/* Checks every key on every node. Call once the nodes have converged and short TTLs have passed. */
+void traffic_check(struct traffic *t);
 
 #endif

@@ -4,7 +4,7 @@
 #include "sim/application/cluster.h"
 #include "sim/types/traffic.h"
 #include "sim/world/faults.h"
-#include "sim/world/lives.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #define NODES_MIN 3u
@@ -51,7 +51,7 @@ static bool is_allowed(enum fault fault, bool is_async)
 
 static uint32_t disk_losses(const struct sim *s)
 {
-    return s->disks_lost + s->disks_old + s->damaged + s->options.nodes - sim_nodes_left(s);
+    return s->disks_lost + s->disks_old + s->corruptions + s->options.nodes - sim_nodes_left(s);
 }
 
 static void note_divergence(struct types *t)
@@ -68,10 +68,10 @@ static void note_disk_faults(struct types *t)
     if (t->client.nodes_count < s->options.nodes) note_divergence(t);
     if (t->losses == disk_losses(s)) return;
     t->losses = disk_losses(s);
-    t->conditions.may_lose_writes = s->damaged > 0;
+    t->conditions.may_lose_writes = s->corruptions > 0;
     for (uint32_t node = 0; node < s->options.nodes; node++) {
-        if (!sim_is_up(s, node) || s->damaged > 0) traffic_doubt(t->traffic, node);
-        sim_machine(s, node)->outside = sim_machine(s, node)->stopped_for_good;
+        if (!sim_is_up(s, node) || s->corruptions > 0) traffic_doubt(t->traffic, node);
+        sim_machine(s, node)->is_excluded = sim_machine(s, node)->is_removed;
     }
     note_divergence(t);
 }
@@ -88,8 +88,8 @@ static void planned(void *context, uint32_t what, uint32_t node)
     struct types *t = context;
     if (what != PLAN_TICK) {
         if (what < FAULT_COUNT && loses_disk(what) && t->losses >= DISK_FAULTS_MAX) return;
-        fault_strikes(&t->run, what, node);
-        if (what < FAULT_COUNT && changes_members(what) && !t->run.calm) note_divergence(t);
+        fault_inject(&t->run, what, node);
+        if (what < FAULT_COUNT && changes_members(what) && !t->run.faults_stopped) note_divergence(t);
         note_disk_faults(t);
     } else if (!t->is_quiet) {
         poll_client(t);
@@ -164,10 +164,10 @@ static void divergence(struct types *t)
 
 static void random_faults(struct types *t)
 {
-    t->run.calm = false;
+    t->run.faults_stopped = false;
     faults_begin(&t->run);
     run_ticks(&t->run, 5000, 20000);
-    t->run.calm = true;
+    t->run.faults_stopped = true;
 }
 
 static void run_round(struct types *t, enum types_rounds kind)
@@ -187,21 +187,22 @@ static void run_round(struct types *t, enum types_rounds kind)
     t->is_quiet = true;
     traffic_end_scripts(t->traffic);
     sim_run_ms(s, TRAFFIC_TTL_MS_MAX + s->options.skew_ms + 2 * SIM_HEARTBEAT_MS); /* idle clocks lag */
-    run_agree(&t->run, "a round has ended");
+    run_converge(&t->run, "a round has ended");
     poll_client(t);
-    t->conditions.is_diverged = s->damaged > 0;
+    t->conditions.is_diverged = s->corruptions > 0;
 }
 
 void types_run(uint64_t seed, enum types_rounds kind, struct tally *tally)
 {
-    struct types t = { .run = {
-                           .options = { .seed = seed, .tally = tally }, .calm = true, .held_before = mem_held() } };
+    struct types t = {
+        .run = { .options = { .seed = seed, .tally = tally }, .faults_stopped = true, .memory_before = mem_held() }
+    };
     random_init(&t.run.random, seed * 32452843 + 7);
     cluster_draw(&t.run, NODES_MIN + (draw(&t, 4) == 0), &t.client);
     cluster_draw_faults(&t.run, draw(&t, 3) == 0 ? is_allowed : keeps_members);
     t.run.nodes_max = CLIENT_NODES_MAX;
     t.run.disks_lost_max = DISK_FAULTS_MAX;
-    t.run.damaged_once = true;
+    t.run.corrupts_once = true;
     t.conditions.client = &t.client;
     t.traffic = traffic_new(&t.conditions, random_u64(&t.run.random), kind == ROUNDS_WITH_STORES);
     struct sim *s = t.run.sim;
@@ -212,11 +213,11 @@ void types_run(uint64_t seed, enum types_rounds kind, struct tally *tally)
     for (uint32_t round = 0, count = 2 + draw(&t, ROUNDS_MAX - 1); round < count; round++) {
         t.conditions.round = round;
         run_round(&t, kind);
-        if (s->histories || s->guessed > 0) break; /* a node has logged that values may be wrong */
-        traffic_judge(t.traffic);
+        if (s->is_unresolvable || s->guessed > 0) break; /* a node has logged that values may be wrong */
+        traffic_check(t.traffic);
     }
     commands_end(&t.run);
     traffic_free(t.traffic);
     sim_free(s);
-    REQUIRE(mem_held() == t.run.held_before);
+    REQUIRE(mem_held() == t.run.memory_before);
 }

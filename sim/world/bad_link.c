@@ -22,14 +22,14 @@ static void set_direction(struct sim *s, const struct bad_link *link, uint32_t f
     } else if (link->kind == BAD_LINK_REJECTING) {
         path->rejects = link->is_failing;
     } else {
-        (link->is_failing ? sim_cut : sim_mend)(s, from, to);
+        (link->is_failing ? sim_partition_one_way : sim_heal)(s, from, to);
     }
 }
 
 static void set_failing(struct sim *s, struct bad_link *link, bool is_failing)
 {
     link->is_failing = is_failing;
-    sim_moment(s, link->a, is_failing ? "link fails: peer, kind" : "link recovers: peer, kind", link->b, link->kind);
+    sim_trace(s, link->a, is_failing ? "link fails: peer, kind" : "link recovers: peer, kind", link->b, link->kind);
     set_direction(s, link, link->a, link->b);
     if (link->kind != BAD_LINK_ONE_WAY) set_direction(s, link, link->b, link->a);
     if (link->kind == BAD_LINK_REJECTING && is_failing) sim_break_links(s, link->a, link->b);

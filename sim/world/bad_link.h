@@ -9,7 +9,7 @@ enum bad_link_kind {
     BAD_LINK_CUT,
     BAD_LINK_ONE_WAY,   /* from a to b */
     BAD_LINK_REJECTING, /* a firewall resets connections and refuses new ones */
-    BAD_LINK_FLAPPING,  /* cut and healthy in turn */
+    BAD_LINK_FLAPPING,  /* alternately partitioned and healthy */
     BAD_LINK_SLOW,
     BAD_LINK_KINDS
 };

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bulk: names for stories that need a link to be busy. They are noise, so they take as long compressed as they do
- * plain. */
+/* bulk: long random names for scenarios that need a busy link. They do not compress. */
 #ifndef QUIPU_SIM_BULK_H
 #define QUIPU_SIM_BULK_H
 
@@ -8,7 +7,7 @@
 
 #include <stddef.h>
 
-/* Writes so many letters, and a NUL: the same for the same number, and others for another if they are a dozen. */
+/* Writes `letters` characters and a NUL, determined by `number`. From about 12 letters on, names are unique. */
 static inline const char *bulk_name(uint32_t number, size_t letters, char *into)
 {
     struct random random;

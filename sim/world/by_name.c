@@ -6,13 +6,13 @@ static struct key_ref key_of_field(const struct keyspace *k, const struct name_p
     return key_in_db(parts->key, keyspace_hash_key(k, parts->key), parts->db);
 }
 
-enum err add_by_name(struct keyspace *k, struct bytes name, int64_t delta, struct seen *ret_seen)
+enum err add_by_name(struct keyspace *k, struct bytes name, int64_t delta, struct seen *ret_reading)
 {
-    if (!name_is_of_field(name)) return keyspace_add(k, keyspace_hash(k, name), name, delta, ret_seen);
+    if (!name_is_of_field(name)) return keyspace_add(k, keyspace_hash(k, name), name, delta, ret_reading);
     const struct name_parts parts = name_decode(name);
     const struct key_ref key = key_of_field(k, &parts);
-    *ret_seen = (struct seen){ .exists = true };
-    return keyspace_field_add(k, &key, parts.field, delta, ret_seen);
+    *ret_reading = (struct seen){ .exists = true };
+    return keyspace_field_add(k, &key, parts.field, delta, ret_reading);
 }
 
 enum err change_by_name(struct keyspace *k, struct bytes name, const struct change *change, struct changed *ret_changed)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clients: their increments and reads, and when the replies may leave. Every operation has an id; a reply leaves when
- * the commit that it waits for is written (`async`) or synced (`sync`), as the shell does it. */
+/* Simulated clients: their commands and the release of replies. As in the server, a reply is sent once its commit is
+ * written (`async`) or synced (`sync`). */
 #include "sim/world/by_name.h"
 #include "sim/world/world.h"
 
@@ -13,39 +13,39 @@ static void operation_add(struct sim *s, struct machine *m, const struct operati
     m->waiting[m->waiting_count++].id = ++s->operations;
 }
 
-static void check_shown(struct sim *s, uint32_t node, uint32_t counter, const struct seen *seen)
+static void check_shown(struct sim *s, uint32_t node, uint32_t counter, const struct seen *reading)
 {
     if (s->options.unchecked) return;
     if (s->options.commands) {
-        oracle_judge(s, node, counter, seen->value, seen->exists, false);
+        oracle_check_read(s, node, counter, reading->value, reading->exists, false);
         return;
     }
     s->tally->checks[CHECK_READ_EXACT]++;
     int64_t expected = oracle_value(s, node, counter);
-    if (seen->value != expected)
-        oracle_fail(s, node, "READ_EXACT", "%s shows %lld, expected %lld", s->registry.fates[counter].name,
-                    (long long)seen->value, (long long)expected);
+    if (reading->value != expected)
+        oracle_fail(s, node, "READ_EXACT", "%s shows %lld, expected %lld", s->registry.counters[counter].name,
+                    (long long)reading->value, (long long)expected);
 }
 
-/* A reply waits for the commit that will hold what it shows of this node's own: the next one, or the last that took the
- * counter, of which the ledger knows only while the run is checked. */
-static void check_gate(struct sim *s, uint32_t node, uint32_t counter, uint64_t gate, bool is_change)
+/* A reply must wait for the commit that holds the local writes it shows: the next commit, or the last one that included
+ * the counter. The ledger tracks the latter only in checked runs. */
+static void check_watermark(struct sim *s, uint32_t node, uint32_t counter, uint64_t watermark, bool is_change)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
     uint64_t taken = l->taken_by[counter], done = sim_machine(s, node)->synced;
     bool is_next = is_change || (!s->options.unchecked && l->changed[counter]);
     uint64_t least = is_next ? l->append_last + 1 : !s->options.unchecked && taken > done ? taken : 0;
     s->tally->checks[CHECK_ANSWER_DURABLE]++;
-    if (gate < least)
+    if (watermark < least)
         oracle_fail(s, node, "ANSWER_DURABLE", "a reply about %s waits for commit %llu, and should for %llu",
-                    s->registry.fates[counter].name, (unsigned long long)gate, (unsigned long long)least);
+                    s->registry.counters[counter].name, (unsigned long long)watermark, (unsigned long long)least);
 }
 
-/* The counter's own share has changed. adds: by an increment, which may be one by 0. */
+/* Records a change to the node's own entry. adds: it was an increment, possibly by 0. */
 static void note_change(struct sim *s, uint32_t node, uint32_t counter, bool adds, int64_t delta)
 {
     struct ledger *l = &sim_machine(s, node)->ledger;
-    deeds_change(s, node, counter, adds, delta);
+    op_log_change(s, node, counter, adds, delta);
     ledger_fit_counter(l, counter);
     l->total[counter] += delta;
     if (s->options.unchecked) return;
@@ -53,24 +53,24 @@ static void note_change(struct sim *s, uint32_t node, uint32_t counter, bool add
     l->changed[counter] = 1;
 }
 
-/* The node has done away with all there was, as by a DEL. */
-static void take_end(struct sim *s, uint32_t node, uint32_t counter)
+/* Records that the node has cleared the counter, as DEL does. */
+static void record_delete(struct sim *s, uint32_t node, uint32_t counter)
 {
     note_change(s, node, counter, false, 0);
-    deeds_clear(s, node, counter, true);
-    past_command(s, node, counter, &(struct past_command){ .clears_all = true });
+    op_log_clear(s, node, counter, true);
+    reset_oracle_command(s, node, counter, &(struct reset_oracle_command){ .clears_all = true });
 }
 
-/* What a counter begins with does not end with an earlier deadline that still runs, unless whoever set that may have
- * seen more than is known here. */
-static void check_beginning(struct sim *s, uint32_t node, uint32_t counter, const struct seen *before,
-                            const struct seen *after)
+/* A newly created counter must not inherit an earlier TTL, unless the node that set it had seen writes that this one
+ * lacks. */
+static void check_created(struct sim *s, uint32_t node, uint32_t counter, const struct seen *before,
+                          const struct seen *after)
 {
     if (before->exists || s->options.skew_ms == 0) return;
     s->tally->checks[CHECK_READ_IN_TIME]++;
-    if (after->expires_ms == 0 || !past_has_all(s, node)) return;
+    if (after->expires_ms == 0 || !reset_oracle_has_all(s, node)) return;
     oracle_explain(s, node, counter);
-    oracle_fail(s, node, "READ_IN_TIME", "%s begins, and is to end at %llu", s->registry.fates[counter].name,
+    oracle_fail(s, node, "READ_IN_TIME", "%s is new, but expires at %llu", s->registry.counters[counter].name,
                 (unsigned long long)after->expires_ms);
 }
 
@@ -78,26 +78,26 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
 {
     struct machine *m = sim_machine(s, node);
     struct keyspace *k = node_keyspace(m->node);
-    struct seen before = { .exists = true }, seen;
+    struct seen before = { .exists = true }, reading;
     REQUIRE(delta != 0);
-    sim_tell_clock(s, node);
+    sim_tick_clock(s, node);
     if (s->options.skew_ms > 0) keyspace_get(k, keyspace_hash(k, name), name, &before);
-    enum err err = add_by_name(k, name, delta, &seen);
+    enum err err = add_by_name(k, name, delta, &reading);
     if (err != ERR_OK) return err;
     s->tally->increments++;
     uint32_t counter = registry_counter(&s->registry, name);
-    check_beginning(s, node, counter, &before, &seen);
+    check_created(s, node, counter, &before, &reading);
     note_change(s, node, counter, true, delta);
-    if (s->options.commands) past_add(s, node, counter, delta);
-    check_shown(s, node, counter, &seen);
-    check_gate(s, node, counter, seen.commit, true);
+    if (s->options.commands) reset_oracle_add(s, node, counter, delta);
+    check_shown(s, node, counter, &reading);
+    check_watermark(s, node, counter, reading.commit, true);
     operation_add(s, m,
                   &(struct operation){ .writes = true,
                                        .counter = counter,
                                        .delta = delta,
-                                       .value = seen.value,
-                                       .floor = oracle_floor(s, node, counter),
-                                       .gate = seen.commit });
+                                       .value = reading.value,
+                                       .lower_bound = oracle_lower_bound(s, node, counter),
+                                       .watermark = reading.commit });
     return ERR_OK;
 }
 
@@ -105,49 +105,52 @@ enum err oracle_add(struct sim *s, uint32_t node, struct bytes name, int64_t del
 static void check_expiry(struct sim *s, uint32_t node, uint32_t counter, const struct change *change,
                          const struct changed *changed)
 {
-    if (change->life != LIFE_ENDS || change->at_ms <= sim_judged_ms(s, node) + 2 * s->options.skew_ms) return;
-    if ((change->life_conditions & IF_IMMORTAL && changed->before.expires_ms > 0) || !past_has_all(s, node)) return;
+    if (change->life != LIFE_ENDS || change->at_ms <= sim_expiry_clock_ms(s, node) + 2 * s->options.skew_ms) return;
+    if ((change->life_conditions & IF_IMMORTAL && changed->before.expires_ms > 0) || !reset_oracle_has_all(s, node))
+        return;
     s->tally->checks[CHECK_READ_IN_TIME]++;
     if (changed->after.expires_ms != change->at_ms)
-        oracle_fail(s, node, "READ_IN_TIME", "%s ends at %llu, expected %llu", s->registry.fates[counter].name,
+        oracle_fail(s, node, "READ_IN_TIME", "%s expires at %llu, expected %llu", s->registry.counters[counter].name,
                     (unsigned long long)changed->after.expires_ms, (unsigned long long)change->at_ms);
 }
 
-static void take_change(struct sim *s, uint32_t node, uint32_t counter, const struct change *change,
-                        const struct changed *changed)
+static void record_change(struct sim *s, uint32_t node, uint32_t counter, const struct change *change,
+                          const struct changed *changed)
 {
-    const struct past_command command = { .clears_all = change->kind == CHANGE_SET || change->kind == CHANGE_DELETE,
-                                          .clears_own = change->kind == CHANGE_DRAIN,
-                                          .has_value = change->kind == CHANGE_SET,
-                                          .value = change->amount };
+    const struct reset_oracle_command command = { .clears_all =
+                                                      change->kind == CHANGE_SET || change->kind == CHANGE_DELETE,
+                                                  .clears_own = change->kind == CHANGE_DRAIN,
+                                                  .has_value = change->kind == CHANGE_SET,
+                                                  .value = change->amount };
     const int64_t delta = change->kind == CHANGE_ADD ? changed->applied : 0;
     const bool sets_ttl = change->kind == CHANGE_LIFE || change->life == LIFE_ENDS || change->life == LIFE_LASTS;
-    s->registry.fates[counter].may_expire |= sets_ttl || change->conditions & IF_ABSENT;
+    s->registry.counters[counter].may_expire |= sets_ttl || change->conditions & IF_ABSENT;
     check_expiry(s, node, counter, change, changed);
     if (change->kind == CHANGE_LIFE) return; /* it need not rewrite the counter's entry */
-    if (change->kind == CHANGE_ADD && !sets_ttl) check_beginning(s, node, counter, &changed->before, &changed->after);
+    if (change->kind == CHANGE_ADD && !sets_ttl) check_created(s, node, counter, &changed->before, &changed->after);
     note_change(s, node, counter, change->kind == CHANGE_ADD, delta);
-    if (change->kind == CHANGE_ADD) past_add(s, node, counter, delta);
+    if (change->kind == CHANGE_ADD) reset_oracle_add(s, node, counter, delta);
     if (!command.clears_all && !command.clears_own) return;
-    deeds_clear(s, node, counter, command.clears_all);
-    past_command(s, node, counter, &command);
+    op_log_clear(s, node, counter, command.clears_all);
+    reset_oracle_command(s, node, counter, &command);
 }
 
-/* By what the answer says that it found, which is judged on its own. No deadline is one that is never. */
-static bool is_to_be_done(const struct change *change, const struct seen *found)
+/* Whether the change must apply, given the state that the reply reports (which is checked separately). No TTL counts as
+ * an infinite one. */
+static bool should_apply(const struct change *change, const struct seen *found)
 {
-    const uint64_t ends_ms = found->expires_ms > 0 ? found->expires_ms : EXPIRY_NEVER;
+    const uint64_t expiry_ms = found->expires_ms > 0 ? found->expires_ms : EXPIRY_NEVER;
     const int128 sum = (int128)found->value + change->amount;
     if (change->kind == CHANGE_ADD) return change->saturate || (sum >= change->lower && sum <= change->upper);
     if (change->kind == CHANGE_SET) return !(change->conditions & (found->exists ? IF_ABSENT : IF_PRESENT));
     if (!found->exists || change->kind != CHANGE_LIFE) return found->exists;
-    if (change->life == LIFE_FOREVER) return ends_ms < EXPIRY_NEVER;
-    if (change->conditions & (ends_ms < EXPIRY_NEVER ? IF_IMMORTAL : IF_MORTAL)) return false;
-    if (change->conditions & IF_ENDS_LATER) return change->at_ms > ends_ms;
-    return !(change->conditions & IF_ENDS_SOONER) || change->at_ms < ends_ms;
+    if (change->life == LIFE_FOREVER) return expiry_ms < EXPIRY_NEVER;
+    if (change->conditions & (expiry_ms < EXPIRY_NEVER ? IF_IMMORTAL : IF_MORTAL)) return false;
+    if (change->conditions & IF_ENDS_LATER) return change->at_ms > expiry_ms;
+    return !(change->conditions & IF_ENDS_SOONER) || change->at_ms < expiry_ms;
 }
 
-/* A sum that is beyond an int64 shows as the nearest one, so what it is exactly is not known. */
+/* A sum outside int64 is shown saturated, so its exact value is unknown. */
 static bool is_right_amount(const struct change *change, int64_t before, int64_t applied)
 {
     const int128 wanted = (int128)before + change->amount;
@@ -160,8 +163,8 @@ static void check_done(struct sim *s, uint32_t node, uint32_t counter, const str
 {
     const struct seen *before = &changed->before, *after = &changed->after;
     const int128 sum = (int128)before->value + changed->applied;
-    bool is_right = changed->done == is_to_be_done(change, before);
-    if (change->kind == CHANGE_DRAIN) /* how much there was of this node's is judged by oracle_judge_drained */
+    bool is_right = changed->done == should_apply(change, before);
+    if (change->kind == CHANGE_DRAIN) /* oracle_check_drained checks the amount */
         is_right = changed->done ? before->exists : changed->applied == 0;
     if (!changed->done) is_right &= before->value == after->value && before->expires_ms == after->expires_ms;
     if (changed->done && change->kind == CHANGE_ADD) is_right &= sum >= change->lower && sum <= change->upper;
@@ -170,8 +173,9 @@ static void check_done(struct sim *s, uint32_t node, uint32_t counter, const str
     s->tally->checks[CHECK_CONDITION]++;
     if (!is_right)
         oracle_fail(s, node, "CONDITION", "%s had %lld until %llu, %lld were applied, %s",
-                    s->registry.fates[counter].name, (long long)before->value, (unsigned long long)before->expires_ms,
-                    (long long)changed->applied, changed->done ? "done" : "not done");
+                    s->registry.counters[counter].name, (long long)before->value,
+                    (unsigned long long)before->expires_ms, (long long)changed->applied,
+                    changed->done ? "done" : "not done");
 }
 
 enum err oracle_change(struct sim *s, uint32_t node, struct bytes name, const struct change *change)
@@ -180,92 +184,93 @@ enum err oracle_change(struct sim *s, uint32_t node, struct bytes name, const st
     struct keyspace *k = node_keyspace(m->node);
     const uint32_t counter = registry_counter(&s->registry, name);
     struct changed changed;
-    sim_tell_clock(s, node);
-    past_look(s, node, counter);
+    sim_tick_clock(s, node);
+    reset_oracle_prepare(s, node, counter);
     enum err err = change_by_name(k, name, change, &changed);
     if (err != ERR_OK) return err;
     s->tally->commands++;
     ledger_fit_counter(&m->ledger, counter);
     check_shown(s, node, counter, &changed.before);
-    if (change->kind == CHANGE_DRAIN) oracle_judge_drained(s, node, counter, changed.applied);
+    if (change->kind == CHANGE_DRAIN) oracle_check_drained(s, node, counter, changed.applied);
     check_done(s, node, counter, change, &changed);
-    if (changed.done) take_change(s, node, counter, change, &changed);
+    if (changed.done) record_change(s, node, counter, change, &changed);
     check_shown(s, node, counter, &changed.after);
-    check_gate(s, node, counter, changed.after.commit, changed.done);
+    check_watermark(s, node, counter, changed.after.commit, changed.done);
     operation_add(s, m,
                   &(struct operation){ .writes = changed.done,
                                        .counter = counter,
                                        .delta = change->kind == CHANGE_DRAIN ? -changed.applied : changed.applied,
-                                       .gate = changed.after.commit });
+                                       .watermark = changed.after.commit });
     return ERR_OK;
 }
 
-static bool was_there(struct sim *s, uint32_t node, struct bytes name)
+static bool read_exists(struct sim *s, uint32_t node, struct bytes name)
 {
     struct keyspace *k = node_keyspace(sim_node(s, node));
     const uint32_t counter = registry_counter(&s->registry, name);
-    struct seen seen;
-    keyspace_get(k, keyspace_hash(k, name), name, &seen);
+    struct seen reading;
+    keyspace_get(k, keyspace_hash(k, name), name, &reading);
     ledger_fit_counter(&sim_machine(s, node)->ledger, counter);
-    check_shown(s, node, counter, &seen);
-    return seen.exists;
+    check_shown(s, node, counter, &reading);
+    return reading.exists;
 }
 
-static void take_set(struct sim *s, uint32_t node, const struct named_amount *item, uint64_t commit)
+static void record_set(struct sim *s, uint32_t node, const struct named_amount *item, uint64_t commit)
 {
     const uint32_t counter = registry_counter(&s->registry, item->name);
-    s->registry.fates[counter].may_expire = true;
+    s->registry.counters[counter].may_expire = true;
     note_change(s, node, counter, false, 0);
-    deeds_clear(s, node, counter, true);
-    if (!was_there(s, node, item->name))
-        oracle_fail(s, node, "EXISTS", "%s was set and is not there", s->registry.fates[counter].name);
-    check_gate(s, node, counter, commit, true);
-    operation_add(s, sim_machine(s, node), &(struct operation){ .writes = true, .counter = counter, .gate = commit });
+    op_log_clear(s, node, counter, true);
+    if (!read_exists(s, node, item->name))
+        oracle_fail(s, node, "EXISTS", "%s was set but does not exist", s->registry.counters[counter].name);
+    check_watermark(s, node, counter, commit, true);
+    operation_add(s, sim_machine(s, node),
+                  &(struct operation){ .writes = true, .counter = counter, .watermark = commit });
 }
 
 static enum err oracle_set_absent(struct sim *s, uint32_t node, const struct named_amount *items, uint32_t count)
 {
     bool is_free = true, done;
     uint64_t commit;
-    sim_tell_clock(s, node);
-    for (uint32_t i = 0; i < count; i++) is_free &= !was_there(s, node, items[i].name);
+    sim_tick_clock(s, node);
+    for (uint32_t i = 0; i < count; i++) is_free &= !read_exists(s, node, items[i].name);
     enum err err = keyspace_set_all(node_keyspace(sim_node(s, node)), items, count, true, &done, &commit);
     if (err != ERR_OK) return err;
     s->tally->commands++;
     s->tally->checks[CHECK_CONDITION]++;
     if (done != is_free) oracle_fail(s, node, "CONDITION", "MSETNX was %s", done ? "done" : "not done");
-    for (uint32_t i = 0; i < count && done; i++) take_set(s, node, &items[i], commit);
+    for (uint32_t i = 0; i < count && done; i++) record_set(s, node, &items[i], commit);
     return ERR_OK;
 }
 
-/* All that is there when it begins is cleared. Others could be served between the slices. */
+/* Every key that exists at the start must be cleared. The flush runs in slices, as in the server. */
 enum err oracle_flush(struct sim *s, uint32_t node, uint32_t cells_max)
 {
     struct machine *m = sim_machine(s, node);
     struct keyspace *k = node_keyspace(m->node);
-    const uint32_t count = s->registry.fates_count;
-    struct seen *seen = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *seen);
+    const uint32_t count = s->registry.counters_count;
+    struct seen *reading = sim_grow(NULL, &(uint32_t){ 0 }, count, sizeof *reading);
     struct flush flush = { .shard = 0 };
     enum err err = ERR_OK;
-    sim_tell_clock(s, node);
+    sim_tick_clock(s, node);
     for (uint32_t pass = 0; pass < 2; pass++) {
         for (uint32_t c = 0; c < count; c++) {
-            const struct bytes name = bytes_of(s->registry.fates[c].name, s->registry.fates[c].name_len);
-            const bool existed = seen[c].exists;
-            if (!fate_holds_value(&s->registry.fates[c])) continue;
-            if (pass == 0) past_look(s, node, c);
-            keyspace_get(k, keyspace_hash(k, name), name, &seen[c]);
-            if (!existed || seen[c].exists) continue;
-            take_end(s, node, c);
-            check_shown(s, node, c, &seen[c]);
-            operation_add(s, m, &(struct operation){ .writes = true, .counter = c, .gate = flush.commit });
+            const struct bytes name = bytes_of(s->registry.counters[c].name, s->registry.counters[c].name_len);
+            const bool existed = reading[c].exists;
+            if (!counter_record_holds_value(&s->registry.counters[c])) continue;
+            if (pass == 0) reset_oracle_prepare(s, node, c);
+            keyspace_get(k, keyspace_hash(k, name), name, &reading[c]);
+            if (!existed || reading[c].exists) continue;
+            record_delete(s, node, c);
+            check_shown(s, node, c, &reading[c]);
+            operation_add(s, m, &(struct operation){ .writes = true, .counter = c, .watermark = flush.commit });
         }
         while (pass == 0 && err == ERR_OK && !flush.has_ended) err = keyspace_flush(k, &flush, cells_max);
     }
     for (uint32_t c = 0; c < count && err == ERR_OK; c++) {
-        if (seen[c].exists) oracle_fail(s, node, "EXISTS", "%s outlived a flush", s->registry.fates[c].name);
+        if (reading[c].exists) oracle_fail(s, node, "EXISTS", "%s outlived a flush", s->registry.counters[c].name);
     }
-    free(seen);
+    free(reading);
     return err;
 }
 
@@ -273,59 +278,60 @@ uint64_t oracle_read(struct sim *s, uint32_t node, struct bytes name)
 {
     struct machine *m = sim_machine(s, node);
     struct keyspace *k = node_keyspace(m->node);
-    struct seen seen;
-    sim_tell_clock(s, node);
-    keyspace_get(k, keyspace_hash(k, name), name, &seen);
+    struct seen reading;
+    sim_tick_clock(s, node);
+    keyspace_get(k, keyspace_hash(k, name), name, &reading);
     s->tally->reads++;
     uint32_t counter = registry_counter(&s->registry, name);
     ledger_fit_counter(&m->ledger, counter);
-    check_shown(s, node, counter, &seen);
-    check_gate(s, node, counter, seen.commit, false);
-    operation_add(
-        s, m,
-        &(struct operation){
-            .counter = counter, .value = seen.value, .floor = oracle_floor(s, node, counter), .gate = seen.commit });
-    oracle_answer(s, node);
-    return seen.commit;
+    check_shown(s, node, counter, &reading);
+    check_watermark(s, node, counter, reading.commit, false);
+    operation_add(s, m,
+                  &(struct operation){ .counter = counter,
+                                       .value = reading.value,
+                                       .lower_bound = oracle_lower_bound(s, node, counter),
+                                       .watermark = reading.commit });
+    oracle_release_replies(s, node);
+    return reading.commit;
 }
 
-/* By a read, or by an increment. */
-static void answer_shows(struct sim *s, uint32_t node, const struct operation *o)
+/* Checks that the reply to a read or an increment is monotonic. */
+static void check_monotonic(struct sim *s, uint32_t node, const struct operation *o)
 {
     int64_t *shown = &sim_machine(s, node)->ledger.shown[o->counter];
     if (!s->options.grow_only) return;
     s->tally->checks[CHECK_READ_GROWS]++;
-    if (o->value < o->floor)
+    if (o->value < o->lower_bound)
         oracle_fail(s, node, "READ_GROWS", "reply %llu showed %s as %lld after %lld", (unsigned long long)o->id,
-                    s->registry.fates[o->counter].name, (long long)o->value, (long long)o->floor);
+                    s->registry.counters[o->counter].name, (long long)o->value, (long long)o->lower_bound);
     if (o->value > *shown) *shown = o->value;
 }
 
-/* What it waited for was judged when it was made: check_gate. */
-static void answer_write(struct sim *s, uint32_t node, const struct operation *o)
+/* check_watermark has already checked which commit the reply waited for. */
+static void acknowledge_write(struct sim *s, uint32_t node, const struct operation *o)
 {
     const struct ledger *l = &sim_machine(s, node)->ledger;
-    if (l->is_damaged) {
-        oracle_maybe(s, o);
+    if (l->is_corrupted) {
+        oracle_outcome_unknown(s, o);
         return;
     }
-    s->registry.fates[o->counter].answered += o->delta;
+    s->registry.counters[o->counter].acknowledged += o->delta;
 }
 
-void oracle_answer(struct sim *s, uint32_t node)
+void oracle_release_replies(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     uint64_t done = flush_acknowledged(&m->flush.state);
     uint32_t kept = 0;
-    deeds_answer(s, node);
+    op_log_acknowledge(s, node);
     for (uint32_t i = 0; i < m->waiting_count; i++) {
         const struct operation *o = &m->waiting[i];
-        if (o->gate > done) {
+        if (o->watermark > done) {
             m->waiting[kept++] = *o;
             continue;
         }
-        if (o->writes) answer_write(s, node, o);
-        answer_shows(s, node, o);
+        if (o->writes) acknowledge_write(s, node, o);
+        check_monotonic(s, node, o);
     }
     m->waiting_count = kept;
 }
@@ -335,7 +341,7 @@ enum err sim_add(struct sim *s, uint32_t node, const char *name, int64_t delta)
     enum err err = oracle_add(s, node, bytes_of_text(name), delta);
     if (err != ERR_OK) return err;
     const struct machine *m = sim_machine(s, node);
-    const uint64_t commit = m->waiting[m->waiting_count - 1].gate;
+    const uint64_t commit = m->waiting[m->waiting_count - 1].watermark;
     sim_event(s, node, &(struct event){ .kind = EVENT_DIRTY });
     oracle_wait(s, node, commit);
     return ERR_OK;
@@ -346,7 +352,7 @@ enum err sim_change(struct sim *s, uint32_t node, const char *name, const struct
     enum err err = oracle_change(s, node, bytes_of_text(name), change);
     if (err != ERR_OK) return err;
     const struct machine *m = sim_machine(s, node);
-    const uint64_t commit = m->waiting[m->waiting_count - 1].gate;
+    const uint64_t commit = m->waiting[m->waiting_count - 1].watermark;
     sim_event(s, node, &(struct event){ .kind = EVENT_DIRTY });
     oracle_wait(s, node, commit);
     return ERR_OK;
@@ -372,18 +378,18 @@ void sim_get(struct sim *s, uint32_t node, const char *name)
     oracle_wait(s, node, commit);
 }
 
-struct seen sim_look(struct sim *s, uint32_t node, const char *name)
+struct seen sim_read(struct sim *s, uint32_t node, const char *name)
 {
     struct keyspace *k = node_keyspace(sim_machine(s, node)->node);
-    struct seen seen;
-    sim_tell_clock(s, node);
-    keyspace_get(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), &seen);
-    return seen;
+    struct seen reading;
+    sim_tick_clock(s, node);
+    keyspace_get(k, keyspace_hash(k, bytes_of_text(name)), bytes_of_text(name), &reading);
+    return reading;
 }
 
 int64_t sim_value(struct sim *s, uint32_t node, const char *name)
 {
-    return sim_look(s, node, name).value;
+    return sim_read(s, node, name).value;
 }
 
 void sim_seed(struct sim *s, uint32_t node, const char *address)
@@ -393,12 +399,12 @@ void sim_seed(struct sim *s, uint32_t node, const char *address)
     sim_event(s, node, &event);
 }
 
-/* --- orders --- */
+/* --- admin requests --- */
 
-static void order(struct sim *s, uint32_t node, enum order_kind kind, const char *name)
+static void send_admin_request(struct sim *s, uint32_t node, enum order_kind kind, const char *name)
 {
     struct event event = { .kind = EVENT_ORDER };
-    sim_machine(s, node)->orders_answered = 0;
+    sim_machine(s, node)->admin_replies = 0;
     oracle_removes_member(s);
     event.as.order.kind = kind;
     event.as.order.ticket = kind;
@@ -409,16 +415,16 @@ static void order(struct sim *s, uint32_t node, enum order_kind kind, const char
 void sim_forget(struct sim *s, uint32_t node, const char *member)
 {
     oracle_forgets(s, node, member);
-    order(s, node, ORDER_FORGET, member);
+    send_admin_request(s, node, ORDER_FORGET, member);
 }
 
 void sim_leave(struct sim *s, uint32_t node)
 {
-    order(s, node, ORDER_LEAVE, "");
+    send_admin_request(s, node, ORDER_LEAVE, "");
 }
 
-bool sim_is_ordered(const struct sim *s, uint32_t node, enum order_result *ret_result)
+bool sim_admin_result(const struct sim *s, uint32_t node, enum order_result *ret_result)
 {
-    *ret_result = sim_machine(s, node)->order_result;
-    return sim_machine(s, node)->orders_answered > 0;
+    *ret_result = sim_machine(s, node)->admin_result;
+    return sim_machine(s, node)->admin_replies > 0;
 }

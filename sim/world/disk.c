@@ -10,7 +10,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-struct entry_of_name {
+struct directory_entry {
     char name[STORAGE_NAME_MAX];
     struct disk_file *node;
 };
@@ -18,9 +18,9 @@ struct entry_of_name {
 struct disk {
     struct random random;
     uint64_t capacity_bytes;
-    struct entry_of_name *names; /* in the order of creation */
+    struct directory_entry *names; /* in the order of creation */
     uint32_t names_count;
-    uint64_t age; /* one more after each cut, kill and restore */
+    uint64_t epoch; /* rises with each power cut, kill and restore */
     uint64_t operations, fail_at, cut_at;
     enum err fail_err;
     bool fail_sync, misdirect, has_no_power, is_frozen;
@@ -30,12 +30,12 @@ struct disk {
 struct storage_file {
     struct disk *disk;
     struct disk_file *node;
-    uint64_t age;
+    uint64_t epoch;
 };
 
 /* Names */
 
-static struct entry_of_name *find(const struct disk *d, const char *name)
+static struct directory_entry *find(const struct disk *d, const char *name)
 {
     for (uint32_t i = 0; i < d->names_count; i++) {
         if (strcmp(d->names[i].name, name) == 0) return &d->names[i];
@@ -45,7 +45,7 @@ static struct entry_of_name *find(const struct disk *d, const char *name)
 
 static struct disk_file *find_node(const struct disk *d, const char *name)
 {
-    struct entry_of_name *entry = find(d, name);
+    struct directory_entry *entry = find(d, name);
     REQUIRE(entry);
     return entry->node;
 }
@@ -53,13 +53,13 @@ static struct disk_file *find_node(const struct disk *d, const char *name)
 static void name_add(struct disk *d, const char *name, struct disk_file *node)
 {
     REQUIRE(strlen(name) < STORAGE_NAME_MAX);
-    d->names = disk_need(realloc(d->names, (d->names_count + 1) * sizeof *d->names));
-    struct entry_of_name *entry = &d->names[d->names_count++];
+    d->names = disk_require_memory(realloc(d->names, (d->names_count + 1) * sizeof *d->names));
+    struct directory_entry *entry = &d->names[d->names_count++];
     memcpy(entry->name, name, strlen(name) + 1);
     entry->node = node;
 }
 
-static void name_remove(struct disk *d, struct entry_of_name *entry)
+static void name_remove(struct disk *d, struct directory_entry *entry)
 {
     disk_file_drop(entry->node);
     size_t after = (size_t)(d->names + d->names_count - (entry + 1));
@@ -69,42 +69,42 @@ static void name_remove(struct disk *d, struct entry_of_name *entry)
 
 /* Operations */
 
-enum fate { FATE_DONE, FATE_REFUSED, FATE_HALF };
+enum disk_outcome { DISK_DONE, DISK_REFUSED, DISK_PARTIAL };
 
 static bool is_off(const struct disk *d)
 {
     return d->has_no_power || d->is_frozen;
 }
 
-static void struck(const struct disk *d, enum fault fault)
+static void count_fault(const struct disk *d, enum fault fault)
 {
     if (d->tally) d->tally->faults[fault]++;
 }
 
-/* What becomes of the operation that is now asked for. With FATE_HALF the caller does any part of it. */
-static enum fate disk_next(struct disk *d, enum err *ret_err)
+/* Decides the outcome of the next operation. With DISK_PARTIAL the caller performs an arbitrary part of it. */
+static enum disk_outcome disk_next(struct disk *d, enum err *ret_err)
 {
     *ret_err = ERR_OK;
     if (is_off(d)) {
         *ret_err = ERR_IO;
-        return FATE_REFUSED;
+        return DISK_REFUSED;
     }
     d->operations++;
     if (d->operations == d->cut_at) {
-        struck(d, FAULT_POWER_IN_DISK);
+        count_fault(d, FAULT_POWER_IN_DISK);
         d->has_no_power = true;
         *ret_err = ERR_IO;
-        return FATE_HALF;
+        return DISK_PARTIAL;
     }
     if (d->operations == d->fail_at) {
-        struck(d, d->fail_err == ERR_FULL ? FAULT_DISK_FULL : FAULT_WRITE_SHORT);
+        count_fault(d, d->fail_err == ERR_FULL ? FAULT_DISK_FULL : FAULT_WRITE_SHORT);
         *ret_err = d->fail_err;
-        return d->fail_err == ERR_FULL ? FATE_REFUSED : FATE_HALF;
+        return d->fail_err == ERR_FULL ? DISK_REFUSED : DISK_PARTIAL;
     }
-    return FATE_DONE;
+    return DISK_DONE;
 }
 
-static bool disk_tosses(struct disk *d)
+static bool toss_coin(struct disk *d)
 {
     return random_below(&d->random, 2) == 0;
 }
@@ -112,21 +112,21 @@ static bool disk_tosses(struct disk *d)
 static bool has_room(const struct disk *d, uint64_t bytes_more)
 {
     const bool fits = d->capacity_bytes == 0 || disk_used(d) + bytes_more <= d->capacity_bytes;
-    if (!fits) struck(d, FAULT_DISK_FULL);
+    if (!fits) count_fault(d, FAULT_DISK_FULL);
     return fits;
 }
 
 static struct storage_file *file_new(struct disk *d, struct disk_file *node)
 {
-    struct storage_file *file = disk_need(malloc(sizeof *file));
-    *file = (struct storage_file){ d, node, d->age };
-    node->holders++;
+    struct storage_file *file = disk_require_memory(malloc(sizeof *file));
+    *file = (struct storage_file){ d, node, d->epoch };
+    node->references++;
     return file;
 }
 
 static bool file_is_dead(const struct storage_file *file)
 {
-    return file->age != file->disk->age || is_off(file->disk);
+    return file->epoch != file->disk->epoch || is_off(file->disk);
 }
 
 static enum err disk_list(void *disk, storage_name_visitor *visitor, void *context)
@@ -141,11 +141,11 @@ static enum err disk_create(void *disk, const char *name, uint64_t reserve, stru
 {
     struct disk *d = disk;
     enum err err;
-    enum fate fate = disk_next(d, &err);
-    if (fate == FATE_REFUSED || (fate == FATE_HALF && disk_tosses(d))) return err;
+    enum disk_outcome disk_outcome = disk_next(d, &err);
+    if (disk_outcome == DISK_REFUSED || (disk_outcome == DISK_PARTIAL && toss_coin(d))) return err;
     if (find(d, name)) return ERR_EXISTS;
     if (!has_room(d, reserve)) return ERR_FULL;
-    struct disk_file *node = disk_file_new(fate == FATE_HALF && disk_tosses(d) ? 0 : reserve);
+    struct disk_file *node = disk_file_new(disk_outcome == DISK_PARTIAL && toss_coin(d) ? 0 : reserve);
     name_add(d, name, node);
     if (err == ERR_OK) *ret_file = file_new(d, node);
     return err;
@@ -155,7 +155,7 @@ static enum err disk_open(void *disk, const char *name, struct storage_file **re
 {
     struct disk *d = disk;
     if (is_off(d)) return ERR_IO;
-    struct entry_of_name *entry = find(d, name);
+    struct directory_entry *entry = find(d, name);
     if (!entry) return ERR_NOT_FOUND;
     *ret_file = file_new(d, entry->node);
     *ret_bytes = entry->node->cache.len;
@@ -170,10 +170,10 @@ static enum err disk_read(struct storage_file *file, uint64_t offset, uint8_t *i
     return ERR_OK;
 }
 
-/* A whole sector's distance off, inside a file that is there. */
-static void astray(struct disk *d, struct disk_file **node, uint64_t *offset, size_t len)
+/* Redirects a write to a random sector of a random existing file. */
+static void misdirect_write(struct disk *d, struct disk_file **node, uint64_t *offset, size_t len)
 {
-    struck(d, FAULT_MISDIRECT);
+    count_fault(d, FAULT_MISDIRECT);
     d->misdirect = false;
     struct disk_file *to = d->names[random_below(&d->random, d->names_count)].node;
     uint64_t room = to->cache.len > len ? (to->cache.len - len) / DISK_SECTOR_BYTES : 0;
@@ -186,13 +186,13 @@ static enum err disk_write(struct storage_file *file, uint64_t offset, struct by
     struct disk *d = file->disk;
     if (file_is_dead(file)) return ERR_IO;
     enum err err;
-    enum fate fate = disk_next(d, &err);
-    if (fate == FATE_REFUSED) return err;
+    enum disk_outcome disk_outcome = disk_next(d, &err);
+    if (disk_outcome == DISK_REFUSED) return err;
     uint64_t len_now = file->node->cache.len, end = offset + bytes.len;
     if (end > len_now && !has_room(d, end - len_now)) return ERR_FULL;
-    size_t len = fate == FATE_HALF ? (size_t)random_below(&d->random, bytes.len + 1) : bytes.len;
+    size_t len = disk_outcome == DISK_PARTIAL ? (size_t)random_below(&d->random, bytes.len + 1) : bytes.len;
     struct disk_file *node = file->node;
-    if (d->misdirect) astray(d, &node, &offset, len);
+    if (d->misdirect) misdirect_write(d, &node, &offset, len);
     disk_file_write(node, offset, bytes.ptr, len);
     return err;
 }
@@ -202,10 +202,10 @@ static enum err disk_sync(struct storage_file *file)
     struct disk *d = file->disk;
     if (file_is_dead(file)) return ERR_IO;
     enum err err;
-    enum fate fate = disk_next(d, &err);
-    if (fate == FATE_REFUSED) return err;
-    if (fate == FATE_DONE && d->fail_sync) {
-        struck(d, FAULT_SYNC_FAILS);
+    enum disk_outcome disk_outcome = disk_next(d, &err);
+    if (disk_outcome == DISK_REFUSED) return err;
+    if (disk_outcome == DISK_DONE && d->fail_sync) {
+        count_fault(d, FAULT_SYNC_FAILS);
         d->fail_sync = false;
         err = ERR_IO;
     }
@@ -213,7 +213,7 @@ static enum err disk_sync(struct storage_file *file)
         disk_file_sync(file->node);
     } else if (!d->has_no_power) {
         disk_file_forget_unsynced(file->node); /* (3) */
-    }                                          /* else the cut decides */
+    }                                          /* otherwise the power cut decides */
     return err;
 }
 
@@ -228,12 +228,12 @@ static enum err disk_rename(void *disk, const char *from, const char *to)
 {
     struct disk *d = disk;
     enum err err;
-    enum fate fate = disk_next(d, &err);
-    if (fate == FATE_REFUSED || (fate == FATE_HALF && disk_tosses(d))) return err;
+    enum disk_outcome disk_outcome = disk_next(d, &err);
+    if (disk_outcome == DISK_REFUSED || (disk_outcome == DISK_PARTIAL && toss_coin(d))) return err;
     if (!find(d, from)) return ERR_NOT_FOUND;
-    struct entry_of_name *there = find(d, to);
+    struct directory_entry *there = find(d, to);
     if (there) name_remove(d, there);
-    struct entry_of_name *entry = find(d, from);
+    struct directory_entry *entry = find(d, from);
     REQUIRE(entry && strlen(to) < STORAGE_NAME_MAX);
     memcpy(entry->name, to, strlen(to) + 1);
     return err;
@@ -242,10 +242,10 @@ static enum err disk_rename(void *disk, const char *from, const char *to)
 static enum err disk_remove(void *disk, const char *name)
 {
     struct disk *d = disk;
-    if (!is_off(d) && !find(d, name)) return ERR_NOT_FOUND; /* nothing to do, nothing to fail */
+    if (!is_off(d) && !find(d, name)) return ERR_NOT_FOUND; /* a no-op cannot fail */
     enum err err;
-    enum fate fate = disk_next(d, &err);
-    if (fate == FATE_REFUSED || (fate == FATE_HALF && disk_tosses(d))) return err;
+    enum disk_outcome disk_outcome = disk_next(d, &err);
+    if (disk_outcome == DISK_REFUSED || (disk_outcome == DISK_PARTIAL && toss_coin(d))) return err;
     name_remove(d, find(d, name));
     return err;
 }
@@ -266,11 +266,11 @@ struct storage disk_storage(struct disk *d)
     return (struct storage){ &ops, d };
 }
 
-/* Life of the disk */
+/* Lifecycle */
 
 struct disk *disk_new(uint64_t seed, uint64_t capacity_bytes)
 {
-    struct disk *d = disk_need(calloc(1, sizeof *d));
+    struct disk *d = disk_require_memory(calloc(1, sizeof *d));
     random_init(&d->random, seed);
     d->capacity_bytes = capacity_bytes;
     return d;
@@ -325,7 +325,7 @@ void disk_count_faults(struct disk *d, struct tally *tally)
     d->tally = tally;
 }
 
-void disk_calm(struct disk *d)
+void disk_clear_faults(struct disk *d)
 {
     d->capacity_bytes = d->cut_at = d->fail_at = 0;
     d->fail_sync = d->misdirect = false;
@@ -333,7 +333,7 @@ void disk_calm(struct disk *d)
 
 static void disk_forget_faults(struct disk *d)
 {
-    d->age++;
+    d->epoch++;
     d->cut_at = d->fail_at = 0;
     d->fail_sync = d->misdirect = d->is_frozen = false;
 }
@@ -343,7 +343,7 @@ void disk_freeze(struct disk *d)
     d->is_frozen = true;
 }
 
-bool disk_is_dark(const struct disk *d)
+bool disk_has_lost_power(const struct disk *d)
 {
     return d->has_no_power;
 }
@@ -360,7 +360,7 @@ void disk_restart(struct disk *d)
     d->has_no_power = false;
 }
 
-/* Damage. It stays: also in what is still on its way to the disk. */
+/* Corruption. It also applies to unsynced writes, so a later sync does not undo it. */
 
 void disk_flip_bit(struct disk *d, const char *name, uint64_t offset, unsigned bit)
 {
@@ -413,7 +413,7 @@ void disk_put(struct disk *d, const char *name, struct bytes content)
 
 void disk_delete(struct disk *d, const char *name)
 {
-    struct entry_of_name *entry = find(d, name);
+    struct directory_entry *entry = find(d, name);
     REQUIRE(entry);
     name_remove(d, entry);
 }
@@ -421,7 +421,7 @@ void disk_delete(struct disk *d, const char *name)
 bool disk_pick(const struct disk *d, uint64_t chance, char ret_name[STORAGE_NAME_MAX], uint64_t *ret_bytes)
 {
     if (d->names_count == 0) return false;
-    const struct entry_of_name *entry = &d->names[chance % d->names_count];
+    const struct directory_entry *entry = &d->names[chance % d->names_count];
     memcpy(ret_name, entry->name, sizeof entry->name);
     *ret_bytes = entry->node->cache.len;
     return true;
@@ -452,7 +452,7 @@ void disk_restore(struct disk *d, const struct disk *image)
     d->has_no_power = false;
 }
 
-/* Looking */
+/* Inspection */
 
 bool disk_has(const struct disk *d, const char *name)
 {
@@ -476,7 +476,7 @@ uint64_t disk_digest(const struct disk *d)
 {
     uint64_t digest = 0; /* a sum, so that the order of names does not matter */
     for (uint32_t i = 0; i < d->names_count; i++) {
-        const struct entry_of_name *entry = &d->names[i];
+        const struct directory_entry *entry = &d->names[i];
         uint64_t of_name = XXH3_64bits(entry->name, strlen(entry->name));
         digest += XXH3_64bits_withSeed(entry->node->cache.bytes, entry->node->cache.len, of_name);
     }

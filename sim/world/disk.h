@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* disk: the simulator's storage. One directory, kept twice: as programs see it (the cache) and as it would be after a
- * power cut. Everything random comes from the seed.
- *  (1) A sync that returns OK moves what was written before it to the durable side; create, rename and remove that
- * return OK are durable at once. (2) At a power cut each 512-byte sector of what was not synced is as it was before, or
- * as it was after one of the writes since; so writes are lost, torn, and kept out of order. (3) A sync that fails
- * forgets what it should have written: the cache still shows it, and no later sync writes it. Breaking it in any other
- * way is for the test to ask for. A name that is not there, in such a request, is a bug of the test. Handles of before
- * a cut, a kill or a restore answer ERR_IO to everything but close. */
+/* disk: the simulator's storage: one directory, with a page cache and durable contents. The seed determines all
+ * randomness.
+ *  (1) A successful sync makes all earlier writes to the file durable. A successful create, rename or remove is durable
+ *      at once.
+ *  (2) After a power cut, each unsynced 512-byte sector has its old contents or those after any one of the writes
+ *      since. So writes can be lost, torn and reordered.
+ *  (3) A failed sync discards its writes: the cache still shows them, but no later sync persists them.
+ * Tests request all other faults explicitly; naming a missing file in such a request is a test bug. Handles opened
+ * before a power cut, kill or restore return ERR_IO for everything but close. */
 #ifndef QUIPU_SIM_DISK_H
 #define QUIPU_SIM_DISK_H
 
@@ -21,52 +22,52 @@ struct disk;
 struct tally;
 
 struct disk *disk_new(uint64_t seed, uint64_t capacity_bytes); /* capacity 0: no limit */
-void disk_free(struct disk *d);                                /* open handles must be closed before */
+void disk_free(struct disk *d);                                /* close all handles first */
 struct storage disk_storage(struct disk *d);
 
-/* --- Faults to come. Operations are create, write, sync, rename and remove, counted from 1 --- */
+/* --- Planned faults. Operations are create, write, sync, rename and remove, counted from 1 --- */
 uint64_t disk_operations(const struct disk *d);
-/* The nth operation from now on fails: ERR_FULL changes nothing, ERR_IO may have done any part of it. 0: none will. */
+/* Fails the nth operation from now. ERR_FULL has no effect; ERR_IO may have a partial one. 0 cancels. */
 void disk_fail_at(struct disk *d, uint64_t nth, enum err err);
-/* The power goes out during the nth operation from now on, of which any part may be done; it and everything after it is
- * ERR_IO until disk_restart. 0: it will not. */
+/* Cuts the power during the nth operation from now, which may have a partial effect. It and all later ones return
+ * ERR_IO until disk_restart. 0 cancels. */
 void disk_cut_at(struct disk *d, uint64_t nth);
-/* The next sync from now on fails, as in (3). */
+/* The next sync fails, as in (3). */
 void disk_fail_sync(struct disk *d);
-/* The next write from now on lands at another place of the same file, or of another one. */
+/* The next write lands at a random offset of a random file. */
 void disk_misdirect(struct disk *d);
 void disk_set_capacity(struct disk *d, uint64_t capacity_bytes);
 
-void disk_count_faults(struct disk *d, struct tally *tally); /* from now on, when they strike; it is borrowed */
-void disk_calm(struct disk *d);                              /* no fault is to come, and there is room */
+void disk_count_faults(struct disk *d, struct tally *tally); /* as they occur; borrows the tally */
+void disk_clear_faults(struct disk *d);                      /* cancels planned faults and the capacity limit */
 
-/* --- Ends of a process --- */
-/* From now on everything is ERR_IO, until disk_kill or disk_restart: what a process does while it ends is not done. */
+/* --- Process exits --- */
+/* Fails everything with ERR_IO until disk_kill or disk_restart, so that a dying process's cleanup has no effect. */
 void disk_freeze(struct disk *d);
-bool disk_is_dark(const struct disk *d); /* the power went out in an operation */
-void disk_kill(struct disk *d);          /* the process ends, the machine goes on: the cache stays */
-void disk_restart(struct disk *d);       /* a power cut, unless there was one, and power again */
+bool disk_has_lost_power(const struct disk *d); /* the power failed during an operation */
+void disk_kill(struct disk *d);                 /* only the process ends: the cache survives */
+void disk_restart(struct disk *d);              /* cuts the power, if it is still on, and restores it */
 
-/* --- Damage, on both sides at once --- */
+/* --- Corruption, of both the cache and the durable contents --- */
 void disk_flip_bit(struct disk *d, const char *name, uint64_t offset, unsigned bit);
 void disk_zero_sector(struct disk *d, const char *name, uint64_t sector);
 void disk_truncate(struct disk *d, const char *name, uint64_t bytes);
-void disk_put(struct disk *d, const char *name, struct bytes content); /* makes or replaces a file */
+void disk_put(struct disk *d, const char *name, struct bytes content); /* creates or replaces a file */
 void disk_delete(struct disk *d, const char *name);
 
-/* One of the files, by chance; false if there is none. */
+/* Picks a file by the random number `chance`. Returns false if there is none. */
 bool disk_pick(const struct disk *d, uint64_t chance, char ret_name[STORAGE_NAME_MAX], uint64_t *ret_bytes);
 
-/* --- Copies: what a snapshot of the device holds, which is the durable side only --- */
+/* --- Copies. Like a device snapshot, they hold only the durable contents --- */
 struct disk *disk_clone(const struct disk *d, uint64_t seed);
-/* Puts the device back to what the image holds. */
+/* Rolls the disk back to the image. */
 void disk_restore(struct disk *d, const struct disk *image);
 
-/* --- Looking at it --- */
+/* --- Inspection --- */
 bool disk_has(const struct disk *d, const char *name);
-struct bytes disk_content(const struct disk *d, const char *name); /* as the cache shows it; until the next change */
+struct bytes disk_content(const struct disk *d, const char *name); /* from the cache; valid until the next change */
 uint64_t disk_used(const struct disk *d);                          /* bytes of all files */
-/* Name and content of every file, as one number. */
+/* A hash of all file names and contents. */
 uint64_t disk_digest(const struct disk *d);
 
 #endif

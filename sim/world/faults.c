@@ -2,77 +2,78 @@
 #include "sim/world/faults.h"
 
 #include "journal/segment.h"
-#include "sim/world/lives.h"
+#include "sim/world/lifecycle.h"
 #include "sim/world/world.h"
 
 #define YEAR_MS INT64_C(31557600000)
 #define PLAN_RESUME 1000u
 #define PLAN_START 1001u
 #define PLAN_ROOM 1002u
-#define PLAN_FADED 1003u
-#define PLAN_LAST_WORDS 1004u
+#define PLAN_UNPLUG 1003u
+#define PLAN_LAST_DELTA 1004u
 
-static enum fault_wish wishes[FAULT_COUNT];
+static enum fault_request requests[FAULT_COUNT];
 
-bool fault_allow(const char *name, enum fault_wish wish)
+bool fault_allow(const char *name, enum fault_request request)
 {
     for (uint32_t i = 0; i < FAULT_COUNT; i++) {
         if (strcmp(fault_name(i), name) != 0) continue;
-        if (wish > wishes[i]) wishes[i] = wish;
+        if (request > requests[i]) requests[i] = request;
         return true;
     }
     return false;
 }
 
-bool fault_is_sure(enum fault fault)
+bool fault_is_always_on(enum fault fault)
 {
-    return wishes[fault] >= WISH_ALWAYS;
+    return requests[fault] >= REQUEST_FAULT_ALWAYS;
 }
 
 /* --- drawing --- */
 
-static bool is_weather(uint32_t fault)
+static bool is_continuous(uint32_t fault)
 {
     return fault == FAULT_LOSS || fault == FAULT_TAIL || (fault >= FAULT_FRAME_DROP && fault <= FAULT_FRAME_REPLAY);
 }
 
-/* What a run cannot do without, when it has what goes before it. */
-static void draw_remedies(struct run *r)
+/* Schedules the recoveries that every run needs: restarts and network healing. */
+static void draw_recoveries(struct run *r)
 {
     r->every_ms[FAULT_START] = 500u << run_draw(r, 4);
     r->every_ms[FAULT_MEND] = 1000u << run_draw(r, 5);
     r->every_ms[FAULT_DISK_ROOM] = 0; /* planned with each full disk */
 }
 
-static bool is_damage(uint32_t fault)
+static bool is_corruption(uint32_t fault)
 {
     return fault == FAULT_BIT_FLIP || fault == FAULT_SECTOR_ZERO || fault == FAULT_MISDIRECT;
 }
 
-static bool makes_fork(uint32_t fault)
+static bool causes_divergence(uint32_t fault)
 {
     return fault == FAULT_DISK_OLD || fault == FAULT_DISK_COPIED;
 }
 
-/* After such a fault less is checked, so most runs have none. */
+/* Corruption and divergence weaken the oracles, so most runs have neither. */
 void faults_draw(struct run *r)
 {
     for (uint32_t i = 0; i < FAULT_COUNT; i++) {
-        const bool is_rare = makes_fork(i) || is_damage(i) || i == FAULT_REMOVE_IN_DELTA;
-        uint32_t percent = fault_is_sure(i) ? 100 : wishes[i] == WISH_WITH ? 50 : is_rare ? 8 : 35;
+        const bool is_rare = causes_divergence(i) || is_corruption(i) || i == FAULT_REMOVE_IN_DELTA;
+        uint32_t percent = fault_is_always_on(i) ? 100 : requests[i] == REQUEST_FAULT_WITH ? 50 : is_rare ? 8 : 35;
         if (run_draw(r, 100) >= percent) continue;
-        r->every_ms[i] = 500u << run_draw(r, wishes[i] == WISH_OFTEN ? 2 : 7);
+        r->every_ms[i] = 500u << run_draw(r, requests[i] == REQUEST_FAULT_OFTEN ? 2 : 7);
     }
-    for (uint32_t i = 0; i < FAULT_COUNT; i++) r->damages |= is_damage(i) && r->every_ms[i] > 0;
-    r->damaged_once = run_draw(r, 2) == 0;
-    for (uint32_t i = 0; i < FAULT_COUNT; i++) r->damaged_once &= !is_damage(i) || wishes[i] != WISH_OFTEN;
-    /* Then nothing else can take what was answered: it must be there, to the last. */
-    if (r->damages && r->damaged_once) {
+    for (uint32_t i = 0; i < FAULT_COUNT; i++) r->corrupts |= is_corruption(i) && r->every_ms[i] > 0;
+    r->corrupts_once = run_draw(r, 2) == 0;
+    for (uint32_t i = 0; i < FAULT_COUNT; i++)
+        r->corrupts_once &= !is_corruption(i) || requests[i] != REQUEST_FAULT_OFTEN;
+    /* With a single corruption no other fault may lose acknowledged writes, so the checks can be exact. */
+    if (r->corrupts && r->corrupts_once) {
         r->every_ms[FAULT_REMOVE] = r->every_ms[FAULT_REMOVE_IN_DELTA] = 0;
         r->every_ms[FAULT_DISK_LOST] = 0;
         r->sim->options.async = false;
     }
-    draw_remedies(r);
+    draw_recoveries(r);
 }
 
 static uint32_t rate_of(struct run *r, enum fault fault, uint32_t max)
@@ -83,23 +84,23 @@ static uint32_t rate_of(struct run *r, enum fault fault, uint32_t max)
 static void plan_next(struct run *r, enum fault fault)
 {
     uint32_t mean = r->every_ms[fault];
-    if (mean > 0 && !is_weather(fault)) sim_plan_at(r->sim, 1 + run_draw(r, 2 * mean), fault, 0);
+    if (mean > 0 && !is_continuous(fault)) sim_plan_at(r->sim, 1 + run_draw(r, 2 * mean), fault, 0);
 }
 
 void faults_begin(struct run *r)
 {
-    r->sim->network.weather = (struct weather){ .loss = rate_of(r, FAULT_LOSS, 3000),
-                                                .tail = rate_of(r, FAULT_TAIL, 500),
-                                                .tail_ms = 100u << run_draw(r, 8),
-                                                .drop = rate_of(r, FAULT_FRAME_DROP, 1000),
-                                                .twice = rate_of(r, FAULT_FRAME_TWICE, 2000),
-                                                .swap = rate_of(r, FAULT_FRAME_SWAP, 1000),
-                                                .late = rate_of(r, FAULT_FRAME_LATE, 500),
-                                                .replay = rate_of(r, FAULT_FRAME_REPLAY, 500) };
+    r->sim->network.fault_rates = (struct fault_rates){ .loss = rate_of(r, FAULT_LOSS, 3000),
+                                                        .tail = rate_of(r, FAULT_TAIL, 500),
+                                                        .tail_ms = 100u << run_draw(r, 8),
+                                                        .drop = rate_of(r, FAULT_FRAME_DROP, 1000),
+                                                        .twice = rate_of(r, FAULT_FRAME_TWICE, 2000),
+                                                        .swap = rate_of(r, FAULT_FRAME_SWAP, 1000),
+                                                        .late = rate_of(r, FAULT_FRAME_LATE, 500),
+                                                        .replay = rate_of(r, FAULT_FRAME_REPLAY, 500) };
     for (uint32_t i = 0; i < FAULT_COUNT; i++) plan_next(r, i);
 }
 
-/* --- striking --- */
+/* --- injection --- */
 
 static struct machine *machine_of(struct run *r, uint32_t node)
 {
@@ -111,7 +112,7 @@ static uint32_t nodes_of(const struct run *r)
     return r->sim->options.nodes;
 }
 
-/* A node that is up; UINT32_MAX if none was met by chance. */
+/* A random node, or UINT32_MAX if that node is down. */
 static uint32_t any_up(struct run *r)
 {
     uint32_t node = run_draw(r, nodes_of(r));
@@ -131,11 +132,11 @@ static uint32_t next_down(struct run *r, uint32_t node)
 static bool start(struct run *r, uint32_t node)
 {
     struct machine *m = machine_of(r, node);
-    return !m->up && !m->stopped_for_good && sim_try_start(r->sim, node);
+    return !m->up && !m->is_removed && sim_try_start(r->sim, node);
 }
 
-/* Which side a node is on, for each shape of a partition. */
-static void split(struct run *r, enum fault shape)
+/* Partitions the cluster in the given shape. */
+static void partition(struct run *r, enum fault shape)
 {
     struct sim *s = r->sim;
     uint32_t count = nodes_of(r), alone = run_draw(r, count);
@@ -146,21 +147,21 @@ static void split(struct run *r, enum fault shape)
             if (shape == FAULT_SPLIT_ONE) apart = a == alone || b == alone;
             if (shape == FAULT_SPLIT_RING) apart = b - a != 1 && b - a != count - 1;
             if (shape == FAULT_SPLIT_BRIDGE) apart = apart && a != alone && b != alone;
-            if (apart) sim_cut_both(s, a, b);
+            if (apart) sim_partition(s, a, b);
         }
     }
 }
 
-static bool strike_network(struct run *r, enum fault fault)
+static bool inject_network(struct run *r, enum fault fault)
 {
     struct sim *s = r->sim;
     uint32_t a = run_draw(r, nodes_of(r)), b = run_draw(r, nodes_of(r));
     if (fault >= FAULT_SPLIT_HALVES && fault <= FAULT_SPLIT_BRIDGE) {
-        split(r, fault);
+        partition(r, fault);
         return true;
     }
     if (fault == FAULT_MEND) {
-        sim_mend_all(s);
+        sim_heal_all(s);
         return true;
     }
     if (a == b) return false;
@@ -168,8 +169,8 @@ static bool strike_network(struct run *r, enum fault fault)
     if (fault == FAULT_SLOW) network_path(s, a, b)->slow_until_ms = s->now_ms + run_draw(r, 30000);
     if (fault == FAULT_CLOG) network_path(s, a, b)->clogged_until_ms = s->now_ms + run_draw(r, 15000);
     if (fault == FAULT_BREAK) sim_break_links(s, a, b);
-    if (fault == FAULT_CUT_ONE_WAY) sim_cut(s, a, b);
-    if (fault == FAULT_CUT_BOTH) sim_cut_both(s, a, b);
+    if (fault == FAULT_CUT_ONE_WAY) sim_partition_one_way(s, a, b);
+    if (fault == FAULT_CUT_BOTH) sim_partition(s, a, b);
     return true;
 }
 
@@ -185,7 +186,7 @@ static bool crash_all(struct run *r)
     return true;
 }
 
-/* Its links end as well, so nothing waits in them to arrive later. */
+/* Isolates the node and breaks its links, so that no queued bytes arrive later. */
 static void unplug(struct run *r, uint32_t node)
 {
     for (uint32_t i = 0; i < nodes_of(r); i++) {
@@ -194,29 +195,30 @@ static void unplug(struct run *r, uint32_t node)
     sim_isolate(r->sim, node);
 }
 
-/* The next node stops hearing this one, and a while later all do. So each lacks another part of what it counts. */
-static void fade(struct run *r, uint32_t node)
+/* Disconnects the next node first and this node a little later, so that its peers miss different ranges of its
+ * writes. */
+static void unplug_in_stages(struct run *r, uint32_t node)
 {
     if (sim_nodes_left(r->sim) <= 2) return;
-    const uint32_t faded_ms = 1 + run_draw(r, 300);
+    const uint32_t unplug_ms = 1 + run_draw(r, 300);
     unplug(r, (node + 1) % nodes_of(r));
     run_burst(r, node);
-    sim_plan_at(r->sim, faded_ms, PLAN_FADED, node);
-    sim_plan_at(r->sim, faded_ms + 1 + run_draw(r, 300), PLAN_LAST_WORDS, node);
+    sim_plan_at(r->sim, unplug_ms, PLAN_UNPLUG, node);
+    sim_plan_at(r->sim, unplug_ms + 1 + run_draw(r, 300), PLAN_LAST_DELTA, node);
 }
 
-/* Who lacks most gets the first part of it, and nobody ever the rest. */
-static void last_words(struct run *r, uint32_t node)
+/* Reconnects the peer that is furthest behind, and removes the node in the middle of the delta that it sends. */
+static void send_last_delta(struct run *r, uint32_t node)
 {
     const uint32_t next = (node + 1) % nodes_of(r);
     if (!sim_is_up(r->sim, node)) return;
-    sim_mend(r->sim, node, next);
-    sim_mend(r->sim, next, node);
+    sim_heal(r->sim, node, next);
+    sim_heal(r->sim, next, node);
     r->one_in[FORCE_FRAME_CUT] = 2;
-    machine_of(r, node)->blow = BLOW_IN_DELTA;
+    machine_of(r, node)->crash = CRASH_IN_DELTA;
 }
 
-static bool strike_life(struct run *r, enum fault fault)
+static bool inject_lifecycle(struct run *r, enum fault fault)
 {
     struct sim *s = r->sim;
     if (fault == FAULT_CRASH_ALL) return crash_all(r);
@@ -224,7 +226,7 @@ static bool strike_life(struct run *r, enum fault fault)
     if (fault == FAULT_ADD) {
         if (nodes_of(r) >= r->nodes_max) return false;
         const uint32_t added = sim_add_node(s);
-        machine_of(r, added)->is_newcomer = s->options.tidies;
+        machine_of(r, added)->is_newcomer = s->options.has_gc;
         return start(r, added);
     }
     uint32_t node = any_up(r);
@@ -241,29 +243,31 @@ static bool strike_life(struct run *r, enum fault fault)
     }
     if (fault == FAULT_KILL) sim_kill(s, node);
     if (fault == FAULT_POWER) sim_power_cut(s, node);
-    if (fault == FAULT_KILL_IN_STEP) sim_blow(s, node, false, run_draw(r, 6));
-    if (fault == FAULT_POWER_IN_STEP) sim_blow(s, node, true, run_draw(r, 6));
+    if (fault == FAULT_KILL_IN_STEP) sim_crash_in_step(s, node, false, run_draw(r, 6));
+    if (fault == FAULT_POWER_IN_STEP) sim_crash_in_step(s, node, true, run_draw(r, 6));
     if (fault == FAULT_STOP) sim_stop(s, node);
     if (fault == FAULT_PAUSE) {
         sim_pause(s, node);
         sim_plan_at(s, 100 + run_draw(r, 20000), PLAN_RESUME, node);
     }
     if (fault == FAULT_REMOVE) return sim_remove(s, node);
-    if (fault == FAULT_REMOVE_IN_DELTA) fade(r, node);
-    /* These are counted where they fall. */
+    if (fault == FAULT_REMOVE_IN_DELTA) unplug_in_stages(r, node);
+    /* These are counted when they take effect. */
     return fault != FAULT_KILL_IN_STEP && fault != FAULT_POWER_IN_STEP && fault != FAULT_REMOVE_IN_DELTA;
 }
 
-/* Somewhere in a record of the file, of any kind alike: by chance the rare ones would hardly ever be hit. */
+/* An offset in a record header. All record kinds are equally likely; a uniform offset would almost never hit the rare
+ * ones. */
 static uint64_t aim_at_record(struct run *r, struct bytes file, bool is_snapshot, uint64_t otherwise)
 {
     uint64_t last[SEGMENT_KIND_FOOTER + 1], kinds[SEGMENT_KIND_FOOTER + 1] = { 0 };
     uint32_t count = 0;
-    struct segment_head head;
+    struct segment_head header;
     struct segment_block block;
-    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &head) != ERR_OK) return otherwise;
+    if (segment_get_head(file, is_snapshot ? SEGMENT_SNAPSHOT_MAGIC : SEGMENT_MAGIC, &header) != ERR_OK)
+        return otherwise;
     for (uint64_t at = SEGMENT_HEAD_BYTES;
-         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &head.place, at, &block);
+         at < file.len && segment_get_block(bytes_of(file.ptr + at, file.len - at), &header.place, at, &block);
          at += SEGMENT_BLOCK_BYTES + block.record_bytes) {
         uint32_t i = 0;
         while (i < count && kinds[i] != block.kind) i++;
@@ -274,8 +278,8 @@ static uint64_t aim_at_record(struct run *r, struct bytes file, bool is_snapshot
     return count > 0 ? last[run_draw(r, count)] + run_draw(r, SEGMENT_BLOCK_BYTES) : otherwise;
 }
 
-/* Anywhere in any file, written or not; every second time in a record. */
-static bool damage(struct run *r, enum fault fault, uint32_t node)
+/* Corrupts a random offset of a random file, written or not. Half of the corruptions target a record. */
+static bool corrupt(struct run *r, enum fault fault, uint32_t node)
 {
     struct disk *disk = sim_disk(r->sim, node);
     char name[STORAGE_NAME_MAX];
@@ -287,29 +291,29 @@ static bool damage(struct run *r, enum fault fault, uint32_t node)
         oracle_flipped(r->sim, node);
         disk_flip_bit(disk, name, at, run_draw(r, 8));
     } else {
-        oracle_damaged(r->sim, node);
+        oracle_corrupted(r->sim, node);
         disk_zero_sector(disk, name, at / DISK_SECTOR_BYTES);
     }
     if (run_draw(r, 2) == 0) return true;
-    sim_kill(r->sim, node); /* else a snapshot mostly replaces it before it is read */
+    sim_kill(r->sim, node); /* otherwise a snapshot usually replaces the file before it is read */
     sim_plan_at(r->sim, 1 + run_draw(r, 5000), PLAN_START, node);
     return true;
 }
 
-/* By a person who puts the files there, or by `quipu restore`. */
-static void bring_back(struct run *r, uint32_t node)
+/* The files are restored either by hand or with `quipu restore`. */
+static void maybe_mark_restored(struct run *r, uint32_t node)
 {
     if (run_draw(r, 3) == 0) sim_mark_restored(r->sim, node);
 }
 
-/* A backup is taken first, and gone back to the next time. */
-static bool strike_fork(struct run *r, enum fault fault, uint32_t node)
+/* Clones a disk or rolls it back. The first rollback of a node only takes the backup. */
+static bool inject_divergence(struct run *r, enum fault fault, uint32_t node)
 {
     struct sim *s = r->sim;
     if (fault == FAULT_DISK_COPIED) {
         if (nodes_of(r) >= r->nodes_max) return false;
         const uint32_t copy = sim_add_copy(s, node);
-        bring_back(r, copy);
+        maybe_mark_restored(r, copy);
         return start(r, copy);
     }
     if (!sim_has_image(s, node)) {
@@ -319,26 +323,26 @@ static bool strike_fork(struct run *r, enum fault fault, uint32_t node)
     if (s->disks_old >= DISKS_OLD_MAX) return false;
     sim_kill(s, node);
     sim_restore_image(s, node);
-    bring_back(r, node);
+    maybe_mark_restored(r, node);
     sim_plan_at(s, 1 + run_draw(r, 5000), PLAN_START, node);
     return true;
 }
 
-static bool strike_disk(struct run *r, enum fault fault)
+static bool inject_disk(struct run *r, enum fault fault)
 {
     struct sim *s = r->sim;
     uint32_t node = any_up(r);
-    if (node == UINT32_MAX || (is_damage(fault) && s->damaged && r->damaged_once)) return false;
+    if (node == UINT32_MAX || (is_corruption(fault) && s->corruptions && r->corrupts_once)) return false;
     struct disk *disk = sim_disk(s, node);
     disk_count_faults(disk, s->tally);
     if (fault == FAULT_POWER_IN_DISK) disk_cut_at(disk, 1 + run_draw(r, 30));
     if (fault == FAULT_SYNC_STALLS) machine_of(r, node)->stalls = true;
     if (fault == FAULT_SYNC_FAILS) disk_fail_sync(disk);
     if (fault == FAULT_WRITE_SHORT) disk_fail_at(disk, 1 + run_draw(r, 20), ERR_IO);
-    if (fault == FAULT_DISK_OLD || fault == FAULT_DISK_COPIED) return strike_fork(r, fault, node);
-    if (fault == FAULT_BIT_FLIP || fault == FAULT_SECTOR_ZERO) return damage(r, fault, node);
+    if (fault == FAULT_DISK_OLD || fault == FAULT_DISK_COPIED) return inject_divergence(r, fault, node);
+    if (fault == FAULT_BIT_FLIP || fault == FAULT_SECTOR_ZERO) return corrupt(r, fault, node);
     if (fault == FAULT_MISDIRECT) {
-        oracle_damaged(s, node);
+        oracle_corrupted(s, node);
         disk_misdirect(disk);
     }
     if (fault == FAULT_DISK_FULL) {
@@ -351,14 +355,14 @@ static bool strike_disk(struct run *r, enum fault fault)
         sim_lose_disk(s, node);
         sim_plan_at(s, 1 + run_draw(r, 5000), PLAN_START, node);
     }
-    return fault == FAULT_DISK_LOST; /* the others are counted if they come to strike */
+    return fault == FAULT_DISK_LOST; /* the others are counted when they take effect */
 }
 
-static bool strike_clock(struct run *r, enum fault fault)
+static bool inject_clock(struct run *r, enum fault fault)
 {
     uint32_t node = run_draw(r, nodes_of(r));
     int64_t years = (int64_t)run_draw(r, 21) - 10;
-    /* No machine's monotonic clock runs away from its wall clock, and where windows end nodes go by that. */
+    /* Nodes use the monotonic clock for expiry, and on a real machine it stays close to the wall clock. */
     const uint32_t jump_bits = r->sim->options.skew_ms > 0 ? 10 : 16;
     if (fault == FAULT_WALL_JUMP) sim_wall_offset(r->sim, node, years * YEAR_MS + (int64_t)run_draw(r, 1000000));
     if (fault == FAULT_CLOCK_DRIFT) sim_clock_rate(r->sim, node, 900 + run_draw(r, 201));
@@ -366,7 +370,7 @@ static bool strike_clock(struct run *r, enum fault fault)
     return true;
 }
 
-static bool strike(struct run *r, enum fault fault)
+static bool inject(struct run *r, enum fault fault)
 {
     switch (fault) {
     case FAULT_SLOW:
@@ -379,7 +383,7 @@ static bool strike(struct run *r, enum fault fault)
     case FAULT_SPLIT_RING:
     case FAULT_SPLIT_BRIDGE:
     case FAULT_MEND:
-        return strike_network(r, fault);
+        return inject_network(r, fault);
     case FAULT_KILL:
     case FAULT_KILL_IN_STEP:
     case FAULT_POWER:
@@ -393,7 +397,7 @@ static bool strike(struct run *r, enum fault fault)
     case FAULT_FORGET:
     case FAULT_LEAVE:
     case FAULT_ADD:
-        return strike_life(r, fault);
+        return inject_lifecycle(r, fault);
     case FAULT_POWER_IN_DISK:
     case FAULT_DISK_LOST:
     case FAULT_DISK_OLD:
@@ -405,11 +409,11 @@ static bool strike(struct run *r, enum fault fault)
     case FAULT_BIT_FLIP:
     case FAULT_SECTOR_ZERO:
     case FAULT_MISDIRECT:
-        return strike_disk(r, fault);
+        return inject_disk(r, fault);
     case FAULT_WALL_JUMP:
     case FAULT_CLOCK_DRIFT:
     case FAULT_CLOCK_JUMP:
-        return strike_clock(r, fault);
+        return inject_clock(r, fault);
     case FAULT_LOSS:
     case FAULT_TAIL:
     case FAULT_FRAME_DROP:
@@ -424,31 +428,31 @@ static bool strike(struct run *r, enum fault fault)
     return false;
 }
 
-void fault_strikes(struct run *r, uint32_t what, uint32_t node)
+void fault_inject(struct run *r, uint32_t what, uint32_t node)
 {
-    if (r->calm) return;
+    if (r->faults_stopped) return;
     if (what == PLAN_RESUME) {
         sim_resume(r->sim, node);
     } else if (what == PLAN_START) {
         start(r, node);
-    } else if (what == PLAN_FADED) {
+    } else if (what == PLAN_UNPLUG) {
         unplug(r, node);
         run_burst(r, node);
-    } else if (what == PLAN_LAST_WORDS) {
-        last_words(r, node);
+    } else if (what == PLAN_LAST_DELTA) {
+        send_last_delta(r, node);
     } else if (what == PLAN_ROOM) {
         disk_set_capacity(sim_disk(r->sim, node), 0);
         r->sim->tally->faults[FAULT_DISK_ROOM]++;
     } else {
         enum fault fault = (enum fault)what;
-        sim_moment(r->sim, node, fault_name(fault), 0, 0);
-        if (strike(r, fault)) r->sim->tally->faults[fault]++;
+        sim_trace(r->sim, node, fault_name(fault), 0, 0);
+        if (inject(r, fault)) r->sim->tally->faults[fault]++;
         plan_next(r, fault);
     }
 }
 
 void faults_end(struct run *r)
 {
-    r->sim->network.weather = (struct weather){ 0 };
+    r->sim->network.fault_rates = (struct fault_rates){ 0 };
     network_end_tampered(r->sim);
 }

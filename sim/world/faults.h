@@ -1,27 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* faults: what goes wrong in a run, and how often. Swarm testing: each run has some classes of faults and not others,
- * at rates of its own, so that none hides another. */
+/* faults: selects and injects the faults of a run. This is swarm testing: each run enables a random subset of the
+ * faults, each at its own rate, so that no fault always masks another. */
 #ifndef QUIPU_SIM_FAULTS_H
 #define QUIPU_SIM_FAULTS_H
 
 #include "sim/run.h"
 
-/* How much of a fault the command line asks for. */
-enum fault_wish {
-    WISH_NONE,
-    WISH_WITH,   /* in every second run */
-    WISH_ALWAYS, /* in each */
-    WISH_OFTEN,  /* in each, once or twice a second: what takes many in a row is rare otherwise */
+/* How often the command line requests a fault. */
+enum fault_request {
+    REQUEST_FAULT_NONE,
+    REQUEST_FAULT_WITH,   /* in half of the runs */
+    REQUEST_FAULT_ALWAYS, /* in every run */
+    REQUEST_FAULT_OFTEN,  /* in every run, once or twice a second, to reach long sequences of it */
 };
 
-/* False: there is none of that name. */
-bool fault_allow(const char *name, enum fault_wish wish);
-bool fault_is_sure(enum fault fault);
+/* Returns false if no fault has that name. */
+bool fault_allow(const char *name, enum fault_request request);
+bool fault_is_always_on(enum fault fault);
 void faults_draw(struct run *r);
 void faults_begin(struct run *r);
-/* A time that was planned has come. */
-void fault_strikes(struct run *r, uint32_t what, uint32_t node);
-/* All that is under way ends, for the nodes that take part. */
+/* Planner callback: injects the fault, or runs the follow-up, that is due. */
+void fault_inject(struct run *r, uint32_t what, uint32_t node);
+/* Ends the network faults that are applied per packet or frame. */
 void faults_end(struct run *r);
 
 /* forces.c */

@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forced branches: the core asks at each place, and the run decides by chance. */
+/* Forced branches: answers each FORCE() in the core at random, with the run's probabilities. */
 #include "sim/world/faults.h"
 
 #include "sim/world/world.h"
 
 #define ONE_IN_BITS_MAX 10u
-#define NEW_IDS_MAX 6u /* per run: the oracle follows a limited number of replicas */
+#define NEW_IDS_MAX 6u /* per run: the oracle tracks a limited number of replicas */
 
-static struct run *asked;
+static struct run *current_run;
 
 static bool decide(enum force force)
 {
-    uint32_t one_in = asked->one_in[force];
-    if (one_in == 0 || random_below(&asked->random, one_in) != 0) return false;
-    if (force == FORCE_NEW_REPLICA_ID && asked->sim->ids_forced >= NEW_IDS_MAX) return false;
-    asked->sim->ids_forced += force == FORCE_NEW_REPLICA_ID;
-    asked->sim->tally->forces[force]++;
+    uint32_t one_in = current_run->one_in[force];
+    if (one_in == 0 || random_below(&current_run->random, one_in) != 0) return false;
+    if (force == FORCE_NEW_REPLICA_ID && current_run->sim->ids_forced >= NEW_IDS_MAX) return false;
+    current_run->sim->ids_forced += force == FORCE_NEW_REPLICA_ID;
+    current_run->sim->tally->forces[force]++;
     return true;
 }
 
@@ -29,13 +29,13 @@ void forces_draw(struct run *r)
 
 void forces_begin(struct run *r)
 {
-    asked = r;
-    r->sim->judges_early = r->one_in[FORCE_JUDGE_EARLY] > 0;
+    current_run = r;
+    r->sim->forces_early_timeout = r->one_in[FORCE_JUDGE_EARLY] > 0;
     force_decide_by(decide);
 }
 
 void forces_end(void)
 {
     force_decide_by(NULL);
-    asked = NULL;
+    current_run = NULL;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* frames: what no TCP does. Whole frames of a stream are lost, repeated, swapped, brought up to a minute late, and
- * replayed from earlier connections between the same two nodes. The handshake, heartbeats and goodbyes pass: who tells
- * a node a false name is another matter (test/process/test_hostile.py). */
+/* frames: faults beyond what TCP allows. Whole frames are dropped, duplicated, swapped, delayed by up to a minute, and
+ * replayed from earlier connections between the same two nodes. Handshakes, heartbeats and goodbyes are exempt;
+ * test/process/test_hostile.py covers peers that lie about their identity. */
 #include "sim/world/world.h"
 
 #include "cluster/frame.h"
@@ -12,39 +12,39 @@
 #define STASH_FRAMES 12u
 #define LATE_MS_MAX 60000u
 
-struct kept {
+struct stashed {
     struct shared *frame;
-    uint64_t due_ms; /* late: when it is to come; 0: may be replayed at any time */
+    uint64_t due_ms; /* when a late frame is delivered; 0: may be replayed at any time */
 };
 
 struct stash {
-    struct kept kept[STASH_FRAMES];
-    struct shared *swapped; /* comes after the next frame */
+    struct stashed stashed[STASH_FRAMES];
+    struct shared *swapped; /* delivered after the next frame */
     uint32_t swapped_wire, swapped_use;
 };
 
-void frames_forget(struct stash *stash)
+void frames_release(struct stash *stash)
 {
     if (!stash) return;
-    for (uint32_t i = 0; i < STASH_FRAMES; i++) shared_drop(stash->kept[i].frame);
+    for (uint32_t i = 0; i < STASH_FRAMES; i++) shared_drop(stash->stashed[i].frame);
     shared_drop(stash->swapped);
     free(stash);
 }
 
-static bool strikes(struct sim *s, uint32_t per_10000)
+static bool occurs(struct sim *s, uint32_t per_10000)
 {
     return per_10000 > 0 && random_below(&s->random, 10000) < per_10000;
 }
 
-/* What it says is told once on each link. */
+/* Options are sent only once per link. */
 static bool has_options(struct bytes body)
 {
     struct reader items;
-    struct want want;
-    return wants_read(body, &items) == ERR_OK && want_next(&items, &want) && want_is_options(&want);
+    struct want request;
+    return wants_read(body, &items) == ERR_OK && want_next(&items, &request) && want_is_options(&request);
 }
 
-static bool may_be_touched(const struct frame *frame)
+static bool may_tamper_with(const struct frame *frame)
 {
     switch (frame->kind) {
     case FRAME_WANT:
@@ -92,9 +92,9 @@ static struct stash *stash_of(struct sim *s, const struct wire *w, uint32_t end)
 
 static void keep(struct sim *s, struct stash *stash, struct shared *frame, uint64_t due_ms)
 {
-    struct kept *k = &stash->kept[random_below(&s->random, STASH_FRAMES)];
+    struct stashed *k = &stash->stashed[random_below(&s->random, STASH_FRAMES)];
     shared_drop(k->frame);
-    *k = (struct kept){ shared_hold(frame), due_ms };
+    *k = (struct stashed){ shared_hold(frame), due_ms };
 }
 
 static void put(struct sim *s, uint32_t wire, uint32_t end, const struct shared *frame)
@@ -107,26 +107,26 @@ static void count_fault(struct sim *s, uint32_t wire, uint32_t end, enum fault f
     struct wire *w = &s->network.wires[wire];
     w->tampered = true;
     s->tally->faults[fault]++;
-    sim_moment(s, w->ends[end].node, fault_name(fault), w->ends[!end].node, 0);
+    sim_trace(s, w->ends[end].node, fault_name(fault), w->ends[!end].node, 0);
 }
 
-/* Frames from before that come now. */
-static void bring_old(struct sim *s, uint32_t wire, uint32_t end, struct stash *stash)
+/* Delivers the stashed frames that are due or are drawn for a replay. */
+static void deliver_stashed(struct sim *s, uint32_t wire, uint32_t end, struct stash *stash)
 {
-    const struct weather *w = &s->network.weather;
+    const struct fault_rates *w = &s->network.fault_rates;
     for (uint32_t i = 0; i < STASH_FRAMES; i++) {
-        struct kept *k = &stash->kept[i];
+        struct stashed *k = &stash->stashed[i];
         if (!k->frame) continue;
         bool is_due = k->due_ms > 0 && k->due_ms <= s->now_ms;
-        bool again = !is_due && k->due_ms == 0 && strikes(s, w->replay / 4);
+        bool again = !is_due && k->due_ms == 0 && occurs(s, w->replay / 4);
         if (!is_due && !again) continue;
         count_fault(s, wire, end, is_due ? FAULT_FRAME_LATE : FAULT_FRAME_REPLAY);
         put(s, wire, end, k->frame);
-        k->due_ms = 0; /* and perhaps once more */
+        k->due_ms = 0; /* it may be replayed later */
     }
 }
 
-static void bring_swapped(struct sim *s, uint32_t wire, uint32_t end, struct stash *stash)
+static void deliver_swapped(struct sim *s, uint32_t wire, uint32_t end, struct stash *stash)
 {
     if (!stash->swapped) return;
     bool here = stash->swapped_wire == wire && stash->swapped_use == s->network.wires[wire].use;
@@ -135,20 +135,20 @@ static void bring_swapped(struct sim *s, uint32_t wire, uint32_t end, struct sta
     stash->swapped = NULL;
 }
 
-static void pass_touched(struct sim *s, uint32_t wire, uint32_t end, struct shared *frame, struct stash *stash)
+static void pass_tampered(struct sim *s, uint32_t wire, uint32_t end, struct shared *frame, struct stash *stash)
 {
-    const struct weather *w = &s->network.weather;
-    if (w->replay > 0 && strikes(s, 1000)) keep(s, stash, frame, 0);
-    if (strikes(s, w->drop)) {
+    const struct fault_rates *w = &s->network.fault_rates;
+    if (w->replay > 0 && occurs(s, 1000)) keep(s, stash, frame, 0);
+    if (occurs(s, w->drop)) {
         count_fault(s, wire, end, FAULT_FRAME_DROP);
         return;
     }
-    if (strikes(s, w->late)) {
+    if (occurs(s, w->late)) {
         s->network.wires[wire].tampered = true;
         keep(s, stash, frame, s->now_ms + random_below(&s->random, LATE_MS_MAX));
         return;
     }
-    if (!stash->swapped && strikes(s, w->swap)) {
+    if (!stash->swapped && occurs(s, w->swap)) {
         count_fault(s, wire, end, FAULT_FRAME_SWAP);
         stash->swapped = shared_hold(frame);
         stash->swapped_wire = wire;
@@ -156,32 +156,32 @@ static void pass_touched(struct sim *s, uint32_t wire, uint32_t end, struct shar
         return;
     }
     put(s, wire, end, frame);
-    if (strikes(s, w->twice)) {
+    if (occurs(s, w->twice)) {
         count_fault(s, wire, end, FAULT_FRAME_TWICE);
         put(s, wire, end, frame);
     }
-    bring_swapped(s, wire, end, stash);
+    deliver_swapped(s, wire, end, stash);
 }
 
 void frames_pass(struct sim *s, uint32_t wire, uint32_t end, struct shared *frame)
 {
-    const struct weather *weather = &s->network.weather;
+    const struct fault_rates *rates = &s->network.fault_rates;
     struct wire *w = &s->network.wires[wire];
-    bool calm = !weather->drop && !weather->twice && !weather->swap && !weather->late && !weather->replay;
-    struct frame head = { 0 };
+    bool calm = !rates->drop && !rates->twice && !rates->swap && !rates->late && !rates->replay;
+    struct frame parsed = { 0 };
     size_t len = 0;
     if (calm || !w->ends[end].greeted) {
         w->ends[end].greeted = true;
         put(s, wire, end, frame);
         return;
     }
-    REQUIRE(frame_read(bytes_of(frame->ptr, frame->len), &head, &len) == ERR_OK && len == frame->len);
+    REQUIRE(frame_read(bytes_of(frame->ptr, frame->len), &parsed, &len) == ERR_OK && len == frame->len);
     struct stash *stash = stash_of(s, w, end);
-    bring_old(s, wire, end, stash);
-    if (may_be_touched(&head)) {
-        pass_touched(s, wire, end, frame, stash);
+    deliver_stashed(s, wire, end, stash);
+    if (may_tamper_with(&parsed)) {
+        pass_tampered(s, wire, end, frame, stash);
     } else {
         put(s, wire, end, frame);
-        bring_swapped(s, wire, end, stash);
+        deliver_swapped(s, wire, end, stash);
     }
 }

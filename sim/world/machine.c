@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* machine: what stands around one core: its disk, its journal thread, its life. */
+/* machine: the environment of one node: its process, its disk and its writer thread. */
 #include "sim/world/world.h"
 
 #include "node/context.h"
@@ -10,10 +10,10 @@
 #define HELD_AGAIN_MS 5u
 #define STALL_MS_MAX 5000u
 
-static void schedule_for(struct sim *s, uint32_t node, enum happening_kind kind, uint32_t delay_ms)
+static void schedule_for(struct sim *s, uint32_t node, enum sim_task_kind kind, uint32_t delay_ms)
 {
     *sim_schedule(s, s->now_ms + delay_ms) =
-        (struct happening){ .kind = kind, .node = node, .life = sim_machine(s, node)->life };
+        (struct sim_task){ .kind = kind, .node = node, .incarnation = sim_machine(s, node)->incarnation };
 }
 
 static struct id128 random_id(struct sim *s)
@@ -48,7 +48,7 @@ static struct node *make_node(struct sim *s, uint32_t node)
                                     .retention_ms = s->options.retention_ms,
                                     .is_diskless = m->is_diskless,
                                     .no_relay = !s->options.relays,
-                                    .tidies = s->options.tidies,
+                                    .tidies = s->options.has_gc,
                                     .shards = SIM_SHARDS,
                                     .snapshot_bytes = s->options.snapshot_bytes,
                                     .hash_seed = random_u64(&s->random),
@@ -61,8 +61,8 @@ static struct node *make_node(struct sim *s, uint32_t node)
     return made;
 }
 
-/* As the server does with the mark that `quipu restore` leaves (boot.c). */
-static void judge_restored(struct machine *m)
+/* Handles the marker that `quipu restore` leaves, as the server does at startup. */
+static void apply_restore_marker(struct machine *m)
 {
     const struct replicas *replicas = node_replicas(m->node);
     const uint32_t own = m->node->own;
@@ -72,13 +72,12 @@ static void judge_restored(struct machine *m)
     node_was_restored(m->node, &r->replica, r->seq);
 }
 
-/* Records may be replayed in any order and any number of times. So in every second life a block of entries is followed
- * by the one before it once more: nothing else brings a node an entry that is older than its own and has the last word.
- */
+/* Replay must tolerate any order and repetition of records. So every second incarnation replays the previous block
+ * again after each block. Nothing else makes an older entry the last one that a node merges. */
 struct replay {
     struct node *node;
     bool repeats;
-    uint8_t kind; /* of the record before; 0: that was no block */
+    uint8_t kind; /* of the previous record; 0: it was not a block */
     struct buffer before;
 };
 
@@ -87,7 +86,7 @@ static enum err replay_record(void *context, uint8_t kind, struct bytes record)
     struct replay *r = context;
     const bool is_block = kind == RECORD_OWN || kind == RECORD_PEER;
     enum err err = node_recover(r->node, kind, record);
-    if (kind == JOURNAL_HOLE) r->repeats = false; /* what is behind one is not joined, but kept aside */
+    if (kind == JOURNAL_HOLE) r->repeats = false; /* later records are set aside, not merged */
     if (err != ERR_OK || !r->repeats) return err;
     if (is_block && r->kind != 0) err = node_recover(r->node, r->kind, buffer_view(&r->before));
     r->kind = is_block ? kind : 0;
@@ -97,12 +96,12 @@ static enum err replay_record(void *context, uint8_t kind, struct bytes record)
     return err;
 }
 
-/* A start can fail as it would in the product: the disk is full, or breaks. */
+/* Can fail as in production, if the disk is full or returns an error. */
 enum err machine_start(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     REQUIRE(!m->up);
-    m->life++;
+    m->incarnation++;
     m->outage.entries_before = stats_get(&m->stats, STAT_commit_entries);
     m->outage.has_excused = m->outage.has_rotated = false;
     m->node = make_node(s, node);
@@ -110,7 +109,7 @@ enum err machine_start(struct sim *s, uint32_t node)
                                        .id = random_id(s),
                                        .segment_bytes = s->options.segment_bytes };
     struct journal_report report;
-    struct replay replay = { .node = m->node, .repeats = m->life / 2 % 2 };
+    struct replay replay = { .node = m->node, .repeats = m->incarnation / 2 % 2 };
     enum err err = journal_open(&options, replay_record, &replay, &m->journal, &report);
     buffer_release(&replay.before);
     if (err != ERR_OK) {
@@ -121,14 +120,14 @@ enum err machine_start(struct sim *s, uint32_t node)
         m->node = NULL;
         return err;
     }
-    judge_restored(m);
+    apply_restore_marker(m);
     if (m->is_file_copy) node_was_copied(m->node);
     m->is_file_copy = false;
-    s->options.catches_up |= report.holes > 0 && s->options.tidies; /* a share may be there without its reset */
-    if (report.holes > 0 && !s->damaged)
-        oracle_fail(s, node, "RECOVERED", "a hole in %s at %llu", report.hole[0].file,
+    s->options.catches_up |= report.holes > 0 && s->options.has_gc; /* an entry may have lost its reset */
+    if (report.holes > 0 && !s->corruptions)
+        oracle_fail(s, node, "RECOVERED", "a corrupt range in %s at %llu", report.hole[0].file,
                     (unsigned long long)report.hole[0].offset);
-    oracle_found(s, node, report.holes);
+    oracle_check_corruption(s, node, report.holes);
     oracle_query_start(s, node);
     m->up = true;
     m->paused = m->has_left = false;
@@ -151,34 +150,34 @@ void machine_end(struct sim *s, uint32_t node)
     struct machine *m = sim_machine(s, node);
     if (!m->up) return;
     m->up = m->paused = false;
-    m->life++;
+    m->incarnation++;
     flush_release(&m->flush);
     journal_close(m->journal);
     m->journal = NULL;
     node_free(m->node);
     m->node = NULL;
     oracle_query_release(&m->queries);
-    m->held_count = 0;
-    m->blow = BLOW_NONE;
+    m->deferred_count = 0;
+    m->crash = CRASH_NONE;
 }
 
-/* The process ends, as the server does, when its disk fails; the machine too if the power went out in the middle. */
+/* Like the server, the process exits on a disk error. If the cause was a power cut, the machine goes down too. */
 static void disk_failed(struct sim *s, uint32_t node)
 {
-    if (disk_is_dark(sim_machine(s, node)->disk))
+    if (disk_has_lost_power(sim_machine(s, node)->disk))
         sim_power_cut(s, node);
     else
         sim_kill(s, node);
 }
 
-/* The rest stands in for the threads of server/disk/writer.c: it only decides how long each task of flush.h takes. */
+/* The rest replaces the threads of server/disk/writer.c. It only decides how long each task of flush.h takes. */
 
 static void schedule_write(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     if (m->write_scheduled) return;
     m->write_scheduled = true;
-    schedule_for(s, node, HAPPEN_WRITE, sim_random(s, s->options.write_ms_max));
+    schedule_for(s, node, SIM_TASK_WRITE, sim_random(s, s->options.write_ms_max));
 }
 
 void machine_job(struct sim *s, uint32_t node, struct action *action)
@@ -194,42 +193,42 @@ void machine_expedite(struct sim *s, uint32_t node)
     if (flush_expedite(&m->flush, node_urgent_append(m->node))) schedule_write(s, node); /* which wakes all threads */
 }
 
-/* Tells the oracle and the node. False: the process has ended. */
+/* Reports flush progress to the oracle and the node. Returns false if the process has ended. */
 static bool report_progress(struct sim *s, uint32_t node, enum err err)
 {
     struct machine *m = sim_machine(s, node);
-    const uint32_t life = m->life;
+    const uint32_t incarnation = m->incarnation;
     struct event events[FLUSH_EVENTS_MAX];
     const uint32_t count = flush_events(&m->flush, events);
     if (err != ERR_OK) disk_failed(s, node);
-    for (struct event *e = events; e < events + count && m->life == life; e++) {
+    for (struct event *e = events; e < events + count && m->incarnation == incarnation; e++) {
         if (e->kind == EVENT_WRITTEN) oracle_in_file(s, node, m->written = e->as.done.append);
         if (e->kind == EVENT_SYNCED) oracle_on_disk(s, node, m->synced = e->as.done.append);
         sim_event(s, node, e);
-        if (e->kind == EVENT_SYNCED && m->life == life) oracle_kept(s, node);
+        if (e->kind == EVENT_SYNCED && m->incarnation == incarnation) oracle_note_durable(s, node);
     }
-    return m->life == life;
+    return m->incarnation == incarnation;
 }
 
-/* Writes during a sync may or may not reach the disk with it: the file is synced at the end, or at once. */
+/* Writes during a sync may or may not become durable with it, so the file is synced at either its start or its end. */
 static enum err schedule_sync(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    schedule_for(s, node, HAPPEN_SYNC, sim_random(s, m->stalls ? STALL_MS_MAX : s->options.sync_ms_max));
+    schedule_for(s, node, SIM_TASK_SYNC, sim_random(s, m->stalls ? STALL_MS_MAX : s->options.sync_ms_max));
     s->tally->faults[FAULT_SYNC_STALLS] += m->stalls;
     m->stalls = false;
     m->is_sync_early = s->options.async && sim_random(s, 1) == 0;
     return m->is_sync_early ? flush_sync(&m->flush) : ERR_OK;
 }
 
-/* False: the process has ended. */
+/* Returns false if the process has ended. */
 static bool run_task(struct sim *s, uint32_t node, enum flush_role role)
 {
     struct machine *m = sim_machine(s, node);
     enum flush_task task;
     enum err err = flush_step(&m->flush, role, s->now_ms * 1000, &task);
     if (task == FLUSH_SYNC) err = schedule_sync(s, node);
-    if (task == FLUSH_SNAPSHOT && m->flush.snapshot) schedule_for(s, node, HAPPEN_SNAPSHOT, 1);
+    if (task == FLUSH_SNAPSHOT && m->flush.snapshot) schedule_for(s, node, SIM_TASK_SNAPSHOT, 1);
     return report_progress(s, node, err);
 }
 
@@ -245,7 +244,7 @@ static void wake_threads(struct sim *s, uint32_t node)
         if (due_ms >= m->flush_due_ms) continue;
         if (due_ms > s->now_ms) {
             m->flush_due_ms = due_ms;
-            schedule_for(s, node, HAPPEN_RETRY, (uint32_t)(due_ms - s->now_ms));
+            schedule_for(s, node, SIM_TASK_RETRY, (uint32_t)(due_ms - s->now_ms));
         } else if (plan.task != FLUSH_SYNC && plan.task != FLUSH_SNAPSHOT) {
             schedule_write(s, node);
         } else if (!run_task(s, node, role)) {
@@ -254,14 +253,14 @@ static void wake_threads(struct sim *s, uint32_t node)
     }
 }
 
-static void happen_write(struct sim *s, uint32_t node)
+static void run_write(struct sim *s, uint32_t node)
 {
     sim_machine(s, node)->write_scheduled = false;
     const bool is_worker = s->options.async && sim_random(s, 1) == 0;
     if (run_task(s, node, is_worker ? FLUSH_WORKER : FLUSH_WRITER)) wake_threads(s, node);
 }
 
-static void happen_sync(struct sim *s, uint32_t node)
+static void run_sync(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
     const enum err err = m->is_sync_early ? ERR_OK : flush_sync(&m->flush);
@@ -269,13 +268,13 @@ static void happen_sync(struct sim *s, uint32_t node)
     if (report_progress(s, node, err)) wake_threads(s, node);
 }
 
-static void happen_snapshot(struct sim *s, uint32_t node)
+static void run_snapshot(struct sim *s, uint32_t node)
 {
     struct flusher *f = &sim_machine(s, node)->flush;
     bool done = false;
     enum err result = snapshot_step(f->snapshot, 16, &done);
     if (result == ERR_OK && !done) {
-        schedule_for(s, node, HAPPEN_SNAPSHOT, 1);
+        schedule_for(s, node, SIM_TASK_SNAPSHOT, 1);
         return;
     }
     const enum err err = result == ERR_OK ? flush_snapshot_finish(f, &result) : ERR_OK;
@@ -284,35 +283,35 @@ static void happen_snapshot(struct sim *s, uint32_t node)
     if (report_progress(s, node, err)) wake_threads(s, node);
 }
 
-void machine_happen(struct sim *s, const struct happening *h)
+void machine_run_task(struct sim *s, const struct sim_task *h)
 {
     if (sim_machine(s, h->node)->disk_held) {
         *sim_schedule(s, s->now_ms + HELD_AGAIN_MS) = *h;
         return;
     }
     switch (h->kind) {
-    case HAPPEN_WRITE:
-        happen_write(s, h->node);
+    case SIM_TASK_WRITE:
+        run_write(s, h->node);
         return;
-    case HAPPEN_SYNC:
-        happen_sync(s, h->node);
+    case SIM_TASK_SYNC:
+        run_sync(s, h->node);
         return;
-    case HAPPEN_RETRY:
+    case SIM_TASK_RETRY:
         wake_threads(s, h->node);
         return;
-    case HAPPEN_SNAPSHOT:
-        happen_snapshot(s, h->node);
+    case SIM_TASK_SNAPSHOT:
+        run_snapshot(s, h->node);
         return;
-    case HAPPEN_WAKE:
-    case HAPPEN_CONNECT:
-    case HAPPEN_REFUSE:
-    case HAPPEN_UP:
-    case HAPPEN_DELIVER:
-    case HAPPEN_SENT:
-    case HAPPEN_DOWN:
-    case HAPPEN_AUDIT:
-    case HAPPEN_PLAN:
+    case SIM_TASK_WAKE:
+    case SIM_TASK_CONNECT:
+    case SIM_TASK_REFUSE:
+    case SIM_TASK_UP:
+    case SIM_TASK_DELIVER:
+    case SIM_TASK_SENT:
+    case SIM_TASK_DOWN:
+    case SIM_TASK_AUDIT:
+    case SIM_TASK_PLAN:
         break;
     }
-    require_failed("a happening of the machine", __FILE__, __LINE__);
+    require_failed("a machine task", __FILE__, __LINE__);
 }

@@ -6,16 +6,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define POLL_MS 20u /* how often an unanswered dial, or a piece that is not read, is tried again */
+#define POLL_MS 20u /* retry interval for an unanswered dial or an unread piece */
 #define RESEND_MS 200u
 #define RESENDS_MAX 8u
-#define SENT_SOON_BYTES (16u << 10) /* word of more than this having left comes at once, of less a little later */
+#define SENT_SOON_BYTES (16u << 10) /* larger sends are reported at once, smaller ones later */
 #define SENT_LATE_MS 40u
-#define SEGMENT_BYTES 1400u /* in which a slow link brings what it is given */
+#define SEGMENT_BYTES 1400u /* maximum piece size on a slow link */
 #define SOCKET_BYTES (64u << 10)
 #define LINK_WIRE_BITS 24u
 
-static bool strikes(struct sim *s, uint32_t per_10000)
+static bool occurs(struct sim *s, uint32_t per_10000)
 {
     return per_10000 > 0 && random_below(&s->random, 10000) < per_10000;
 }
@@ -25,21 +25,21 @@ static void count_fault(struct sim *s, enum fault fault)
     s->tally->faults[fault]++;
 }
 
-/* A lost packet comes after a resend, or after several. */
+/* A lost packet arrives after one or more retransmissions. */
 static uint64_t latency(struct sim *s, uint32_t from, uint32_t to)
 {
-    const struct weather *w = &s->network.weather;
+    const struct fault_rates *w = &s->network.fault_rates;
     const struct path *path = network_path(s, from, to);
     uint32_t min = s->options.latency_ms_min, max = s->options.latency_ms_max;
     uint64_t ms = min + random_below(&s->random, (uint64_t)max - min + 1);
     if (s->now_ms < path->slow_until_ms) ms += path->slow_ms;
     uint64_t resend = RESEND_MS;
-    for (uint32_t i = 0; i < RESENDS_MAX && strikes(s, w->loss); i++) {
+    for (uint32_t i = 0; i < RESENDS_MAX && occurs(s, w->loss); i++) {
         ms += resend;
         resend *= 2;
         count_fault(s, FAULT_LOSS);
     }
-    if (strikes(s, w->tail)) {
+    if (occurs(s, w->tail)) {
         ms += random_below(&s->random, w->tail_ms + 1);
         count_fault(s, FAULT_TAIL);
     }
@@ -67,7 +67,7 @@ void network_fit(struct sim *s, uint32_t nodes)
     n->nodes_cap = cap;
 }
 
-/* Wires: places that are used again */
+/* Wire slots */
 
 static uint32_t wire_new(struct sim *s)
 {
@@ -105,41 +105,42 @@ static void wire_release(struct sim *s, uint32_t wire)
     s->network.wires_free = wire + 1;
 }
 
-static void wire_give_back(struct sim *s, uint32_t wire)
+static void wire_release_if_unused(struct sim *s, uint32_t wire)
 {
     struct wire *w = &s->network.wires[wire];
     for (uint32_t end = 0; end < 2; end++) {
         const struct wire_end *e = &w->ends[end];
-        if (e->link != 0 && e->life == sim_machine(s, e->node)->life) return;
+        if (e->link != 0 && e->incarnation == sim_machine(s, e->node)->incarnation) return;
     }
     wire_release(s, wire);
 }
 
-/* Links that came in carry the wire in their number; those that were dialled are counted by the node. */
+/* An accepted link has an even id that encodes its wire. The node itself numbers the links that it dials. */
 static bool find_end(struct sim *s, uint32_t node, link_id link, uint32_t *ret_wire, uint32_t *ret_end)
 {
     const struct machine *m = sim_machine(s, node);
-    uint32_t place = 0;
+    uint32_t slot = 0;
     if (link % 2 == 0)
-        place = (uint32_t)(link >> 1) & ((1u << LINK_WIRE_BITS) - 1);
+        slot = (uint32_t)(link >> 1) & ((1u << LINK_WIRE_BITS) - 1);
     else if (link / 2 < m->dialled_cap)
-        place = m->dialled[link / 2];
-    if (place == 0 || place > s->network.wires_count) return false;
-    const struct wire *w = &s->network.wires[place - 1];
+        slot = m->dialled[link / 2];
+    if (slot == 0 || slot > s->network.wires_count) return false;
+    const struct wire *w = &s->network.wires[slot - 1];
     uint32_t end = link % 2 == 0;
     const struct wire_end *e = &w->ends[end];
-    if (!w->used || e->node != node || e->link != link || e->life != m->life) return false;
-    *ret_wire = place - 1;
+    if (!w->used || e->node != node || e->link != link || e->incarnation != m->incarnation) return false;
+    *ret_wire = slot - 1;
     *ret_end = end;
     return true;
 }
 
-static void end_schedule(struct sim *s, enum happening_kind kind, uint32_t wire, uint32_t end, uint64_t at_ms)
+static void end_schedule(struct sim *s, enum sim_task_kind kind, uint32_t wire, uint32_t end, uint64_t at_ms)
 {
     const struct wire *w = &s->network.wires[wire];
     const struct wire_end *e = &w->ends[end];
-    *sim_schedule(s, at_ms) =
-        (struct happening){ .kind = kind, .node = e->node, .life = e->life, .wire = wire, .use = w->use, .end = end };
+    *sim_schedule(s, at_ms) = (struct sim_task){
+        .kind = kind, .node = e->node, .incarnation = e->incarnation, .wire = wire, .use = w->use, .end = end
+    };
 }
 
 static uint32_t node_by_address(const struct sim *s, const char *address)
@@ -155,7 +156,7 @@ void network_connect(struct sim *s, uint32_t node, link_id link, const char *add
     struct machine *m = sim_machine(s, node);
     uint32_t wire = wire_new(s), to = node_by_address(s, address);
     struct wire *w = &s->network.wires[wire];
-    w->ends[0] = (struct wire_end){ .node = node, .life = m->life, .link = link };
+    w->ends[0] = (struct wire_end){ .node = node, .incarnation = m->incarnation, .link = link };
     w->ends[1] = (struct wire_end){ .node = to == UINT32_MAX ? node : to };
     m->dialled = sim_grow(m->dialled, &m->dialled_cap, (uint32_t)(link / 2), sizeof *m->dialled);
     m->dialled[link / 2] = wire + 1;
@@ -163,26 +164,27 @@ void network_connect(struct sim *s, uint32_t node, link_id link, const char *add
     uint64_t at_ms = s->now_ms + 1;
     if (!refused) {
         at_ms += latency(s, node, to) + latency(s, to, node);
-        refused = !sim_machine(s, to)->up && !network_path(s, node, to)->cut && !network_path(s, to, node)->cut;
+        refused = !sim_machine(s, to)->up && !network_path(s, node, to)->is_partitioned &&
+                  !network_path(s, to, node)->is_partitioned;
     }
-    end_schedule(s, refused ? HAPPEN_REFUSE : HAPPEN_CONNECT, wire, 0, at_ms);
+    end_schedule(s, refused ? SIM_TASK_REFUSE : SIM_TASK_CONNECT, wire, 0, at_ms);
 }
 
-/* Bytes on their way */
+/* Bytes in transit */
 
-/* The first piece is delivered when its time has come; a cut or clogged path is looked at again when it is mended. */
+/* Schedules delivery of the first piece. On a partitioned path, network_healed does so later. */
 static void deliver_schedule(struct sim *s, uint32_t wire, uint32_t end)
 {
     struct wire *w = &s->network.wires[wire];
     struct wire_end *e = &w->ends[end];
     if (e->scheduled || e->closed || !e->first) return;
     const struct path *path = network_path(s, w->ends[!end].node, e->node);
-    if (path->cut) return;
+    if (path->is_partitioned) return;
     uint64_t at_ms = e->first->at_ms;
     if (at_ms < path->clogged_until_ms) at_ms = path->clogged_until_ms;
     if (at_ms < s->now_ms) at_ms = s->now_ms;
     e->scheduled = true;
-    end_schedule(s, HAPPEN_DELIVER, wire, end, at_ms);
+    end_schedule(s, SIM_TASK_DELIVER, wire, end, at_ms);
 }
 
 static void piece_add(struct sim *s, uint32_t wire, uint32_t end, const uint8_t *bytes, size_t len)
@@ -222,9 +224,9 @@ void network_put(struct sim *s, uint32_t wire, uint32_t end, struct bytes bytes)
 static void sent_schedule(struct sim *s, uint32_t wire, uint32_t end, uint64_t at_ms)
 {
     struct wire_end *e = &s->network.wires[wire].ends[end];
-    if (e->sent_scheduled || e->untold == 0) return;
+    if (e->sent_scheduled || e->unreported == 0) return;
     e->sent_scheduled = true;
-    end_schedule(s, HAPPEN_SENT, wire, end, at_ms);
+    end_schedule(s, SIM_TASK_SENT, wire, end, at_ms);
 }
 
 void network_send(struct sim *s, uint32_t node, link_id link, struct shared *bytes)
@@ -238,9 +240,9 @@ void network_send(struct sim *s, uint32_t node, link_id link, struct shared *byt
     oracle_sends(s, node, s->network.wires[wire].ends[!end].node, bytes_of(bytes->ptr, bytes->len));
     frames_pass(s, wire, end, bytes);
     struct wire_end *e = &s->network.wires[wire].ends[end];
-    if (e->talks_ms == 0 && bytes->ptr[4] == FRAME_PING) e->talks_ms = s->now_ms;
-    e->untold += bytes->len;
-    sent_schedule(s, wire, end, s->now_ms + (e->untold > SENT_SOON_BYTES ? 1 : SENT_LATE_MS));
+    if (e->established_ms == 0 && bytes->ptr[4] == FRAME_PING) e->established_ms = s->now_ms;
+    e->unreported += bytes->len;
+    sent_schedule(s, wire, end, s->now_ms + (e->unreported > SENT_SOON_BYTES ? 1 : SENT_LATE_MS));
 }
 
 static void down_soon(struct sim *s, uint32_t wire, uint32_t end)
@@ -249,7 +251,7 @@ static void down_soon(struct sim *s, uint32_t wire, uint32_t end)
     if (e->closed || e->link == 0) return;
     e->closed = true;
     drop_pieces(e);
-    end_schedule(s, HAPPEN_DOWN, wire, end, s->now_ms);
+    end_schedule(s, SIM_TASK_DOWN, wire, end, s->now_ms);
 }
 
 void network_close(struct sim *s, uint32_t node, link_id link)
@@ -272,130 +274,130 @@ static void node_event(struct sim *s, uint32_t node, enum event_kind kind, link_
     sim_event(s, node, &event);
 }
 
-static void happen_connect(struct sim *s, const struct happening *h)
+static void run_connect(struct sim *s, const struct sim_task *task)
 {
-    struct wire *w = &s->network.wires[h->wire];
+    struct wire *w = &s->network.wires[task->wire];
     uint32_t from = w->ends[0].node, to = w->ends[1].node;
     if (w->ends[0].closed) return;
-    if (network_path(s, from, to)->cut || network_path(s, to, from)->cut) { /* no answer; the node gives up by itself */
-        end_schedule(s, HAPPEN_CONNECT, h->wire, 0, s->now_ms + POLL_MS);
+    /* no reply, until the node times out */
+    if (network_path(s, from, to)->is_partitioned || network_path(s, to, from)->is_partitioned) {
+        end_schedule(s, SIM_TASK_CONNECT, task->wire, 0, s->now_ms + POLL_MS);
         return;
     }
     const struct machine *m = sim_machine(s, to);
     if (!m->up || network_path(s, from, to)->rejects) {
-        end_schedule(s, HAPPEN_REFUSE, h->wire, 0, s->now_ms);
+        end_schedule(s, SIM_TASK_REFUSE, task->wire, 0, s->now_ms);
         return;
     }
-    link_id link = ((uint64_t)w->use << LINK_WIRE_BITS | (h->wire + 1)) << 1;
-    w->ends[1] = (struct wire_end){ .node = to, .life = m->life, .link = link, .up = true };
+    link_id link = ((uint64_t)w->use << LINK_WIRE_BITS | (task->wire + 1)) << 1;
+    w->ends[1] = (struct wire_end){ .node = to, .incarnation = m->incarnation, .link = link, .up = true };
     w->ends[0].up = true;
-    end_schedule(s, HAPPEN_UP, h->wire, 1, s->now_ms);
-    end_schedule(s, HAPPEN_UP, h->wire, 0, s->now_ms);
+    end_schedule(s, SIM_TASK_UP, task->wire, 1, s->now_ms);
+    end_schedule(s, SIM_TASK_UP, task->wire, 0, s->now_ms);
 }
 
-static void happen_deliver(struct sim *s, const struct happening *h)
+static void run_deliver(struct sim *s, const struct sim_task *task)
 {
-    struct wire_end *e = &s->network.wires[h->wire].ends[h->end];
-    const struct path *path = network_path(s, s->network.wires[h->wire].ends[!h->end].node, e->node);
+    struct wire_end *e = &s->network.wires[task->wire].ends[task->end];
+    const struct path *path = network_path(s, s->network.wires[task->wire].ends[!task->end].node, e->node);
     struct piece *p = e->first;
     e->scheduled = false;
-    if (!p || e->closed || path->cut) return;
+    if (!p || e->closed || path->is_partitioned) return;
     if (path->clogged_until_ms > s->now_ms || p->at_ms > s->now_ms) {
-        deliver_schedule(s, h->wire, h->end);
+        deliver_schedule(s, task->wire, task->end);
         return;
     }
     if (!node_takes_bytes(sim_machine(s, e->node)->node)) {
         e->scheduled = true;
-        end_schedule(s, HAPPEN_DELIVER, h->wire, h->end, s->now_ms + POLL_MS);
+        end_schedule(s, SIM_TASK_DELIVER, task->wire, task->end, s->now_ms + POLL_MS);
         return;
     }
     e->first = p->next;
     e->queued -= p->len;
     if (!e->first) e->last = NULL;
-    if (e->heard_first_ms == 0) e->heard_first_ms = s->now_ms;
-    e->heard_last_ms = sim_node_ms(s, e->node);
-    uint32_t node = e->node; /* the row of wires may move while the node works */
+    if (e->first_received_ms == 0) e->first_received_ms = s->now_ms;
+    e->last_received_ms = sim_node_ms(s, e->node);
+    uint32_t node = e->node; /* the wire array may be reallocated during the step */
     link_id link = e->link;
-    oracle_hears(s, s->network.wires[h->wire].ends[!h->end].node);
-    deliver_schedule(s, h->wire, h->end);
-    sent_schedule(s, h->wire, !h->end, s->now_ms + 1);
+    oracle_received_from(s, s->network.wires[task->wire].ends[!task->end].node);
+    deliver_schedule(s, task->wire, task->end);
+    sent_schedule(s, task->wire, !task->end, s->now_ms + 1);
     if (p->len == 0)
-        down_soon(s, h->wire, h->end);
+        down_soon(s, task->wire, task->end);
     else
         node_event(s, node, EVENT_LINK_BYTES, link, bytes_of(p->bytes, p->len), NULL);
     free(p);
 }
 
-static void happen_sent(struct sim *s, const struct happening *h)
+static void run_sent(struct sim *s, const struct sim_task *task)
 {
-    struct wire_end *e = &s->network.wires[h->wire].ends[h->end];
-    struct wire_end *other = &s->network.wires[h->wire].ends[!h->end];
+    struct wire_end *e = &s->network.wires[task->wire].ends[task->end];
+    struct wire_end *other = &s->network.wires[task->wire].ends[!task->end];
     e->sent_scheduled = false;
     if (e->closed) return;
-    /* What the other end's row still holds has not left; but for a little that the kernel takes. */
-    /* The kernel takes a little; the rest has left when it has come. */
+    /* Bytes count as sent once they are delivered or fit into the socket buffer. */
     uint64_t here = other->queued > SOCKET_BYTES ? other->queued - SOCKET_BYTES : 0;
-    if (here >= e->untold) return; /* a delivery brings word of it */
+    if (here >= e->unreported) return; /* the next delivery checks again */
     struct event sent = { .kind = EVENT_LINK_SENT };
     sent.as.link.link = e->link;
-    sent.as.link.sent = e->untold - here;
-    e->untold = here;
-    sim_event(s, h->node, &sent);
+    sent.as.link.sent = e->unreported - here;
+    e->unreported = here;
+    sim_event(s, task->node, &sent);
 }
 
-static void end_down(struct sim *s, const struct happening *h, const char *reason)
+static void end_down(struct sim *s, const struct sim_task *task, const char *reason)
 {
-    struct wire_end *e = &s->network.wires[h->wire].ends[h->end];
+    struct wire_end *e = &s->network.wires[task->wire].ends[task->end];
     link_id link = e->link;
-    uint64_t lived_ms = e->talks_ms > 0 ? s->now_ms - e->talks_ms : 0;
-    oracle_link_ends(s, h->node, s->network.wires[h->wire].ends[!h->end].node, h->end == 0, lived_ms);
+    uint64_t lived_ms = e->established_ms > 0 ? s->now_ms - e->established_ms : 0;
+    oracle_link_ends(s, task->node, s->network.wires[task->wire].ends[!task->end].node, task->end == 0, lived_ms);
     e->link = 0;
-    wire_give_back(s, h->wire);
-    const enum link_failure failure = h->kind == HAPPEN_REFUSE ? LINK_FAILURE_NO_LISTENER : LINK_FAILURE_OTHER;
+    wire_release_if_unused(s, task->wire);
+    const enum link_failure failure = task->kind == SIM_TASK_REFUSE ? LINK_FAILURE_NO_LISTENER : LINK_FAILURE_OTHER;
     sim_event(
-        s, h->node,
+        s, task->node,
         &(struct event){ .kind = EVENT_LINK_DOWN, .as.link = { .link = link, .reason = reason, .failure = failure } });
 }
 
-void network_happen(struct sim *s, const struct happening *h)
+void network_run_task(struct sim *s, const struct sim_task *task)
 {
-    struct wire *w = &s->network.wires[h->wire];
-    struct wire_end *e = &w->ends[h->end];
-    if (!w->used || w->use != h->use || e->node != h->node || e->life != h->life) return;
-    switch (h->kind) {
-    case HAPPEN_CONNECT:
-        happen_connect(s, h);
+    struct wire *w = &s->network.wires[task->wire];
+    struct wire_end *e = &w->ends[task->end];
+    if (!w->used || w->use != task->use || e->node != task->node || e->incarnation != task->incarnation) return;
+    switch (task->kind) {
+    case SIM_TASK_CONNECT:
+        run_connect(s, task);
         return;
-    case HAPPEN_DELIVER:
-        happen_deliver(s, h);
+    case SIM_TASK_DELIVER:
+        run_deliver(s, task);
         return;
-    case HAPPEN_SENT:
-        happen_sent(s, h);
+    case SIM_TASK_SENT:
+        run_sent(s, task);
         return;
-    case HAPPEN_UP:
-        if (!e->closed) node_event(s, h->node, EVENT_LINK_UP, e->link, bytes_of(NULL, 0), NULL);
+    case SIM_TASK_UP:
+        if (!e->closed) node_event(s, task->node, EVENT_LINK_UP, e->link, bytes_of(NULL, 0), NULL);
         return;
-    case HAPPEN_REFUSE:
-        if (!e->closed) end_down(s, h, "connection refused");
+    case SIM_TASK_REFUSE:
+        if (!e->closed) end_down(s, task, "connection refused");
         return;
-    case HAPPEN_DOWN:
-        end_down(s, h, NULL);
+    case SIM_TASK_DOWN:
+        end_down(s, task, NULL);
         return;
-    case HAPPEN_WAKE:
-    case HAPPEN_WRITE:
-    case HAPPEN_SYNC:
-    case HAPPEN_RETRY:
-    case HAPPEN_SNAPSHOT:
-    case HAPPEN_AUDIT:
-    case HAPPEN_PLAN:
+    case SIM_TASK_WAKE:
+    case SIM_TASK_WRITE:
+    case SIM_TASK_SYNC:
+    case SIM_TASK_RETRY:
+    case SIM_TASK_SNAPSHOT:
+    case SIM_TASK_AUDIT:
+    case SIM_TASK_PLAN:
         break;
     }
-    require_failed("a happening of the network", __FILE__, __LINE__);
+    require_failed("a network task", __FILE__, __LINE__);
 }
 
-/* Ends and breaks */
+/* Closing and breaking connections */
 
-void network_node_gone(struct sim *s, uint32_t node, bool loud)
+void network_node_gone(struct sim *s, uint32_t node, bool is_visible)
 {
     for (uint32_t i = 0; i < s->network.wires_count; i++) {
         for (uint32_t end = 0; s->network.wires[i].used && end < 2; end++) {
@@ -405,15 +407,15 @@ void network_node_gone(struct sim *s, uint32_t node, bool loud)
             w->ends[end].link = 0;
             w->ends[end].closed = true;
             drop_pieces(&w->ends[end]);
-            if (loud && other->up && !other->closed) piece_add(s, i, !end, NULL, 0);
-            wire_give_back(s, i);
+            if (is_visible && other->up && !other->closed) piece_add(s, i, !end, NULL, 0);
+            wire_release_if_unused(s, i);
         }
     }
     struct machine *m = sim_machine(s, node);
     if (m->dialled) memset(m->dialled, 0, m->dialled_cap * sizeof *m->dialled);
 }
 
-/* What of the first piece has come is all that comes. */
+/* Breaks one direction. Half of the time a prefix of the first piece is still delivered. */
 static void end_break(struct sim *s, uint32_t wire, uint32_t end)
 {
     struct wire_end *e = &s->network.wires[wire].ends[end];
@@ -456,7 +458,7 @@ void network_end_tampered(struct sim *s)
     }
 }
 
-void network_mended(struct sim *s)
+void network_healed(struct sim *s)
 {
     for (uint32_t i = 0; i < s->network.wires_count; i++) {
         if (!s->network.wires[i].used) continue;
@@ -472,8 +474,8 @@ void network_release(struct sim *s)
         drop_pieces(&n->wires[i].ends[0]);
         drop_pieces(&n->wires[i].ends[1]);
     }
-    for (size_t i = 0; i < (size_t)n->nodes_cap * n->nodes_cap; i++) frames_forget(n->paths[i].stash);
-    tunnels_forget(n);
+    for (size_t i = 0; i < (size_t)n->nodes_cap * n->nodes_cap; i++) frames_release(n->paths[i].stash);
+    tunnels_release(n);
     free(n->wires);
     free(n->paths);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* restored: what `quipu restore` leaves on a disk beside the journal. It goes wherever the disk goes. */
+/* restored: the marker that `quipu restore` leaves next to the journal. It is copied and lost with the disk. */
 #ifndef QUIPU_SIM_RESTORED_H
 #define QUIPU_SIM_RESTORED_H
 
@@ -9,9 +9,9 @@
 #include <stdint.h>
 
 struct restored {
-    bool is_new;          /* the next start finds out the rest */
-    struct id128 replica; /* whose own entries the backup has */
-    uint64_t seq;         /* ... and up to where */
+    bool is_new;          /* the next start fills in the other fields */
+    struct id128 replica; /* the replica that wrote the backup */
+    uint64_t seq;         /* its last seq in the backup */
 };
 
 #endif

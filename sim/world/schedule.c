@@ -5,81 +5,81 @@
 
 #include <stdlib.h>
 
-static void row_add(struct schedule *q, struct schedule_row *row, uint32_t place)
+static void list_append(struct schedule *q, struct schedule_list *list, uint32_t slot)
 {
-    q->places[place - 1].next = 0;
-    if (row->last > 0)
-        q->places[row->last - 1].next = place;
+    q->slots[slot - 1].next = 0;
+    if (list->last > 0)
+        q->slots[list->last - 1].next = slot;
     else
-        row->first = place;
-    row->last = place;
+        list->first = slot;
+    list->last = slot;
 }
 
-static uint32_t row_take(const struct schedule *q, struct schedule_row *row)
+static uint32_t list_take(const struct schedule *q, struct schedule_list *list)
 {
-    const uint32_t place = row->first;
-    row->first = q->places[place - 1].next;
-    if (row->first == 0) row->last = 0;
-    return place;
+    const uint32_t slot = list->first;
+    list->first = q->slots[slot - 1].next;
+    if (list->first == 0) list->last = 0;
+    return slot;
 }
 
-/* The last one that was given back is taken first: it is in the cache. */
-static void place_give(struct schedule *q, uint32_t place)
+/* The free list is LIFO, for cache locality. */
+static void slot_free(struct schedule *q, uint32_t slot)
 {
-    q->places[place - 1].next = q->free;
-    q->free = place;
+    q->slots[slot - 1].next = q->free;
+    q->free = slot;
 }
 
 static void grow(struct schedule *q)
 {
     const uint32_t cap = q->cap ? q->cap * 2 : 256;
-    q->places = realloc(q->places, cap * sizeof *q->places);
-    REQUIRE(q->places);
-    while (q->cap < cap) place_give(q, ++q->cap);
+    q->slots = realloc(q->slots, cap * sizeof *q->slots);
+    REQUIRE(q->slots);
+    while (q->cap < cap) slot_free(q, ++q->cap);
 }
 
-static struct schedule_row *row_of(struct schedule *q, uint64_t at_ms)
+static struct schedule_list *list_for(struct schedule *q, uint64_t at_ms)
 {
     const bool is_near = at_ms / SCHEDULE_SPAN_MS == q->now_ms / SCHEDULE_SPAN_MS;
-    return is_near ? &q->rows[at_ms % SCHEDULE_SPAN_MS] : &q->later;
+    return is_near ? &q->lists[at_ms % SCHEDULE_SPAN_MS] : &q->later;
 }
 
-struct happening *schedule_add(struct schedule *q, uint64_t at_ms)
+struct sim_task *schedule_add(struct schedule *q, uint64_t at_ms)
 {
     REQUIRE(at_ms >= q->now_ms);
     if (q->free == 0) grow(q);
-    const uint32_t place = q->free;
-    q->free = q->places[place - 1].next;
-    q->places[place - 1].at_ms = at_ms;
-    row_add(q, row_of(q, at_ms), place);
-    return &q->places[place - 1].happening;
+    const uint32_t slot = q->free;
+    q->free = q->slots[slot - 1].next;
+    q->slots[slot - 1].at_ms = at_ms;
+    list_append(q, list_for(q, at_ms), slot);
+    return &q->slots[slot - 1].sim_task;
 }
 
-/* What waited for this span was asked for before all that will be. */
+/* Moves the new span's tasks out of the overflow list. This keeps FIFO order: they were added before any others. */
 static void span_begin(struct schedule *q)
 {
-    struct schedule_row waiting = q->later;
-    q->later = (struct schedule_row){ 0 };
+    struct schedule_list waiting = q->later;
+    q->later = (struct schedule_list){ 0 };
     while (waiting.first > 0) {
-        const uint32_t place = row_take(q, &waiting);
-        row_add(q, row_of(q, q->places[place - 1].at_ms), place);
+        const uint32_t slot = list_take(q, &waiting);
+        list_append(q, list_for(q, q->slots[slot - 1].at_ms), slot);
     }
 }
 
-bool schedule_take(struct schedule *q, uint64_t until_ms, struct happening *ret_happening)
+bool schedule_take(struct schedule *q, uint64_t until_ms, struct sim_task *ret_task)
 {
-    while (q->rows[q->now_ms % SCHEDULE_SPAN_MS].first == 0) {
+    while (q->lists[q->now_ms % SCHEDULE_SPAN_MS].first == 0) {
         if (q->now_ms >= until_ms) return false;
         if (++q->now_ms % SCHEDULE_SPAN_MS == 0) span_begin(q);
     }
-    const uint32_t place = row_take(q, &q->rows[q->now_ms % SCHEDULE_SPAN_MS]);
-    *ret_happening = q->places[place - 1].happening;
-    place_give(q, place);
+    const uint32_t slot = list_take(q, &q->lists[q->now_ms % SCHEDULE_SPAN_MS]);
+    *ret_task = q->slots[slot - 1].sim_task;
+    slot_free(q, slot);
     return true;
 }
 
 void schedule_release(struct schedule *q)
 {
-    free(q->places);
+    free(q->slots);
     *q = (struct schedule){ 0 };
 }

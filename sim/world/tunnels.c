@@ -58,7 +58,7 @@ void tunnels_inspect(struct sim *s, uint32_t node, struct bytes sent)
     if (bytes->len == 0) drop_partial(at);
 }
 
-void tunnels_forget(struct network *network)
+void tunnels_release(struct network *network)
 {
     while (network->partial_frames) drop_partial(&network->partial_frames);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The world: events to the cores, their actions carried out, time. */
+/* The simulator's main loop: delivers events to the nodes, executes their actions and advances time. */
 #include "sim/world/world.h"
 
 #include "cluster/frame.h"
 #include "crdt/block.h"
 #include "crdt/replicas.h"
 #include "sim/oracle/oracle_revival.h"
-#include "sim/world/lives.h"
+#include "sim/world/lifecycle.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -22,16 +22,16 @@ uint32_t sim_random(struct sim *s, uint32_t up_to)
     return (uint32_t)random_below(&s->random, (uint64_t)up_to + 1);
 }
 
-struct happening *sim_schedule(struct sim *s, uint64_t at_ms)
+struct sim_task *sim_schedule(struct sim *s, uint64_t at_ms)
 {
     return schedule_add(&s->schedule, at_ms);
 }
 
-void sim_moment(struct sim *s, uint32_t node, const char *what, uint64_t a, uint64_t b)
+void sim_trace(struct sim *s, uint32_t node, const char *what, uint64_t a, uint64_t b)
 {
-    struct moments *last = &s->tally->last;
-    last->items[last->count++ % MOMENTS] = (struct moment){ s->now_ms, node, what, a, b };
-    if (s->tally->tells)
+    struct trace_ring *last = &s->tally->last;
+    last->items[last->count++ % TRACE_RING_RECORDS] = (struct trace_record){ s->now_ms, node, what, a, b };
+    if (s->tally->prints_trace)
         printf("%9llu n%-3u %-24s %llu %llu\n", (unsigned long long)s->now_ms, node, what, (unsigned long long)a,
                (unsigned long long)b);
 }
@@ -54,18 +54,18 @@ uint64_t sim_wall_ms(const struct sim *s, uint32_t node)
     return (uint64_t)(WALL_START_MS + (int64_t)s->now_ms + m->clock.wall_offset_ms);
 }
 
-void sim_tell_clock(struct sim *s, uint32_t node)
+void sim_tick_clock(struct sim *s, uint32_t node)
 {
     keyspace_tick_clock(node_keyspace(sim_node(s, node)), sim_wall_ms(s, node) * 1000, sim_node_ms(s, node) * 1000);
 }
 
-uint64_t sim_judged_ms(struct sim *s, uint32_t node)
+uint64_t sim_expiry_clock_ms(struct sim *s, uint32_t node)
 {
-    sim_tell_clock(s, node);
+    sim_tick_clock(s, node);
     return keyspace_clock_ms(node_keyspace(sim_node(s, node)));
 }
 
-/* The first simulated moment at which the node's clock shows that time. */
+/* The first simulated time at which the node's clock reads node_ms. */
 static uint64_t clock_sim_ms(const struct clock *c, uint64_t node_ms)
 {
     if (node_ms <= c->node_ms) return c->sim_ms;
@@ -97,7 +97,7 @@ void sim_wall_offset(struct sim *s, uint32_t node, int64_t ms)
 
 /* --- steps --- */
 
-static void note(struct sim *s, uint32_t node, const struct notice *notice)
+static void record_notice(struct sim *s, uint32_t node, const struct notice *notice)
 {
     static const char *const names[] = {
 #define X(name, level) #name,
@@ -106,15 +106,15 @@ static void note(struct sim *s, uint32_t node, const struct notice *notice)
     };
     struct machine *m = sim_machine(s, node);
     m->notices[notice->kind]++;
-    if (notice->kind == NOTICE_HISTORIES) oracle_alarm(s, node);
+    if (notice->kind == NOTICE_HISTORIES) oracle_unresolvable(s, node);
     if (notice->kind == NOTICE_GUESSED) s->guessed++;
     m->notice_last[notice->kind] = *notice;
-    sim_moment(s, node, names[notice->kind], notice->number, 0);
+    sim_trace(s, node, names[notice->kind], notice->number, 0);
     oracle_notice(s, node, notice);
     if (s->listener) s->listener(s->listener_context, s->now_ms, node, notice);
 }
 
-static void carry_out_one(struct sim *s, uint32_t node, struct action *a)
+static void execute_action(struct sim *s, uint32_t node, struct action *a)
 {
     switch (a->kind) {
     case ACTION_APPEND:
@@ -132,7 +132,7 @@ static void carry_out_one(struct sim *s, uint32_t node, struct action *a)
         network_close(s, node, a->as.link.link);
         break;
     case ACTION_NOTICE:
-        note(s, node, &a->as.notice);
+        record_notice(s, node, &a->as.notice);
         if (a->as.notice.kind == NOTICE_CAUGHT_UP) sim_machine(s, node)->is_newcomer = false;
         break;
     case ACTION_ORDERED:
@@ -140,20 +140,20 @@ static void carry_out_one(struct sim *s, uint32_t node, struct action *a)
             oracle_query_ended(s, node, a);
             break;
         }
-        sim_machine(s, node)->orders_answered++;
-        sim_machine(s, node)->order_result = a->as.ordered.result;
-        if (a->as.ordered.ticket == ORDER_LEAVE && a->as.ordered.result == ORDER_RESULT_DONE) deeds_left(s, node);
+        sim_machine(s, node)->admin_replies++;
+        sim_machine(s, node)->admin_result = a->as.ordered.result;
+        if (a->as.ordered.ticket == ORDER_LEAVE && a->as.ordered.result == ORDER_RESULT_DONE) op_log_left(s, node);
         break;
     case ACTION_ACKED:
         oracle_acked(s, node, a->as.acked.ticket, &a->as.acked.acked);
         break;
     case ACTION_STOPPED:
-        sim_kill(s, node); /* in order, but a process that ends leaves no more behind */
+        sim_kill(s, node); /* after a clean stop, an exit is equivalent to a kill */
         break;
     }
 }
 
-/* It sends a block that leaves superseded entries out, and ends before what superseded them may have come. */
+/* Whether the action sends a delta that omits superseded entries and may end before the entries that replace them. */
 static bool sends_part_of_delta(struct sim *s, const struct machine *m, const struct action *a)
 {
     struct frame frame;
@@ -165,37 +165,37 @@ static bool sends_part_of_delta(struct sim *s, const struct machine *m, const st
     if (frame.kind != FRAME_BLOCK) return false;
     REQUIRE(block_open(&reader, frame.body) == ERR_OK);
     const struct replicas *replicas = node_replicas(m->node);
-    const struct block_head *head = &reader.head;
-    return head->count < head->to - head->from &&
-           head->to < replicas_known(replicas, replicas_find(replicas, &head->replica))->known;
+    const struct block_head *header = &reader.head;
+    return header->count < header->to - header->from &&
+           header->to < replicas_known(replicas, replicas_find(replicas, &header->replica))->known;
 }
 
-/* A blow that was planned falls between two actions. */
-static void blow_falls(struct sim *s, uint32_t node, const struct action *last)
+/* Triggers a planned crash between two actions. */
+static void crash_if_planned(struct sim *s, uint32_t node, const struct action *last)
 {
     struct machine *m = sim_machine(s, node);
-    if (m->blow == BLOW_IN_DELTA) {
+    if (m->crash == CRASH_IN_DELTA) {
         if (sends_part_of_delta(s, m, last) && sim_remove(s, node)) s->tally->faults[FAULT_REMOVE_IN_DELTA]++;
         return;
     }
-    if (m->blow == BLOW_NONE || m->blow_after-- > 0) return;
-    enum blow blow = m->blow;
-    m->blow = BLOW_NONE;
-    s->tally->faults[blow == BLOW_POWER ? FAULT_POWER_IN_STEP : FAULT_KILL_IN_STEP]++;
-    if (blow == BLOW_POWER)
+    if (m->crash == CRASH_NONE || m->crash_after-- > 0) return;
+    enum crash crash = m->crash;
+    m->crash = CRASH_NONE;
+    s->tally->faults[crash == CRASH_POWER ? FAULT_POWER_IN_STEP : FAULT_KILL_IN_STEP]++;
+    if (crash == CRASH_POWER)
         sim_power_cut(s, node);
     else
         sim_kill(s, node);
 }
 
-void sim_carry_out(struct sim *s, uint32_t node)
+void sim_execute_actions(struct sim *s, uint32_t node)
 {
     struct machine *m = sim_machine(s, node);
-    uint32_t life = m->life;
+    uint32_t incarnation = m->incarnation;
     s->frame_checked = NULL;
-    for (uint32_t i = 0; i < s->actions.count && m->life == life; i++) {
-        carry_out_one(s, node, &s->actions.items[i]);
-        if (m->life == life) blow_falls(s, node, &s->actions.items[i]);
+    for (uint32_t i = 0; i < s->actions.count && m->incarnation == incarnation; i++) {
+        execute_action(s, node, &s->actions.items[i]);
+        if (m->incarnation == incarnation) crash_if_planned(s, node, &s->actions.items[i]);
     }
     actions_clear(&s->actions);
 }
@@ -208,7 +208,7 @@ void sim_arm(struct sim *s, uint32_t node)
     if (wake <= s->now_ms) wake = s->now_ms + 1;
     if (m->wake_ms > s->now_ms && m->wake_ms <= wake) return;
     m->wake_ms = wake;
-    *sim_schedule(s, wake) = (struct happening){ .kind = HAPPEN_WAKE, .node = node, .life = m->life };
+    *sim_schedule(s, wake) = (struct sim_task){ .kind = SIM_TASK_WAKE, .node = node, .incarnation = m->incarnation };
 }
 
 static const char *event_name(enum event_kind kind)
@@ -245,14 +245,14 @@ static void trace_event(struct sim *s, uint32_t node, const struct event *event)
     if (event->kind == EVENT_WRITTEN || event->kind == EVENT_SYNCED) detail = event->as.done.append;
     s->trace = XXH3_64bits_withSeed(facts, sizeof facts, s->trace);
     s->tally->events++;
-    sim_moment(s, node, event_name(event->kind), detail, 0);
+    sim_trace(s, node, event_name(event->kind), detail, 0);
 }
 
 void sim_event(struct sim *s, uint32_t node, struct event *event)
 {
     struct machine *m = sim_machine(s, node);
     if (!m->up) return;
-    uint32_t life = m->life;
+    uint32_t incarnation = m->incarnation;
     REQUIRE(s->actions.count == 0);
     event->now_ms = sim_node_ms(s, node);
     event->now_us = event->now_ms * 1000;
@@ -263,12 +263,12 @@ void sim_event(struct sim *s, uint32_t node, struct event *event)
     REQUIRE(node_step(m->node, event, &s->actions) == ERR_OK);
     oracle_revival_end();
     oracle_stepped(s, node, event);
-    sim_carry_out(s, node);
-    if (m->life != life) return;
+    sim_execute_actions(s, node);
+    if (m->incarnation != incarnation) return;
     machine_expedite(s, node);
     oracle_barrier_stepped(s, node);
     oracle_query_stepped(s, node);
-    oracle_answer(s, node);
+    oracle_release_replies(s, node);
     sim_arm(s, node);
 }
 
@@ -278,58 +278,58 @@ static void audit(struct sim *s)
 {
     uint32_t node = s->audit_next++ % s->options.nodes;
     oracle_audit(s, node);
-    *sim_schedule(s, s->now_ms + AUDIT_MS) = (struct happening){ .kind = HAPPEN_AUDIT };
+    *sim_schedule(s, s->now_ms + AUDIT_MS) = (struct sim_task){ .kind = SIM_TASK_AUDIT };
 }
 
-static void happen(struct sim *s, struct happening *h)
+static void run_task(struct sim *s, struct sim_task *task)
 {
-    if (h->kind == HAPPEN_PLAN) {
-        s->planner(s->planner_context, h->wire, h->node);
+    if (task->kind == SIM_TASK_PLAN) {
+        s->planner(s->planner_context, task->wire, task->node);
         return;
     }
-    if (h->kind == HAPPEN_AUDIT) {
+    if (task->kind == SIM_TASK_AUDIT) {
         audit(s);
         return;
     }
-    struct machine *m = sim_machine(s, h->node);
-    if (h->life != m->life) return;
+    struct machine *m = sim_machine(s, task->node);
+    if (task->incarnation != m->incarnation) return;
     if (m->paused) {
-        m->held = sim_grow(m->held, &m->held_cap, m->held_count, sizeof *m->held);
-        m->held[m->held_count++] = *h;
+        m->deferred = sim_grow(m->deferred, &m->deferred_cap, m->deferred_count, sizeof *m->deferred);
+        m->deferred[m->deferred_count++] = *task;
         return;
     }
-    switch (h->kind) {
-    case HAPPEN_WAKE:
-        if (s->now_ms < m->wake_ms) return; /* another wake-up was asked for since */
+    switch (task->kind) {
+    case SIM_TASK_WAKE:
+        if (s->now_ms < m->wake_ms) return; /* a different wake-up was scheduled since */
         m->wake_ms = UINT64_MAX;
-        sim_event(s, h->node, &(struct event){ .kind = EVENT_TICK });
+        sim_event(s, task->node, &(struct event){ .kind = EVENT_TICK });
         return;
-    case HAPPEN_WRITE:
-    case HAPPEN_SYNC:
-    case HAPPEN_RETRY:
-    case HAPPEN_SNAPSHOT:
-        machine_happen(s, h);
+    case SIM_TASK_WRITE:
+    case SIM_TASK_SYNC:
+    case SIM_TASK_RETRY:
+    case SIM_TASK_SNAPSHOT:
+        machine_run_task(s, task);
         return;
-    case HAPPEN_CONNECT:
-    case HAPPEN_REFUSE:
-    case HAPPEN_UP:
-    case HAPPEN_DELIVER:
-    case HAPPEN_SENT:
-    case HAPPEN_DOWN:
-        network_happen(s, h);
+    case SIM_TASK_CONNECT:
+    case SIM_TASK_REFUSE:
+    case SIM_TASK_UP:
+    case SIM_TASK_DELIVER:
+    case SIM_TASK_SENT:
+    case SIM_TASK_DOWN:
+        network_run_task(s, task);
         return;
-    case HAPPEN_AUDIT:
-    case HAPPEN_PLAN:
+    case SIM_TASK_AUDIT:
+    case SIM_TASK_PLAN:
         return;
     }
 }
 
 static void run_to(struct sim *s, uint64_t end_ms)
 {
-    struct happening h;
-    while (schedule_take(&s->schedule, end_ms, &h)) {
+    struct sim_task task;
+    while (schedule_take(&s->schedule, end_ms, &task)) {
         s->now_ms = s->schedule.now_ms;
-        happen(s, &h);
+        run_task(s, &task);
     }
     s->now_ms = end_ms;
 }
@@ -363,10 +363,10 @@ void sim_plan(struct sim *s, sim_planner *planner, void *context)
 
 void sim_plan_at(struct sim *s, uint64_t delay_ms, uint32_t what, uint32_t node)
 {
-    *sim_schedule(s, s->now_ms + delay_ms) = (struct happening){ .kind = HAPPEN_PLAN, .wire = what, .node = node };
+    *sim_schedule(s, s->now_ms + delay_ms) = (struct sim_task){ .kind = SIM_TASK_PLAN, .wire = what, .node = node };
 }
 
-/* --- birth and end --- */
+/* --- setup and teardown --- */
 
 uint32_t sim_add_node(struct sim *s)
 {
@@ -395,14 +395,14 @@ struct sim *sim_new(const struct sim_options *options)
     if (o->backoff_ms_max == 0) o->backoff_ms_max = SIM_BACKOFF_MS_MAX;
     if (o->heartbeat_ms == 0) o->heartbeat_ms = SIM_HEARTBEAT_MS;
     if (o->segment_bytes == 0) o->segment_bytes = 64u << 10;
-    s->follows = !o->unchecked;
+    s->has_op_log = !o->unchecked;
     random_init(&s->random, o->seed);
     registry_init(&s->registry);
     s->tally = &s->tally_own;
     s->now_ms = 1000;
     o->nodes = 0;
     while (o->nodes < options->nodes) sim_add_node(s);
-    if (!o->unchecked) *sim_schedule(s, s->now_ms + AUDIT_MS) = (struct happening){ .kind = HAPPEN_AUDIT };
+    if (!o->unchecked) *sim_schedule(s, s->now_ms + AUDIT_MS) = (struct sim_task){ .kind = SIM_TASK_AUDIT };
     return s;
 }
 
@@ -413,12 +413,12 @@ static void machine_free(struct sim *s, uint32_t node)
     disk_free(m->disk);
     disk_free(m->image);
     ledger_release(&m->ledger);
-    pledges_release(&m->pledges);
-    deeds_page_release(&m->deeds);
-    free(m->held);
+    votes_release(&m->votes);
+    op_log_machine_release(&m->op_log);
+    free(m->deferred);
     free(m->waiting);
     free(m->dialled);
-    free(m->opinions);
+    free(m->peer_states);
     free(m->peers);
     free(m);
 }
@@ -430,11 +430,11 @@ void sim_free(struct sim *s)
     for (uint32_t i = 0; i < s->options.nodes; i++) machine_free(s, i);
     network_release(s);
     registry_release(&s->registry);
-    deeds_release(&s->deeds);
+    op_log_release(&s->op_log);
     actions_release(&s->actions);
     buffer_release(&s->expanded);
     schedule_release(&s->schedule);
-    free(s->hollow);
+    free(s->incomplete);
     free(s->machines);
     free(s);
 }

@@ -29,7 +29,7 @@ static inline struct sim *cluster_of(uint32_t nodes, uint64_t seed)
 {
     const struct sim_options options = { .nodes = nodes,
                                          .seed = seed,
-                                         .tidies = true,
+                                         .has_gc = true,
                                          .commands = true,
                                          .skew_ms = 1,
                                          .unchecked = true,
@@ -49,7 +49,7 @@ static inline struct sim *cluster(uint32_t nodes)
 static inline void isolate(struct sim *s, uint32_t node)
 {
     for (uint32_t i = 0; i < s->options.nodes; i++) {
-        if (i != node) sim_cut_both(s, node, i);
+        if (i != node) sim_partition(s, node, i);
     }
 }
 

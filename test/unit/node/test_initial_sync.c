@@ -27,7 +27,7 @@ static struct sim *filled(uint32_t nodes, uint64_t snapshot_bytes)
 {
     struct sim *s = sim_new(&(struct sim_options){ .nodes = nodes,
                                                    .seed = 1,
-                                                   .tidies = true,
+                                                   .has_gc = true,
                                                    .unchecked = true,
                                                    .link_bytes_per_ms = 5,
                                                    .backoff_ms_max = 1000,
@@ -148,7 +148,7 @@ static void test_new_nodes_that_meet_each_other_first_still_wait_for_the_data(vo
     assert_false(is_loading(s, 1) || is_loading(s, 2));
     sim_run_ms(s, 20000);
     assert_int_equal(sim_notices(s, 1, NOTICE_PEER_UNREACHED), 1);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 5000);
     assert_false(is_loading(s, 0));
     expect_loads_all(s, 1, true);
@@ -159,7 +159,7 @@ static void test_empty_nodes_that_start_together_do_not_block_each_other(void **
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 20; seed++) {
-        struct sim *s = sim_new(&(struct sim_options){ .nodes = 5, .seed = seed, .seeds = 3, .tidies = true });
+        struct sim *s = sim_new(&(struct sim_options){ .nodes = 5, .seed = seed, .seeds = 3, .has_gc = true });
         sim_start_all(s);
         for (uint32_t ms = 0; ms < 900; ms++) {
             if (seed % 2) assert_ok(sim_add(s, ms % 5, "hot", 1));
@@ -258,15 +258,15 @@ static void test_empty_node_among_replaced_machines_waits_for_a_peer(void **stat
     (void)state;
     struct sim *s = sim_new(
         &(struct sim_options){ .nodes = 3, .seed = 1, .seeds = 2, .backoff_ms_max = 1000, .forget_after_ms = 600000 });
-    sim_cut_both(s, 0, 1);
-    sim_cut_both(s, 0, 2);
-    sim_cut_both(s, 1, 2);
+    sim_partition(s, 0, 1);
+    sim_partition(s, 0, 2);
+    sim_partition(s, 1, 2);
     for (uint32_t node = 0; node < 3; node++) sim_start(s, node);
     sim_run_ms(s, 6 * READY_AFTER_MS);
     assert_true(is_ready(s, 0)); /* the first of its own peers */
     assert_false(is_ready(s, 1) || is_ready(s, 2));
     assert_ok(sim_add(s, 0, "hot", 1));
-    sim_mend_all(s);
+    sim_heal_all(s);
     for (uint32_t ms = 0; !is_ready(s, 1); ms++) {
         assert_true(ms < 5000);
         sim_run_ms(s, 1);

@@ -71,7 +71,7 @@ static bool is_meshed(struct sim *s)
 
 static void settle(struct sim *s, uint64_t limit_ms)
 {
-    if (!sim_run_until(s, sim_is_settled, limit_ms)) sim_check_settled(s);
+    if (!sim_run_until(s, sim_is_converged, limit_ms)) sim_check_converged(s);
 }
 
 static void mesh(struct sim *s)
@@ -82,8 +82,8 @@ static void mesh(struct sim *s)
 static enum order_result result_of(struct sim *s, uint32_t node)
 {
     enum order_result result;
-    for (int i = 0; i < 200 && !sim_is_ordered(s, node, &result); i++) sim_run_ms(s, 100);
-    assert_true(sim_is_ordered(s, node, &result));
+    for (int i = 0; i < 200 && !sim_admin_result(s, node, &result); i++) sim_run_ms(s, 100);
+    assert_true(sim_admin_result(s, node, &result));
     return result;
 }
 
@@ -97,7 +97,7 @@ static void forget(struct sim *s, uint32_t at, uint32_t about)
 static void isolate(struct sim *s, uint32_t node, uint32_t nodes)
 {
     for (uint32_t i = 0; i < nodes; i++) {
-        if (i != node) sim_cut_both(s, node, i);
+        if (i != node) sim_partition(s, node, i);
     }
 }
 
@@ -160,7 +160,7 @@ static void test_it_is_on_disk_when_the_command_answers(void **state)
     sim_kill(s, 1);
     sim_start(s, 0);
     assert_true(has_left(s, 0, 2));
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_start(s, 1);
     sim_run_ms(s, 40000);
     assert_true(has_left(s, 1, 2)); /* and it is told on after the restart */
@@ -172,7 +172,7 @@ static void test_whoever_is_heard_is_not_forgotten(void **state)
     (void)state;
     struct sim *s = cluster(4, 3);
     mesh(s);
-    sim_cut_both(s, 0, 3);
+    sim_partition(s, 0, 3);
     sim_forget(s, 1, "n3:1");
     assert_int_equal(result_of(s, 1), ORDER_RESULT_HEARD);
     sim_run_ms(s, 6000);
@@ -199,9 +199,9 @@ static void test_a_forgotten_member_stays_forgotten_when_one_with_an_old_list_re
     settle(s, 1000);
     isolate(s, 3, 5);
     sim_kill(s, 4);
-    sim_cut_both(s, 0, 1);
-    sim_cut_both(s, 0, 2);
-    sim_cut_both(s, 1, 2);
+    sim_partition(s, 0, 1);
+    sim_partition(s, 0, 2);
+    sim_partition(s, 1, 2);
     sim_run_ms(s, 8000);
     for (uint32_t i = 0; i < 3; i++) {
         forget(s, i, 4);
@@ -211,7 +211,7 @@ static void test_a_forgotten_member_stays_forgotten_when_one_with_an_old_list_re
     sim_start(s, 3);
     sim_run_ms(s, 5000);
     assert_true(is_state(s, 3, 4, MEMBER_DOWN));
-    sim_mend_all(s);
+    sim_heal_all(s);
     mesh(s);
     sim_run_ms(s, 1000);
     struct dials dials = { .address = "n4:1" };
@@ -224,7 +224,7 @@ static void test_a_forgotten_member_stays_forgotten_when_one_with_an_old_list_re
         assert_null(strstr(sim_peers(s, i), "n4:1"));
         assert_int_equal(sim_value(s, i, "hits"), 15);
     }
-    sim_check_settled(s);
+    sim_check_converged(s);
     sim_free(s);
 }
 
@@ -244,7 +244,7 @@ static void test_a_node_that_was_only_cut_off_comes_back_by_itself_once(void **s
             assert_ok(sim_add(s, 0, "hits", 1));
             sim_run_ms(s, 1000);
         }
-        sim_mend_all(s);
+        sim_heal_all(s);
         assert_true(sim_run_until(s, is_meshed, 45000)); /* its longest wait is 36 s */
         settle(s, 5000);
         sim_run_ms(s, 60000);
@@ -270,7 +270,7 @@ static void test_whoever_heard_it_all_the_time_loses_it_for_a_moment_only(void *
     isolate(s, 0, 4);
     sim_run_ms(s, 6000);
     forget(s, 0, 3);
-    sim_mend_all(s);
+    sim_heal_all(s);
     mesh(s);
     sim_run_ms(s, 30000);
     mesh(s);
@@ -287,11 +287,11 @@ static void test_two_sides_that_forgot_each_other_meet_again_when_told_to(void *
     struct sim *s = cluster_of((struct sim_options){ .nodes = 2, .seed = 7, .no_seeds = true });
     sim_seed(s, 1, "n0:1");
     mesh(s);
-    sim_cut_both(s, 0, 1);
+    sim_partition(s, 0, 1);
     sim_run_ms(s, 6000);
     forget(s, 0, 1);
     forget(s, 1, 0);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 60000);
     assert_string_equal(sim_peers(s, 0), ""); /* as they were told */
     sim_seed(s, 0, "n1:1");
@@ -311,7 +311,7 @@ static void test_a_forgotten_node_returns_with_increments_that_nobody_saw(void *
     sim_run_ms(s, 500);
     sim_kill(s, 2);
     sim_run_ms(s, 9000); /* what is on its way is thrown away with the links */
-    sim_mend_all(s);
+    sim_heal_all(s);
     forget(s, 0, 2);
     assert_ok(sim_add(s, 0, "hits", 5));
     sim_run_ms(s, 30000);
@@ -405,14 +405,14 @@ static void test_a_node_that_no_peer_can_take_over_from_stays(void **state)
     sim_leave(s, 2);
     sim_run_ms(s, LEAVE_WITHIN_MS - 200);
     enum order_result result;
-    assert_false(sim_is_ordered(s, 2, &result));
+    assert_false(sim_admin_result(s, 2, &result));
     assert_err(sim_add(s, 2, "hits", 1), ERR_CLOSED);
     sim_run_ms(s, 400);
-    assert_true(sim_is_ordered(s, 2, &result));
+    assert_true(sim_admin_result(s, 2, &result));
     assert_int_equal(result, ORDER_RESULT_UNSAFE);
     assert_int_equal(sim_notices(s, 2, NOTICE_LEAVE_FAILED), 1);
     assert_ok(sim_add(s, 2, "hits", 1)); /* as if nothing had been said */
-    sim_mend_all(s);
+    sim_heal_all(s);
     mesh(s);
     settle(s, 5000);
     assert_int_equal(sim_value(s, 0, "hits"), 5);
@@ -427,7 +427,7 @@ static void test_what_only_the_leaving_node_has_of_a_dead_one_is_handed_over(voi
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct sim *s = cluster(3, 20 + seed);
         mesh(s);
-        sim_cut_both(s, 0, 2);
+        sim_partition(s, 0, 2);
         for (int i = 0; i < 50; i++) assert_ok(sim_add(s, 0, "hits", 1));
         sim_run_ms(s, 20);
         sim_kill(s, 0);
@@ -457,7 +457,7 @@ static void test_whoever_was_away_hears_later_that_it_left(void **state)
     sim_leave(s, 2);
     assert_int_equal(result_of(s, 2), ORDER_RESULT_DONE);
     sim_run_ms(s, 6000);
-    sim_mend_all(s);
+    sim_heal_all(s);
     mesh(s);
     sim_run_ms(s, 1000);
     assert_true(has_left(s, 3, 2));
@@ -511,8 +511,8 @@ static void test_a_stop_while_leaving_is_a_goodbye(void **state)
     (void)state;
     struct sim *s = cluster(3, 15);
     mesh(s);
-    sim_cut(s, 0, 2); /* it hears no digest any more, so it cannot know that it is safe to go */
-    sim_cut(s, 1, 2);
+    sim_partition_one_way(s, 0, 2); /* it hears no digest any more, so it cannot know that it is safe to go */
+    sim_partition_one_way(s, 1, 2);
     assert_ok(sim_add(s, 2, "hits", 1));
     sim_leave(s, 2);
     sim_run_ms(s, 500);
@@ -545,10 +545,10 @@ static void something_happens(struct sim *s, struct random *dice, uint32_t nodes
     uint32_t a = (uint32_t)random_below(dice, nodes), b = (uint32_t)random_below(dice, nodes);
     switch (random_below(dice, 8)) {
     case 0:
-        if (a != b) sim_cut_both(s, a, b);
+        if (a != b) sim_partition(s, a, b);
         break;
     case 1:
-        if (random_below(dice, 3) == 0) sim_mend_all(s);
+        if (random_below(dice, 3) == 0) sim_heal_all(s);
         break;
     case 2:
         if (sim_is_up(s, a)) sim_kill(s, a);
@@ -583,7 +583,7 @@ static void test_whatever_was_forgotten_the_living_find_together_and_agree(void 
             }
             sim_run_ms(s, random_below(&dice, 3000));
         }
-        sim_mend_all(s);
+        sim_heal_all(s);
         sim_run_ms(s, 12000); /* whoever is about to leave goes or stays */
         sim_start_all(s);
         if (!sim_run_until(s, is_meshed, 120000)) fail_msg("seed %d: not all hear each other", (int)seed);

@@ -17,7 +17,7 @@ static struct sim *cluster(uint32_t nodes, uint64_t seed)
 
 static void settle(struct sim *s, uint64_t limit_ms)
 {
-    if (!sim_run_until(s, sim_is_settled, limit_ms)) sim_check_settled(s);
+    if (!sim_run_until(s, sim_is_converged, limit_ms)) sim_check_converged(s);
 }
 
 static bool three_know_each_other(struct sim *s)
@@ -71,15 +71,15 @@ static void test_both_sides_of_a_partition_count_and_add_up(void **state)
     (void)state;
     struct sim *s = cluster(3, 4);
     assert_true(sim_run_until(s, three_know_each_other, 1000));
-    sim_cut_both(s, 0, 1);
-    sim_cut_both(s, 0, 2);
+    sim_partition(s, 0, 1);
+    sim_partition(s, 0, 2);
     for (int i = 0; i < 200; i++) {
         assert_ok(sim_add(s, (uint32_t)(i % 3), "hits", 1));
         sim_run_ms(s, 50);
     }
     assert_string_equal(sim_peers(s, 0), "");
     assert_string_equal(sim_peers(s, 1), "n2:1");
-    sim_mend_all(s);
+    sim_heal_all(s);
     assert_true(sim_run_until(s, three_know_each_other, 40000));
     settle(s, 5000);
     assert_int_equal(sim_value(s, 0, "hits"), 200);
@@ -91,7 +91,7 @@ static void test_a_dead_nodes_entries_still_reach_everyone(void **state)
     (void)state;
     struct sim *s = cluster(3, 5);
     assert_true(sim_run_until(s, three_know_each_other, 1000));
-    sim_cut_both(s, 0, 2);
+    sim_partition(s, 0, 2);
     assert_ok(sim_add(s, 0, "hits", 7));
     sim_run_ms(s, 500);
     assert_int_equal(sim_value(s, 1, "hits"), 7);
@@ -195,7 +195,7 @@ static void test_a_member_that_only_others_hear_is_indirect(void **state)
     (void)state;
     struct sim *s = cluster(3, 11);
     assert_true(sim_run_until(s, three_know_each_other, 1000));
-    sim_cut_both(s, 0, 2);
+    sim_partition(s, 0, 2);
     sim_run_ms(s, 4500);
     const struct view *view = sim_view(s, 0);
     assert_string_equal(view->members[2].node, "n2:1");
@@ -287,7 +287,7 @@ static void test_a_disk_that_is_full_for_a_moment_leaves_no_hole(void **state)
         found_full += sim_notices(s, 1, NOTICE_WRITES_REFUSED);
         disk_set_capacity(sim_disk(s, 1), 0);
         sim_run_ms(s, 30000);
-        sim_check_settled(s);
+        sim_check_converged(s);
         sim_free(s);
     }
     assert_true(found_full > 0);
@@ -309,7 +309,7 @@ static void test_nodes_agree_when_an_owner_dies_in_the_middle_of_a_sweep(void **
         sim_run_ms(s, 5000);
         sim_kill(s, 0);
         sim_start(s, 0);
-        sim_cut_both(s, 0, 2);
+        sim_partition(s, 0, 2);
         sim_start(s, 1);
         sim_start(s, 2);
         sim_seed(s, 2, "n1:1");
@@ -321,10 +321,10 @@ static void test_nodes_agree_when_an_owner_dies_in_the_middle_of_a_sweep(void **
         uint64_t held = keyspace_count(node_keyspace(sim_node(s, 1)));
         assert_in_range(held, 1, 3999);
         assert_int_equal(keyspace_count(node_keyspace(sim_node(s, 2))), held);
-        sim_mend_all(s);
+        sim_heal_all(s);
         sim_start(s, 0);
         sim_run_ms(s, 60000);
-        sim_check_settled(s);
+        sim_check_converged(s);
         sim_free(s);
     }
 }

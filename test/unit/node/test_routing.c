@@ -74,7 +74,7 @@ static struct sim *slow_cluster(bool relays)
 {
     struct sim *s = sim_new(&(struct sim_options){ .nodes = 3,
                                                    .seed = 1,
-                                                   .tidies = true,
+                                                   .has_gc = true,
                                                    .unchecked = true,
                                                    .relays = relays,
                                                    .link_bytes_per_ms = 5,
@@ -89,8 +89,8 @@ static void expect_returns_caught_up(bool crashes)
     struct sim *s = slow_cluster(true);
     const uint32_t old = primary_at(s, 0), a = (old + 1) % 3, b = (old + 2) % 3;
     if (crashes) sim_kill(s, old);
-    sim_cut_both(s, old, a);
-    sim_cut_both(s, old, b);
+    sim_partition(s, old, a);
+    sim_partition(s, old, b);
     count(s, a, 10, COUNTERS / 10);
     sim_run_ms(s, 30000);
     const uint32_t successor = primary_at(s, a);
@@ -99,7 +99,7 @@ static void expect_returns_caught_up(bool crashes)
         sim_start(s, old);
     else
         assert_int_equal(primary_at(s, old), old); /* it serves its side of the partition */
-    sim_mend_all(s);
+    sim_heal_all(s);
     uint32_t ms = 0;
     for (; ms < 60000 && !is_candidate_at(s, a, old); ms += 10) sim_run_ms(s, 10);
     assert_in_range(ms, READY_AFTER_MS, 59000);
@@ -120,7 +120,7 @@ static void test_one_broken_link_does_not_divide_the_clients(void **state)
     (void)state;
     struct sim *s = slow_cluster(true);
     const uint32_t primary = primary_at(s, 0);
-    sim_cut_both(s, primary, (primary + 1) % 3);
+    sim_partition(s, primary, (primary + 1) % 3);
     for (uint32_t i = 0; i < 300; i++) {
         sim_run_ms(s, 100);
         assert_int_equal(primary_at(s, i % 3), primary);
@@ -142,13 +142,13 @@ static void test_returning_node_confirms_no_primary_until_it_hears_the_right_one
     struct sim *s = slow_cluster(false); /* as during an upgrade */
     const uint32_t primary = primary_at(s, 0), returning = (primary + 1) % 3, other = (primary + 2) % 3;
     sim_kill(s, returning);
-    sim_cut_both(s, returning, primary);
+    sim_partition(s, returning, primary);
     sim_start(s, returning);
     sim_run_ms(s, 10000);
     assert_int_equal(primary_at(s, returning), other);
     assert_false(confirms_primary(s, returning));
     assert_true(confirms_primary(s, other));
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 10000);
     assert_int_equal(primary_at(s, returning), primary);
     assert_true(confirms_primary(s, returning));
@@ -219,7 +219,7 @@ static void test_node_that_is_being_cut_off_confirms_no_new_primary(void **state
     struct sim *s = slow_cluster(true);
     for (uint32_t round = 0; round < 12; round++) {
         const uint32_t primary = primary_at(s, 0), node = (primary + 1 + round % 2) % 3;
-        sim_cut_both(s, node, primary);
+        sim_partition(s, node, primary);
         sim_run_ms(s, 100 * round);
         isolate(s, node);
         for (uint32_t ms = 0; ms < 6000; ms += 20) {
@@ -227,7 +227,7 @@ static void test_node_that_is_being_cut_off_confirms_no_new_primary(void **state
             assert_true(!confirms_primary(s, node) || primary_at(s, node) == primary);
         }
         assert_false(confirms_primary(s, node));
-        sim_mend_all(s);
+        sim_heal_all(s);
         sim_run_ms(s, 10000);
     }
     sim_free(s);

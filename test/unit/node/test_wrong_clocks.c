@@ -140,7 +140,7 @@ static void test_a_clock_is_not_right_because_nobody_is_heard(void **state)
     const enum err err = expire(s, 0, "quota", 24 * AN_HOUR_MS);
     assert_ok(sim_add(s, 0, "another", 1));
     sim_run_ms(s, 1000);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 60000);
     assert_int_equal(sim_value(s, 1, "quota"), 201);
     assert_err(err, ERR_SKEWED);
@@ -213,7 +213,7 @@ static void test_who_has_slept_goes_by_the_time_of_day(void **state)
     assert_ok(sim_add(s, 0, "another", 1));
     const enum err err = expire(s, 0, "another", 24 * AN_HOUR_MS);
     sim_run_ms(s, 1000);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 60000);
     assert_int_equal(sim_value(s, 1, "quota"), 1);
     assert_ok(err);
@@ -357,7 +357,7 @@ static void test_who_has_slept_believes_no_heartbeat_of_before(void **state)
     assert_ok(sim_add(s, 0, "another", 1));
     const enum err err = expire(s, 0, "another", 24 * AN_HOUR_MS);
     sim_run_ms(s, 1000);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 60000);
     assert_int_equal(sim_value(s, 1, "quota"), 1);
     assert_ok(err);
@@ -471,7 +471,7 @@ static void counted_at_start(uint64_t left_ms, bool has_peer)
     assert_ok(sim_add(s, 0, "quota", 1));
     assert_int_equal(sim_value(s, 0, "quota"), 58);
     sim_run_ms(s, 30000);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 60000);
     for (uint32_t i = 0; i < 2; i++) assert_int_equal(sim_value(s, i, "quota"), 0);
     sim_free(s);
@@ -533,7 +533,7 @@ static void test_who_was_met_for_a_moment_brings_nothing_back(void **state)
     uint32_t cells = 0;
     while (keyspace_walk(node_keyspace(sim_node(s, 0)), &walk, 4096, count_cell, &cells)) {
     }
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 120000);
     for (uint32_t i = 0; i < 2; i++) assert_int_equal(sim_value(s, i, "quota"), 0);
     sim_free(s);
@@ -556,7 +556,7 @@ static void test_who_stood_still_believes_no_heartbeat_of_before(void **state)
     sim_run_ms(s, 60000);
     assert_ok(sim_add(s, 0, "quota", 1));
     sim_run_ms(s, 1000);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 60000);
     assert_int_equal(sim_value(s, 1, "quota"), 1);
     sim_free(s);
@@ -631,7 +631,7 @@ static void test_a_clock_that_jumped_while_nobody_was_heard_has_not_agreed(void 
     sim_run_ms(s, 10000);
     sim_wall_offset(s, 1, -AN_HOUR_MS);
     sim_run_ms(s, 1000);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 20000);
     assert_ok(sim_add(s, 1, "quota", 1));
     sim_run_ms(s, 1000);

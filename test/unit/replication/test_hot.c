@@ -27,7 +27,7 @@ static void test_a_deleted_value_stays_gone_while_a_node_catches_up(void **state
     assert_ok(sim_add(s, 0, "hot", 1));
     change(s, 0, "hot", &(struct change){ .kind = CHANGE_DELETE }); /* the later one */
     count(s, 1, 100, 50);
-    sim_mend_all(s);
+    sim_heal_all(s);
     count(s, 1, 300, 20);
     expect_both(s, 400);
 }
@@ -42,7 +42,7 @@ static void test_what_was_made_to_last_in_time_lasts_while_a_node_catches_up(voi
     isolate(s, 0);
     change(s, 1, "hot", &(struct change){ .kind = CHANGE_LIFE, .life = LIFE_FOREVER });
     count(s, 1, 100, 50);
-    sim_mend_all(s);
+    sim_heal_all(s);
     count(s, 1, 300, 20);
     expect_both(s, MUCH + 400);
 }
@@ -61,7 +61,7 @@ static void test_who_was_struck_off_keeps_what_it_had_when_it_comes_back(void **
     sim_run_ms(s, 10000);
     assert_true(replicas_known(sim_node(s, 1)->replicas, sim_node(s, 1)->own)->floor > 0); /* it has let go of that */
     count(s, 1, 100, 50);
-    sim_mend_all(s);
+    sim_heal_all(s);
     for (uint32_t i = 0; i < 400; i++) {
         count(s, 1, 1, 20);
         assert_true(sim_value(s, 0, "hot") >= MUCH);
@@ -90,7 +90,7 @@ static void test_who_was_struck_off_does_not_believe_who_is_still_being_told(voi
         sim_lose_disk(s, 2);
         count(s, 1, 100, 200);
         sim_start(s, 2);
-        sim_mend_all(s);
+        sim_heal_all(s);
         for (uint32_t i = 0; i < 300; i++) {
             count(s, 1, 1, 20);
             assert_true(sim_value(s, 0, "hot") >= MUCH);
@@ -132,7 +132,7 @@ static void test_who_was_struck_off_keeps_what_nobody_else_has(void **state)
     assert_true(sim_value(s, 2, "hot") < MUCH);
     sim_power_cut(s, 1);
     sim_lose_disk(s, 1);
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 100000);
     assert_true(sim_value(s, 0, "hot") >= MUCH);
     sim_forget(s, 0, "n1:1"); /* the owner might have come back with all there is */
@@ -157,12 +157,12 @@ static void test_what_an_owner_forgot_comes_from_who_has_it(void **state)
     sim_run_ms(s, 2000);
     sim_kill(s, 1);
     sim_restore_image(s, 1);
-    sim_mend_all(s);
+    sim_heal_all(s);
     isolate(s, 2);
     sim_start(s, 1);
     sim_run_ms(s, 60000);
-    sim_mend(s, 0, 2);
-    sim_mend(s, 2, 0);
+    sim_heal(s, 0, 2);
+    sim_heal(s, 2, 0);
     sim_run_ms(s, 60000);
     for (uint32_t i = 0; i < 3; i++) assert_int_equal(sim_value(s, i, "hot"), 30);
     sim_free(s);
@@ -185,11 +185,11 @@ static void test_what_a_client_waited_for_is_there_when_its_node_is_lost(void **
     struct event event = { .kind = EVENT_ACK };
     isolate(s, 0);
     count(s, 1, 100, 50);
-    sim_mend_all(s);
+    sim_heal_all(s);
     count(s, 1, 10, 20);
     assert_ok(sim_add(s, 1, "hot", MUCH));
     event.as.ack.ticket = UINT64_MAX;
-    event.as.ack.wanted = (struct ack_wanted){ .commit = sim_look(s, 1, "hot").commit, .peers = 1 };
+    event.as.ack.wanted = (struct ack_wanted){ .commit = sim_read(s, 1, "hot").commit, .peers = 1 };
     sim_event(s, 1, &event);
     for (uint32_t i = 0; i < 1000 && is_waiting(s, UINT64_MAX); i++) count(s, 1, 1, 20);
     assert_false(is_waiting(s, UINT64_MAX));
@@ -206,7 +206,7 @@ static bool leaves(struct sim *s, uint32_t node)
 {
     enum order_result result = ORDER_RESULT_COUNT;
     sim_leave(s, node);
-    for (uint32_t i = 0; i < 200 && !sim_is_ordered(s, node, &result); i++) sim_run_ms(s, 100);
+    for (uint32_t i = 0; i < 200 && !sim_admin_result(s, node, &result); i++) sim_run_ms(s, 100);
     return result == ORDER_RESULT_DONE;
 }
 
@@ -223,15 +223,15 @@ static struct sim *dies_while_it_fills(uint64_t seed)
         if (i % 100 == 0) sim_run_ms(s, 200);
     }
     sim_run_ms(s, 10000);
-    sim_cut_both(s, 0, 1);
+    sim_partition(s, 0, 1);
     assert_ok(sim_add(s, 0, "hot", 1));
-    sim_mend(s, 0, 2);
-    sim_mend(s, 2, 0);
+    sim_heal(s, 0, 2);
+    sim_heal(s, 2, 0);
     for (uint32_t i = 0; i < 10000 && known_at(s, 2, &dead) == 0; i++) sim_run_ms(s, 10);
     sim_power_cut(s, 0);
     sim_lose_disk(s, 0);
-    sim_mend(s, 1, 2);
-    sim_mend(s, 2, 1);
+    sim_heal(s, 1, 2);
+    sim_heal(s, 2, 1);
     assert_int_equal(sim_value(s, 1, "hot"), 1);
     return s;
 }
@@ -258,7 +258,7 @@ static void test_what_was_handed_over_is_on_disk(void **state)
         while (result != ORDER_RESULT_DONE) {
             sim_run_ms(s, 100);
             sim_leave(s, 1);
-            for (result = ORDER_RESULT_COUNT; !sim_is_ordered(s, 1, &result);) sim_run_ms(s, 1);
+            for (result = ORDER_RESULT_COUNT; !sim_admin_result(s, 1, &result);) sim_run_ms(s, 1);
         }
         sim_power_cut(s, 2);
         sim_start(s, 2);
@@ -282,7 +282,7 @@ static void test_two_that_leave_at_once_do_not_leave_it_to_each_other(void **sta
     for (uint32_t i = 1; i < 3; i++) { /* who has left is not needed any more */
         if (!sim_is_up(s, i)) sim_lose_disk(s, i);
     }
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_run_ms(s, 60000);
     assert_int_equal(sim_value(s, 0, "hot"), 20);
     sim_free(s);
@@ -303,7 +303,7 @@ static void test_who_leaves_hands_over_what_its_owner_has_lost(void **state)
     sim_leave(s, 0);
     sim_run_ms(s, 500);
     sim_start(s, 1);
-    for (uint32_t i = 0; i < 200 && !sim_is_ordered(s, 0, &result); i++) sim_run_ms(s, 100);
+    for (uint32_t i = 0; i < 200 && !sim_admin_result(s, 0, &result); i++) sim_run_ms(s, 100);
     sim_run_ms(s, 5000);
     assert_true(sim_is_up(s, 0) || sim_value(s, 1, "hot") == 5);
     sim_free(s);

@@ -8,7 +8,7 @@ static struct sim *lone(void)
 {
     const struct sim_options options = { .nodes = 1,
                                          .seed = 1,
-                                         .tidies = true,
+                                         .has_gc = true,
                                          .commands = true,
                                          .skew_ms = 1,
                                          .unchecked = true,
@@ -41,7 +41,7 @@ static void delete_for_good(struct sim *s, uint32_t node, const char *name)
 /* Long enough for all that a node may wait for before it takes in what others have, or does without. */
 static void meet(struct sim *s, uint32_t one, uint32_t other)
 {
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_seed(s, one, sim_machine(s, other)->name);
     sim_run_ms(s, 5 * 60000);
 }
@@ -63,8 +63,8 @@ static void test_what_was_deleted_does_not_come_back_from_an_older_backup(void *
     delete_for_good(s, newer, "e");
     sim_start(s, older);
     meet(s, newer, older);
-    assert_false(sim_look(s, newer, "c").exists);
-    assert_false(sim_look(s, older, "c").exists);
+    assert_false(sim_read(s, newer, "c").exists);
+    assert_false(sim_read(s, older, "c").exists);
     sim_free(s);
 }
 
@@ -85,7 +85,7 @@ static void test_what_was_dropped_takes_nothing_from_a_counter(void **state)
     add(s, copy, "c", 10);
     sim_start(s, old);
     sim_seed(s, old, sim_machine(s, 0)->name);
-    for (uint32_t i = 0; i < 100 && sim_look(s, old, "c").exists; i++) sim_run_ms(s, 100);
+    for (uint32_t i = 0; i < 100 && sim_read(s, old, "c").exists; i++) sim_run_ms(s, 100);
     sim_kill(s, 0); /* for good, before its boot was firm: else it mends that some seconds later */
     meet(s, copy, old);
     assert_int_equal(sim_value(s, copy, "c"), 10);
@@ -167,8 +167,8 @@ static void test_a_copy_hears_which_of_its_boots_are_firm(void **state)
     add(s, copy, "d", 1);
     meet(s, copy, 0);
     delete_counter(s, other, "c");
-    assert_false(sim_look(s, 0, "c").exists);
-    assert_false(sim_look(s, copy, "c").exists);
+    assert_false(sim_read(s, 0, "c").exists);
+    assert_false(sim_read(s, copy, "c").exists);
     sim_free(s);
 }
 

@@ -8,7 +8,7 @@ static struct sim *start(uint32_t nodes)
 {
     struct sim *s = sim_new(&(struct sim_options){ .nodes = nodes,
                                                    .seed = 1,
-                                                   .tidies = true,
+                                                   .has_gc = true,
                                                    .commands = true,
                                                    .skew_ms = 1,
                                                    .unchecked = true,
@@ -57,7 +57,7 @@ static void add_and_restart(struct sim *s, uint32_t node, uint32_t times, uint64
 
 static void join(struct sim *s, uint32_t node, uint32_t other)
 {
-    sim_mend_all(s);
+    sim_heal_all(s);
     sim_seed(s, node, sim_machine(s, other)->name);
     sim_run_ms(s, 60000);
 }
@@ -146,7 +146,7 @@ static void test_drain_takes_the_counts_of_former_ids_once(void **state)
     assert_int_equal(drain(s, 1), 1000);
     assert_int_equal(drain(s, 0), 5);
     assert_int_equal(drain(s, 0), 0);
-    assert_false(sim_look(s, 1, "k").exists);
+    assert_false(sim_read(s, 1, "k").exists);
     sim_free(s);
 }
 
@@ -276,9 +276,9 @@ static void test_increment_between_two_expiries_with_one_timestamp_is_kept(void 
     join(s, 0, 1);
     add(s, 0, 1);
     expect_everywhere(s, 12);
-    assert_int_equal(sim_look(s, 0, "k").expires_ms, 0);
+    assert_int_equal(sim_read(s, 0, "k").expires_ms, 0);
     apply(s, 1, (struct change){ .kind = CHANGE_LIFE, .life = LIFE_ENDS, .at_ms = end_ms });
-    assert_int_equal(sim_look(s, 0, "k").expires_ms, end_ms);
+    assert_int_equal(sim_read(s, 0, "k").expires_ms, end_ms);
     sim_run_ms(s, 200000);
     expect_everywhere(s, 0);
     sim_free(s);

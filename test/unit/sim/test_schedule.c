@@ -14,7 +14,7 @@ static void test_comes_in_order_of_time_then_of_being_asked_for(void **state)
     static uint64_t due_ms[ALL];
     struct schedule q = { 0 };
     struct random random;
-    struct happening taken;
+    struct sim_task taken;
     uint64_t now_ms = 0, last = 0;
     uint32_t asked = 0, came = 0;
     random_init(&random, 1);
@@ -22,7 +22,7 @@ static void test_comes_in_order_of_time_then_of_being_asked_for(void **state)
         for (uint64_t i = random_below(&random, 4); i > 0 && asked < ALL; i--) {
             const uint64_t reach = random_below(&random, 2) == 0 ? 3 : DELAY_MS_MAX; /* many at the same time */
             due_ms[asked] = now_ms + random_below(&random, reach);
-            *schedule_add(&q, due_ms[asked]) = (struct happening){ .wire = asked };
+            *schedule_add(&q, due_ms[asked]) = (struct sim_task){ .wire = asked };
             asked++;
         }
         const uint64_t until_ms = now_ms + random_below(&random, 3);

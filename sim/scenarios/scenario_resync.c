@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reconciliation after a missed garbage collection (docs/internals/COUNTERS.md, "Stale nodes"). */
+#include "sim/scenarios/scenario_common.h"
+
+#include "node/gc/resync.h"
+#include "sim/cell.h"
+#include "sim/world/lifecycle.h"
+#include "sim/world/world.h"
+
+#include <stdio.h>
+
+#define REUSED 200u
+#define PHASE_MS 60000u /* enough to excuse a member, to collect, and to give up waiting after corruption */
+#define DELETED "deleted-counter"
+#define LIVE "surviving-counter"
+
+/* All three nodes hold both counters, which node 0 wrote. */
+static struct sim *begin(uint64_t seed, uint64_t snapshot_bytes, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .has_gc = true,
+                                         .unchecked = true,
+                                         .catches_up = true,
+                                         .backoff_ms_max = 1000,
+                                         .snapshot_bytes = snapshot_bytes,
+                                         .grace_ms = 10000 };
+    struct sim *s = scenario_begin(&options, tally);
+    sim_run_ms(s, 20000);
+    scenario_add(s, 0, LIVE, 7);
+    scenario_add(s, 0, DELETED, 5);
+    sim_run_ms(s, 20000);
+    return s;
+}
+
+static void delete_and_collect(struct sim *s)
+{
+    sim_run_ms(s, PHASE_MS);
+    scenario_delete(s, 0, DELETED);
+    sim_run_ms(s, PHASE_MS);
+    scenario_expect(s, cell_of(node_keyspace(sim_node(s, 1)), bytes_of_text(DELETED)) == 0,
+                    "the tombstone is collected");
+}
+
+/* Corrupts the records that name the counter, except the first `spared` of each file. */
+static void corrupt(struct sim *s, uint32_t node, const char *counter, uint32_t spared)
+{
+    struct disk *disk = sim_disk(s, node);
+    const size_t len = strlen(counter);
+    char file[STORAGE_NAME_MAX];
+    uint64_t bytes;
+    oracle_corrupted(s, node);
+    for (uint32_t i = 0; i < 100 && disk_pick(disk, random_u64(&s->random), file, &bytes); i++) {
+        const struct bytes content = disk_content(disk, file);
+        uint32_t found = 0;
+        for (size_t at = 0; at + len <= content.len; at++) {
+            if (memcmp(content.ptr + at, counter, len) != 0 || found++ < spared) continue;
+            disk_flip_bit(disk, file, at, 0);
+            break;
+        }
+    }
+}
+
+/* Node 0 restarts with corruption, and its only peer with an empty disk. */
+static void restart_corrupt(struct sim *s, const char *counter, uint32_t spared)
+{
+    for (uint32_t i = 0; i < 2; i++) sim_kill(s, i);
+    corrupt(s, 0, counter, spared);
+    sim_lose_disk(s, 1);
+    for (uint32_t i = 0; i < 2; i++) sim_start(s, i);
+    sim_run_ms(s, 2 * PHASE_MS);
+}
+
+/* Heals all partitions. The witness must never show the deleted counter. */
+static void heal_and_end(struct sim *s, uint32_t witness)
+{
+    sim_heal_all(s);
+    for (uint32_t ms = 0; ms < PHASE_MS; ms += 5) {
+        sim_run_ms(s, 5);
+        scenario_expect(s, sim_value(s, witness, DELETED) == 0, "a complete node refuses what it has collected");
+    }
+    for (uint32_t i = 0; i < 3; i++) {
+        if (!sim_is_up(s, i)) continue;
+        scenario_expect(s, sim_value(s, i, DELETED) == 0, "the deleted counter stays deleted");
+        scenario_expect(s, sim_value(s, i, LIVE) == 7, "the live counter is kept");
+    }
+    scenario_end(s);
+}
+
+void scenario_corruption_destroys_a_delete(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 0, tally);
+    delete_and_collect(s);
+    scenario_add(s, 0, "later", 1);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    restart_corrupt(s, DELETED, 1);
+    scenario_expect(s, sim_value(s, 1, DELETED) == 5, "the new node has received the deleted counter");
+    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, true); /* so that they still offer it */
+    sim_heal_all(s);
+    sim_run_ms(s, 20000);
+    for (uint32_t i = 0; i < 2; i++) sim_hold_disk(s, i, false);
+    heal_and_end(s, 2);
+}
+
+void scenario_last_copy_returns(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, seed % 2 ? 5000 : 0, tally);
+    sim_isolate(s, 2);
+    delete_and_collect(s);
+    for (uint32_t i = 0; i < 200; i++) { /* for odd seeds, a snapshot records the horizon */
+        scenario_add(s, 0, "later", 1);
+        sim_run_ms(s, 20);
+    }
+    restart_corrupt(s, LIVE, 0);
+    sim_forget(s, 0, "n2:1");
+    sim_run_ms(s, PHASE_MS);
+    scenario_expect(s, sim_value(s, 1, LIVE) == 0, "only the absent node has the counter");
+    sim_heal_all(s);
+    sim_run_ms(s, 2 * PHASE_MS);
+    for (uint32_t i = 0; i < 3; i++) scenario_expect(s, sim_value(s, i, LIVE) == 7, "the last copy is kept");
+    scenario_end(s);
+}
+
+void scenario_resync_with_a_newcomer(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, seed % 2 * 1000, tally);
+    sim_isolate(s, 2);
+    delete_and_collect(s);
+    sim_kill(s, 1);
+    sim_lose_disk(s, 1);
+    sim_start(s, 1);
+    sim_run_ms(s, 10000);
+    sim_kill(s, 0);
+    sim_power_cut(s, 1);
+    sim_start(s, 1);
+    heal_and_end(s, 1);
+}
+
+/* Recovery brings the tombstone back, since no snapshot was taken. */
+void scenario_incomplete_nodes_keep_tombstones(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 0, tally);
+    sim_isolate(s, 2);
+    delete_and_collect(s);
+    scenario_add(s, 0, "corrupted", 1);
+    sim_run_ms(s, 1000);
+    scenario_add(s, 0, "later", 1);
+    sim_run_ms(s, 1000);
+    restart_corrupt(s, "corrupted", 0);
+    heal_and_end(s, 0);
+}
+
+static const char *reused_name(uint32_t number, char name[static 16])
+{
+    snprintf(name, 16, "reused%u", number);
+    return name;
+}
+
+/* While node 2 removes its stale entries of node 0, both write to those counters again. */
+void scenario_writes_during_a_resync(uint64_t seed, struct tally *tally)
+{
+    char name[16];
+    struct sim *s = begin(seed, 0, tally);
+    scenario_add_many(s, 0, "reused", REUSED);
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    sim_run_ms(s, PHASE_MS);
+    for (uint32_t i = 0; i < REUSED; i++) scenario_delete(s, 0, reused_name(i, name));
+    sim_run_ms(s, PHASE_MS);
+    s->options.write_ms_max = 50; /* puts a removal and a new version into one commit */
+    sim_heal_all(s);
+    while (!scenario_all_met(s)) sim_run_ms(s, 1);
+    bool has_arrived[REUSED] = { 0 };
+    for (uint32_t i = 0; i < REUSED; i++) {
+        scenario_add(s, 0, reused_name(i, name), 10);
+        scenario_add(s, 2, name, 100);
+        sim_run_ms(s, 1 + seed % 20);
+        for (uint32_t k = 0; k <= i; k++) {
+            const bool is_current = sim_value(s, 2, reused_name(k, name)) == 110;
+            scenario_expect(s, is_current || !has_arrived[k], "a new version is never removed");
+            has_arrived[k] = is_current;
+        }
+    }
+    sim_run_ms(s, 5000);
+    for (uint32_t i = 0; i < 3 * REUSED; i++)
+        scenario_expect(s, sim_value(s, i % 3, reused_name(i / 3, name)) == 110, "only the stale versions are removed");
+    scenario_end(s);
+}
+
+/* Nodes 0 and 1 collect without the node. */
+static void remove_and_collect(struct sim *s, uint32_t node)
+{
+    sim_isolate(s, node);
+    sim_run_ms(s, 30000);
+    sim_forget(s, 0, sim_machine(s, node)->name);
+    scenario_add(s, 1, "garbage", 1);
+    scenario_delete(s, 1, "garbage");
+    sim_run_ms(s, 60000);
+}
+
+/* Node 3 reconciles with node 2, whose horizons cover node 1's TTL of "k" but not node 0's increment. While the query
+ * is delayed, node 2 learns that both were collected. */
+void scenario_horizons_rise_during_a_query(uint64_t seed, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 4,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .has_gc = true,
+                                         .skew_ms = 30000,
+                                         .latency_ms_min = 20,
+                                         .latency_ms_max = 20,
+                                         .backoff_ms_max = 1000,
+                                         .heartbeat_ms = 2000 };
+    struct sim *s = scenario_begin(&options, tally);
+    sim_run_ms(s, 60000);
+    scenario_add(s, 0, "k", 5);
+    scenario_add(s, 1, "garbage", 1);
+    sim_run_ms(s, 1000);
+    const struct change expire = { .kind = CHANGE_LIFE,
+                                   .life = LIFE_ENDS,
+                                   .at_ms = sim_expiry_clock_ms(s, 1) + 110000 };
+    scenario_expect(s, sim_change(s, 1, "k", &expire) == ERR_OK, "the TTL is accepted");
+    sim_run_ms(s, 1000);
+    remove_and_collect(s, 3);
+    remove_and_collect(s, 2);
+    scenario_expect(s, !sim_stores(s, 0, "k") && sim_stores(s, 2, "k"), "the removed nodes have missed the collection");
+    sim_heal_all(s);
+    for (uint32_t i = 0; i < 4; i++) sim_partition(s, i / 2, 2 + i % 2);
+    for (uint32_t ms = 0; !resync_is_pending(sim_node(s, 3)); ms++) {
+        scenario_expect(s, ms < 60000, "node 3 reconciles");
+        sim_run_ms(s, 1);
+    }
+    sim_heal_all(s);
+    for (uint32_t i = 0; i < 2; i++) sim_partition(s, i, 3);
+    sim_partition_one_way(s, 3, 2);
+    for (uint32_t ms = 0; sim_notices(s, 2, NOTICE_RECONCILED) == 0; ms += 10) {
+        scenario_expect(s, ms < 10000, "node 2 reconciles");
+        sim_run_ms(s, 10);
+    }
+    scenario_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) == 0, "the query is still delayed");
+    sim_heal_all(s);
+    for (uint32_t ms = 0; ms < 10000; ms++) {
+        scenario_expect(s, sim_value(s, 3, "k") == 0, "a TTL is not removed without the increments that it has ended");
+        sim_run_ms(s, 1);
+    }
+    scenario_expect(s, sim_notices(s, 3, NOTICE_RECONCILED) > 0, "node 3 has reconciled");
+    scenario_end(s);
+}

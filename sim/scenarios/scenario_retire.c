@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Retirement of the entries of replicas that no member owns (crdt/gc/retirement.h). */
+#include "sim/scenarios/scenario_common.h"
+
+#include "node/counters.h"
+#include "sim/run.h"
+#include "sim/world/lifecycle.h"
+#include "sim/world/world.h"
+
+#include <stdio.h>
+
+#define FREED_WITHIN_MS 120000u
+#define RETENTION_MS 300000u
+
+static struct sim *begin(uint64_t seed, uint32_t retention_ms, struct tally *tally)
+{
+    const struct sim_options options = { .nodes = 3,
+                                         .seed = seed,
+                                         .commands = true,
+                                         .has_gc = true,
+                                         .skew_ms = 30000,
+                                         .snapshot_bytes = seed % 2 ? 2000 : 0,
+                                         .grace_ms = 10000,
+                                         .retention_ms = retention_ms };
+    struct sim *s = scenario_begin(&options, tally);
+    sim_run_ms(s, 45000);
+    return s;
+}
+
+static void expire(struct sim *s, uint32_t node, const char *name, uint64_t ttl_ms)
+{
+    const struct change change = { .kind = CHANGE_LIFE,
+                                   .life = LIFE_ENDS,
+                                   .at_ms = sim_expiry_clock_ms(s, node) + ttl_ms };
+    scenario_expect(s, sim_change(s, node, name, &change) == ERR_OK, "the TTL is accepted");
+}
+
+static uint32_t nodes_storing(struct sim *s, const char *name)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < s->options.nodes; i++) count += sim_is_up(s, i) && sim_stores(s, i, name);
+    return count;
+}
+
+static void replace_disk(struct sim *s, uint32_t node)
+{
+    sim_run_ms(s, 2000);
+    sim_kill(s, node);
+    sim_lose_disk(s, node);
+    sim_start(s, node);
+}
+
+static void expect_value(struct sim *s, const char *name, int64_t value, const char *what)
+{
+    scenario_converge(s, RUN_CONVERGE_MS);
+    for (uint32_t i = 0; i < s->options.nodes; i++) scenario_expect(s, sim_value(s, i, name) == value, what);
+}
+
+void scenario_retirement(uint64_t seed, struct tally *tally)
+{
+    static const char *const names[] = { "expired", "expired later", "missed", "live", "deleted" };
+    const struct change set = { .kind = CHANGE_SET, .amount = 9, .life = LIFE_FOREVER };
+    const int64_t amount = seed % 4 >= 2 ? -5 : 5;
+    struct sim *s = begin(seed, RETENTION_MS, tally);
+    scenario_expect(s, sim_change(s, 2, "assigned", &set) == ERR_OK, "the SET is accepted");
+    for (uint32_t i = 0; i < 3 * sizeof names / sizeof *names; i++) {
+        if (i % 3 > 0 || strcmp(names[i / 3], "missed") != 0) scenario_add(s, i % 3, names[i / 3], amount);
+    }
+    sim_run_ms(s, 1000);
+    sim_kill(s, 1); /* so that only the lost replica's entry will clear its part of "missed" */
+    expire(s, 2, "missed", 500);
+    expire(s, 2, "expired", 10000);
+    replace_disk(s, 2);
+    sim_start(s, 1);
+    expire(s, 0, "expired later", 10000);
+    scenario_delete(s, 0, "deleted");
+    sim_run_ms(s, FREED_WITHIN_MS);
+    for (uint32_t i = 0; i < 3; i++) scenario_expect(s, nodes_storing(s, names[i]) == 0, "expired entries are freed");
+    sim_run_ms(s, RETENTION_MS - FREED_WITHIN_MS - 10000);
+    scenario_expect(s, nodes_storing(s, "deleted") == 3, "deleted entries are retained");
+    for (uint32_t i = 0; i < 3; i++) sim_power_cut(s, i);
+    sim_start_all(s);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    scenario_expect(s, nodes_storing(s, "deleted") == 0, "a restart does not prolong the retention");
+    expect_value(s, "live", 3 * amount, "live entries stay");
+    expect_value(s, "assigned", set.amount, "so does an assigned value");
+    scenario_end(s);
+}
+
+void scenario_retirement_awaits_extensions(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 1, tally);
+    sim_wall_offset(s, 0, 29000);
+    scenario_add(s, 2, "k", 5);
+    expire(s, 2, "k", FREED_WITHIN_MS);
+    replace_disk(s, 2);
+    sim_run_ms(s, FREED_WITHIN_MS - 3000);
+    expire(s, 1, "k", 100 * FREED_WITHIN_MS);
+    expect_value(s, "k", 5, "a node whose clock is ahead does not retire what another can extend");
+    scenario_end(s);
+}
+
+/* Some TTL passes just before a scan for retirement, so that the owner has not discarded its increments yet. */
+void scenario_retirement_awaits_owners(uint64_t seed, struct tally *tally)
+{
+    enum { KEYS = 400, STEP_MS = 50, READ_MS = 10, RECENT_KEYS = 100 };
+    struct sim *s = begin(seed, 1, tally);
+    char names[KEYS][8];
+    for (uint32_t i = 0; i < KEYS; i++) {
+        snprintf(names[i], sizeof names[i], "k%u", i);
+        scenario_add(s, 1, names[i], seed % 4 >= 2 ? -5 : 5);
+    }
+    sim_run_ms(s, 1000);
+    const uint64_t first_end_ms = s->now_ms + FREED_WITHIN_MS;
+    for (uint32_t i = 0; i < KEYS; i++) expire(s, 2, names[i], FREED_WITHIN_MS + i * STEP_MS);
+    replace_disk(s, 2);
+    sim_run_ms(s, first_end_ms + STEP_MS - s->now_ms);
+    for (uint32_t ended = 1; ended <= KEYS; ended = (uint32_t)(s->now_ms - first_end_ms) / STEP_MS) {
+        for (uint32_t i = ended > RECENT_KEYS ? ended - RECENT_KEYS : 0; i < ended; i++)
+            scenario_expect(s, sim_value(s, 0, names[i]) == 0,
+                            "a TTL is not retired before the increments that it ends");
+        sim_run_ms(s, READ_MS);
+    }
+    scenario_end(s);
+}
+
+static void shape_retirement(struct run *r)
+{
+    r->counters = 20;
+    for (uint32_t i = 0; i < COMMAND_COUNT; i++) r->command_every[i] = i == COMMAND_FLUSHALL ? 0 : 4u << run_draw(r, 3);
+    commands_allow(r, 1 + run_draw(r, 1000));
+    commands_enable_gc(r);
+    r->every_ms[FAULT_DISK_LOST] = 10000;
+    r->sim->options.retention_ms = 1;
+    r->sim->options.backoff_ms_max = 1000; /* shortens the wait for unknown members */
+}
+
+void scenario_random_retirement(uint64_t seed, struct tally *tally)
+{
+    run_seed(&(struct run_options){ .seed = seed, .nodes = 3, .tally = tally, .shape = shape_retirement });
+}
+
+void scenario_retired_owner_returns(uint64_t seed, struct tally *tally)
+{
+    struct sim *s = begin(seed, 1, tally);
+    scenario_add(s, 2, "deleted", 100);
+    scenario_add(s, 2, "live", 1);
+    scenario_add(s, 2, "expired", 100);
+    expire(s, 2, "expired", 5000);
+    const bool has_volatile = seed % 8 < 4; /* it makes the owner reconcile without being asked */
+    if (has_volatile) {
+        scenario_add(s, 0, "volatile", 100);
+        expire(s, 0, "volatile", 100 * FREED_WITHIN_MS);
+    }
+    sim_run_ms(s, 1000);
+    sim_isolate(s, 2);
+    if (has_volatile) scenario_delete(s, 0, "volatile");
+    scenario_delete(s, 0, "deleted");
+    sim_run_ms(s, FREED_WITHIN_MS);
+    scenario_expect(s, nodes_storing(s, "expired") == 3, "an absent member still owns its entries");
+    sim_forget(s, 0, sim_machine(s, 2)->name);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    scenario_expect(s, nodes_storing(s, "deleted") == 1, "a forgotten node's entries are retired");
+    scenario_add(s, 0, "deleted", 3);
+    if (seed % 4 >= 2) scenario_add(s, 2, "expired", 7);
+    sim_heal_all(s);
+    sim_run_ms(s, FREED_WITHIN_MS);
+    scenario_add(s, 2, "deleted", 20);
+    expect_value(s, "deleted", 23, "the owner does not restore its retired entry");
+    expect_value(s, "expired", seed % 4 >= 2 ? 7 : 0, "its new window counts");
+    expect_value(s, "volatile", 0, "it removes a collected entry whose TTL still runs");
+    expect_value(s, "live", 1, "its other entries stay");
+    scenario_end(s);
+}
